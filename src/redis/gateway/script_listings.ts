@@ -24,6 +24,7 @@ import type { Client, DataCommand } from "./client.ts";
 import { databaseOf, NO_DATABASE } from "./commands/connection.ts";
 import { allDatabases } from "./commands/keyspace.ts";
 import type { Keyspace } from "./host.ts";
+import { ListingMemory } from "./listing_memory.ts";
 import { databasesOf } from "./notifier.ts";
 import { sendPublished } from "./messages.ts";
 import { areColocated, placementOf } from "./execution/plan.ts";
@@ -62,6 +63,7 @@ export class ListingRounds {
   /** Replies by database and call, because the scripts of one MULTI often make the same calls. */
   readonly #replies = new Map<string, Reply>();
   readonly #databases = new Map<number, Keyspace>();
+  readonly #memory = new ListingMemory("script");
   #rounds = 0;
   #bytes = 0;
 
@@ -94,11 +96,19 @@ export class ListingRounds {
     }
   }
 
+  [Symbol.dispose](): void {
+    this.#memory[Symbol.dispose]();
+  }
+
   async #replyTo(words: Args, own: number): Promise<Reply> {
     const id = `${own} ${words.map(toHex)}`;
     const known = this.#replies.get(id);
     if (known !== undefined) return known;
+    const lists = /^(KEYS|SCAN)$/.test(wordOf(words[wordOf(words[0]) === "SELECT" ? 2 : 0]));
+    if (lists) await this.#memory.takeSlot();
     const reply = await this.#ask(words, own);
+    this.#memory.charge(keysListed(reply).length, replyBytesOf(reply));
+    if (!this.#memory.isLarge) this.#memory.releaseSlot();
     this.#replies.set(id, reply);
     if (/^(KEYS|SCAN)$/.test(wordOf(words[0]))) {
       this.listedKeys = this.listedKeys.concat(keysListed(reply));
@@ -128,7 +138,7 @@ export class ListingRounds {
 /** Runs one script outside MULTI, and answers its calls. @throws {Refusal | StoreError} */
 export async function runListing(client: Client, command: Command, args: Args): Promise<Reply> {
   const { keyspace, account } = client;
-  const rounds = new ListingRounds(client, [{ keyspace, command, args }]);
+  using rounds = new ListingRounds(client, [{ keyspace, command, args }]);
   for (;;) {
     const { args: given, databases } = rounds.commands[0]!;
     const call = { name: command.name, args: given };

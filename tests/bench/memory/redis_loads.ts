@@ -104,6 +104,16 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
       return inSequence(client, times(5, () => pair).flat());
     }),
   },
+  members: {
+    run: clients(4, (client, i) => {
+      const member = Buffer.concat(times(4, (j) => valueOf(4 * i + j, 4 * MIB)));
+      return inSequence(client, [
+        command("ZADD", `long${i}`, 1, member),
+        command("ZRANGE", `long${i}`, 0, -1),
+        command("ZREM", `long${i}`, member),
+      ]);
+    }),
+  },
   multi: { run: transactions(100, 300) },
   "large-multi": { run: transactions(6, 1600) },
   "wide-multi": {
@@ -129,6 +139,17 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     run: each(5, (i) => command("ZUNIONSTORE", `{z}out${i}`, 2, "{z}a", "{z}b")),
   },
   keys: { reads: "keys", run: each(5, () => command("KEYS", "*session*")) },
+  "script-keys": {
+    reads: "keys",
+    run: each(20, () => command("EVAL", "return #redis.call('KEYS', '*session*')", 0)),
+  },
+  "multi-keys": {
+    reads: "keys",
+    run: clients(20, async (client) => {
+      const list = command("KEYS", "*session*");
+      return (await client.send(command("MULTI"), list, command("EXEC"))).slice(-1);
+    }),
+  },
   publish: { run: publish(2000, 2000, 3, 200_000) },
   "slow-subscribers": { run: publish(201, 1, 2000, 10_000) },
   xread: {

@@ -29,6 +29,7 @@ import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
+import { ListingMemory } from "../listing_memory.ts";
 import { databasesOf, tablesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
 import {
@@ -90,12 +91,15 @@ export async function keys(
   const items: Reply[] = [];
   let place: ScanPlace | undefined = { partition: 0, after: undefined };
   let replyBytes = 0;
+  using memory = new ListingMemory("keys");
   while (place !== undefined) {
+    if (memory.isLarge) await memory.takeSlot();
     const { keys, next }: Page = await page(keyspace, place, PAGE, false);
     for (const { key } of keys) {
       if (!matches(key)) continue;
       items.push({ kind: "bytes", value: key });
       replyBytes += key.length;
+      memory.charge(1, key.length);
     }
     if (replyBytes > TOGETHER_MAX.answerBytes) return TOO_LONG;
     if (items.length > KEYS_MAX) {

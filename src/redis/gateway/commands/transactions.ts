@@ -143,12 +143,13 @@ async function performWithListings(
   commands: readonly DataCommand[],
   watched: readonly DatabaseWatch[],
 ): ReturnType<typeof perform> {
-  for (let rounds: ListingRounds | undefined;;) {
+  using rounds = new ListingRounds(client, commands);
+  for (;;) {
     try {
-      return await perform(client, rounds?.commands ?? commands, watched);
+      return await perform(client, rounds.commands, watched);
     } catch (error) {
       if (!(error instanceof ListingsNeeded)) throw error;
-      await (rounds ??= new ListingRounds(client, commands)).provide(error.wanted);
+      await rounds.provide(error.wanted);
     }
   }
 }

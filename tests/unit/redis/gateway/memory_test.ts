@@ -343,3 +343,28 @@ Deno.test("a script that accumulates too much memory is aborted, and garbage doe
       assert.equal(await run(body), "integer", body);
     }
   }));
+
+for (
+  const lines of [["MULTI", "KEYS *", "EXEC"], [`EVAL "return #redis.call('KEYS', '*')" 0`]]
+) {
+  Deno.test(`Large listings are charged, and only a few are held at once: ${lines.join(", ")}`, () =>
+    withSmallShares(async ({ host, connect }) => {
+      const [PAGES, CLIENTS] = [20, 8];
+      const page = Array.from({ length: 1000 }, (_, i) => ({ key: utf8(`k${i}`), type: "" }));
+      let [peakBytes, gathering, gatheringMax] = [0, 0, 0];
+      host.anyone!.database(0)!.scan = async ({ partition }) => {
+        await new Promise((resolve) => setTimeout(resolve, 2));
+        peakBytes = Math.max(peakBytes, replies.usedBytes);
+        if (partition === 5) gatheringMax = Math.max(gatheringMax, ++gathering);
+        if (partition === PAGES) gathering--;
+        return { keys: partition < PAGES ? page : undefined, next: undefined };
+      };
+      await Promise.all((await connect(CLIENTS)).map(async (client) => {
+        let reply = "";
+        for (const line of lines) reply = await client.say(line);
+        assert.match(reply.slice(0, 20), /[*:]20000/);
+      }));
+      assert.equal(gatheringMax, 1);
+      assert.ok(peakBytes > 4096 * KIB && peakBytes < 12_288 * KIB, `${peakBytes} bytes`);
+    }));
+}
