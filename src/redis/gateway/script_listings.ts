@@ -22,7 +22,7 @@ import {
 import { KEYSPACE_CALLS, OWN_DATABASE } from "../evaluator/scripts/script_keyspace.ts";
 import type { Client, DataCommand } from "./client.ts";
 import { databaseOf, NO_DATABASE } from "./commands/connection.ts";
-import { allDatabases } from "./commands/keyspace.ts";
+import { allDatabases, probeWrite } from "./commands/keyspace.ts";
 import type { Keyspace } from "./host.ts";
 import { ListingMemory } from "./listing_memory.ts";
 import { databasesOf } from "./notifier.ts";
@@ -156,6 +156,7 @@ export async function runListing(client: Client, command: Command, args: Args): 
 /** The reply to a call in the selected database. It changes no key. */
 async function answerHere(client: Client, [word, ...args]: Args): Promise<Reply> {
   const name = latin(word!).toLowerCase();
+  if (name === "flushdb") return await probeWrite(client.keyspace).then(() => OK);
   if (name === "flushall") {
     const numbers = (await allDatabases(client)).map((one) => databasesOf(client).indexOf(one));
     return array(numbers.map((number) => textReply(String(number))));

@@ -262,6 +262,8 @@ export class ScriptKeyspace {
       return refusal(`ERR the database has too many keys for an atomic ${asker.toUpperCase()}`);
     }
     const keys = corrected(database, keysListed(listed));
+    // Without a key to write, no server would check the permission. The gateway has checked it for FLUSHALL.
+    if (keys.length === 0 && asker !== "flushall") this.#ask(database, "flushdb", [], asker);
     noteWrites(database, keys, true);
     return keys;
   }

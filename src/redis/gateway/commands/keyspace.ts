@@ -131,15 +131,18 @@ async function flushAll(client: Client, args: Args): Promise<Reply> {
   return OK;
 }
 
+/** Runs a write that changes nothing. @throws {StoreError} If the user may not empty the database */
+export function probeWrite(keyspace: Keyspace): Promise<unknown> {
+  return keyspace.run(EMPTY, [{ name: "lpop", args: [EMPTY, utf8("0")] }]);
+}
+
 /** The tables of all databases that exist. @throws {StoreError} If the user may not empty one of them */
 async function allTables(client: Client): Promise<readonly Keyspace[]> {
   const tables = tablesOf(client);
   if (tables.length === 1) return tables;
   const found: Keyspace[] = [];
   for (const table of tables) {
-    // It removes nothing, and needs the same permissions as emptying the table.
-    const probe = table.run(EMPTY, [{ name: "lpop", args: [EMPTY, utf8("0")] }]);
-    if (await unlessMissing(probe) !== undefined) found.push(table);
+    if (await unlessMissing(probeWrite(table)) !== undefined) found.push(table);
   }
   return found;
 }
