@@ -17,6 +17,11 @@ export function newDoubt(cluster: ClusterState): Doubt {
   return { named, agreeing, objecting, isWaived: false, parked: new Map() };
 }
 
+/** Whether a report cannot confirm the store: one that was meant for an earlier leader may predate changes that the store lacks. */
+export function isForEarlierReign({ doubt, revision }: Reign, named: string = ""): boolean {
+  return doubt !== undefined && named !== "" && named !== revision.reign;
+}
+
 /** A server has told everything it holds. */
 export function hear({ agreeing, objecting }: Doubt, node: NodeId, isNewer: boolean): void {
   (isNewer ? agreeing : objecting).delete(node);

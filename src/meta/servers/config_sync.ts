@@ -11,7 +11,7 @@ import type { NodeState } from "../state/failure_detector.ts";
 import { isMember, membersOf } from "../state/config_change.ts";
 import { handOver } from "../partitions/cure.ts";
 import { isWholeForLong } from "../partitions/update_config.ts";
-import { hear } from "../recovery/doubt.ts";
+import { hear, isForEarlierReign } from "../recovery/doubt.ts";
 import { hearLeader, limitDropped } from "../tables/drops.ts";
 import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
@@ -28,9 +28,7 @@ export function onConfigSync(
 ): void {
   const { node: name, incarnation, replicas } = request;
   const node = reign.detector.get(name);
-  // A report that was meant for an earlier leader may predate changes that this store lacks, so it cannot confirm the store.
-  const isStale = reign.doubt !== undefined && !!request.reign &&
-    request.reign !== reign.revision.reign;
+  const isStale = isForEarlierReign(reign, request.reign);
   if (node === undefined || !node.alive || node.incarnation !== incarnation || isStale) {
     // It may be dead to us, its removal on the way; its next beacon settles who it is.
     return fail(s, token, Err.BUSY, "Send a heartbeat first");
