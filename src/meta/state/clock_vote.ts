@@ -219,7 +219,11 @@ export class ClockVote {
         const median = medianNear(times, base);
         const isDecided = times.length === voters ||
           2 * times.filter((time) => agree(time, median)).length > voters;
-        base = median - latest > CLOCK_TOLERANCE_MS ? latest : median;
+        // The system clocks of a minority do not replace a time that this server has kept.
+        const guess = isDecided || !this.time.isKnown
+          ? median
+          : medianNear(votes.map(({ time }) => time ?? base), base);
+        base = guess - latest > CLOCK_TOLERANCE_MS ? latest : guess;
         if (!isDecided) {
           if (!mayGuess) return;
           this.#state = "tentative";

@@ -371,3 +371,14 @@ Deno.test("A suspended leader's tentative time is not behind all the clocks that
   world.pass(10_000);
   assert.equal(world.errors(1).wall, 0);
 });
+
+Deno.test("A new leader keeps its time when the only server that it hears restarts with a wrong clock", () => {
+  const world = new World([0, HOUR, 0]);
+  world.pass(10_000);
+  world.down.add(2);
+  world.restart(0);
+  world.pass(5000);
+  world.restart(1);
+  world.pass(10_000, world.assertSafe);
+  assert.equal(world.errors(1).wall, 0);
+});
