@@ -135,11 +135,15 @@ export class EmbeddedStore implements MetaStore {
   }
 
   copy(): unknown {
-    return this.#changing > 0 ? undefined : this.#files.snapshot();
+    if (this.#changing > 0) return undefined;
+    return { root: this.#files.snapshot(), isRotten: this.#isRotten };
   }
 
   restore(copy: unknown): void {
-    this.#files.restore(copy as MemoryDir);
+    const { root, isRotten } = copy as { root: MemoryDir; isRotten: boolean };
+    this.#files.restore(root);
+    // The store tolerates one corrupt file between two opens, and the copy may contain that one.
+    this.#isRotten = isRotten;
   }
 
   rot(): boolean {
