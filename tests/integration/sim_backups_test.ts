@@ -23,3 +23,8 @@ Deno.test("A restore to a moment has what was acknowledged before it, or says wh
   }
   assert.ok(sum.whole > 50 && sum.short > 5, JSON.stringify(sum));
 });
+
+Deno.test("A part that finished under an earlier leader keeps its decree when a snapshot is retried", () => {
+  const { notes } = new BackupWorld("backups-29200173").run();
+  assert.ok(notes.get("backupDone") > 0);
+});

@@ -297,7 +297,8 @@ function writePoint(s: BackupState, run: Run, found: Cut, cut: "all" | "partitio
     store(s, run, { phase: "finishing", cut, cutAt: found.at, point }, () => {});
   }, (trouble) => {
     // The moment is over, and sources keep their logs: the next one is as good.
-    for (const part of parts) if (part.state === "copied") part.decree = NOT_CUT;
+    // A source may have finished under an earlier leader, and then its decree can no longer change.
+    for (const part of parts) if (part.state === "copied" && !part.mayBeOver) part.decree = NOT_CUT;
     if (run.ending !== undefined) return;
     run.phase = "copying";
     troubled(s, run, trouble);
