@@ -458,6 +458,10 @@ export function cutOffPrimary(stage: Stage, chance: Prng): void {
     const next = env.watch.ghost(partition).newestConfig!;
     // It may be between two configurations at this moment, as when it takes in members or splits.
     if (next.primary !== primary && next.primary !== NO_NODE) return;
+    // Another member took over, and was then lost in a fault that this plot does not control, such as a region outage.
+    const last = [...env.watch.ghost(partition).configs.values()]
+      .findLast((one) => one.primary !== NO_NODE)!;
+    if (last.primary !== primary && !next.secondaries.includes(primary)) return;
     const details = { before: config, next, waitMs };
     throw new Violation("liveness", "A primary that hears no other member still leads", details);
   });
