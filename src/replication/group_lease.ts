@@ -192,15 +192,24 @@ function silentGrantors({ config, outage, now }: ReplicaState): NodeId[] {
   return config.secondaries.filter((node) => (outage.grants.get(node)?.mono ?? -Infinity) <= now);
 }
 
+/** The secondaries that keep a primary from serving. It may have asked meta to remove one just before the outage was noticed. */
+function missingMembers(s: ReplicaState): NodeId[] {
+  const { reconfiguration: open } = s;
+  if (open?.change === "DOWNGRADE_TO_INACTIVE" && open.node !== s.self) return [open.node];
+  return mayLead(s) ? silentGrantors(s) : [];
+}
+
 /** Why the replica does not serve, if the reason is that meta is unreachable; otherwise "". */
 export function outageProblem(s: ReplicaState): string {
   if (s.connected) return "";
   if (!s.outage.isActive) return "The replica server has no contact with a meta leader";
-  const silent = mayLead(s) ? silentGrantors(s) : [];
+  const silent = missingMembers(s);
   const cause = silent.length > 0
     ? `a member (${silent.join(", ")}) is unavailable or runs an earlier build`
     : s.reconfiguration !== undefined
     ? "its configuration was being changed"
+    : mayLead(s)
+    ? "its group lease has expired"
     : "this replica is not its primary";
   return `No meta server leads, and the partition cannot be served here because ${cause}`;
 }

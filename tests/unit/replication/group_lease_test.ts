@@ -87,6 +87,17 @@ Deno.test("a silent member stops its partition, is named, and is waited for inst
   assert.deepEqual([group.row("A", "k"), group.updates.length], ["v", updates]);
 });
 
+Deno.test("a member that failed just before the outage was noticed is named too", () => {
+  const group = formed();
+  group.metaDown = true;
+  isolate(group, "C");
+  group.put("A", "w", "k", "v");
+  group.pass(SETTINGS.prepareTimeoutMs + 1000);
+  assert.match(group.updates.at(-1)!, /^DOWNGRADE_TO_INACTIVE/);
+  loseMeta(group).pass(500);
+  assert.match(group.core("A").outageProblem, /No meta server leads.*\(C\)/);
+});
+
 Deno.test("a primary starts no reconfiguration during an outage, even while its lease from meta lasts", () => {
   const group = formed();
   for (const name of ["A", "B", "C"]) group.step(name, { kind: "outage", active: true });
