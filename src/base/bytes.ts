@@ -1,5 +1,7 @@
 // Byte-string helpers. Keys are compared as unsigned bytes, shorter first on a common prefix.
 
+import { Buffer } from "node:buffer";
+
 /** The empty byte string. */
 export const EMPTY: Uint8Array = new Uint8Array(0);
 
@@ -29,20 +31,16 @@ export function fromUtf8(bytes: Uint8Array): string {
   return latin(bytes);
 }
 
-/** Arguments of one call. */
-const LATIN_PIECE = 4096;
+/** The runtime converts longer byte strings faster. */
+const LATIN_SHORT_MAX = 512;
 
 /** Bytes as a text with a character for each: a key of a Map, a string of Lua. */
 export function latin(bytes: Uint8Array): string {
   // 16 times faster than with "...": these are an array to it.
-  if (bytes.length <= LATIN_PIECE) {
+  if (bytes.length <= LATIN_SHORT_MAX) {
     return String.fromCharCode.apply(null, bytes as unknown as number[]);
   }
-  let text = "";
-  for (let i = 0; i < bytes.length; i += LATIN_PIECE) {
-    text += latin(bytes.subarray(i, i + LATIN_PIECE));
-  }
-  return text;
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 
 /**
@@ -69,6 +67,12 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  return true;
+}
+
+/** Whether `bytes` begin with `prefix`. It allocates nothing. */
+export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix[i]) return false;
   return true;
 }
 

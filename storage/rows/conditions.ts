@@ -1,10 +1,10 @@
 // The checks of check_and_set and check_and_mutate, and the integer texts they and incr share. Exact
 // semantics: docs/reference/data-operations.md, "Conditional writes" and "Integers as text".
 
-import { compareBytes } from "../../src/base/bytes.ts";
+import { compareBytes, startsWithBytes } from "../../src/base/bytes.ts";
 import { parseInt64 } from "../../src/schema/int64_text.ts";
 import type { CheckType } from "../../src/schema/messages/client_rpc.ts";
-import { containsBytes, endsWithBytes, startsWithBytes } from "./match.ts";
+import { containsBytes, endsWithBytes } from "./match.ts";
 
 export { isInt64, parseInt64 } from "../../src/schema/int64_text.ts";
 

@@ -2,11 +2,6 @@
 
 import { equalBytes } from "../../src/base/bytes.ts";
 
-/** Whether `bytes` begins with `prefix`. */
-export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return bytes.length >= prefix.length && equalBytes(bytes.subarray(0, prefix.length), prefix);
-}
-
 /** Whether `bytes` ends with `postfix`. */
 export function endsWithBytes(bytes: Uint8Array, postfix: Uint8Array): boolean {
   return bytes.length >= postfix.length &&

@@ -1,5 +1,6 @@
 // What the rules of a table make of one row. docs/operate/tables.md, "Compaction rules".
 
+import { startsWithBytes } from "../../src/base/bytes.ts";
 import { decodeKey, type RowKey } from "../../src/schema/key_format.ts";
 import type { RowAction, RowOperation, RowRule } from "../../src/schema/row_rules.ts";
 import {
@@ -9,7 +10,7 @@ import {
   nextSecondSince2016,
   secondsSince2016,
 } from "../../src/schema/value_format.ts";
-import { containsBytes, endsWithBytes, startsWithBytes } from "./match.ts";
+import { containsBytes, endsWithBytes } from "./match.ts";
 
 /** The last moment there is would mean never. */
 const LAST_END = EXPIRE_TS_MAX - 1;

@@ -73,6 +73,7 @@ const PURE_FLOOR_MAX = 2.5;
 // What a file of the pure floors may use all the same, each with its reason.
 const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "src/base/async.ts": ["Promise", "async", "await", "setTimeout"], // drivers only
+  "src/base/bytes.ts": ["node:buffer"], // the runtime's Latin-1 decoder; no state
   "src/base/crc.ts": ["node:zlib", "node:process", "process"], // the runtime's CRC-32; no state
   "src/base/sha1.ts": ["node:crypto"], // the runtime's SHA-1; no state
   "src/base/sha256.ts": ["node:crypto"], // the runtime's SHA-256; no state

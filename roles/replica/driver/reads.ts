@@ -2,7 +2,13 @@
 // reads are synchronous, between two bytes of the socket; ranges and long lists of keys wait. Invariant: no answer exceeds the
 // limits, whatever was asked for, and rows of the replica itself are never shown. docs/reference/data-operations.md, "Reads".
 
-import { compareBytes, EMPTY, equalBytes, successor } from "../../../src/base/bytes.ts";
+import {
+  compareBytes,
+  EMPTY,
+  equalBytes,
+  startsWithBytes,
+  successor,
+} from "../../../src/base/bytes.ts";
 import { Err, type ErrorCode } from "../../../src/base/errors.ts";
 import type {
   BatchGet,
@@ -26,7 +32,7 @@ import type { Filter } from "../../../src/schema/types.ts";
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
 import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
-import { containsBytes, endsWithBytes, startsWithBytes } from "../../../storage/rows/match.ts";
+import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
 import { type Caller, hasLeft, nextSlice } from "./long_work.ts";
 import { readPoints } from "./point_reads.ts";
 import { RangeReader } from "./range_reader.ts";

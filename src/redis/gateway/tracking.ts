@@ -5,7 +5,7 @@
 // docs/develop/redis-compatibility.md, "Client-side caching".
 
 import { sleep, withTimeout } from "../../base/async.ts";
-import { latin } from "../../base/bytes.ts";
+import { latin, startsWithBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { memoize } from "../../base/memoize.ts";
 import {
@@ -54,10 +54,6 @@ function tickNow(): number {
   return Math.floor(performance.now() / TICK_MS);
 }
 
-function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
-  return key.length >= prefix.length && prefix.every((byte, i) => key[i] === byte);
-}
-
 /** Whether the answer to a write says that it has changed its keys. That of a script does not. */
 function showsChange(name: string, reply: Reply): boolean {
   if (/^(eval|fcall|getex)/.test(name)) return false;
@@ -104,7 +100,7 @@ export class Follower {
 
   /** Whether it wants to hear of a key that it has not read. */
   hearsAll(key: Uint8Array): boolean {
-    return this.mode.prefixes?.some((prefix) => beginsWith(key, prefix)) === true;
+    return this.mode.prefixes?.some((prefix) => startsWithBytes(key, prefix)) === true;
   }
 
   reads(name: string): void {

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { utf8 } from "../../../../src/base/bytes.ts";
+import { startsWithBytes, utf8 } from "../../../../src/base/bytes.ts";
 import { CHECK_TYPES, type CheckType } from "../../../../src/schema/messages/client_rpc.ts";
 import {
   checkCondition,
   type CheckOutcome,
   parseInt64,
 } from "../../../../storage/rows/conditions.ts";
-import { containsBytes, endsWithBytes, startsWithBytes } from "../../../../storage/rows/match.ts";
+import { containsBytes, endsWithBytes } from "../../../../storage/rows/match.ts";
 
 const parse = (text: string) => parseInt64(utf8(text));
 
