@@ -11,8 +11,8 @@ const LEVELS = [{ part: 0.85, scale: 0.1 }, { part: 0.72, scale: 0.4 }] as const
 const CHECK_MS = 200;
 /** Under pressure, garbage is collected after so many bytes of network traffic, which is what produces most of it. */
 const COLLECT_BYTES = 12 * 1024 * 1024;
-/** A large value is copied about this many times within one iteration of the event loop. */
-const COPIES = 8;
+/** A large value, or the objects of many rows, are copied about this many times within one iteration of the event loop. */
+const COPIES = { buffer: 8, objects: 2 } as const;
 /** Garbage is collected at once if those copies would bring the process to this part of the limit. */
 const COLLECT_NOW_PART = 0.8;
 /** The bytes of large allocations between two such collections, each of which stops the thread for 20 to 100 ms. */
@@ -50,13 +50,17 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): (bytes: n
   };
 }
 
-/** Makes the function that frees memory for the copies of a large value. An incremental collection would end too late. */
-export function allocationCheck(budget: MemoryBudget, runtime: Runtime): (bytes: number) => void {
+/** Makes the function that frees memory for the copies of a large allocation, incrementally if there is room to wait for that. */
+export function allocationCheck(
+  budget: MemoryBudget,
+  runtime: Runtime,
+): MemoryBudget["onAllocation"] {
   let uncollectedBytes = 0;
-  return (bytes) => {
+  return (bytes, kind = "buffer") => {
     if ((uncollectedBytes += bytes) < COLLECT_NOW_BYTES) return;
-    const expectedBytes = runtime.residentBytes() + COPIES * bytes;
-    if (expectedBytes < COLLECT_NOW_PART * budget.plan.limitBytes) return;
+    const roomBytes = COLLECT_NOW_PART * budget.plan.limitBytes - runtime.residentBytes();
+    if (COPIES.buffer * bytes < roomBytes) return;
+    if (COPIES[kind] * bytes < roomBytes) return runtime.collectGarbage();
     uncollectedBytes = 0;
     runtime.collectGarbageNow();
   };
@@ -70,7 +74,7 @@ export function heapCheck(budget: MemoryBudget, heapBytes: () => number): () => 
     const growth = Math.max(0, bytes - lastBytes);
     lastBytes = bytes;
     budget.onTraffic(growth);
-    budget.onAllocation(growth);
+    budget.onAllocation(growth, "objects");
   };
 }
 

@@ -110,7 +110,7 @@ export class MemoryBudget {
   /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
   onTraffic: (bytes: number) => void = () => {};
   /** Called with the memory that is taken for a message, a log record or rows, and with the growth of the heap. */
-  onAllocation: (bytes: number) => void = () => {};
+  onAllocation: (bytes: number, kind?: "buffer" | "objects") => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;
@@ -166,7 +166,7 @@ export class MemoryBudget {
 
   /** A command is about to create objects for this many rows. */
   willHandleRows(count: number): void {
-    if (count >= MANY_ROWS) this.onAllocation(count * ROW_OBJECT_BYTES);
+    if (count >= MANY_ROWS) this.onAllocation(count * ROW_OBJECT_BYTES, "objects");
   }
 
   configure(plan: MemoryPlan): void {

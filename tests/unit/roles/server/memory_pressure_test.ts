@@ -55,6 +55,22 @@ Deno.test("memory pressure: garbage is collected before the copies of a large va
   }
 });
 
+Deno.test("memory pressure: many rows stop the thread for a collection only close to the limit", () => {
+  const collectionsAt = (mebibytes) => {
+    const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
+    const collections = [];
+    budget.onAllocation = allocationCheck(budget, {
+      residentBytes: () => mebibytes * MIB,
+      collectGarbage: () => collections.push("incremental"),
+      collectGarbageNow: () => collections.push("full"),
+    });
+    budget.willHandleRows(90_000);
+    budget.willHandleRows(90_000);
+    return collections;
+  };
+  assert.deepEqual([150, 300, 380].map(collectionsAt), [[], ["incremental"], ["full"]]);
+});
+
 Deno.test("memory pressure: a heap that grows without traffic is collected near the limit", () => {
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
   let [heap, collections] = [50 * MIB, 0];
