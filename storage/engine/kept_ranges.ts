@@ -261,10 +261,7 @@ export class KeptRanges implements RowMemory {
   note(ops: Iterable<BatchOp>): void {
     if (this.#groups.size === 0 && this.#watchers.size === 0 && !this.#hasCopies) return;
     const told = ops instanceof PackedOps ? this.#notePacked(ops) : this.#notePlain(ops);
-    for (const [span, changes] of this.#noted) {
-      if (changes.length < FORGOTTEN_MIN) changeRows(span, changes);
-      else this.#drop(span);
-    }
+    for (const [span, changes] of this.#noted) changeRows(span, changes);
     this.#noted.clear();
     // A client that is told may look at once.
     for (const key of told) this.#tell(key);
@@ -327,7 +324,10 @@ export class KeptRanges implements RowMemory {
       }
       const noted = this.#noted.get(span);
       if (noted === undefined) this.#noted.set(span, [op]);
-      else noted.push(op);
+      else if (noted.push(op) >= FORGOTTEN_MIN) {
+        this.#noted.delete(span);
+        this.#drop(span);
+      }
     }
   }
 

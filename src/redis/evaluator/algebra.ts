@@ -90,15 +90,20 @@ function weighted(score: number, weight: number): number {
 /** @returns In the order of members. */
 function solve({ operation, sources, weights, aggregate, limit }: Question): Scored[] {
   if (operation === "union") {
-    const all = sources.flatMap((source, i) =>
-      source.all().map(({ member, score }) => ({ member, score: weighted(score, weights[i]!) }))
-    );
+    const all: Scored[] = [];
+    for (const [i, source] of sources.entries()) {
+      const weight = weights[i]!;
+      for (const one of source.all()) {
+        all.push(weight === 1 ? one : { member: one.member, score: weighted(one.score, weight) });
+      }
+    }
     // Each source is sorted: they are only merged, and equal members stay in the order of sources.
     all.sort((a, b) => compareBytes(a.member, b.member));
     const found: Scored[] = [];
-    for (const { member, score } of all) {
+    for (const one of all) {
+      const { member, score } = one;
       const last = found.at(-1);
-      if (last === undefined || !equalBytes(last.member, member)) found.push({ member, score });
+      if (last === undefined || !equalBytes(last.member, member)) found.push(one);
       else found[found.length - 1] = { member, score: aggregate(last.score, score) };
     }
     return found;

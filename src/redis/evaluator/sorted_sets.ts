@@ -254,7 +254,11 @@ function storeRange(scene: Scene, [to, from, start, stop, ...rest]: Args): Reply
 export function storeScored(scene: Scene, name: Uint8Array, members: readonly Scored[]): number {
   const key = new StructureKey(scene, name);
   key.remove();
-  if (members.length > 0) addScored(scene, name, members, {});
+  if (members.length === 0) return 0;
+  // The members are distinct, so none is looked up.
+  const head = { ...key.collectionToFill("zset"), members: members.length };
+  for (const one of members) putScore(key, head, one, undefined);
+  key.put(head);
   return members.length;
 }
 

@@ -169,7 +169,8 @@ export function defineTableChange<
   return { ...defineRpc(declaration), changedTable } as AnyRpc;
 }
 
-function messageField<S extends AnyShape>(shape: S, direct?: Direct<S>): Field<Struct<S>> {
+/** A struct with a direct codec, if one is given or can be generated. */
+export function messageField<S extends AnyShape>(shape: S, direct?: Direct<S>): Field<Struct<S>> {
   const field = struct(shape) as Field<Struct<S>>;
   if (direct === undefined) return field;
   if (typeof direct !== "string") return { ...field, direct };

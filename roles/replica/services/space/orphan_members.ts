@@ -2,7 +2,7 @@
 // only the head row. This module tells which hash keys a batch leaves orphans in, and whether a given row is one. Both are
 // hints: the translator checks each row again. docs/internals/redis-format.md.
 
-import { EMPTY, equalBytes, latin } from "../../../../src/base/bytes.ts";
+import { EMPTY, equalBytes, latin, startsWithBytes } from "../../../../src/base/bytes.ts";
 import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
 import {
   expireTsOf,
@@ -12,9 +12,9 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import {
   decodeHead,
-  generationOf,
   type Head,
   isLeftOver,
+  MEMBER_HEAD_BYTES,
   type StringHead,
 } from "../../../../src/redis/evaluator/heads.ts";
 import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
@@ -44,21 +44,23 @@ interface Change {
 /** Whether a raw key has the form of a member row. */
 export function isMember(key: Uint8Array): boolean {
   const at = 2 + ((key[0]! << 8) | key[1]!);
-  return at > 2 && key[at] === 0xff && generationOf(key.subarray(at)) !== undefined;
+  return at > 2 && key[at] === 0xff && key.length >= at + MEMBER_HEAD_BYTES;
 }
 
 /** The hash keys in which a batch leaves orphans. Call it before the engine has the batch. @throws {EngineError} */
 export function orphansOf(ops: Iterable<BatchOp>, engine: Engine): Orphans[] {
   const changes = new Map<string, Change>();
+  let change: Change | undefined;
   for (const op of ops) {
     const length = 2 + ((op.key[0]! << 8) | op.key[1]!);
     const isHead = length > 2 && length === op.key.length;
     if (!isHead && !isMember(op.key)) continue;
-    const key = op.key.subarray(0, length);
-    const name = latin(key);
-    let change = changes.get(name);
-    if (change === undefined) {
-      changes.set(name, change = { key, heads: [], memberRows: 0, isBlind: false });
+    // The rows of a collection mostly follow each other.
+    if (change === undefined || !startsWithBytes(op.key, change.key)) {
+      const key = op.key.subarray(0, length);
+      const name = latin(key);
+      change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
+      changes.set(name, change);
     }
     const stored = op.type === "put" && !isTombstone(op.value) ? op.value : undefined;
     if (!isHead) change.memberRows += stored === undefined ? -1 : 1;

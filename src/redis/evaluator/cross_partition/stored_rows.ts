@@ -14,6 +14,7 @@ import {
   u53,
   withDefault,
 } from "../../../schema/codec/field.ts";
+import { messageField } from "../../../schema/messages/rpc.ts";
 import {
   BYTES_PER_STEP,
   type Command,
@@ -34,7 +35,7 @@ const wantedRows = struct({
 });
 export type WantedRows = Of<typeof wantedRows>;
 
-const foundRows = struct({
+const foundRows = messageField({
   /** Unix ms, as the server's clock has it. */
   nowMs: u53,
   rules: struct({
@@ -47,7 +48,7 @@ const foundRows = struct({
   ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
   /** It belongs to the rules, and was appended later. */
   keyspaceEvents: withDefault(str, ""),
-});
+}, "generated");
 export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents"> & {
   readonly rules: StructureRules;
 };

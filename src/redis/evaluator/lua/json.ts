@@ -17,14 +17,21 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "\r": "\\r",
   "\t": "\\t",
 };
-// deno-lint-ignore no-control-regex
-const ESCAPED = /["\\/\x00-\x1f\x7f]/g;
+/** Escaping can make a string six times as long, so it is paid for in chunks. */
+const CHUNK_CHARS = 64 * 1024;
+/** What the longest escape sequence adds. */
+const ADDED_CHARS_PER_STEP = 5;
 
 function quoted(run: Run, text: string): string {
-  const inner = text.replace(ESCAPED, (char) => {
-    run.pay(1);
-    return ESCAPES[char] ?? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  });
+  let inner = "";
+  for (let at = 0; at < text.length; at += CHUNK_CHARS) {
+    const chunk = text.slice(at, at + CHUNK_CHARS);
+    // cjson escapes two more characters than JavaScript does.
+    const escaped = JSON.stringify(chunk).slice(1, -1)
+      .replaceAll("/", "\\/").replaceAll("\x7f", "\\u007f");
+    run.pay((escaped.length - chunk.length) / ADDED_CHARS_PER_STEP);
+    inner += escaped;
+  }
   return `"${inner}"`;
 }
 
