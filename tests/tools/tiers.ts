@@ -24,17 +24,27 @@ const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover
 
 /** `--quick` leaves these slow files to the nightly run. */
 export const SLOW: readonly string[] = [
+  "tests/cluster/long_calls_test.ts",
+  "tests/cluster/manual_test.ts",
+  "tests/cluster/migration_test.ts",
   "tests/cluster/moments_test.ts",
   "tests/cluster/onebox_test.ts",
   "tests/cluster/policies_test.ts",
+  "tests/cluster/redis_groups_test.ts",
+  "tests/cluster/region_security_test.ts",
   "tests/cluster/regions_history_test.ts",
   "tests/cluster/runbook_test.ts",
+  "tests/external/browser/dashboard_work_test.ts",
   "tests/external/browser/long_names_test.ts",
   "tests/external/cuts_test.ts",
+  "tests/external/kerberos_thrift_test.ts",
   "tests/external/manual_operations_test.ts",
   "tests/external/packaging/examples_test.ts",
   "tests/external/packaging/install_test.ts",
+  "tests/external/redis_slots_test.ts",
   "tests/external/s3_servers_test.ts",
+  "tests/integration/big_row_test.ts",
+  "tests/integration/region_driver_test.ts",
   "tests/integration/sim_regions_test.ts",
 ];
 
