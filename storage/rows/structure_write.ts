@@ -38,6 +38,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     keys,
     generation: state.generation,
     draw: op.draw,
+    pacing: op.pacing,
     mayPublish: op.mayPublish,
     mayLeave: op.mayLeave,
   });

@@ -52,6 +52,8 @@ export interface StructureOp {
   readonly want: (rows: WantedRows) => void;
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */
   readonly mustFetch?: (key: Uint8Array) => boolean;
+  /** Decides whether a long evaluation continues or is repeated later. @default it continues */
+  readonly pacing?: { mayRunLong(): boolean };
   /** What chance decides, kept for when the commands begin again. */
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */

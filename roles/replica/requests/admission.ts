@@ -21,9 +21,9 @@ import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { BatchGrants, type Grant } from "./batch_grants.ts";
 import { DelayLine } from "./delay_line.ts";
-import { LARGE_EVALUATION_BYTES, LargeEvaluations } from "./large_evaluations.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
+import { LongEvaluations } from "./long_evaluations.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
 import { RangeQueue } from "./range_queue.ts";
 import type { RequestTraces } from "./request_traces.ts";
@@ -103,12 +103,12 @@ const SHARED_MS = 200;
 export class Admission {
   /** Names of clusters by their ids, as far as they are known. */
   clusters: ReadonlyMap<number, string> = new Map();
+  readonly longEvaluations: LongEvaluations;
   readonly #host: AdmissionHost;
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
   readonly #shedder: LoadShedder;
   readonly #rangeLoads: RangeQueue;
-  readonly #largeEvaluations: LargeEvaluations;
   readonly #readGrants = new BatchGrants();
   readonly #writeGrants = new BatchGrants();
   readonly #staleRoutes = new StaleRoutes();
@@ -120,7 +120,7 @@ export class Admission {
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
     this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
-    this.#largeEvaluations = new LargeEvaluations(host.clock);
+    this.longEvaluations = new LongEvaluations(host.clock);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 
@@ -197,9 +197,7 @@ export class Admission {
           pending.retry();
           flush();
         };
-        return missing.bytes < LARGE_EVALUATION_BYTES
-          ? resume()
-          : this.#largeEvaluations.run(resume);
+        return missing.isLong ? this.longEvaluations.run(resume) : resume();
       }, (error) => {
         logger.warn("Read failed", { rpc: pending.call.rpc?.name ?? "", error: String(error) });
         pending.fail(Err.INVALID_STATE);

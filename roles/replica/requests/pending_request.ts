@@ -8,6 +8,7 @@ import { Err } from "../../../src/base/errors.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
+import type { LongEvaluations } from "./long_evaluations.ts";
 
 /** The least number of rows that is loaded of a range. */
 const ROWS_MIN = 64;
@@ -15,6 +16,8 @@ const ROWS_MIN = 64;
 const ROUNDS_MAX = 100;
 /** Rows that one request may hold in memory. */
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
+/** A request that holds this many bytes of rows is expected to have a long evaluation. */
+const LONG_BYTES = 2 * 1024 * 1024;
 /** A request that has needed this many loads may be asking for rows that depend on the time, which differ in each attempt. */
 const ROUNDS_USUAL = 8;
 /** Rows next to a range are loaded and held only up to this size. */
@@ -70,6 +73,20 @@ export class MissingRows {
   #directReads = 0;
   /** Rows of ranges that were asked for so far. */
   #rows = 0;
+  readonly #turns: LongEvaluations;
+  #lacksTurn = false;
+  #isLong = false;
+
+  constructor(turns: LongEvaluations) {
+    this.#turns = turns;
+  }
+
+  /** Whether a long evaluation may continue. A request that has waited for its turn always may. */
+  mayRunLong(): boolean {
+    if (this.#turns.tryTake() || this.#isLong) return true;
+    this.#lacksTurn = true;
+    return false;
+  }
 
   readonly want = (range: WantedRows): void => void this.#ranges.push(range);
 
@@ -85,13 +102,13 @@ export class MissingRows {
     return this.#ranges.length > 0;
   }
 
-  /** The memory of the ranges that were loaded. */
-  get bytes(): number {
-    return this.#bytes;
+  /** Whether the attempt after a load has to wait for a turn. */
+  get isLong(): boolean {
+    return this.#isLong;
   }
 
   get isEmpty(): boolean {
-    return !this.hasRanges && this.#cold === undefined;
+    return !this.hasRanges && this.#cold === undefined && !this.#lacksTurn;
   }
 
   /** Brings everything into memory. @returns Why the request cannot continue, if so. @throws {EngineError} */
@@ -100,6 +117,8 @@ export class MissingRows {
     if (this.hasRanges && ++this.#rounds > ROUNDS_MAX) {
       return tooMuch("The rows that the command reads change faster than they can be loaded");
     }
+    // The queue of range loads bounds the rows that requests hold while they wait for a turn, and this request is not in it.
+    if (this.#lacksTurn && !this.hasRanges) this.release();
     const keys = [...this.#cold?.values() ?? []];
     for (const name of this.#cold?.keys() ?? []) (this.#fetched ??= new Set()).add(name);
     this.#cold = undefined;
@@ -122,6 +141,8 @@ export class MissingRows {
       }
       if (this.#rounds >= ROUNDS_USUAL) await this.#loadNeighbours(engine, range);
     }
+    this.#isLong ||= this.#lacksTurn || this.#bytes >= LONG_BYTES;
+    this.#lacksTurn = false;
     return undefined;
   }
 

@@ -38,6 +38,8 @@ import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 const STEPS_PER_CHANGE = 3;
 /** After this many steps the event loop runs before the next request. */
 const LONG_STEPS = 200_000;
+/** A request, or a command of a pipeline, needs a turn to exceed this many steps. */
+const UNPACED_STEPS_MAX = 50_000;
 /** Lookups of missing rows in one evaluation. A script may poll a row in a loop. */
 const MISSES_MAX = 4096;
 /** On a replica, commands go on past missing ranges until there are this many misses. The ranges are loaded in one turn. */
@@ -134,6 +136,8 @@ export interface ContextOptions {
   /** The newest generation that has been assigned. */
   readonly generation: { newest: bigint };
   readonly draw: Draw;
+  /** Asked once when the evaluation turns out to be long. A refusal ends it as missing rows do. @default it continues */
+  readonly pacing?: { mayRunLong(): boolean } | undefined;
 }
 
 /** The commands of a request exceed a limit together, so none is executed. */
@@ -187,6 +191,8 @@ export class EvaluationContext implements Scene {
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
   #changes = 0;
+  /** The steps beyond which the evaluation needs a turn; `Infinity` once it has one. */
+  #pacedFrom = UNPACED_STEPS_MAX;
 
   constructor(source: RowSource, options: ContextOptions) {
     this.#source = source;
@@ -267,6 +273,7 @@ export class EvaluationContext implements Scene {
       if (!mayWait && this.#misses > 0) break;
       this.#firstKey = this.#options.keys![i];
       this.#firstView = this.#views = undefined;
+      this.#pacedFrom = Math.max(this.#pacedFrom, this.steps + UNPACED_STEPS_MAX);
       const reply = this.#runNext(calls[i]!, evaluate, i === 0);
       if (reply !== undefined) bytes += replyBytesOf(replies[i] = reply);
       // While rows are missing, the other commands find out what they need.
@@ -321,6 +328,18 @@ export class EvaluationContext implements Scene {
     if ((this.steps += steps) > TOGETHER_MAX.steps) {
       throw new TooMuchWork("The request needs over a second: split it up");
     }
+    this.#pace(this.steps);
+  }
+
+  /** Stops an evaluation that will have taken so many steps, if it is long and gets no turn. */
+  #pace(steps: number): void {
+    if (steps <= this.#pacedFrom) return;
+    if (this.#options.pacing?.mayRunLong() === false) {
+      // No further command is evaluated to find out what else is missing.
+      this.#misses = MISSES_MAX;
+      throw ROWS_MISSING;
+    }
+    this.#pacedFrom = Infinity;
   }
 
   /** Whether other requests were delayed noticeably. */
@@ -440,6 +459,7 @@ export class EvaluationContext implements Scene {
     for (let size = count + changed.length;; size *= 2) {
       const page = Math.min(size, ROWS_READ_MAX);
       const { rows, edge } = ranges.find({ from, to, reverse, count: page });
+      this.#pace(this.steps + rows.length * STEPS_PER_ROW);
       found.add(rows, count);
       const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
       found.addChanged(last);
@@ -525,14 +545,12 @@ class View implements KeyView {
 
 /**
  * A row of a range. Its parts are cut out when they are looked at: of 10,000 members one is drawn, and a rank is found by
- * counting.
+ * counting. They are not kept, because the garbage collector would copy them.
  */
 class FoundRow implements Row {
   readonly #key: Uint8Array;
   readonly #stored: Uint8Array;
   readonly #sortKeyAt: number;
-  #sortKey: Uint8Array | undefined;
-  #value: Uint8Array | undefined;
 
   constructor(key: Uint8Array, stored: Uint8Array, sortKeyAt: number) {
     this.#key = key;
@@ -541,7 +559,7 @@ class FoundRow implements Row {
   }
 
   get sortKey(): Uint8Array {
-    return this.#sortKey ??= this.#key.subarray(this.#sortKeyAt);
+    return this.#key.subarray(this.#sortKeyAt);
   }
 
   get sortKeyBytes(): number {
@@ -550,7 +568,7 @@ class FoundRow implements Row {
 
   get value(): Uint8Array {
     const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
-    return this.#value ??= isEmpty ? EMPTY : userDataOf(this.#stored);
+    return isEmpty ? EMPTY : userDataOf(this.#stored);
   }
 }
 

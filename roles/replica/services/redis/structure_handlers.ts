@@ -200,7 +200,7 @@ class StructureDesk {
     evaluate: Evaluate,
   ): void {
     const { admission, clock, logger, traces } = this.#host;
-    const missing = new MissingRows();
+    const missing = new MissingRows(admission.longEvaluations);
     const draw = {};
     // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
     const { partition, stale, stalenessMaxMs, keys, commands } = request;
@@ -218,6 +218,7 @@ class StructureDesk {
           keys,
           generation,
           draw,
+          pacing: missing,
         });
         const evaluated = pipelined === undefined
           ? context.run(commands, evaluate)
@@ -321,7 +322,7 @@ class StructureDesk {
     rights: number,
     bytes: number,
   ): void {
-    const missing = new MissingRows();
+    const missing = new MissingRows(this.#host.admission.longEvaluations);
     const op: StructureOp = {
       kind: "structure",
       keys: request.keys,
@@ -334,6 +335,7 @@ class StructureDesk {
       isWriteCall,
       want: missing.want,
       mustFetch: missing.mustFetch,
+      pacing: missing,
       draw: {},
     };
     const token: WriteCall = withReply(call, {

@@ -181,6 +181,11 @@ export class FetchedRows {
     return [...this.#keys.values()];
   }
 
+  /** The approximate memory of the rows. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Whether so much has been read that the commands take noticeably longer than small ones. */
   get isLarge(): boolean {
     return this.#keys.size > SMALL_TRANSACTION_KEYS_MAX || this.#bytes > MIB;

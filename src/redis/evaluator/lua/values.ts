@@ -68,6 +68,9 @@ const HASHED_CHARS_MAX = 16_383;
 export const NUMERAL_CHARS_MAX = 1000;
 const CHARS_PER_NUMERAL_STEP = 8;
 
+/** The interval of {@link Run.onProgress}. */
+const PROGRESS_STEPS = 10_000;
+
 /** One run of a script. */
 export class Run {
   /** Of the statement that runs, for errors. */
@@ -77,6 +80,8 @@ export class Run {
   /** The script has called `redis.setresp(3)`. */
   isResp3 = false;
   #steps: number;
+  /** The steps since the last call of {@link onProgress}. */
+  #unreported = 0;
   #depth = 0;
   // Each is an upper bound of the memory in use. The first includes garbage, and the second counts a value once per reference.
   #createdBytes = 0;
@@ -96,7 +101,14 @@ export class Run {
     this.#steps -= steps;
     // NaN is no number of steps to go on with either.
     if (!(this.#steps >= 0)) throw new ScriptTooLong("The script exceeded its step limit");
+    if (steps > 0 && (this.#unreported += steps) >= PROGRESS_STEPS) {
+      this.#unreported = 0;
+      this.onProgress();
+    }
   }
+
+  /** Called regularly while the script runs. It may abort the script by throwing. */
+  onProgress(): void {}
 
   /** Pays for a text that is made or gone over. @throws {LuaError} If it is too long */
   payFor(chars: number): void {

@@ -225,7 +225,7 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
     run.grantFor(args);
     const lists = [keys, listings.args]
       .map((values) => LuaTable.from(values.map(latin)));
-    return answerOf(run, scene, found.name, () => run.call(found.callback, lists)[0]);
+    return answerOf(run, found.name, () => run.call(found.callback, lists)[0]);
   };
 }
 

@@ -159,6 +159,9 @@ export class ScriptRun extends Run {
   #largestBytes = 0;
   /** The length of the longest array that it has read. */
   #mostItems = 0;
+  readonly #scene: Scene;
+  /** The steps that the request has been charged. */
+  #chargedSteps = 0;
 
   constructor(
     globals: Globals,
@@ -173,9 +176,17 @@ export class ScriptRun extends Run {
     // The script pays for its commands.
     const paid = sceneOver(scene, { pay: (steps) => this.pay(steps) });
     this.#keyspace = new ScriptKeyspace(paid, listings);
+    this.#scene = scene;
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = scene.mayPublish === true;
+  }
+
+  /** Charges the request for the steps so far. */
+  override onProgress(): void {
+    const before = this.#chargedSteps;
+    this.#chargedSteps = this.stepsMax - this.stepsLeft;
+    this.#scene.pay(this.#chargedSteps - before);
   }
 
   #grant(steps: number): void {
@@ -307,7 +318,7 @@ export class ScriptRun extends Run {
 }
 
 /** What a script, or a part of one, gives. @param name Of the script or function, for errors */
-export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () => LuaValue): Reply {
+export function answerOf(run: ScriptRun, name: string, work: () => LuaValue): Reply {
   try {
     const reply = replyOf(work(), run);
     const more = [...run.published, ...run.calls];
@@ -332,7 +343,7 @@ export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () =>
     }
     throw error;
   } finally {
-    scene.pay(run.stepsMax - run.stepsLeft);
+    run.onProgress();
   }
 }
 
@@ -541,7 +552,7 @@ function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"
     const writes = mayWrite && !script.isReading;
     const run = new ScriptRun(globals, scene, commands, writes, text!, listings);
     run.grantFor(args);
-    return answerOf(run, scene, script.sha, () => run.call(script.run, [])[0]);
+    return answerOf(run, script.sha, () => run.call(script.run, [])[0]);
   };
 }
 

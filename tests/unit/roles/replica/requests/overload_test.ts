@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { ROW_OBJECT_BYTES, threadMemory } from "../../../../../src/base/memory_budget.ts";
+import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
@@ -109,6 +110,39 @@ Deno.test("A small write completes between the evaluations of commands that wait
   await shard.settle(() => done() === 3);
   await shard.close();
   await engine.close();
+});
+
+Deno.test("Long reads of rows in memory take turns, and small reads pass them", async () => {
+  const engine = new WriteBehindEngine(new MemoryEngine());
+  const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
+  for (let i = 0; i < 4; i++) {
+    const members = Array.from({ length: 4000 }, (_, j) => `${i} ${j}`);
+    await errorsOf(shard, [[Structure, { ...WRITES[1][1], ...pipeline("sadd", "k", ...members) }]]);
+  }
+  const read = (name) => shard.call(StructureRead, { ...READ, ...pipeline(name, "k") });
+  const reads = ["smembers", "smembers", "smembers", "scard"].map(read);
+  assert.deepEqual(reads.map(({ error }) => error), [Err.OK, undefined, undefined, Err.OK]);
+  await shard.settle(() => reads.every(({ error }) => error === Err.OK));
+  assert.equal(decodeReply(reads[2].response.replies).items[0].items.length, 16_000);
+  await shard.close();
+  await engine.close();
+});
+
+Deno.test("Long scripts take turns, a small write passes them, and each writes once", async () => {
+  const shard = await LeadShard.start();
+  await errorsOf(shard, [READS[1]]);
+  const script = "local n = redis.call('incr', KEYS[1]) " +
+    "pcall(function() for i = 1, 100000 do end end) return n";
+  const write = (isPipeline, ...words) =>
+    shard.call(Structure, { ...WRITES[1][1], ...pipeline(...words), isPipeline });
+  const writes = [true, false, true].map((isPipeline) =>
+    write(isPipeline, "eval", script, "1", "k")
+  );
+  writes.push(write(true, "incr", "k"));
+  await shard.settle(() => writes.every(({ error }) => error === Err.OK));
+  const counts = writes.map(({ response }) => decodeReply(response.result).items[0].value);
+  assert.deepEqual(counts, [1, 3, 4, 2]);
+  await shard.close();
 });
 
 Deno.test("A request is refused once its deadline has passed", async () => {
