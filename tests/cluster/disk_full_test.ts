@@ -117,7 +117,11 @@ async function shortOfRoom(
       await work;
       // A server notices the shortage only when a log needs more space or another file.
       await writer.until(isRefused, "v".repeat(4000));
-      assert.equal(await writer.readOne(), true, "reads go on");
+      await writer.readOne().then(
+        (isFound) => assert(isFound, "reads go on"),
+        // The row may be in a table file that the server has not opened yet.
+        (error) => assert.match(error.message, /because it has too many open files/),
+      );
       giveBack(cluster);
       await writer.until(isDone);
       await writer.rows(200);

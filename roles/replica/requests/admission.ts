@@ -25,6 +25,7 @@ import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
 import { LongEvaluations } from "./long_evaluations.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
+import { reportReadFailure } from "./read_failure.ts";
 import { RangeQueue } from "./range_queue.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
@@ -199,8 +200,8 @@ export class Admission {
         };
         return missing.isLong ? this.longEvaluations.run(resume) : resume();
       }, (error) => {
-        logger.warn("Read failed", { rpc: pending.call.rpc?.name ?? "", error: String(error) });
-        pending.fail(Err.INVALID_STATE);
+        const rpc = pending.call.rpc?.name ?? "";
+        pending.fail(Err.INVALID_STATE, reportReadFailure(logger, rpc, error));
       });
     };
     if (!missing.hasRanges) return void run();

@@ -35,6 +35,7 @@ import {
   refusable,
   userOf,
 } from "./admission.ts";
+import { reportReadFailure } from "./read_failure.ts";
 import { registerGets } from "./gets_handler.ts";
 import type { PendingRequest } from "./pending_request.ts";
 import { RangeQueue } from "./range_queue.ts";
@@ -208,8 +209,7 @@ class ReadDesk {
   /** The client asks again: a damaged replica is about to be replaced, and one that was closed already is. */
   #fail<Q, A>({ rpc }: ReadKind<Q, A>, call: IncomingCall<A>, error: unknown): undefined {
     if (error instanceof CallerLeft) return call.fail(Err.TIMEOUT) as undefined;
-    this.#host.logger.warn("Read failed", { rpc: rpc.name, error: String(error) });
-    call.fail(Err.INVALID_STATE);
+    call.fail(Err.INVALID_STATE, reportReadFailure(this.#host.logger, rpc.name, error));
   }
 
   #finish<Q extends ReadHead, A extends object>(

@@ -54,6 +54,7 @@ import {
 } from "../../requests/admission.ts";
 import { writeRequestOf } from "../../requests/write_handlers.ts";
 import { MissingRows } from "../../requests/pending_request.ts";
+import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
 
 const MIB = 1024 * 1024;
@@ -245,8 +246,7 @@ class StructureDesk {
           return call.reply({ replies: encodeReply(NIL), versions: [] });
         }
         if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
-        logger.warn("Read failed", { rpc: StructureRead.name, error: String(error) });
-        pending.fail(Err.INVALID_STATE);
+        pending.fail(Err.INVALID_STATE, reportReadFailure(logger, StructureRead.name, error));
       }
     }, missing);
   }
@@ -292,8 +292,8 @@ class StructureDesk {
     try {
       if (isThere()) return call.reply({ isThere: true, replies: undefined });
     } catch (error) {
-      this.#host.logger.warn("Read failed", { rpc: StructureWait.name, error: String(error) });
-      return call.fail(Err.INVALID_STATE);
+      const detail = reportReadFailure(this.#host.logger, StructureWait.name, error);
+      return call.fail(Err.INVALID_STATE, detail);
     }
     if (this.#waiting >= WAITING_MAX) {
       return call.fail(Err.BUSY, "Too many requests are blocked on keys");

@@ -25,6 +25,7 @@ import {
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
 import { type Admission, type ReadNeeds, refusable } from "../../requests/admission.ts";
+import { readFailureDetail } from "../../requests/read_failure.ts";
 
 type BatchRequest = RequestOf<typeof TransactionBatchRead>;
 type Query = BatchRequest["queries"][number];
@@ -96,7 +97,7 @@ function read(
     } catch (error) {
       // The engine reports its own failures, and a corrupt replica is about to be replaced.
       reportFailure("transaction_read", error, [(one) => one instanceof EngineError]);
-      call.fail(Err.INVALID_STATE);
+      call.fail(Err.INVALID_STATE, readFailureDetail(error));
     }
   });
 }
