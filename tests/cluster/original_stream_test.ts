@@ -94,12 +94,14 @@ Deno.test("the writes of a cluster of Apache Pegasus arrive while the table is s
       await ship(sender, [...first, ...source.write(600)]);
       assert.deepEqual(sorted(await rowsOf(client)), sorted(source.rows));
 
-      const more = source.write(1500);
-      const shipping = ship(sender, more);
+      const [{ primary }] = await cluster.probe.configs(TABLE);
+      const victim = cluster.running().find((name) => cluster.addressOf(name) === primary);
+      const shipping = ship(sender, source.write(1200));
       await client.admin.splitTable(TABLE, "start");
-      await cluster.kill("r1");
-      await shipping;
-      await cluster.start("r1");
+      await cluster.kill(victim);
+      // These writes meet the dead primary even if the earlier ones have all arrived.
+      await Promise.all([shipping, ship(sender, source.write(300))]);
+      await cluster.start(victim);
       const isSplit = async () =>
         (await client.admin.splitTable(TABLE, "query")).partitionCount === 4;
       await waitFor("the table is split", () => isSplit().catch(() => false), {

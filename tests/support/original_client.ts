@@ -362,6 +362,9 @@ export class OriginalClient {
     request: Q,
     response: Kind<A>,
   ): Promise<Answer<A>> {
+    if (this.#socket.destroyed) {
+      return Promise.reject(new Error("The server has closed the connection"));
+    }
     const id = ++this.#lastId;
     const done = Promise.withResolvers<Answer<unknown>>();
     this.#waiting.set(id, { message, response, done });
