@@ -51,6 +51,8 @@ async function flushDuringShortage(engine): Promise<void> {
 }
 
 async function story(root: string): Promise<void> {
+  // A server registers its signal listeners at startup. Otherwise Deno creates its signal pipe later, and panics if it cannot.
+  Deno.addSignalListener("SIGTERM", () => Deno.exit(143));
   const isTold = (error: unknown) =>
     (error instanceof FilesError || error instanceof EngineError) && error.kind === "noFile" &&
     /too many open files.*raise the open file limit/i.test(error.message);

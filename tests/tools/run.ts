@@ -141,6 +141,8 @@ async function main(): Promise<number> {
   const parallel = Number(
     flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 2),
   );
+  // Otherwise every process that a test starts asks Deno's download server for the latest version.
+  Deno.env.set("DENO_NO_UPDATE_CHECK", "1");
   const interruption = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, () => interruption.abort(SIGNAL_EXIT_CODES[signal]));
