@@ -243,6 +243,8 @@ function attempt<T>(verb: string, path: string, action: () => T): T {
 function toFilesError(verb: string, path: string, error: unknown): FilesError {
   const text = messageOf(error);
   const code = (error as { code?: unknown } | null)?.code;
+  // Deno duplicates the file descriptor for a background sync. If it cannot, it refuses other calls until the sync ends.
+  const isHeldBySync = error instanceof Deno.errors.Busy && code === undefined;
   const kind = error instanceof Deno.errors.NotFound
     ? "notFound"
     : error instanceof Deno.errors.AlreadyExists
@@ -251,7 +253,7 @@ function toFilesError(verb: string, path: string, error: unknown): FilesError {
     ? "noSpace"
     : verb === "read" && code === "EIO"
     ? "damaged"
-    : code === "EMFILE" || code === "ENFILE"
+    : code === "EMFILE" || code === "ENFILE" || isHeldBySync
     ? "noFile"
     : "io";
   const advice = kind === "noFile" ? `; ${RAISE_FILE_LIMIT}` : "";

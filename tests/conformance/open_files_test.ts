@@ -50,6 +50,19 @@ async function flushDuringShortage(engine): Promise<void> {
   assert.equal(Deno.readDirSync, list);
 }
 
+/** A private log writes to its segment while a sync of that segment is running. */
+async function writeDuringSync(path: string): Promise<void> {
+  const file = diskFiles.open(path, "create");
+  const giveBack = takeAll();
+  const syncing = file.sync();
+  assert.throws(() => file.write(new Uint8Array([7]), 0), { kind: "noFile" });
+  await syncing;
+  file.write(new Uint8Array([7]), 0);
+  giveBack();
+  file.close();
+  assert.deepEqual(diskFiles.readFile(path), new Uint8Array([7]));
+}
+
 async function story(root: string): Promise<void> {
   // A server registers its signal listeners at startup. Otherwise Deno creates its signal pipe later, and panics if it cannot.
   Deno.addSignalListener("SIGTERM", () => Deno.exit(143));
@@ -60,6 +73,7 @@ async function story(root: string): Promise<void> {
     ({ type: "put", key: new Uint8Array([i]), value: new Uint8Array(10_000) }) as const;
   const path = `${root}/file`;
   await diskFiles.writeFileAtomic(path, new Uint8Array([1]));
+  await writeDuringSync(`${root}/log`);
   const engine = await openLevelEngine(`${root}/a`, { writeBufferBytes: 64 * 1024 });
   let logged = "";
   const write = (line) => logged += line;
