@@ -24,6 +24,7 @@ const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover
 
 /** `--quick` leaves these slow files to the nightly run. */
 export const SLOW: readonly string[] = [
+  "tests/cluster/duplication_test.ts",
   "tests/cluster/long_calls_test.ts",
   "tests/cluster/manual_test.ts",
   "tests/cluster/migration_test.ts",
@@ -41,11 +42,13 @@ export const SLOW: readonly string[] = [
   "tests/external/manual_operations_test.ts",
   "tests/external/packaging/examples_test.ts",
   "tests/external/packaging/install_test.ts",
+  "tests/external/packaging/node_codecs_test.ts",
   "tests/external/redis_slots_test.ts",
   "tests/external/s3_servers_test.ts",
   "tests/integration/big_row_test.ts",
   "tests/integration/region_driver_test.ts",
   "tests/integration/sim_regions_test.ts",
+  "tests/integration/structures_test.ts",
 ];
 
 /** This test can wait two minutes for retries, so it starts first. */
