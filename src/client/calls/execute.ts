@@ -231,8 +231,8 @@ export class Executor {
   #entersLane(call: AnyCall, now: number): boolean {
     // Steps of transactions do not wait, because others may be waiting for their locks.
     if (call.lane !== undefined || !call.isOrdered) return true;
-    const lane = call.table.laneTo(call.address);
     call.laneBytes ||= (call.spec.bytes?.(call.request) ?? 0) + WRITE_OVERHEAD_BYTES;
+    const lane = call.table.laneTo(call.address, call.laneBytes);
     if (lane.enter(call, now)) return true;
     call.error = Err.BUSY;
     call.detail = OVERLOADED;
