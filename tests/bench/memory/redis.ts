@@ -1,6 +1,7 @@
 // Runs the Redis loads through an embedded and a separate gateway, with every process in a memory cgroup, while a small client
-// measures its latency.
+// measures its latency. A Redis server without a memory limit gets the same loads.
 
+import { startRedis } from "../../../roles/tools/bench/peers/redis_servers.ts";
 import { withCluster } from "../../support/harness.ts";
 import { ControlGroup } from "./control_group.ts";
 import { withRole } from "./forwarders.ts";
@@ -8,7 +9,7 @@ import { DEFAULT_SETTINGS } from "./load.ts";
 import { OutcomeClient } from "./redis_client.ts";
 import { DATA, REDIS_LOADS } from "./redis_loads.ts";
 
-export const GATEWAYS = ["embedded", "separate"];
+export const GATEWAYS = ["embedded", "separate", "redis"];
 
 /** What is measured. */
 export interface RedisPlan {
@@ -48,7 +49,7 @@ async function measure(name: string, address: string, small: Worker): Promise<st
   const counts = [...Map.groupBy(outcomes, (outcome) => outcome)]
     .map(([outcome, { length }]) => `${length} ${outcome}`);
   return `${counts.join(", ")} in ${seconds} s; ` +
-    `small client: median ${ms(0.5)} ms, worst ${ms(1)} ms, ${errors} errors`;
+    `small client: median ${ms(0.5)} ms, P95 ${ms(0.95)} ms, worst ${ms(1)} ms, ${errors} errors`;
 }
 
 /** Prints a line for each load and gateway. @returns Whether no process was killed. */
@@ -61,16 +62,24 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
   const takePeaks = () => [...groups].map(([name, group]) => `${name} ${group.takePeak()}`);
   const small = new Worker(new URL("redis_small_client.ts", import.meta.url), { type: "module" });
   const redis = { "redis-tables": "t", "redis-timeout": `${plan.timeoutSeconds}s` };
+  const peer = plan.gateways.includes("redis") ? await startRedis("single") : undefined;
+  if (peer !== undefined) console.log(peer.description);
   const runAll = async (embedded: string, separate: string) => {
+    const addresses = { embedded, separate, redis: peer?.addresses[0] };
     const written = new Set<string>();
     for (const name of plan.loads) {
       const { reads } = REDIS_LOADS[name]!;
-      if (reads !== undefined && !written.has(reads)) await write(embedded, DATA[reads]());
+      if (reads !== undefined && !written.has(reads)) {
+        for (const address of [embedded, ...peer?.addresses ?? []]) {
+          await write(address, DATA[reads]());
+        }
+      }
       written.add(reads ?? "");
       for (const gateway of plan.gateways) {
         takePeaks();
-        const result = await measure(name, gateway === "embedded" ? embedded : separate, small);
-        console.log(`${name}, ${gateway}: peaks ${takePeaks().join(", ")} MiB; ${result}`);
+        const result = await measure(name, addresses[gateway], small);
+        const peaks = gateway === "redis" ? "" : `peaks ${takePeaks().join(", ")} MiB; `;
+        console.log(`${name}, ${gateway}: ${peaks}${result}`);
         if (kills() > 0) return;
       }
     }
@@ -91,6 +100,7 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
     return kills() === 0;
   } finally {
     small.terminate();
+    await peer?.stop();
     console.log(`OOM kills: ${kills()}`);
     for (const group of groups.values()) group.close();
   }
