@@ -13,8 +13,15 @@ import type { ReplicaState } from "../state.ts";
 const SCAN_BYTES = 1024;
 const SEED = 0x811c9dc5;
 
-/** Hashes of the keys in each body that was asked before, for as long as the body is there. */
-const hashes = new WeakMap<Uint8Array, Set<number>>();
+interface BodyIndex {
+  /** Four numbers per operation, from {@link readPlaces}. */
+  readonly places: Int32Array;
+  /** For each hash of a key, the offset of its last operation in `places`. */
+  readonly newest: Map<number, number>;
+}
+
+/** A large body is indexed at its first lookup. */
+const indexes = new WeakMap<Uint8Array, BodyIndex>();
 
 /** The writes in flight as seen by an operation that must know a row's newest value. */
 export class PendingWrites implements PendingView {
@@ -33,8 +40,7 @@ export class PendingWrites implements PendingView {
     const hash = hashBytes(key, 0, key.length, SEED);
     for (let decree = list.maxPrepared; decree > applied; decree--) {
       const { body } = list.get(decree)!.mutation;
-      if (body.length > SCAN_BYTES && !hashesOf(body).has(hash)) continue;
-      const found = newestIn(body, key);
+      const found = newestIn(body, key, hash);
       if (found !== undefined) return found;
     }
     return undefined;
@@ -74,8 +80,7 @@ function groupsOf(body: Uint8Array): Map<number, number[]> {
   let known = groups.get(body);
   if (known !== undefined) return known;
   groups.set(body, known = new Map());
-  const places: number[] = [];
-  readPlaces(body, places);
+  const places = placesOf(body);
   for (let i = 0; i < places.length; i += 4) {
     const group = hashOfGroup(body, places[i]!);
     let own = known.get(group);
@@ -85,23 +90,30 @@ function groupsOf(body: Uint8Array): Map<number, number[]> {
   return known;
 }
 
-function hashesOf(body: Uint8Array): Set<number> {
-  let known = hashes.get(body);
-  if (known !== undefined) return known;
-  hashes.set(body, known = new Set());
-  const places: number[] = [];
-  readPlaces(body, places);
+function indexOf(body: Uint8Array): BodyIndex {
+  let index = indexes.get(body);
+  if (index !== undefined) return index;
+  const places = placesOf(body);
+  indexes.set(body, index = { places: new Int32Array(places), newest: new Map() });
   for (let i = 0; i < places.length; i += 4) {
-    known.add(hashBytes(body, places[i]!, places[i + 1]!, SEED));
+    index.newest.set(hashBytes(body, places[i]!, places[i + 1]!, SEED), i);
   }
-  return known;
+  return index;
 }
 
-/** What a body leaves of a row: its value, null if it is removed, undefined if the body says nothing of it. */
-function newestIn(body: Uint8Array, key: Uint8Array): Uint8Array | null | undefined {
+function placesOf(body: Uint8Array): number[] {
   const places: number[] = [];
   readPlaces(body, places);
-  for (let i = places.length - 4; i >= 0; i -= 4) {
+  return places;
+}
+
+/** The value that a body gives a row: null if it deletes the row, and undefined if it does not change it. */
+function newestIn(body: Uint8Array, key: Uint8Array, hash: number): Uint8Array | null | undefined {
+  const index = body.length > SCAN_BYTES ? indexOf(body) : undefined;
+  const places = index?.places ?? placesOf(body);
+  // With an index, the search ends at its first operation unless two keys have the same hash.
+  const start = index === undefined ? places.length - 4 : index.newest.get(hash) ?? -1;
+  for (let i = start; i >= 0; i -= 4) {
     if (!isAt(body, places[i]!, places[i + 1]!, key)) continue;
     const [valueAt, length] = [places[i + 2]!, places[i + 3]!];
     return length === REMOVED ? null : body.subarray(valueAt, valueAt + length);

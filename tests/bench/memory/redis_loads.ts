@@ -138,6 +138,14 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     reads: "sorted",
     run: each(5, (i) => command("ZUNIONSTORE", `{z}out${i}`, 2, "{z}a", "{z}b")),
   },
+  rewrites: {
+    // Each command reads the members that the one before it is still writing.
+    run: clients(3, (client, i) => {
+      const names = times(5, (j) => members("r", j)).flat();
+      const write = (round) => command("HSET", "fields", ...names.flatMap((m) => [m, i + round]));
+      return inSequence(client, times(3, write));
+    }),
+  },
   keys: { reads: "keys", run: each(5, () => command("KEYS", "*session*")) },
   "script-keys": {
     reads: "keys",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { utf8 } from "../../../../src/base/bytes.ts";
+import { hashBytes, utf8 } from "../../../../src/base/bytes.ts";
 import { PendingWrites } from "../../../../src/replication/writes/pending_writes.ts";
 import type { ReplicaState } from "../../../../src/replication/state.ts";
 import { type BodyOp, encodeBody } from "../../../../src/schema/mutation_body.ts";
@@ -50,4 +50,28 @@ Deno.test("A pending put is reported even behind a delete, and a delete alone is
   assert.equal(inFlight([[put], [remove]], 0).hasPut(key), true);
   assert.equal(inFlight([[put, remove]], 0).hasPut(key), true);
   assert.equal(inFlight([[put], [remove, member]], 1).hasPut(key), false);
+});
+
+Deno.test("A lookup in a large mutation reads only its own key", () => {
+  const ops = Array.from({ length: 500 }, (_, i) => ({ key: utf8(`k${i}`), value: utf8(`v${i}`) }));
+  const bytes = encodeBody([], ops);
+  let reads = 0;
+  const body = new Proxy(bytes, {
+    get: (_, name) => (reads++, name === "subarray" ? bytes.subarray.bind(bytes) : bytes[name]),
+  });
+  const list = { maxPrepared: 1, get: () => ({ mutation: { body } }) };
+  const pending = new PendingWrites({ list, applied: 0 });
+  pending.lookup(utf8("absent"));
+  reads = 0;
+  assert.deepEqual(pending.lookup(utf8("k0")), utf8("v0"));
+  assert.ok(reads < 20, `${reads} reads`);
+});
+
+Deno.test("Keys with the same hash keep their own values", () => {
+  const [first, second] = ["costarring", "liquid"].map(utf8);
+  const hash = (key) => hashBytes(key, 0, key.length, 0x811c9dc5);
+  assert.equal(hash(first), hash(second));
+  const ops = [first, second].map((key, i) => ({ key, value: new Uint8Array(2000).fill(i) }));
+  for (const { key, value } of ops) assert.deepEqual(inFlight([ops], 0).lookup(key), value);
+  assert.equal(inFlight([ops.slice(1)], 0).lookup(first), undefined);
 });
