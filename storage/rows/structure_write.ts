@@ -114,6 +114,7 @@ function writeSource(
         if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
       }
       pending.within(from, to, take);
+      return places.length;
     },
     ranges: state.engine.kept,
     want,

@@ -42,6 +42,25 @@ async function manyKeys(redis) {
   await assert.rejects(redis.msetnx(tooMany), /100000 keys/);
 }
 
+/** The second round finds the rows of the first one in the database. */
+async function repeatedRanges(redis) {
+  const run = async (count, commandsOf) => {
+    const commands = Array.from({ length: count }, (_, i) => commandsOf(i)).flat();
+    return (await redis.multi(commands).exec()).map(([error, reply]) => error ?? reply);
+  };
+  const members = keysOf("member", 3000);
+  for (const round of [0, 1]) {
+    for (const keys of [["log"], ["log:a", "log:b"]]) {
+      await run(2000, (i) => keys.map((key) => ["xadd", key, "maxlen", 1000, "*", round, i]));
+      const [[, oldest]] = await redis.xrange(keys.at(-1), "-", "+", "count", 1);
+      assert.deepEqual(oldest, [`${round}`, "1000"]);
+    }
+    await redis.zadd("queue", members.flatMap((member, i) => [i, member]));
+    const popped = await run(2500, () => [["zpopmin", "queue"]]);
+    assert.deepEqual(popped.map(([member]) => member), members.slice(0, 2500));
+  }
+}
+
 async function largeValues(redis) {
   const value = Buffer.alloc(16 * MIB, "0123456789abcdefg");
   assert.equal(await redis.set("string", value), "OK");
@@ -119,6 +138,8 @@ Deno.test("Large transactions and values through a gateway", (test) =>
     try {
       await test.step("MULTI, MSET and scripts take 10,000 keys and 16 MiB", () =>
         manyKeys(single));
+      await test.step("MULTI takes thousands of pops and capped appends on one key", () =>
+        repeatedRanges(single));
       await test.step("Strings and elements of 16 MiB work, and larger ones get an error", () =>
         largeValues(double));
       await test.step("Large transactions stay atomic beside small ones while a server is killed", () =>

@@ -32,6 +32,13 @@ function neighboursOf({ from, to }: WantedRows, count: number): readonly WantedR
   ].filter((range) => compareBytes(range.from, range.to) < 0);
 }
 
+/** Whether a range has the start of another, reaches at least as far, and needs at least half as many rows. */
+function extendsRange(range: WantedRows, other: WantedRows): boolean {
+  if (range.reverse !== other.reverse || 2 * range.count < other.count) return false;
+  const [from, to] = [compareBytes(range.from, other.from), compareBytes(range.to, other.to)];
+  return range.reverse ? to === 0 && from <= 0 : from === 0 && to >= 0;
+}
+
 /** The state that a request keeps from one attempt to the next. Its deadline is that of its call. */
 export class PendingRequest {
   /** Starts the next attempt. */
@@ -88,7 +95,12 @@ export class MissingRows {
     return false;
   }
 
-  readonly want = (range: WantedRows): void => void this.#ranges.push(range);
+  /** A sliding window asks for ever longer ranges with the same start, of which only the longest is loaded. */
+  readonly want = (range: WantedRows): void => {
+    const at = this.#ranges.findLastIndex((earlier) => extendsRange(range, earlier));
+    if (at < 0) this.#ranges.push(range);
+    else this.#ranges[at] = { ...range, count: Math.max(range.count, this.#ranges[at]!.count) };
+  };
 
   /** Whether the evaluation has to stop for a row that is only on disk. False if the row was fetched before. */
   readonly mustFetch = (key: Uint8Array): boolean => {

@@ -31,11 +31,17 @@ import {
   type WrittenKey,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
+import { type Changed, RangeCache, type RawRow, type RowRange } from "./range_cache.ts";
 import { array, encodeReply, NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 
-/** What each earlier change of the request adds to the cost of a range. */
+/** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
 const STEPS_PER_CHANGE = 3;
+const UNCACHED_RANGES = 2;
+/** A range with fewer uncommitted changes is cheap to merge again. */
+const KEPT_CHANGES_MIN = 8;
+/** Sorting and merging this many changes takes about as long as {@link LONG_STEPS}. */
+const LONG_CHANGES = 10_000;
 /** After this many steps the event loop runs before the next request. */
 const LONG_STEPS = 200_000;
 /** A request, or a command of a pipeline, needs a turn to exceed this many steps. */
@@ -61,16 +67,7 @@ const EPOCH_US = BigInt(EPOCH_2016_SECONDS) * 1_000_000n;
 /** For raw keys, of which a large command needs tens of thousands. */
 const slab = new ByteSlab();
 
-/** A raw key and its stored value. */
-export type RawRow = readonly [Uint8Array, Uint8Array];
-
-/** The first `count` rows of one hash key between two raw keys. `to` is exclusive. */
-export interface RowRange {
-  readonly from: Uint8Array;
-  readonly to: Uint8Array;
-  readonly reverse: boolean;
-  readonly count: number;
-}
+export type { RawRow, RowRange };
 
 /** The rows of a range that are in memory. `edge` is where they end if the rest is not. */
 export interface LoadedRange {
@@ -84,7 +81,7 @@ export interface RowSource {
   mustLoad(key: Uint8Array): boolean;
   /** The newest value of a row, even if it has expired. */
   get(key: Uint8Array): Uint8Array | undefined;
-  /** The same for a row that cannot have existed before this request. */
+  /** The same for a row that this request has written, or that cannot have existed before it. */
   getNew(key: Uint8Array): Uint8Array | undefined;
   /** Committed ranges; `undefined` if the source has none. */
   readonly ranges: {
@@ -97,7 +94,7 @@ export interface RowSource {
   /**
    * Lists the uncommitted changes in a range, the newest first; `null` = deleted.
    *
-   * @returns The steps that this took, if they are not those of a search through all changes of the request.
+   * @returns The steps to charge for the search.
    */
   changesIn(
     from: Uint8Array,
@@ -191,6 +188,11 @@ export class EvaluationContext implements Scene {
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
   #changes = 0;
+  #rangeReads = 0;
+  /** Uncommitted changes that were merged into ranges, including those of other requests. */
+  #mergedChanges = 0;
+  /** By the raw key of the head. */
+  #caches: Map<string, RangeCache> | undefined;
   /** The steps beyond which the evaluation needs a turn; `Infinity` once it has one. */
   #pacedFrom = UNPACED_STEPS_MAX;
 
@@ -235,7 +237,7 @@ export class EvaluationContext implements Scene {
       this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
       return replies;
     } catch (error) {
-      this.#source.undo(start);
+      this.#undo(start);
       // Whatever commands did without their rows is meaningless.
       if (this.#misses > 0) return undefined;
       if (!(error instanceof TooMuchWork) || calls.length > 1 || isTransaction) throw error;
@@ -282,7 +284,7 @@ export class EvaluationContext implements Scene {
         break;
       }
     }
-    if (this.#misses > 0) return void this.#source.undo(start);
+    if (this.#misses > 0) return void this.#undo(start);
     this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
     return replies;
   }
@@ -304,7 +306,7 @@ export class EvaluationContext implements Scene {
     if (reply !== undefined && this.#misses === 0 && wantedListing(reply) === undefined) {
       return this.#undoIfFailed(reply, mark, changedBytes);
     }
-    this.#source.undo(mark);
+    this.#undo(mark);
     this.changedBytes = changedBytes;
     return undefined;
   }
@@ -318,7 +320,7 @@ export class EvaluationContext implements Scene {
   #undoIfFailed(reply: Reply, mark: number, changedBytes: number): Reply {
     // An error that a script has returned keeps its writes, unless it makes the gateway run the script again.
     if (reply.kind === "error" && (reply.isDone !== true || wantedListing(reply) !== undefined)) {
-      this.#source.undo(mark);
+      this.#undo(mark);
       this.changedBytes = changedBytes;
     }
     return reply;
@@ -344,7 +346,7 @@ export class EvaluationContext implements Scene {
 
   /** Whether other requests were delayed noticeably. */
   get isLong(): boolean {
-    return this.steps > LONG_STEPS;
+    return this.steps > LONG_STEPS || this.#mergedChanges > LONG_CHANGES;
   }
 
   view(hashKey: Uint8Array): KeyView {
@@ -427,6 +429,7 @@ export class EvaluationContext implements Scene {
       const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
       throw isAlone ? new Refusal(`ERR ${text}`) : new TooMuchWork(text);
     }
+    this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
     if (value === undefined) return this.#source.remove(key);
     const generation = this.#created && generationOf(sortKey);
     if (generation !== undefined && this.#created!.has(generation)) {
@@ -443,11 +446,15 @@ export class EvaluationContext implements Scene {
     if (compareBytes(from, to) >= 0) return [];
     const ranges = this.#isNew(sortKey) ? NO_ROWS : this.#source.ranges;
     if (ranges === undefined) throw new Refusal("ERR this server cannot read ranges");
-    const changed: Changed[] = [];
-    const steps = this.#source.changesIn(from, to, (key, value) => changed.push([key, value]));
-    this.pay(steps ?? this.#changes * STEPS_PER_CHANGE);
-    // The sort is stable, so the newest change of a row stays first.
-    changed.sort(([a], [b]) => reverse ? compareBytes(b, a) : compareBytes(a, b));
+    const cache = having === undefined ? this.#cacheOf(from, sortKey) : undefined;
+    const cached = cache?.find(range);
+    if (cached !== undefined) return cached;
+    if (cache?.isMissing(range) === true) return this.#missRange();
+    const changed = cache?.search(from, to) ?? this.#searchChanges(from, to);
+    if (reverse) changed.reverse();
+    // The changes of other requests take time too, but must not make this one exceed its limit.
+    this.pay(Math.min(changed.length, this.#changes) * STEPS_PER_CHANGE);
+    this.#mergedChanges += changed.length;
     let [skipped, skippedBytes] = [0, 0];
     const found = new MergedRows(changed, reverse, (stored) => {
       if (having === undefined || hasValue(stored, having)) return this.#isExpired(stored);
@@ -455,27 +462,69 @@ export class EvaluationContext implements Scene {
       skippedBytes += stored.length - VALUE_HEADER_BYTES;
       return true;
     });
+    const isKept = cache !== undefined && changed.length >= KEPT_CHANGES_MIN;
+    const ahead = isKept ? Math.min(changed.length, cache.demand - count) : 0;
     // Each change may delete a row. If rows are left out for other reasons, the pages double.
-    for (let size = count + changed.length;; size *= 2) {
+    for (let size = count + changed.length + ahead;; size *= 2) {
       const page = Math.min(size, ROWS_READ_MAX);
       const { rows, edge } = ranges.find({ from, to, reverse, count: page });
       this.#pace(this.steps + rows.length * STEPS_PER_ROW);
-      found.add(rows, count);
+      found.add(rows, isKept ? Infinity : count);
       const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
       found.addChanged(last);
+      // From here on, `from` and `to` enclose the part that is not merged.
+      if (reverse) to = last ?? from;
+      else from = edge ?? (last === undefined ? to : behind(last));
       if (found.rows.length >= count || last === undefined) {
         this.pay(skipped * STEPS_PER_ROW + skippedBytes / BYTES_PER_STEP);
-        return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
+        if (!isKept) return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
+        const result = found.rows.slice(0, count);
+        if (reverse) cache.keep({ from: to, to: range.to, rows: found.rows.reverse() });
+        else cache.keep({ from: range.from, to: from, rows: found.rows });
+        return result;
       }
-      if (reverse) to = last;
-      else from = edge ?? behind(last);
       if (edge === undefined) continue;
       this.#source.want({ from, to, reverse, count: count - found.rows.length + changed.length });
-      this.#miss();
-      // A transaction goes on, so that one round of requests serves the ranges of all its keys.
-      if (this.#options.keys === undefined) return [];
-      throw ROWS_MISSING;
+      if (cache !== undefined) cache.missing = range;
+      return this.#missRange();
     }
+  }
+
+  #missRange(): readonly RawRow[] {
+    this.#miss();
+    // A transaction goes on, so that one round of requests serves the ranges of all its keys.
+    if (this.#options.keys === undefined) return [];
+    throw ROWS_MISSING;
+  }
+
+  /** The newest uncommitted change of each row in a range, in key order. */
+  #searchChanges(from: Uint8Array, to: Uint8Array): Changed[] {
+    const changed: Changed[] = [];
+    this.pay(this.#source.changesIn(from, to, (key, value) => changed.push([key, value])) ?? 0);
+    // The sort is stable, so the newest change of a row stays first.
+    return changed.sort(([a], [b]) => compareBytes(a, b))
+      .filter(([key], i) => i === 0 || !equalBytes(key, changed[i - 1]![0]));
+  }
+
+  /** The cache of a row's hash key. The first ranges of an evaluation get none, because most requests read no more. */
+  #cacheOf(key: Uint8Array, sortKey: Uint8Array): RangeCache | undefined {
+    if (++this.#rangeReads <= UNCACHED_RANGES) return undefined;
+    const headKey = headKeyOf(key, sortKey);
+    const name = latin(headKey);
+    const cache = (this.#caches ??= new Map()).get(name) ?? new RangeCache(headKey, {
+      search: (from, to) => this.#searchChanges(from, to),
+      written: (key) => {
+        const stored = this.#source.getNew(key);
+        return stored === undefined || this.#isExpired(stored) ? null : stored;
+      },
+    });
+    this.#caches.set(name, cache);
+    return cache;
+  }
+
+  #undo(mark: number): void {
+    if (this.#source.mark() !== mark) this.#caches = undefined;
+    this.#source.undo(mark);
   }
 
   #miss(): void {
@@ -591,8 +640,9 @@ function isHeadOf(raw: Uint8Array, hashKey: Uint8Array): boolean {
   return true;
 }
 
-/** A row and what it is now; `null` = deleted. */
-type Changed = readonly [Uint8Array, Uint8Array | null];
+function headKeyOf(key: Uint8Array, sortKey: Uint8Array): Uint8Array {
+  return key.subarray(0, key.length - sortKey.length);
+}
 
 /** Rows of the database in their order, with those in their places that are newer. */
 class MergedRows {
@@ -603,7 +653,7 @@ class MergedRows {
   /** So many changes are merged. */
   #merged = 0;
 
-  /** @param changed In the order of the rows; of several on one row the first counts. */
+  /** @param changed One for each row, in the order of the rows. */
   constructor(
     changed: readonly Changed[],
     reverse: boolean,
@@ -650,9 +700,7 @@ class MergedRows {
       const [key, value] = changed[this.#merged]!;
       const order = until === undefined ? -1 : compareBytes(key, until) * (this.#reverse ? -1 : 1);
       if (order > 0) return false;
-      do this.#merged++; while (
-        this.#merged < changed.length && equalBytes(changed[this.#merged]![0], key)
-      );
+      this.#merged++;
       if (value !== null && !this.#isLeftOut(value)) this.rows.push([key, value]);
       if (order === 0) return true;
     }

@@ -297,6 +297,7 @@ class Overlay implements RowSource {
   readonly #changes = new Map<FetchedKey, Map<string, Change>>();
   readonly #undoLog: (() => void)[] = [];
   readonly #requested = new Set<string>();
+  readonly #requestedRanges = new Map<string, { count: number }>();
   #bytes = 0;
 
   constructor(rows: FetchedRows) {
@@ -352,7 +353,13 @@ class Overlay implements RowSource {
     }
     const more = rangeCountAhead(count, known?.count ?? 0);
     if (more > count && this.#rows.readAhead()) wanted.count = more;
-    this.#wantedOf(owner).ranges.push(wanted);
+    // Many commands may lack the same range. It is fetched once, with the most rows that any of them needs.
+    const name = `${latin(from)} ${rangeName(wanted)}`;
+    const same = this.#requestedRanges.get(name);
+    if (same === undefined) {
+      this.#requestedRanges.set(name, wanted);
+      this.#wantedOf(owner).ranges.push(wanted);
+    } else same.count = Math.max(same.count, wanted.count);
     return { rows: [], edge: reverse ? to : from };
   }
 

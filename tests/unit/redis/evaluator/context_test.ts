@@ -151,3 +151,61 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
   }
   assert.ok(equal > 1000 && missing > 100, `${equal} equal, ${missing} without all rows`);
 });
+
+/** A source whose uncommitted changes are a log, the oldest first. */
+function loggingSource(find, log): RowSource {
+  return {
+    ranges: { find },
+    want: () => {},
+    getNew: (key) => log.findLast(([other]) => compareBytes(key, other) === 0)[1] ?? undefined,
+    put: (key, value, expireTs) => log.push([key, encodeValue(value, expireTs, 0)]),
+    remove: (key) => log.push([key, null]),
+    mark: () => log.length,
+    undo: (mark) => log.length = mark,
+    changesIn: (from, to, take) => {
+      for (const [key, value] of log.toReversed()) {
+        if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
+      }
+    },
+  };
+}
+
+Deno.test("ranges: repeated reads see every write, expiry and undo between them", () => {
+  const chance = new Prng("repeated ranges");
+  let reads = 0;
+  for (let round = 0; round < 600; round++) {
+    const names = new Set(Array.from({ length: chance.below(60) }, () => chance.below(NAMES)));
+    const find = memoryOf(names, chance.chance(0.3) ? chance.below(NAMES) : undefined);
+    let model = new Map([...names].map((name) => [name, 0]));
+    const results = [];
+    const write = (view) => {
+      const [name, value, kind] = [chance.below(NAMES), chance.below(256), chance.below(5)];
+      // An expiry time of 1 is in the past.
+      if (kind < 3) view.put(sortKey(name), new Uint8Array([value]), kind === 2 ? 1 : 0);
+      else view.remove(sortKey(name));
+      if (kind < 2) model.set(name, value);
+      else model.delete(name);
+    };
+    const read = (view) => {
+      const from = chance.chance(0.5) ? 0 : chance.below(NAMES);
+      const to = chance.chance(0.5) ? NAMES : chance.below(NAMES + 1);
+      const [reverse, count] = [chance.chance(0.5), 1 + chance.below(chance.chance(0.7) ? 2 : 30)];
+      const found = view.range(sortKey(from), sortKey(to), reverse, count)
+        .map((row) => [row.sortKey[1], row.value[0]]);
+      const expected = [...model].filter(([name]) => name >= from && name < to)
+        .sort(([a], [b]) => reverse ? b - a : a - b).slice(0, count);
+      results.push([found, expected]);
+    };
+    sceneOf(loggingSource(find, []), (scene) => {
+      const [view, before] = [scene.view(HASH_KEY), new Map(model)];
+      for (let n = chance.chance(0.005) ? 300 : chance.below(3); n > 0; n--) write(view);
+      read(view);
+      if (chance.chance(0.97)) return { kind: "nil" };
+      model = before;
+      return { kind: "error", text: "ERR undone" };
+    }).run(Array(60).fill({ name: "step", args: [] }));
+    for (const [found, expected] of results) assert.deepEqual(found, expected, `round ${round}`);
+    reads += results.length;
+  }
+  assert.ok(reads > 25_000, `${reads} reads`);
+});
