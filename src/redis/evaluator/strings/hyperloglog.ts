@@ -2,7 +2,7 @@
 // own format, so that it can be copied from there and back: "HYLL", the encoding, and 16384 registers. Each keeps the longest
 // run of zeros among the hashes that belong to it.
 
-import { compareBytes, utf8 } from "../../../base/bytes.ts";
+import { compareBytes, concatBytes, utf8 } from "../../../base/bytes.ts";
 import { ALL_KEYS, type Args, type Command, commandsOf, Refusal, type Scene } from "../command.ts";
 import { integer, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
@@ -32,19 +32,34 @@ const VALUE_RUN_MAX = 4;
 
 const CORRUPT = "INVALIDOBJ Corrupted HLL object detected";
 
-/** Registers of a stored value. @throws {Refusal} If it is none */
-function decode(stored: Uint8Array): Uint8Array {
+/** @throws {Refusal} If the value is not a HyperLogLog. */
+function isDense(stored: Uint8Array): boolean {
   const isOurs = stored.length >= HEADER_BYTES && stored[4]! <= SPARSE &&
     compareBytes(stored.subarray(0, 4), MAGIC) === 0 &&
     (stored[4] === SPARSE || stored.length === DENSE_BYTES);
   if (!isOurs) throw new Refusal("WRONGTYPE Key is not a valid HyperLogLog string value.");
+  return stored[4] === DENSE;
+}
+
+function getRegister(dense: Uint8Array, index: number): number {
+  const bit = index * REGISTER_BITS;
+  const at = HEADER_BYTES + (bit >> 3);
+  return ((dense[at]! | ((dense[at + 1] ?? 0) << 8)) >> (bit & 7)) & 63;
+}
+
+function setRegister(dense: Uint8Array, index: number, value: number): void {
+  const bit = index * REGISTER_BITS;
+  const at = HEADER_BYTES + (bit >> 3);
+  const flipped = (getRegister(dense, index) ^ value) << (bit & 7);
+  dense[at]! ^= flipped & 0xff;
+  if (flipped > 0xff) dense[at + 1]! ^= flipped >> 8;
+}
+
+/** Registers of a stored value. @throws {Refusal} If it is none */
+function decode(stored: Uint8Array): Uint8Array {
   const registers = new Uint8Array(REGISTERS);
-  if (stored[4] === DENSE) {
-    for (let i = 0; i < REGISTERS; i++) {
-      const bit = i * REGISTER_BITS;
-      const at = HEADER_BYTES + (bit >> 3);
-      registers[i] = ((stored[at]! | ((stored[at + 1] ?? 0) << 8)) >> (bit & 7)) & 63;
-    }
+  if (isDense(stored)) {
+    for (let i = 0; i < REGISTERS; i++) registers[i] = getRegister(stored, i);
     return registers;
   }
   let next = 0;
@@ -68,17 +83,11 @@ function encode(registers: Uint8Array): Uint8Array {
   const sparse = sparseBytes(registers);
   if (sparse !== undefined) {
     header[4] = SPARSE;
-    return new Uint8Array([...header, ...sparse]);
+    return concatBytes([header, new Uint8Array(sparse)]);
   }
   const stored = new Uint8Array(DENSE_BYTES);
   stored.set(header);
-  for (let i = 0; i < REGISTERS; i++) {
-    const bit = i * REGISTER_BITS;
-    const at = HEADER_BYTES + (bit >> 3);
-    const value = registers[i]! << (bit & 7);
-    stored[at]! |= value & 0xff;
-    if (value > 0xff) stored[at + 1]! |= value >> 8;
-  }
+  for (let i = 0; i < REGISTERS; i++) setRegister(stored, i, registers[i]!);
   return stored;
 }
 
@@ -123,8 +132,8 @@ function hashOf(element: Uint8Array): bigint {
   return hash ^ (hash >> 47n);
 }
 
-/** @returns Whether it was news. */
-function see(registers: Uint8Array, element: Uint8Array): boolean {
+/** The register of an element, and the least value that it has once the element is added. */
+function registerOf(element: Uint8Array): { readonly index: number; readonly run: number } {
   const hash = hashOf(element);
   const index = Number(hash & BigInt(REGISTERS - 1));
   let rest = hash >> BigInt(INDEX_BITS);
@@ -133,9 +142,32 @@ function see(registers: Uint8Array, element: Uint8Array): boolean {
     rest >>= 1n;
     run++;
   }
-  if (registers[index]! >= run) return false;
-  registers[index] = run;
-  return true;
+  return { index, run };
+}
+
+/** Adds elements without decoding the other registers. @returns `undefined` if nothing changes. */
+function addDense(stored: Uint8Array, elements: Args): Uint8Array | undefined {
+  let changed: Uint8Array | undefined;
+  for (const element of elements) {
+    const { index, run } = registerOf(element);
+    if (getRegister(changed ?? stored, index) >= run) continue;
+    setRegister(changed ??= new Uint8Array(stored), index, run);
+    changed[HEADER_BYTES - 1]! |= NO_COUNT;
+  }
+  return changed;
+}
+
+/** Adds elements to a sparse or new value. @returns `undefined` if nothing changes. */
+function addSparse(stored: Uint8Array | undefined, elements: Args): Uint8Array | undefined {
+  const registers = stored === undefined ? new Uint8Array(REGISTERS) : decode(stored);
+  let isChanged = stored === undefined;
+  for (const element of elements) {
+    const { index, run } = registerOf(element);
+    if (registers[index]! >= run) continue;
+    registers[index] = run;
+    isChanged = true;
+  }
+  return isChanged ? encode(registers) : undefined;
 }
 
 /** The estimate of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), which needs no corrections. */
@@ -175,12 +207,11 @@ function tau(share: number): number {
 function add(scene: Scene, [name, ...elements]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.of("string");
-  const registers = head === undefined ? new Uint8Array(REGISTERS) : decode(head.value);
-  let isNews = head === undefined;
-  for (const element of elements) if (see(registers, element)) isNews = true;
-  if (!isNews) return integer(0);
-  const expireMs = head?.expireMs ?? key.newExpiry();
-  key.put({ type: "string", expireMs, value: encode(registers) });
+  const value = head !== undefined && isDense(head.value)
+    ? addDense(head.value, elements)
+    : addSparse(head?.value, elements);
+  if (value === undefined) return integer(0);
+  key.put({ type: "string", expireMs: head?.expireMs ?? key.newExpiry(), value });
   return integer(1);
 }
 
