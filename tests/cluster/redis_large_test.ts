@@ -61,6 +61,24 @@ async function repeatedRanges(redis) {
   }
 }
 
+async function repeatedRewrites(redis) {
+  await redis.setbit("bloom", 8 * MIB, 1);
+  const bits = Array.from({ length: 40 }, (_, i) => ["setbit", "bloom", i % 20, i < 20 ? 1 : 0]);
+  const results = await redis.multi([...bits, ["setbit", "bloom", 99, 1]]).exec();
+  assert.equal(results.map(([, bit]) => bit).join(""), `${"0".repeat(20)}${"1".repeat(20)}0`);
+  const script = "for i = 1, 30 do redis.call('setbit', KEYS[1], i, 1) end";
+  await redis.multi().setbit("bloom", 98, 1).eval(`${script} error('late')`, 1, "bloom").exec();
+  assert.equal(await redis.bitcount("bloom"), 3);
+  await redis.eval(script, 1, "bloom");
+  assert.equal(await redis.bitcount("bloom"), 33);
+
+  const users = keysOf("user", 6000);
+  await redis.pfadd("at once", users);
+  await redis.pfadd("visitors", users.slice(0, 3000));
+  await redis.multi(users.slice(3000).map((user) => ["pfadd", "visitors", user])).exec();
+  assert.deepEqual(await redis.getBuffer("visitors"), await redis.getBuffer("at once"));
+}
+
 async function largeValues(redis) {
   const value = Buffer.alloc(16 * MIB, "0123456789abcdefg");
   assert.equal(await redis.set("string", value), "OK");
@@ -140,6 +158,8 @@ Deno.test("Large transactions and values through a gateway", (test) =>
         manyKeys(single));
       await test.step("MULTI takes thousands of pops and capped appends on one key", () =>
         repeatedRanges(single));
+      await test.step("MULTI and scripts may rewrite a large value many times", () =>
+        repeatedRewrites(single));
       await test.step("Strings and elements of 16 MiB work, and larger ones get an error", () =>
         largeValues(double));
       await test.step("Large transactions stay atomic beside small ones while a server is killed", () =>

@@ -37,6 +37,8 @@ import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 
 /** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
 const STEPS_PER_CHANGE = 3;
+/** Rewrites of shorter values are not tracked. */
+const REWRITE_BYTES_MIN = 1024;
 const UNCACHED_RANGES = 2;
 /** A range with fewer uncommitted changes is cheap to merge again. */
 const KEPT_CHANGES_MIN = 8;
@@ -109,6 +111,8 @@ export interface RowSource {
   /** A savepoint for {@link undo}. */
   mark(): number;
   undo(mark: number): void;
+  /** The changes since `mark` will be undone only together with all those since `outer`. */
+  release?(mark: number, outer: number): void;
 }
 
 /** The random seed of a request. It outlives an evaluation, so that the next one needs the same rows. */
@@ -142,7 +146,10 @@ export class TooMuchWork extends Error {
   override readonly name = "TooMuchWork";
 }
 
-/** A script or SORT needs a key that may be in another partition, so none of the commands is executed. See `mayLeave`. */
+/**
+ * None of the commands is executed, because they need a cross-partition transaction: a script or SORT uses a key that may be in
+ * another partition, or they rewrite a value too often for one mutation. See `mayLeave`.
+ */
 export class OtherPartition extends Error {
   override readonly name = "OtherPartition";
 }
@@ -188,6 +195,10 @@ export class EvaluationContext implements Scene {
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
   #changes = 0;
+  /** The savepoint of the innermost command or attempt that is running. */
+  #savepoint = 0;
+  /** The raw keys of the long values that were written. */
+  #longValues: Uint8Array[] | undefined;
   #rangeReads = 0;
   /** Uncommitted changes that were merged into ranges, including those of other requests. */
   #mergedChanges = 0;
@@ -219,7 +230,7 @@ export class EvaluationContext implements Scene {
     try {
       const replies = Array<Reply>(calls.length);
       for (let i = 0, total = 0; i < calls.length; i++) {
-        const mark = this.#source.mark();
+        const mark = this.#savepoint = this.#source.mark();
         this.#changedBefore = this.changedBytes;
         const evaluated = this.#evaluateOne(evaluate, calls[i]!);
         const reply = isTransaction ? evaluated : boundedReply(evaluated);
@@ -227,6 +238,7 @@ export class EvaluationContext implements Scene {
           throw new TooMuchWork(`the replies are longer than ${most} bytes in total`);
         }
         replies[i] = this.#undoIfFailed(reply, mark, this.#changedBefore);
+        this.#source.release?.(mark, start);
       }
       if (this.#misses > 0) throw ROWS_MISSING;
       // The other commands must not commit without a script that the gateway is going to run again.
@@ -291,7 +303,7 @@ export class EvaluationContext implements Scene {
 
   /** One command of a pipeline. @returns `undefined` if it was not executed. */
   #runNext(call: CommandCall, evaluate: Evaluate, isFirst: boolean): Reply | undefined {
-    const mark = this.#source.mark();
+    const mark = this.#savepoint = this.#source.mark();
     const changedBytes = this.#changedBefore = this.changedBytes;
     let reply: Reply | undefined;
     try {
@@ -312,9 +324,14 @@ export class EvaluationContext implements Scene {
   }
 
   attempt(work: () => Reply): Reply {
-    const mark = this.#source.mark();
+    const outer = this.#savepoint;
+    const mark = this.#savepoint = this.#source.mark();
     const { changedBytes } = this;
-    return this.#undoIfFailed(work(), mark, changedBytes);
+    try {
+      return this.#undoIfFailed(work(), mark, changedBytes);
+    } finally {
+      this.#source.release?.(mark, this.#savepoint = outer);
+    }
   }
 
   #undoIfFailed(reply: Reply, mark: number, changedBytes: number): Reply {
@@ -424,7 +441,14 @@ export class EvaluationContext implements Scene {
   ): void {
     this.#changes++;
     this.changedBytes += key.length + (value?.length ?? 0);
+    if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
+      (this.#longValues ??= []).push(key);
+    }
     if (this.changedBytes > TOGETHER_MAX.changedBytes && this.#options.keys !== undefined) {
+      // A mutation holds every version of a row, whereas a cross-partition transaction commits only the last one.
+      const keys = this.#longValues ?? [];
+      const hasRewrites = new Set(keys.map(latin)).size < keys.length;
+      if (hasRewrites && this.#options.mayLeave === true) throw new OtherPartition();
       const text = `more than ${TOGETHER_MAX.changedBytes} bytes would be written at once`;
       const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
       throw isAlone ? new Refusal(`ERR ${text}`) : new TooMuchWork(text);

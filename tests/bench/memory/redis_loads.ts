@@ -146,6 +146,12 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
       return inSequence(client, times(3, write));
     }),
   },
+  bitmaps: {
+    run: clients(3, async (client, i) => {
+      const bits = times(500, (j) => command("SETBIT", `bloom${i}`, 8e6 - (j >> 1), 1 - j % 2));
+      return (await client.send(command("MULTI"), ...bits, command("EXEC"))).slice(-1);
+    }),
+  },
   keys: { reads: "keys", run: each(5, () => command("KEYS", "*session*")) },
   "script-keys": {
     reads: "keys",

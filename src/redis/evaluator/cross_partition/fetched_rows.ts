@@ -286,6 +286,16 @@ interface Change {
   readonly stored: Uint8Array | null;
   /** As it counts toward the size of the transaction. */
   readonly bytes: number;
+  /** The position of its record in the undo log. */
+  readonly loggedAt: number;
+}
+
+/** How to revert a change. */
+interface UndoRecord {
+  readonly changes: Map<string, Change>;
+  readonly name: string;
+  readonly growth: number;
+  before: Change | undefined;
 }
 
 /** The changes of one evaluation on top of the fetched rows. */
@@ -295,7 +305,7 @@ class Overlay implements RowSource {
   readonly #rows: FetchedRows;
   /** The newest change of each row, by sort key. */
   readonly #changes = new Map<FetchedKey, Map<string, Change>>();
-  readonly #undoLog: (() => void)[] = [];
+  readonly #undoLog: UndoRecord[] = [];
   readonly #requested = new Set<string>();
   readonly #requestedRanges = new Map<string, { count: number }>();
   #bytes = 0;
@@ -382,12 +392,8 @@ class Overlay implements RowSource {
     if (this.#bytes + growth > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
     this.#bytes += growth;
     const stored = userData === undefined ? null : encodeValue(userData, expireTs, 0, 0, slab);
-    changes.set(name, { key, stored, bytes });
-    this.#undoLog.push(() => {
-      this.#bytes -= growth;
-      if (before === undefined) changes.delete(name);
-      else changes.set(name, before);
-    });
+    changes.set(name, { key, stored, bytes, loggedAt: this.#undoLog.length });
+    this.#undoLog.push({ changes, name, growth, before });
   }
 
   remove(key: Uint8Array): void {
@@ -414,7 +420,19 @@ class Overlay implements RowSource {
   }
 
   undo(mark: number): void {
-    while (this.#undoLog.length > mark) this.#undoLog.pop()!();
+    while (this.#undoLog.length > mark) {
+      const { changes, name, growth, before } = this.#undoLog.pop()!;
+      this.#bytes -= growth;
+      if (before === undefined) changes.delete(name);
+      else changes.set(name, before);
+    }
+  }
+
+  /** Frees the intermediate versions of rows. A thousand SETBIT commands would otherwise hold a thousand copies of a bitmap. */
+  release(mark: number, outer: number): void {
+    for (const record of this.#undoLog.slice(mark)) {
+      if (record.before !== undefined && record.before.loggedAt >= outer) record.before = undefined;
+    }
   }
 
   /** Keys without changes are left out. */
