@@ -74,8 +74,13 @@ const OPTION_ARGUMENTS: Readonly<Record<string, number>> = {
   ACKED: 0,
 };
 
-/** Removes the options of XADD and XTRIM that a replica ignores and the gateway refuses. */
-function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] {
+/**
+ * Removes the options of XADD and XTRIM that a replica ignores and the gateway refuses.
+ *
+ * @returns `undefined` for a duplicate from an idempotent producer. The source replicates it only to update a counter, and has not
+ * replaced its `*` with an ID, because it added no entry.
+ */
+function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] | undefined {
   const kept = command.slice(0, 2);
   let at = 2;
   for (let word; Object.hasOwn(OPTION_ARGUMENTS, word = wordOf(command[at]));) {
@@ -83,7 +88,7 @@ function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] {
     const option = command.slice(at, at += 1 + (hasSign ? 0 : OPTION_ARGUMENTS[word]!));
     if (word !== "LIMIT" && !word.startsWith("IDMP")) kept.push(...option);
   }
-  return kept.concat(command.slice(at));
+  return wordOf(command[at]) === "*" ? undefined : kept.concat(command.slice(at));
 }
 
 /** Whether the reply to a replayed command shows that the target lacked a key or field that the source had. */
@@ -155,7 +160,7 @@ export class ChangeSet {
       this.#replace(at(1), offset, overwriteOf(args));
     } else if (isComplete && (REPLAYED.has(name) || name === "XGROUP")) {
       const request = name === "XADD" || name === "XTRIM" ? withoutHints(args) : args;
-      this.#replay(at(name === "XGROUP" ? 2 : 1), offset, name, request);
+      if (request !== undefined) this.#replay(at(name === "XGROUP" ? 2 : 1), offset, name, request);
     } else if (REPLAYED.has(name) || FIRST_KEY.has(name)) this.copy(at(1), offset);
     else if (isComplete) return this.#addOnTwoKeys(name, args, offset, at);
     else return "unknown";

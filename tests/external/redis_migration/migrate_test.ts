@@ -69,6 +69,9 @@ for (const [program, signal, flags] of IS_SOAK ? SOURCES : SOURCES.slice(0, 1)) 
       await second.reach("ready");
       await following(second);
       await writer.stop();
+      if (program === "redis8") {
+        await source.all(Array(2).fill("XADD big:stream IDMP p duplicate * n 1"));
+      }
       second.signal("SIGUSR2");
       await second.exit(0);
       assert.deepEqual(second.phases, ["follow", "compare", "ready", "finish"]);

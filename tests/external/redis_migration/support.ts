@@ -100,10 +100,11 @@ export async function assertSameData(source: Client, target: Client, hasFieldTtl
     );
     assert.deepEqual([...actual.keys()].sort(), [...expected.keys()].sort(), `database ${db}`);
     for (const [key, value] of expected) {
-      assert.ok(
-        JSON.stringify(actual.get(key)) === JSON.stringify(value),
-        `${key} of database ${db} differs`,
-      );
+      const [want, got] = [value, actual.get(key)].map((one) => JSON.stringify(one));
+      if (want === got) continue;
+      const at = Math.max(0, want.split("").findIndex((letter, i) => letter !== got[i]) - 100);
+      const [left, right] = [want, got].map((text) => text.slice(at, at + 300));
+      assert.fail(`${key} of database ${db} differs\nsource: ${left}\ntarget: ${right}`);
     }
   }
 }

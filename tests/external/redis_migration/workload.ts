@@ -98,7 +98,7 @@ const FIELD_TTL_COMMANDS = [
 ];
 const REDIS_8_COMMANDS = [
   ...[
-    "XADD big:stream IDMP p % * n 1",
+    "XADD big:stream IDMP p # * n 1",
     "XADD big:stream ACKED MAXLEN 700 * n 2",
     "INCREX n:# EX 9000",
   ],

@@ -44,6 +44,12 @@ Deno.test("migrate: overwrites lose their conditions, and XADD its hints", () =>
   );
 });
 
+Deno.test("migrate: a duplicate from an idempotent producer adds no entry", () => {
+  const duplicates = ["xadd big idmp p i * n 1", "xadd big idmpauto p maxlen ~ 5 * n 1"];
+  assert.deepEqual(plan(withTrackedKey(), 101, ...duplicates), []);
+  assert.deepEqual(plan(withTrackedKey(), 101, "xadd big idmp * * 1-1 * *"), ["xadd big 1-1 * *"]);
+});
+
 Deno.test("migrate: a key is copied again if a replayed command may have gone wrong", async () => {
   const soon = Date.now();
   for (
