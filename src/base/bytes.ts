@@ -71,8 +71,8 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /** Whether `bytes` begin with `prefix`. It allocates nothing. */
-export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix[i]) return false;
+export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array, start = 0): boolean {
+  for (let i = 0; i < prefix.length; i++) if (bytes[start + i] !== prefix[i]) return false;
   return true;
 }
 

@@ -108,7 +108,12 @@ export function encodeTombstone(timestampUs: number, clusterId: number): Uint8Ar
 
 /** Whether a version 1 value says that the row was deleted. */
 export function isTombstone(stored: Uint8Array): boolean {
-  return (stored[11]! & 1) !== 0 && stored.length === VALUE_HEADER_BYTES;
+  return isTombstoneAt(stored, 0, stored.length);
+}
+
+/** As {@link isTombstone}, for a value that is a part of `bytes`. */
+export function isTombstoneAt(bytes: Uint8Array, start: number, length: number): boolean {
+  return length === VALUE_HEADER_BYTES && (bytes[start + 11]! & 1) !== 0;
 }
 
 /** User data of a version 1 value, as a view. */

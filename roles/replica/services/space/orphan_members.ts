@@ -7,7 +7,7 @@ import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
 import {
   expireTsOf,
   isExpired,
-  isTombstone,
+  isTombstoneAt,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
 import {
@@ -17,7 +17,9 @@ import {
   MEMBER_HEAD_BYTES,
   type StringHead,
 } from "../../../../src/redis/evaluator/heads.ts";
-import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+import { REMOVED } from "../../../../src/schema/mutation_body.ts";
+import type { Engine } from "../../../../storage/engine/engine.ts";
+import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {
@@ -41,35 +43,49 @@ interface Change {
   isBlind: boolean;
 }
 
-/** Whether a raw key has the form of a member row. */
-export function isMember(key: Uint8Array): boolean {
-  const at = 2 + ((key[0]! << 8) | key[1]!);
-  return at > 2 && key[at] === 0xff && key.length >= at + MEMBER_HEAD_BYTES;
+/** Whether a raw key, which may be a part of `bytes`, has the form of a member row. */
+export function isMember(bytes: Uint8Array, start = 0, length = bytes.length): boolean {
+  const at = 2 + ((bytes[start]! << 8) | bytes[start + 1]!);
+  return at > 2 && length >= at + MEMBER_HEAD_BYTES && bytes[start + at] === 0xff;
+}
+
+/** What a batch does to each hash key. It allocates nothing for a member row, of which one command may write 200,000. */
+function changesOf({ bodies, ends, places }: PackedOps): Map<string, Change> {
+  const changes = new Map<string, Change>();
+  let change: Change | undefined;
+  for (let i = 0, n = 0; i < bodies.length; i++) {
+    const body = bodies[i]!;
+    for (; n < ends[i]!; n += PLACE) {
+      const keyAt = places[n]!;
+      const length = 2 + ((body[keyAt]! << 8) | body[keyAt + 1]!);
+      const isHead = length > 2 && length === places[n + 1];
+      if (!isHead && !isMember(body, keyAt, places[n + 1])) continue;
+      // The rows of a collection mostly follow each other.
+      if (change === undefined || !startsWithBytes(body, change.key, keyAt)) {
+        const key = body.subarray(keyAt, keyAt + length);
+        const name = latin(key);
+        change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
+        changes.set(name, change);
+      }
+      const valueAt = places[n + 2]!;
+      const valueBytes = places[n + 3]!;
+      const isLive = valueBytes !== REMOVED && !isTombstoneAt(body, valueAt, valueBytes);
+      if (!isHead) change.memberRows += isLive ? 1 : -1;
+      else {
+        const head = isLive
+          ? collectionOf(body.subarray(valueAt, valueAt + valueBytes))
+          : undefined;
+        if (change.heads.push(head) === 1) change.isBlind = isLive && head === undefined;
+      }
+    }
+  }
+  return changes;
 }
 
 /** The hash keys in which a batch leaves orphans. Call it before the engine has the batch. @throws {EngineError} */
-export function orphansOf(ops: Iterable<BatchOp>, engine: Engine): Orphans[] {
-  const changes = new Map<string, Change>();
-  let change: Change | undefined;
-  for (const op of ops) {
-    const length = 2 + ((op.key[0]! << 8) | op.key[1]!);
-    const isHead = length > 2 && length === op.key.length;
-    if (!isHead && !isMember(op.key)) continue;
-    // The rows of a collection mostly follow each other.
-    if (change === undefined || !startsWithBytes(op.key, change.key)) {
-      const key = op.key.subarray(0, length);
-      const name = latin(key);
-      change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
-      changes.set(name, change);
-    }
-    const stored = op.type === "put" && !isTombstone(op.value) ? op.value : undefined;
-    if (!isHead) change.memberRows += stored === undefined ? -1 : 1;
-    else if (change.heads.push(collectionOf(stored)) === 1) {
-      change.isBlind = stored !== undefined && change.heads[0] === undefined;
-    }
-  }
+export function orphansOf(ops: PackedOps, engine: Engine): Orphans[] {
   const found: Orphans[] = [];
-  for (const [head, { key, heads, memberRows, isBlind }] of changes) {
+  for (const [head, { key, heads, memberRows, isBlind }] of changesOf(ops)) {
     if (heads.length === 0) continue;
     const liveRows = rowsOf(heads.at(-1));
     if (isBlind && engine.isCold(key)) {
