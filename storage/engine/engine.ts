@@ -84,6 +84,8 @@ export interface KnownRows {
 
 /** Rows that stay in memory until they are given back. */
 export interface LoadedRows {
+  /** The same object for all loads that share these bytes. */
+  readonly identity: object;
   readonly bytes: number;
   readonly release: () => void;
 }

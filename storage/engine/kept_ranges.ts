@@ -205,7 +205,7 @@ export class KeptRanges implements RowMemory {
     const changes = span.changes!;
     span.changes = undefined;
     // Cleared meanwhile: a reader finds nothing, and asks again.
-    if (!spans.has(span)) return { bytes: 0, release: () => {} };
+    if (!spans.has(span)) return { identity: span, bytes: 0, release: () => {} };
     span.bytes = span.rows.reduce((sum, row) => sum + bytesOf(row), 0);
     keptBytes += span.bytes;
     changeRows(span, changes);
@@ -411,7 +411,7 @@ function loadedRowsOf(span: Span): LoadedRows {
     span.users--;
     evictRanges(span);
   };
-  return { bytes: span.bytes, release };
+  return { identity: span, bytes: span.bytes, release };
 }
 
 function isLoading(span: Span, { from, to }: WantedRows): boolean {

@@ -79,6 +79,37 @@ async function repeatedRewrites(redis) {
   assert.deepEqual(await redis.getBuffer("visitors"), await redis.getBuffer("at once"));
 }
 
+/** Each case runs on one partition and across several, with rows that are not in memory yet. */
+async function ranksAndDraws(redis) {
+  const members = keysOf("player", 10_000);
+  const ranks = Array.from({ length: 300 }, (_, i) => i * 7919 % 7000);
+  for (const others of [[], keysOf("other", 4).map((key) => ["get", key])]) {
+    const run = async (commandOf) =>
+      (await redis.multi([...others, ...ranks.map(commandOf)]).exec()).slice(others.length)
+        .map(([error, reply]) => error ?? reply);
+    await redis.del("board", "pool", "jobs");
+    await redis.zadd("board", members.flatMap((member, i) => [i, member]));
+    assert.deepEqual(await run((i) => ["zrevrank", "board", members[9999 - i]]), ranks);
+    assert.deepEqual(await run((i) => ["zcount", "board", i, i + 2999]), ranks.map(() => 3000));
+    assert.deepEqual(await run((i) => ["zrange", "board", i, i]), ranks.map((i) => [members[i]]));
+    // Both ranks together cover the same range of which ZRANGE reads only the first row.
+    const mixed = redis.multi([...others]).zadd("board", 9, "late", 1, "early");
+    const replies = await mixed.zrank("board", "late").zrevrank("board", "early").zrange(
+      "board",
+      0,
+      0,
+    ).exec();
+    assert.deepEqual(replies.slice(-3).map(([, reply]) => reply), [10, 10_000, [members[0]]]);
+    await redis.sadd("pool", members);
+    const popped = await run(() => ["spop", "pool"]);
+    assert.deepEqual([...popped, ...await redis.smembers("pool")].sort(), members.toSorted());
+    await redis.rpush("jobs", members);
+    assert.deepEqual(await run((i) => ["lpos", "jobs", members[i]]), ranks);
+    await run((_, n) => ["lrem", "jobs", 1, members[n < 5 ? 1000 + n : n - 5]]);
+    assert.deepEqual(await redis.lrange("jobs", 0, -1), members.toSpliced(1000, 5).slice(295));
+  }
+}
+
 async function largeValues(redis) {
   const value = Buffer.alloc(16 * MIB, "0123456789abcdefg");
   assert.equal(await redis.set("string", value), "OK");
@@ -160,6 +191,8 @@ Deno.test("Large transactions and values through a gateway", (test) =>
         repeatedRanges(single));
       await test.step("MULTI and scripts may rewrite a large value many times", () =>
         repeatedRewrites(single));
+      await test.step("MULTI takes hundreds of ranks, draws and searches in 10,000 members", () =>
+        ranksAndDraws(single));
       await test.step("Strings and elements of 16 MiB work, and larger ones get an error", () =>
         largeValues(double));
       await test.step("Large transactions stay atomic beside small ones while a server is killed", () =>

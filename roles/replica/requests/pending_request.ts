@@ -5,6 +5,7 @@
 
 import { compareBytes, latin } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
+import { unionOf } from "../../../src/base/key_ranges.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
@@ -12,6 +13,8 @@ import type { LongEvaluations } from "./long_evaluations.ts";
 
 /** The least number of rows that is loaded of a range. */
 const ROWS_MIN = 64;
+/** A command that asks for this many rows reads its range to the end. */
+const WHOLE_RANGE_ROWS = 50_000;
 /** An evaluation that asks for ranges so often does not converge. */
 const ROUNDS_MAX = 100;
 /** Rows that one request may hold in memory. */
@@ -37,6 +40,15 @@ function extendsRange(range: WantedRows, other: WantedRows): boolean {
   if (range.reverse !== other.reverse || 2 * range.count < other.count) return false;
   const [from, to] = [compareBytes(range.from, other.from), compareBytes(range.to, other.to)];
   return range.reverse ? to === 0 && from <= 0 : from === 0 && to >= 0;
+}
+
+/** One load that serves two ranges, if it reads little more than they do. */
+function combined(range: WantedRows, other: WantedRows): WantedRows | undefined {
+  const count = Math.max(range.count, other.count);
+  if (extendsRange(range, other)) return { ...range, count };
+  const areWhole = Math.min(range.count, other.count) >= WHOLE_RANGE_ROWS;
+  const union = areWhole && range.reverse === other.reverse ? unionOf(range, other) : undefined;
+  return union && { ...range, ...union, count };
 }
 
 /** The state that a request keeps from one attempt to the next. Its deadline is that of its call. */
@@ -95,11 +107,11 @@ export class MissingRows {
     return false;
   }
 
-  /** A sliding window asks for ever longer ranges with the same start, of which only the longest is loaded. */
+  /** Sliding windows and ranks ask for many overlapping ranges, which are loaded once. */
   readonly want = (range: WantedRows): void => {
-    const at = this.#ranges.findLastIndex((earlier) => extendsRange(range, earlier));
+    const at = this.#ranges.findLastIndex((earlier) => combined(range, earlier) !== undefined);
     if (at < 0) this.#ranges.push(range);
-    else this.#ranges[at] = { ...range, count: Math.max(range.count, this.#ranges[at]!.count) };
+    else this.#ranges[at] = combined(range, this.#ranges[at]!)!;
   };
 
   /** Whether the evaluation has to stop for a row that is only on disk. False if the row was fetched before. */
@@ -142,12 +154,14 @@ export class MissingRows {
     this.#directReads = Math.floor(this.#fetches / ROUNDS_USUAL);
     // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
     const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
+    const counted = new Set<object>();
     for (const range of this.#ranges.splice(0)) {
       const count = Math.max(range.count, ahead, ROWS_MIN);
       this.#rows += count;
-      const { bytes, release } = await engine.kept.load({ ...range, count });
+      const { identity, bytes, release } = await engine.kept.load({ ...range, count });
       this.#releases.push(release);
-      this.#bytes += bytes;
+      if (!counted.has(identity)) this.#bytes += bytes;
+      counted.add(identity);
       if (this.#bytes > HELD_BYTES_MAX) {
         return tooMuch(`The command needs more than ${HELD_BYTES_MAX} bytes of rows at once`);
       }

@@ -26,6 +26,12 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
+/** The rows of a range, for a command that counts them and uses few or none. An array of rows is one too. */
+export interface RankedRows {
+  readonly length: number;
+  slice(start: number, end?: number): readonly Row[];
+}
+
 /** A row read by its key. */
 export interface StoredRow {
   readonly value: Uint8Array;
@@ -51,6 +57,13 @@ export interface KeyView {
     count: number,
     having?: Uint8Array,
   ): readonly Row[];
+  /** A cheaper form of {@link range}. A view without it, or the result `undefined`, means that `range` has to be used. */
+  ranked?(
+    from: Uint8Array,
+    to: Uint8Array,
+    reverse: boolean,
+    count: number,
+  ): RankedRows | undefined;
   /** @param expireTs Seconds since 2016; 0 = never, whatever the table's default. */
   put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void;
   remove(sortKey: Uint8Array): void;

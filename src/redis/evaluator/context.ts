@@ -20,6 +20,7 @@ import {
   type CommandCall,
   type Evaluate,
   type KeyView,
+  type RankedRows,
   Refusal,
   type Row,
   ROWS_READ_MAX,
@@ -31,14 +32,24 @@ import {
   type WrittenKey,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
-import { type Changed, RangeCache, type RawRow, type RowRange } from "./range_cache.ts";
+import {
+  type Changed,
+  newestChanges,
+  RangeCache,
+  type RawRow,
+  type RowRange,
+} from "./range_cache.ts";
 import { array, encodeReply, NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 
 /** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
 const STEPS_PER_CHANGE = 3;
+/** Repeated LREM commands move the same elements, and every version is logged and applied. */
+const STEPS_PER_REWRITE = 50;
 /** Rewrites of shorter values are not tracked. */
 const REWRITE_BYTES_MIN = 1024;
+/** Counting the rows of a cached range only copies references. */
+const CACHED_ROWS_PER_STEP = 32;
 const UNCACHED_RANGES = 2;
 /** A range with fewer uncommitted changes is cheap to merge again. */
 const KEPT_CHANGES_MIN = 8;
@@ -463,18 +474,28 @@ export class EvaluationContext implements Scene {
     this.#source.put(key, value, expireTs);
   }
 
-  /** @param sortKey Of the lower bound. @param having See {@link KeyView.range}. */
-  readRange(range: RowRange, sortKey: Uint8Array, having?: Uint8Array): readonly RawRow[] {
+  /**
+   * @param sortKey Of the lower bound.
+   * @param having See {@link KeyView.range}.
+   * @param isRanked The caller does not pay for each row, so the merge is paid for here, and cached.
+   */
+  readRange(
+    range: RowRange,
+    sortKey: Uint8Array,
+    having?: Uint8Array,
+    isRanked = false,
+  ): readonly RawRow[] {
     const { reverse, count } = range;
     let { from, to } = range;
     if (compareBytes(from, to) >= 0) return [];
     const ranges = this.#isNew(sortKey) ? NO_ROWS : this.#source.ranges;
     if (ranges === undefined) throw new Refusal("ERR this server cannot read ranges");
-    const cache = having === undefined ? this.#cacheOf(from, sortKey) : undefined;
+    const changeCache = this.#cacheOf(from, sortKey);
+    const cache = having === undefined ? changeCache : undefined;
     const cached = cache?.find(range);
     if (cached !== undefined) return cached;
     if (cache?.isMissing(range) === true) return this.#missRange();
-    const changed = cache?.search(from, to) ?? this.#searchChanges(from, to);
+    const changed = changeCache?.search(from, to) ?? this.#searchChanges(from, to);
     if (reverse) changed.reverse();
     // The changes of other requests take time too, but must not make this one exceed its limit.
     this.pay(Math.min(changed.length, this.#changes) * STEPS_PER_CHANGE);
@@ -486,13 +507,14 @@ export class EvaluationContext implements Scene {
       skippedBytes += stored.length - VALUE_HEADER_BYTES;
       return true;
     });
-    const isKept = cache !== undefined && changed.length >= KEPT_CHANGES_MIN;
+    const isKept = cache !== undefined && (isRanked || changed.length >= KEPT_CHANGES_MIN);
     const ahead = isKept ? Math.min(changed.length, cache.demand - count) : 0;
     // Each change may delete a row. If rows are left out for other reasons, the pages double.
     for (let size = count + changed.length + ahead;; size *= 2) {
       const page = Math.min(size, ROWS_READ_MAX);
       const { rows, edge } = ranges.find({ from, to, reverse, count: page });
       this.#pace(this.steps + rows.length * STEPS_PER_ROW);
+      if (isRanked) this.pay(rows.length);
       found.add(rows, isKept ? Infinity : count);
       const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
       found.addChanged(last);
@@ -500,7 +522,7 @@ export class EvaluationContext implements Scene {
       if (reverse) to = last ?? from;
       else from = edge ?? (last === undefined ? to : behind(last));
       if (found.rows.length >= count || last === undefined) {
-        this.pay(skipped * STEPS_PER_ROW + skippedBytes / BYTES_PER_STEP);
+        this.pay(skipped + skippedBytes / BYTES_PER_STEP);
         if (!isKept) return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
         const result = found.rows.slice(0, count);
         if (reverse) cache.keep({ from: to, to: range.to, rows: found.rows.reverse() });
@@ -525,9 +547,7 @@ export class EvaluationContext implements Scene {
   #searchChanges(from: Uint8Array, to: Uint8Array): Changed[] {
     const changed: Changed[] = [];
     this.pay(this.#source.changesIn(from, to, (key, value) => changed.push([key, value])) ?? 0);
-    // The sort is stable, so the newest change of a row stays first.
-    return changed.sort(([a], [b]) => compareBytes(a, b))
-      .filter(([key], i) => i === 0 || !equalBytes(key, changed[i - 1]![0]));
+    return newestChanges(changed);
   }
 
   /** The cache of a row's hash key. The first ranges of an evaluation get none, because most requests read no more. */
@@ -541,6 +561,7 @@ export class EvaluationContext implements Scene {
         const stored = this.#source.getNew(key);
         return stored === undefined || this.#isExpired(stored) ? null : stored;
       },
+      merged: (changes, rewrites) => this.pay(changes + rewrites * STEPS_PER_REWRITE),
     });
     this.#caches.set(name, cache);
     return cache;
@@ -601,10 +622,31 @@ class View implements KeyView {
   }
 
   range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
+    return this.#rowsOf(this.#read(low, high, reverse, most, having, false));
+  }
+
+  ranked(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RankedRows {
+    const found = this.#read(low, high, reverse, most, undefined, true);
+    this.#context.pay(found.length / CACHED_ROWS_PER_STEP);
+    return { length: found.length, slice: (start, end) => this.#rowsOf(found.slice(start, end)) };
+  }
+
+  #read(
+    low: Uint8Array,
+    high: Uint8Array,
+    reverse: boolean,
+    most: number,
+    having: Uint8Array | undefined,
+    isRanked: boolean,
+  ): readonly RawRow[] {
     const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
     const count = Math.min(most, ROWS_READ_MAX);
-    const found = this.#context.readRange({ from, to, reverse, count }, low, having);
+    const found = this.#context.readRange({ from, to, reverse, count }, low, having, isRanked);
     checkRows(found.length);
+    return found;
+  }
+
+  #rowsOf(found: readonly RawRow[]): readonly Row[] {
     threadMemory.willHandleRows(found.length);
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
@@ -617,8 +659,8 @@ class View implements KeyView {
 }
 
 /**
- * A row of a range. Its parts are cut out when they are looked at: of 10,000 members one is drawn, and a rank is found by
- * counting. They are not kept, because the garbage collector would copy them.
+ * A row of a range. Its parts are allocated on demand, because most commands use only one. They are not kept, because the garbage
+ * collector would copy them.
  */
 class FoundRow implements Row {
   readonly #key: Uint8Array;

@@ -2,9 +2,11 @@
 // or drawn at random.
 
 import { compareBytes, concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
 import {
   type Args,
   type Command,
+  type RankedRows,
   Refusal,
   type Row,
   type Scene,
@@ -82,6 +84,13 @@ export class Collection {
 
   rows(): readonly Row[] {
     return this.head === undefined ? [] : this.unexpired(this.key.allMembers(this.head, this.kind));
+  }
+
+  /** All members of a collection that exists, to draw a few from. */
+  ranked(): RankedRows {
+    const { key, head, kind } = this;
+    if (this.#mayHaveExpired) return this.unexpired(key.members(head!.generation, kind));
+    return key.rankedMembers(head!.generation, kind);
   }
 
   /** The expiry times of consecutive fields of a hash, in Unix ms; 0 = never. */
@@ -233,25 +242,28 @@ const NEIGHBOURS = 256;
 /** So much of two names tells which bytes such names have. */
 const ALPHABET_BYTES = 64;
 
+/** Each command takes one number from the request, so the later ones ask for the same rows whether or not this one had its own. */
+function randomFor(scene: Scene): Prng {
+  return new Prng(String(scene.chance()));
+}
+
 /** Members to draw from. */
-function candidates(scene: Scene, all: Collection, count: number): readonly Row[] {
+function candidates(random: Prng, all: Collection, count: number): RankedRows {
   const { key, head, kind } = all;
   const { generation, members } = head!;
-  if (members <= DRAWN_FROM_MAX || count >= members) {
-    return all.unexpired(key.members(generation, kind));
-  }
+  if (members <= DRAWN_FROM_MAX || count >= members) return all.ranked();
   const [first] = key.members(generation, kind, { count: 1 });
   const [last] = key.members(generation, kind, { count: 1, reverse: true });
-  const from = between(scene, restOf(first!.sortKey), restOf(last!.sortKey));
+  const from = between(random, restOf(first!.sortKey), restOf(last!.sortKey));
   const wanted = Math.max(NEIGHBOURS, count);
   const rows = key.members(generation, kind, { from, count: wanted });
   const rest = key.members(generation, kind, { count: wanted - rows.length });
   const found = [...all.unexpired(rows), ...all.unexpired(rest)];
-  return found.length >= count ? found : all.rows();
+  return found.length >= count || found.length === rows.length + rest.length ? found : all.rows();
 }
 
 /** A name between two others, of bytes such as theirs. */
-function between(scene: Scene, low: Uint8Array, high: Uint8Array): Uint8Array {
+function between(random: Prng, low: Uint8Array, high: Uint8Array): Uint8Array {
   let same = 0;
   while (same < low.length && low[same] === high[same]) same++;
   const end = same + ALPHABET_BYTES;
@@ -262,22 +274,28 @@ function between(scene: Scene, low: Uint8Array, high: Uint8Array): Uint8Array {
   name.set(low.subarray(0, same));
   for (let i = same; i < length; i++) {
     const [from, to] = i === same ? [low[i] ?? 0, high[i]!] : [least, most];
-    name[i] = from + Math.floor(scene.chance() * (to - from + 1));
+    name[i] = from + random.below(to - from + 1);
   }
   return compareBytes(name, low) < 0 ? low : name;
 }
 
 /** So many different members, in no order that means anything. */
 export function drawDifferent(scene: Scene, from: Collection, count: number): readonly Row[] {
-  const all = from.size === 0 || count === 0 ? [] : candidates(scene, from, count);
-  if (count >= all.length) return all;
-  if (count === 1) return [all[Math.floor(scene.chance() * all.length)]!];
-  const rows = [...all];
-  for (let i = 0; i < count; i++) {
-    const other = i + Math.floor(scene.chance() * (rows.length - i));
-    [rows[i], rows[other]] = [rows[other]!, rows[i]!];
-  }
-  return rows.slice(0, count);
+  const random = randomFor(scene);
+  const all = from.size === 0 || count === 0 ? [] : candidates(random, from, count);
+  if (count >= all.length) return all.slice(0);
+  // A Fisher-Yates shuffle that stores only the ranks that it has moved.
+  const moved = new Map<number, number>();
+  return Array.from({ length: count }, (_, i) => {
+    const other = i + random.below(all.length - i);
+    const rank = moved.get(other) ?? other;
+    moved.set(other, moved.get(i) ?? i);
+    return rowAt(all, rank);
+  });
+}
+
+function rowAt(rows: RankedRows, rank: number): Row {
+  return rows.slice(rank, rank + 1)[0]!;
 }
 
 /** Most members that are drawn with repetitions: each is a part of the answer. */
@@ -287,8 +305,12 @@ const REPEATED_MAX = 100_000;
 function draw(scene: Scene, from: Collection, count: number): readonly Row[] {
   if (count >= 0 || from.size === 0) return drawDifferent(scene, from, Math.max(0, count));
   if (count < -REPEATED_MAX) throw new Refusal("ERR value is out of range");
-  const rows = candidates(scene, from, -count);
-  return Array.from({ length: -count }, () => rows[Math.floor(scene.chance() * rows.length)]!);
+  const random = randomFor(scene);
+  const rows = candidates(random, from, -count);
+  return Array.from(
+    { length: -count },
+    () => rowAt(rows, random.below(rows.length)),
+  );
 }
 
 /** HRANDFIELD and its like. @param pairs The option that adds values or scores, and a row's items with it */

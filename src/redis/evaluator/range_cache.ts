@@ -25,6 +25,8 @@ export interface ChangeSource {
   search(from: Uint8Array, to: Uint8Array): Changed[];
   /** The value of a row that the evaluation has written; `null` if it is deleted or has expired. */
   written(key: Uint8Array): Uint8Array | null;
+  /** Charges the evaluation for a merge of `changes` rows, of which `rewrites` had been changed before. */
+  merged(changes: number, rewrites: number): void;
 }
 
 /** All live rows between two keys, in key order. */
@@ -36,7 +38,7 @@ interface Window {
 
 /** After this many searches, all changes of the hash key are sorted once. */
 const SEARCHES_MAX = 3;
-/** After more writes between two reads, starting again costs less than inserting each row. */
+/** After more writes between two reads, one merge costs less than inserting each row. */
 const WRITES_MAX = 256;
 /** A command may alternate between both ends of a collection, and between its indexes. */
 const WINDOWS_MAX = 4;
@@ -61,9 +63,7 @@ export class RangeCache {
 
   wrote(key: Uint8Array): void {
     if (this.#changes === undefined && this.#windows.length === 0) return;
-    if (this.#written.push(key) <= WRITES_MAX) return;
-    this.#written.length = this.#windows.length = this.#searches = 0;
-    this.#changes = undefined;
+    if (this.#written.push(key) > WRITES_MAX) this.#windows.length = 0;
   }
 
   /** The rows of a range, if an earlier merge covers them. */
@@ -107,6 +107,12 @@ export class RangeCache {
   }
 
   #catchUp(): void {
+    if (this.#written.length > WRITES_MAX && this.#changes !== undefined) {
+      const all = this.#written.splice(0).map((key): Changed => [key, this.#source.written(key)])
+        .concat(this.#changes);
+      this.#changes = newestChanges(all);
+      this.#source.merged(all.length, all.length - this.#changes.length);
+    }
     for (const key of this.#written) {
       const value = this.#source.written(key);
       if (this.#changes !== undefined) replace(this.#changes, key, [key, value]);
@@ -119,8 +125,14 @@ export class RangeCache {
   }
 }
 
+/** Sorts changes that are given newest first, and returns the newest one of each row. */
+export function newestChanges(changes: Changed[]): Changed[] {
+  return changes.sort(([a], [b]) => compareBytes(a, b))
+    .filter(([key], i) => i === 0 || !equalBytes(key, changes[i - 1]![0]));
+}
+
 /** The number of rows before a key. */
-function positionOf(rows: readonly Changed[], key: Uint8Array): number {
+export function positionOf(rows: readonly Changed[], key: Uint8Array): number {
   let [low, high] = [0, rows.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

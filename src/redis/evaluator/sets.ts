@@ -47,10 +47,14 @@ function pop(scene: Scene, [name, count, ...rest]: Args): Reply {
   const wanted = popCountArg(count);
   const set = new Collection(scene, name!, "set");
   const rows = drawDifferent(scene, set, wanted);
-  // All of them: the key ends with one row.
-  if (rows.length === set.head?.members) set.key.remove();
-  else set.remove(rows.map(({ sortKey }) => restOf(sortKey)));
   const items = rows.map(memberReply);
+  const { key, head } = set;
+  if (rows.length === head?.members) key.remove();
+  else if (head !== undefined && rows.length > 0) {
+    // The members are known to exist, and looking them up might have to wait for the disk.
+    for (const { sortKey } of rows) key.removeMember(head.generation, "member", restOf(sortKey));
+    key.put({ ...head, members: head.members - rows.length });
+  }
   return count === undefined ? items[0] ?? NIL : setReply(items);
 }
 

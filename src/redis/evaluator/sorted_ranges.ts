@@ -133,8 +133,19 @@ export function readRange({ key, head }: Collection, range: SortedRange): readon
   if (head === undefined || count <= 0) return [];
   if (by === "rank") return readRanks(key, head, range);
   const kind = by === "lex" ? "member" : "score";
-  const rows = key.members(head.generation, kind, { from, to, reverse, count: offset + count });
+  const rows = key.rankedMembers(head.generation, kind, {
+    from,
+    to,
+    reverse,
+    count: offset + count,
+  });
   return rows.slice(offset).map(by === "lex" ? ofMemberRow : ofScoreRow);
+}
+
+/** The number of members in a range of scores or names that has no offset. */
+export function countRange({ key, head }: Collection, range: SortedRange): number {
+  const kind = range.by === "lex" ? "member" : "score";
+  return head === undefined ? 0 : key.rankedMembers(head.generation, kind, range).length;
 }
 
 /** Whether a range is everything there is: nothing has to be read to count it, or to end it. */
@@ -170,7 +181,7 @@ function readRanks(key: StructureKey, head: CollectionHead, range: SortedRange):
   const isBackward = members - first < last + 1;
   const count = isBackward ? members - first : last + 1;
   checkRows(count);
-  const rows = key.members(generation, "score", { reverse: reverse !== isBackward, count });
+  const rows = key.rankedMembers(generation, "score", { reverse: reverse !== isBackward, count });
   const wanted = rows.slice(isBackward ? members - 1 - last : first).map(ofScoreRow);
   return isBackward ? wanted.reverse() : wanted;
 }

@@ -34,6 +34,7 @@ import {
   byLex,
   byRank,
   byScore,
+  countRange,
   fromEnd,
   isAll,
   limited,
@@ -275,9 +276,10 @@ function onRange(
       if (removes) set.key.remove();
       return integer(set.size);
     }
-    if (removes && range.by === "rank") return integer(removeRanks(scene, set, range));
+    if (!removes) return integer(countRange(set, range));
+    if (range.by === "rank") return integer(removeRanks(scene, set, range));
     const members = readRange(set, range);
-    if (removes) removeScored(set, members);
+    removeScored(set, members);
     return integer(members.length);
   };
 }
@@ -316,7 +318,7 @@ function rankFrom(reverse: boolean): Command["evaluate"] {
     if (score === undefined) return withScore ? NIL_ARRAY : NIL;
     const place = scoreIndex(score, member!);
     const range = reverse ? { from: behind(place) } : { to: place };
-    const rank = integer(set.key.members(set.head!.generation, "score", range).length);
+    const rank = integer(set.key.rankedMembers(set.head!.generation, "score", range).length);
     return withScore ? array([rank, double(score)]) : rank;
   };
 }

@@ -7,6 +7,7 @@ import {
   BYTES_PER_STEP,
   checkRows,
   type KeyView,
+  type RankedRows,
   Refusal,
   type Row,
   type Scene,
@@ -51,6 +52,14 @@ const PAGE_GROWTH = 8;
 
 export const NOT_ENABLED =
   "ERR this table holds strings only: set its variable redis.types to all to have other types";
+
+/** The first `count` members between two names, from either end. */
+interface MemberRange {
+  readonly from?: Uint8Array | undefined;
+  readonly to?: Uint8Array | undefined;
+  readonly reverse?: boolean;
+  readonly count?: number;
+}
 
 type HeadOf<T> = T extends CollectionType ? CollectionHead : Extract<Head, { readonly type: T }>;
 
@@ -253,11 +262,7 @@ export class StructureKey {
   members(
     generation: bigint,
     kind: MemberKind,
-    range: {
-      readonly from?: Uint8Array | undefined;
-      readonly to?: Uint8Array | undefined;
-      readonly reverse?: boolean;
-      readonly count?: number;
+    range: MemberRange & {
       /** See {@link KeyView.range}. */
       readonly having?: Uint8Array;
     } = {},
@@ -273,5 +278,25 @@ export class StructureKey {
     }
     this.#scene.pay(rows.length * STEPS_PER_ROW);
     return rows;
+  }
+
+  /** As {@link members}, for counts, offsets and random draws. The result is valid until the next write. */
+  rankedMembers(generation: bigint, kind: MemberKind, range: MemberRange = {}): RankedRows {
+    const { from = EMPTY, to, reverse = false, count = Infinity } = range;
+    const start = memberKey(generation, kind, from);
+    const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
+    const isPlain = count > 0 && Math.max(start.length, end.length) <= INLINE_NAME_BYTES;
+    const ranked = isPlain ? this.#view.ranked?.(start, end, reverse, count) : undefined;
+    if (ranked === undefined) return this.members(generation, kind, range);
+    let complete: readonly Row[] | undefined;
+    const slice = (first: number, last?: number): readonly Row[] => {
+      const rows = ranked.slice(first, last);
+      this.#scene.pay(rows.length * STEPS_PER_ROW);
+      // Long names are out of order only among themselves.
+      return rows.some(mayBeLong)
+        ? (complete ??= this.members(generation, kind, range)).slice(first, last)
+        : rows;
+    };
+    return { length: ranked.length, slice };
   }
 }

@@ -4,6 +4,7 @@
 import { ByteSlab } from "../../../base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
+import { encloses, unionOf } from "../../../base/key_ranges.ts";
 import { threadMemory } from "../../../base/memory_budget.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
 import {
@@ -40,6 +41,7 @@ import {
   positionBytes,
   restOf,
 } from "../heads.ts";
+import { positionOf } from "../range_cache.ts";
 import type { Reply } from "../reply.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
 
@@ -83,6 +85,14 @@ function rangeName({ from, to, isReverse }: WantedRange): string {
   return `${isReverse} ${from.length} ${latin(from)}${latin(to)}`;
 }
 
+/** The number of ranges of one key that also serve the ranges within them. Each lookup searches all of them. */
+const ENCLOSING_MAX = 16;
+
+/** A server returns all rows of such a range, or refuses it. */
+function isWholeForward({ isReverse, count }: WantedRange): boolean {
+  return !isReverse && count >= ROWS_READ_MAX;
+}
+
 /** A row as commands have changed it. */
 export interface ChangedRow {
   readonly sortKey: Uint8Array;
@@ -103,6 +113,9 @@ export class FetchedKey {
   /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
   isWatched = false;
   readonly #ranges = new Map<string, ReadRange>();
+  /** Ranges that also serve others within them. Those after `#fetchedEnclosing` belong to the next round. */
+  readonly #enclosing: WantedRange[] = [];
+  #fetchedEnclosing = 0;
 
   constructor(hashKey: Uint8Array) {
     this.hashKey = hashKey;
@@ -147,14 +160,44 @@ export class FetchedKey {
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
         return [encodeKey(this.hashKey, sortKey, slab), encodeValue(value, 0, 0, 0, slab)];
       });
+      // A widened range may have the same bounds as one of which only the first rows are wanted.
+      if (range.count < (this.range(range)?.count ?? 0)) continue;
       this.#ranges.set(rangeName(range), { count: range.count, rows });
     }
+    this.#fetchedEnclosing = this.#enclosing.length;
     return bytes;
   }
 
   /** What was read of a range, whatever count is wanted now. */
   range(wanted: WantedRange): ReadRange | undefined {
     return this.#ranges.get(rangeName(wanted));
+  }
+
+  /** All rows of a fetched range that includes the wanted one. */
+  enclosingRows(wanted: WantedRange): readonly RawRow[] | undefined {
+    if (!isWholeForward(wanted)) return undefined;
+    return this.#enclosing.filter((outer) => encloses(outer, wanted)).map((outer) =>
+      this.range(outer)
+    )
+      .find((read) => read !== undefined && read.rows.length < read.count)?.rows;
+  }
+
+  /**
+   * Ranks and list searches ask for many overlapping ranges, which are fetched once.
+   *
+   * @returns Whether a range of the next round was widened to include this one. Otherwise the caller requests this very object.
+   */
+  widenFor(wanted: WantedRange, rows: FetchedRows): boolean {
+    if (!isWholeForward(wanted)) return false;
+    for (const other of this.#enclosing.slice(this.#fetchedEnclosing)) {
+      const union = unionOf(other, wanted);
+      // The union may exceed a limit that its parts do not.
+      if (union === undefined || !rows.readAhead()) continue;
+      Object.assign(other, union);
+      return true;
+    }
+    if (this.#enclosing.length < ENCLOSING_MAX) this.#enclosing.push(wanted);
+    return false;
   }
 }
 
@@ -361,15 +404,21 @@ class Overlay implements RowSource {
     if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
       return { rows: known.rows.slice(0, count), edge: undefined };
     }
+    const outer = owner.enclosingRows(wanted);
+    if (outer !== undefined) {
+      return { rows: outer.slice(positionOf(outer, from), positionOf(outer, to)), edge: undefined };
+    }
     const more = rangeCountAhead(count, known?.count ?? 0);
     if (more > count && this.#rows.readAhead()) wanted.count = more;
     // Many commands may lack the same range. It is fetched once, with the most rows that any of them needs.
     const name = `${latin(from)} ${rangeName(wanted)}`;
     const same = this.#requestedRanges.get(name);
-    if (same === undefined) {
+    const { ranges } = this.#wantedOf(owner);
+    if (same !== undefined) same.count = Math.max(same.count, wanted.count);
+    else if (!owner.widenFor(wanted, this.#rows)) {
       this.#requestedRanges.set(name, wanted);
-      this.#wantedOf(owner).ranges.push(wanted);
-    } else same.count = Math.max(same.count, wanted.count);
+      ranges.push(wanted);
+    }
     return { rows: [], edge: reverse ? to : from };
   }
 

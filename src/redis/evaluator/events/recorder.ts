@@ -4,6 +4,7 @@
 import { EMPTY, latin } from "../../../base/bytes.ts";
 import {
   type KeyView,
+  type RankedRows,
   type Row,
   type Scene,
   sceneOver,
@@ -58,6 +59,15 @@ class RecordingView implements KeyView {
 
   range(...range: Parameters<KeyView["range"]>): readonly Row[] {
     return this.rows.range(...range);
+  }
+
+  ranked(
+    from: Uint8Array,
+    to: Uint8Array,
+    reverse: boolean,
+    count: number,
+  ): RankedRows | undefined {
+    return this.rows.ranked?.(from, to, reverse, count);
   }
 
   put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void {

@@ -190,7 +190,8 @@ Deno.test("ranges: repeated reads see every write, expiry and undo between them"
       const from = chance.chance(0.5) ? 0 : chance.below(NAMES);
       const to = chance.chance(0.5) ? NAMES : chance.below(NAMES + 1);
       const [reverse, count] = [chance.chance(0.5), 1 + chance.below(chance.chance(0.7) ? 2 : 30)];
-      const found = view.range(sortKey(from), sortKey(to), reverse, count)
+      const method = chance.chance(0.3) ? "ranked" : "range";
+      const found = view[method](sortKey(from), sortKey(to), reverse, count).slice(0)
         .map((row) => [row.sortKey[1], row.value[0]]);
       const expected = [...model].filter(([name]) => name >= from && name < to)
         .sort(([a], [b]) => reverse ? b - a : a - b).slice(0, count);
