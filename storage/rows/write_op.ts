@@ -10,7 +10,7 @@ import type {
   TransactionParty,
   TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
-import type { CommandCall, Evaluate } from "../../src/redis/evaluator/command.ts";
+import type { CommandCall, Evaluate, Pacing } from "../../src/redis/evaluator/command.ts";
 import type { WantedRows } from "../engine/engine.ts";
 
 /** A key and its new value; `expireTs` in seconds since 2016, 0 = never. */
@@ -53,7 +53,7 @@ export interface StructureOp {
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */
   readonly mustFetch?: (key: Uint8Array) => boolean;
   /** Decides whether a long evaluation continues or is repeated later. @default it continues */
-  readonly pacing?: { mayRunLong(): boolean };
+  readonly pacing?: Pacing;
   /** What chance decides, kept for when the commands begin again. */
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */

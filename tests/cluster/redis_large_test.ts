@@ -89,6 +89,10 @@ async function ranksAndDraws(redis) {
         .map(([error, reply]) => error ?? reply);
     await redis.del("board", "pool", "jobs");
     await redis.zadd("board", members.flatMap((member, i) => [i, member]));
+    assert.deepEqual(await run((i) => ["zcount", "board", i, i]), ranks.map(() => 1));
+    const script =
+      "local n = 0 for i = 7001, 9999, 10 do n = n + redis.call('zcount', KEYS[1], i, i) end return n";
+    assert.equal(await redis.eval(script, 1, "board"), 300);
     assert.deepEqual(await run((i) => ["zrevrank", "board", members[9999 - i]]), ranks);
     assert.deepEqual(await run((i) => ["zcount", "board", i, i + 2999]), ranks.map(() => 3000));
     assert.deepEqual(await run((i) => ["zrange", "board", i, i]), ranks.map((i) => [members[i]]));

@@ -122,6 +122,10 @@ export class MissingRows {
     return true;
   };
 
+  get rounds(): number {
+    return this.#rounds;
+  }
+
   get hasRanges(): boolean {
     return this.#ranges.length > 0;
   }

@@ -69,6 +69,14 @@ export interface KeyView {
   remove(sortKey: Uint8Array): void;
 }
 
+/** What a server knows about a request across its evaluations. */
+export interface Pacing {
+  /** The number of times that ranges have been loaded for it. */
+  readonly rounds: number;
+  /** Whether a long evaluation may continue now. */
+  mayRunLong(): boolean;
+}
+
 /** A key whose head was stored or removed. */
 export interface WrittenKey {
   readonly hashKey: Uint8Array;

@@ -20,6 +20,7 @@ import {
   type CommandCall,
   type Evaluate,
   type KeyView,
+  type Pacing,
   type RankedRows,
   Refusal,
   type Row,
@@ -63,6 +64,8 @@ const UNPACED_STEPS_MAX = 50_000;
 const MISSES_MAX = 4096;
 /** On a replica, commands go on past missing ranges until there are this many misses. The ranges are loaded in one turn. */
 export const RANGE_MISSES_MAX = 256;
+/** In this many loads, a command asks only for ranges that it certainly needs. A list search takes up to five. */
+const EXACT_ROUNDS = 4;
 /** The limit of lookups in a cross-partition transaction, where each further evaluation costs a round of requests. */
 const TRANSACTION_MISSES_MAX = 100_000;
 
@@ -149,7 +152,7 @@ export interface ContextOptions {
   readonly generation: { newest: bigint };
   readonly draw: Draw;
   /** Asked once when the evaluation turns out to be long. A refusal ends it as missing rows do. @default it continues */
-  readonly pacing?: { mayRunLong(): boolean } | undefined;
+  readonly pacing?: Pacing | undefined;
 }
 
 /** The commands of a request exceed a limit together, so none is executed. */
@@ -268,12 +271,13 @@ export class EvaluationContext implements Scene {
     }
   }
 
-  /** A command that lacks a range ends there, but the next ones go on, so that their ranges are loaded together. */
+  /** A command that lacks rows may fail in any way, but the next ones go on, so that their ranges are loaded together. */
   #evaluateOne(evaluate: Evaluate, call: CommandCall): Reply {
+    const misses = this.#misses;
     try {
       return evaluate(this, call);
     } catch (error) {
-      if (error !== ROWS_MISSING || this.#misses >= RANGE_MISSES_MAX) throw error;
+      if (this.#misses === misses || this.#misses >= RANGE_MISSES_MAX) throw error;
       return NIL;
     }
   }
@@ -540,6 +544,9 @@ export class EvaluationContext implements Scene {
     this.#miss();
     // A transaction goes on, so that one round of requests serves the ranges of all its keys.
     if (this.#options.keys === undefined) return [];
+    // So does a command that keeps needing another range, twice as far in each round.
+    const rounds = this.#options.pacing?.rounds ?? 0;
+    if (this.#misses < Math.min(RANGE_MISSES_MAX, 2 ** (rounds - EXACT_ROUNDS))) return [];
     throw ROWS_MISSING;
   }
 
