@@ -634,16 +634,24 @@ Deno.test("structures: a script that changes and reads in turn pays for what eac
     const members = Array.from({ length: 5000 }, (_, j) => `${i + j} m${i + j}`);
     await write(shard, `zadd z ${members.join(" ")}`);
   }
-  const pop = (count: number) => {
-    const script = utf8(`for i = 1, ${count} do redis.call('zpopmin', KEYS[1]) end return 1`);
+  const pop = (count: number, between = "") => {
+    const script = utf8(
+      "local t = {} for i = 2, 600, 2 do t[i - 1], t[i] = -1, 'n' .. i end " +
+        `for i = 1, ${count} do redis.call('zpopmin', KEYS[1]) ${between} end return 1`,
+    );
     const { keys } = asked("get z");
     const commands = [{ name: "eval", args: [script, utf8("1"), utf8("z")] }];
     return shard.must(Structure, { ...HEAD, keys, commands, watched: [] });
   };
-  assert.match(texts((await pop(10_000)).result)[0]!, /^-ERR The request needs over a second/);
+  const rewrite =
+    "redis.call('zadd', KEYS[1], unpack(t)) redis.call('zremrangebyscore', KEYS[1], -1, -1)";
+  assert.match(
+    texts((await pop(10_000, rewrite)).result)[0]!,
+    /^-ERR The request needs over a second/,
+  );
   assert.deepEqual(await read(shard, "zcard z"), [":10000"], "nothing is done");
-  assert.deepEqual(texts((await pop(500)).result), [":1"]);
-  assert.deepEqual(await read(shard, "zcard z"), [":9500"]);
+  assert.deepEqual(texts((await pop(9500)).result), [":1"]);
+  assert.deepEqual(await read(shard, "zcard z"), [":500"]);
   await shard.close();
 });
 
