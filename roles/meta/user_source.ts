@@ -63,7 +63,8 @@ export class UserSource {
       ] as const;
       // Not their versions: a store that was made anew counts from the beginning.
       const digest = nodes.map((node) => node === undefined ? "none" : crc64(node.value)).join();
-      if (this.#isClosed || digest === this.#seen) return;
+      // A server that has become the leader during these reads may already have newer users.
+      if (this.#isClosed || this.#core?.reign?.started === true || digest === this.#seen) return;
       this.#book.update(usersWithRoles(storedUsers(...nodes)));
       this.#seen = digest;
     } catch (error) {

@@ -14,6 +14,7 @@ import { RPC_BY_CODE } from "../../src/schema/messages/registry.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../../src/schema/messages/rpc.ts";
 import {
   type KnownUser,
+  NO_USERS,
   type Principal,
   Rank,
   strangerTo,
@@ -170,7 +171,9 @@ export class Proxy {
     return this.#looking ??= Promise.all(looks()).then(() => {
       this.#lookedAt = now();
       this.#looking = undefined;
-      onUsers?.(usersOf(this.clusters));
+      if (this.clusters.some(({ access }) => access !== NO_USERS)) {
+        onUsers?.(usersOf(this.clusters));
+      }
     });
   }
 }

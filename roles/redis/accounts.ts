@@ -193,7 +193,7 @@ export class Accounts {
     if (waitMs > 0) await sleep(waitMs);
     if (this.#asking >= ASKED_MAX) await new Promise<void>((next) => this.#waiting.push(next));
     this.#asking++;
-    let isRight = false;
+    let isRight: boolean | undefined;
     const opened = this.#options.open({ user, password });
     const { cluster } = opened;
     try {
@@ -211,8 +211,9 @@ export class Accounts {
     } catch (error) {
       await cluster.close();
       if (!(error instanceof StoreError)) throw error;
-      const isWrong = error.code === Err.UNAUTHENTICATED;
-      return { refusal: isWrong ? WRONG : `TRYAGAIN ${error.detail}` };
+      if (error.code !== Err.UNAUTHENTICATED) return { refusal: `TRYAGAIN ${error.detail}` };
+      isRight = false;
+      return { refusal: WRONG };
     } finally {
       this.#asking--;
       this.#waiting.shift()?.();

@@ -303,11 +303,10 @@ export class Connection implements StreamOwner {
 
   #fault(reason: string, code: number = Err.PROTOCOL_ERROR): void {
     if (this.stream.isClosed) return;
-    this.#context.log("warn", "Connection closed after a protocol violation by the peer", {
-      peer: this.peer,
-      remote: this.stream.remote,
-      reason,
-    });
+    const message = code === Err.CONNECT_FAILED
+      ? "Connection refused during startup"
+      : "Connection closed after a protocol violation by the peer";
+    this.#context.log("warn", message, { peer: this.peer, remote: this.stream.remote, reason });
     // The peer may not even speak our protocol; what it can read, it gets.
     this.send(FrameKind.BYE, 0, 0, code, utf8(reason));
     this.stream.end();

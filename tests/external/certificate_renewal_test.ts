@@ -6,7 +6,7 @@ import tls from "node:tls";
 import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { readRevocations } from "../../roles/process/revocations.ts";
 import { Err, type StoreError } from "../../src/base/errors.ts";
-import { AccessBook } from "../../src/rpc/identity/access_book.ts";
+import { loadedBook } from "../support/access_book.ts";
 import type { TlsMaterial } from "../../src/rpc/identity/certificates.ts";
 import {
   acceptSecurity,
@@ -71,7 +71,7 @@ async function withServer(book: TlsBook, story: (served: Served) => Promise<void
   const security = { ...OPEN, auth: "required" as const };
   const server = new TcpRpcServer({
     ...optionsOf(SERVER),
-    accept: acceptSecurity(security, new AccessBook(), book),
+    accept: acceptSecurity(security, loadedBook(), book),
     audit: { ended() {}, refused: (_peer, reason) => refused.push(reason) },
   });
   server.handle(Ask, (_request, call) => call.reply({}));

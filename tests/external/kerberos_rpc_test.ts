@@ -6,7 +6,8 @@ import { concatBytes } from "../../src/base/bytes.ts";
 import { ticketProver } from "../../src/client/kerberos.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
 import { FrameKind } from "../../src/rpc/frame.ts";
-import { AccessBook } from "../../src/rpc/identity/access_book.ts";
+import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
+import { loadedBook } from "../support/access_book.ts";
 import { GssAcceptor, openContext, type TicketSource } from "../../src/rpc/identity/gssapi.ts";
 import { encodeHello } from "../../src/rpc/identity/hello.ts";
 import {
@@ -90,7 +91,7 @@ async function withServer(
   const map = readPrincipalMap(`bob/admin@${REALM} = root`);
   const rules = { service: "pegasus", host: "", realms: [REALM], map, ...given };
   const acceptor = typeof keys === "string" ? await GssAcceptor.open(keys) : { begin: keys };
-  const book = new AccessBook("a secret of all servers");
+  const book = loadedBook("a secret of all servers");
   const audited: string[] = [];
   const log = new MemoryLog();
   const server = new TcpRpcServer({

@@ -5,7 +5,8 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { thriftFronts } from "../../src/thrift/connection.ts";
-import { AccessBook, type AuthMode } from "../../src/rpc/identity/access_book.ts";
+import type { AuthMode } from "../../src/rpc/identity/access_book.ts";
+import { loadedBook } from "../support/access_book.ts";
 import { GssAcceptor, openContext } from "../../src/rpc/identity/gssapi.ts";
 import { NegotiationStatus as Status } from "../../src/rpc/identity/negotiation.ts";
 import { acceptSecurity, OPEN } from "../../src/rpc/identity/security.ts";
@@ -33,7 +34,7 @@ async function withServer(
   kerberos: KerberosEnd | undefined,
   story: (stage: Stage) => Promise<void>,
 ): Promise<void> {
-  const accept = acceptSecurity({ ...OPEN, auth }, new AccessBook(), undefined, kerberos);
+  const accept = acceptSecurity({ ...OPEN, auth }, loadedBook(), undefined, kerberos);
   const audited: string[] = [];
   const audit = {
     ended: () => {},

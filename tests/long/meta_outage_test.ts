@@ -48,7 +48,12 @@ Deno.test(
         await serveThroughOutage({
           ...OPTIONS,
           coordinator: `zookeeper://${store.address}/pegasus/test`,
-          begin: () => store.kill(),
+          // The restarted meta server listens throughout the outage, but cannot load the users.
+          async begin(cluster) {
+            await store.kill();
+            await cluster.kill("m1");
+            await cluster.start("m1");
+          },
           end: () => store.start(),
         }),
       );

@@ -5,7 +5,7 @@
 
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { utf8 } from "../../../src/base/bytes.ts";
-import type { Admitted } from "../../../src/rpc/identity/access_book.ts";
+import { type Admitted, USERS_NOT_LOADED } from "../../../src/rpc/identity/access_book.ts";
 import { type Principal, TRUSTED } from "../../../src/schema/access.ts";
 import { isLoopback } from "../../process/security.ts";
 import type { HttpAsk } from "../audit.ts";
@@ -126,6 +126,7 @@ export class Gate {
   }
 
   #wrong({ url }: Visit, authorization: string): Answer {
+    if (this.#login.isPremature(authorization)) return problem(503, USERS_NOT_LOADED);
     const detail = this.#login.complaint(authorization);
     this.#audit({ path: url.pathname, query: "", status: 401, who: undefined, detail });
     return problem(401, "Wrong user, password or token");

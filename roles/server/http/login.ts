@@ -9,7 +9,13 @@ import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { AccessBook, type Admitted, type AuthMode } from "../../../src/rpc/identity/access_book.ts";
 import { isPassword, randomPlain, sameBytes } from "../../../src/rpc/identity/scram.ts";
-import { type Principal, Rank, TRUSTED, type Verifier } from "../../../src/schema/access.ts";
+import {
+  CLUSTER_USER,
+  type Principal,
+  Rank,
+  TRUSTED,
+  type Verifier,
+} from "../../../src/schema/access.ts";
 
 /** Shortest time from one proof to the next, ms; one takes 7 ms. */
 const PROOF_MS = 50;
@@ -87,6 +93,13 @@ export class HttpLogin {
     return this.#auth === "optional" && authorization === "";
   }
 
+  /** Whether the header has a password that cannot be checked before the server has loaded the users. */
+  isPremature(authorization: string): boolean {
+    if (this.#auth === "off" || this.#book.isLoaded) return false;
+    const name = readBasic(authorization)?.name;
+    return name !== undefined && name !== CLUSTER_USER;
+  }
+
   /** Who asks; `undefined` if what he shows is wrong. */
   async whoIs(authorization: string): Promise<Principal | undefined> {
     if (this.#auth === "off") return TRUSTED;
@@ -103,7 +116,7 @@ export class HttpLogin {
   /** The user of a shown password; `undefined` if it is wrong, or no users are known here. */
   async admit(authorization: string): Promise<Admitted | undefined> {
     const shown = readBasic(authorization);
-    if (shown === undefined) return undefined;
+    if (shown === undefined || this.isPremature(authorization)) return undefined;
     const { encoded, name, password } = shown;
     const { verifier, known } = this.#book.verifierOf(name);
     const hash = createHash("sha256").update(this.#salt).update(encoded).digest("hex");

@@ -3,6 +3,7 @@
 // that were declared, each at most once, and only callers that the declaration lets in.
 
 import { suggestion } from "../../../src/config/suggest.ts";
+import { USERS_NOT_LOADED } from "../../../src/rpc/identity/access_book.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
 import type { HttpAsk } from "../audit.ts";
 import { HttpLogin, MISLED, STRANGER, TOKEN_HOLDER } from "./login.ts";
@@ -143,6 +144,7 @@ export class Router {
         : reader ?? await this.#login.whoIs(authorization);
       const refusal = refusalOf(path, route.access, who);
       if (refusal === undefined) return await run(who!);
+      if (this.#login.isPremature(authorization)) return problem(503, USERS_NOT_LOADED);
       // A browser asks without a password first.
       if (authorization === "" && who !== MISLED) return refusal;
       const detail = who === undefined ? this.#login.complaint(authorization) : "";

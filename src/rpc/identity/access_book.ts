@@ -36,6 +36,9 @@ export const UNASKED: Admitted = {
   shown: "certificate",
 };
 
+/** The reason for refusing a login while {@link AccessBook.isLoaded} is false. The client should retry. */
+export const USERS_NOT_LOADED = "The server has not loaded the cluster's users yet; retry shortly";
+
 /** See the file comment. */
 export class AccessBook {
   /** Slows down who guesses passwords, over HTTP as well. */
@@ -44,14 +47,24 @@ export class AccessBook {
   readonly #users = new Map<string, KnownUser>();
   readonly #fakeKey = randomPlain(32);
   readonly #listeners = new Set<() => void>();
+  #isLoaded = false;
 
   /** @param clusterSecret "" = servers come with certificates, or are not asked. */
   constructor(clusterSecret = "") {
     this.#secret = clusterSecret === "" ? undefined : secretVerifier(clusterSecret);
   }
 
+  /**
+   * False until the first update. Before it, every password would appear wrong and every user would lack their roles,
+   * and clients treat both errors as permanent.
+   */
+  get isLoaded(): boolean {
+    return this.#isLoaded;
+  }
+
   /** Takes what meta says. */
   update(users: readonly KnownUser[]): void {
+    this.#isLoaded = true;
     this.#users.clear();
     for (const user of users) this.#users.set(user.name, user);
     for (const listener of this.#listeners) listener();

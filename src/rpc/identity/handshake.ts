@@ -7,7 +7,7 @@
 import { Err } from "../../base/errors.ts";
 import { CLUSTER_USER, Rank, userNameProblem } from "../../schema/access.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
-import { type Admitted, UNASKED } from "./access_book.ts";
+import { type Admitted, UNASKED, USERS_NOT_LOADED } from "./access_book.ts";
 import { FrameKind } from "../frame.ts";
 import { decodeHello, encodeHello, Feature, type Hello, misfit } from "./hello.ts";
 import { type RpcContext, type RpcTimers, TICK_MS } from "../options.ts";
@@ -64,6 +64,9 @@ function whoAreYou({ kerberos }: AcceptSecurity): string {
 function fault(reason: string, code: number = Err.PROTOCOL_ERROR): HandshakeStep {
   return { fault: { code, reason } };
 }
+
+/** Clients of every release respond to this code by trying the next server. */
+const NOT_LOADED: HandshakeStep = fault(USERS_NOT_LOADED, Err.CONNECT_FAILED);
 
 /** Resolves after a time, exact to one tick. */
 function after(ms: number, timers: RpcTimers): Promise<void> {
@@ -193,7 +196,9 @@ export class AcceptorHandshake {
   #ask(hello: Hello): HandshakeStep {
     const { user, cluster, node, role, nonce } = hello;
     if (nonce.length < NONCE_BYTES) return fault("The handshake has no nonce");
-    const { verifier, known } = this.#context.accept!.book.verifierOf(user);
+    const { book } = this.#context.accept!;
+    if (user !== CLUSTER_USER && !book.isLoaded) return NOT_LOADED;
+    const { verifier, known } = book.verifierOf(user);
     const { salt, iterations } = verifier;
     const acceptorNonce = randomPlain(NONCE_BYTES);
     // The frame's bytes are a view of what was read.
@@ -252,9 +257,10 @@ export class AcceptorHandshake {
   }
 
   #open(admitted: Admitted, signature?: Uint8Array): HandshakeStep {
-    const { identity } = this.#context;
-    this.admitted = admitted;
+    const { identity, accept } = this.#context;
     if (admitted.principal.rank === Rank.SERVER) this.peerName = this.#hello!.node;
+    else if (!accept!.book.isLoaded) return NOT_LOADED;
+    this.admitted = admitted;
     const said = signature === undefined ? {} : { signature };
     return { send: { kind: FrameKind.HELLO, body: encodeHello(identity, said) }, isOpen: true };
   }

@@ -89,12 +89,13 @@ export class LoginThrottle {
     return ms;
   }
 
-  /** It was looked at. */
-  end(claim: Claim, isRight: boolean, now: number): void {
+  /** Records the result of a check. @param isRight `undefined` if no server could check the password */
+  end(claim: Claim, isRight: boolean | undefined, now: number): void {
     const { pair, shared } = keysOf(claim);
     const left = this.#waiting.get(pair)! - 1;
     if (left === 0) this.#waiting.delete(pair);
     else this.#waiting.set(pair, left);
+    if (isRight === undefined) return;
     const proven = this.#proven.get(pair);
     if (isRight) {
       this.#proven.delete(pair);

@@ -3,7 +3,7 @@
 // one ends the connection, and no caller is admitted before the last one. docs/internals/wire-protocol.md, "Authentication".
 
 import { EMPTY, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { type Admitted, UNASKED } from "./access_book.ts";
+import { type Admitted, UNASKED, USERS_NOT_LOADED } from "./access_book.ts";
 import { GSSAPI, SaslGssapi, type Ticket } from "./sasl_gssapi.ts";
 import type { AcceptSecurity } from "./security.ts";
 import { callerOf, TICKET_BYTES_MAX, userOfTicket } from "./ticket_login.ts";
@@ -94,6 +94,7 @@ export class Negotiation {
     if ("challenge" in step) return { status: NegotiationStatus.CHALLENGE, msg: step.challenge };
     const { ticket, authorizationId } = step;
     const { auth, book, kerberos } = this.#accept!;
+    if (auth === "required" && !book.isLoaded) throw new Error(USERS_NOT_LOADED);
     const user = userOfTicket(ticket, kerberos!.rules);
     if (!isOwnName(authorizationId, user, ticket)) {
       const asked = JSON.stringify(authorizationId.slice(0, 64));

@@ -32,3 +32,23 @@ Deno.test("A standby takes the users of a store that was made anew, though it co
     assert.deepEqual(["ada", "eve"].filter((user) => book.verifierOf(user).known), [name]);
   }
 });
+
+Deno.test("A slow read by a standby does not replace the users that it has since stored as the leader", async () => {
+  const book = new AccessBook();
+  const core = { role: "standby", reign: undefined };
+  const read = Promise.withResolvers();
+  const source = new UserSource(book, { get: () => read.promise });
+  source.start(core);
+  try {
+    const verifier = makeVerifier("password", new Uint8Array(16), 4096);
+    const byName = new Map([["ada", { name: "ada", admin: false, verifier, createdAt: 0 }]]);
+    core.role = "leading";
+    core.reign = { started: true, users: { byName, roles: new Map() } };
+    source.changed();
+    read.resolve(undefined);
+    await new Promise((resolve) => setTimeout(resolve));
+    assert.ok(book.verifierOf("ada").known);
+  } finally {
+    source.stop();
+  }
+});

@@ -63,13 +63,13 @@ interface Setting {
 }
 
 async function withServer(
-  options: Partial<SecurityOptions>,
+  { isStarting = false, ...options }: Partial<SecurityOptions> & { isStarting?: boolean },
   story: (setting: Setting) => Promise<void>,
   timers?: RpcTimers,
 ): Promise<void> {
   const security = { ...OPEN, auth: "required" as const, clusterSecret: SECRET, ...options };
   const book = new AccessBook(security.clusterSecret);
-  book.update([record("ada", "right"), record("root", "toor", true)]);
+  if (!isStarting) book.update([record("ada", "right"), record("root", "toor", true)]);
   const audited: string[] = [];
   const log = new MemoryLog();
   const server = new TcpRpcServer({
@@ -129,6 +129,16 @@ Deno.test("auth: a password lets its user in, and nothing else does", async () =
     assert.equal(await ask(password("", "right")), "UNAUTHENTICATED");
     assert.equal(await ask(undefined), "UNAUTHENTICATED");
     assert.equal(audited.filter((line) => line.startsWith("Wrong user or password")).length, 3);
+  });
+});
+
+Deno.test("auth: a login before the users are loaded gets a temporary error and is not audited", async () => {
+  await withServer({ isStarting: true }, async ({ ask, book, audited }) => {
+    assert.equal(await ask(password("ada", "right")), "CONNECT_FAILED");
+    assert.equal(await ask(password(CLUSTER_USER, SECRET)), CLUSTER_USER);
+    book.update([record("ada", "right")]);
+    assert.equal(await ask(password("ada", "right")), "ada");
+    assert.deepEqual(audited, []);
   });
 });
 
@@ -270,6 +280,12 @@ Deno.test("auth: with TLS a certificate names the user", async () => {
     const cluster = await make("own", CLUSTER_USER);
     const guest = await make("own", "-");
     const none = { cert: "", key: "", ca };
+    await withServer({ tls: server, isStarting: true }, async ({ ask, book }) => {
+      assert.equal(await ask(clientDialSecurity(undefined, ada), Change), "CONNECT_FAILED");
+      assert.equal(await ask(clientDialSecurity(undefined, server), Internal), CLUSTER_USER);
+      book.update([record("ada", "right", true)]);
+      assert.equal(await ask(clientDialSecurity(undefined, ada), Change), "ada");
+    });
     await withServer({ tls: server, clusterSecret: "" }, async ({ ask, audited }) => {
       assert.equal(await ask(clientDialSecurity(undefined, ada)), "ada");
       assert.equal(await ask(clientDialSecurity(undefined, ada), Internal), "ACL_DENY");

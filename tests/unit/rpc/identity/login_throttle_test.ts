@@ -83,3 +83,12 @@ Deno.test("LoginThrottle: names that are made up take no memory and lock no user
   assert.equal(tries(throttle, 1, { user: "ada", remote: THERE }, 0), 0);
   assert.equal(tries(throttle, 1, { user: "bob", remote: THERE }, 10 * 60_000), 0);
 });
+
+Deno.test("LoginThrottle: logins that no server could check cause no delay", () => {
+  const throttle = new LoginThrottle();
+  const ada = { user: "ada", remote: HERE };
+  for (let i = 0; i < 20; i++) {
+    assert.equal(throttle.begin(ada, 0), 0);
+    throttle.end(ada, undefined, 0);
+  }
+});

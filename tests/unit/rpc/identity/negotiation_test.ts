@@ -10,6 +10,7 @@ import {
 } from "../../../../src/rpc/identity/negotiation.ts";
 import { choiceOf, type GssAccepting } from "../../../../src/rpc/identity/sasl_gssapi.ts";
 import { acceptSecurity, OPEN } from "../../../../src/rpc/identity/security.ts";
+import { loadedBook } from "../../../support/access_book.ts";
 
 const SEAL = utf8("sealed ");
 const NOTHING = new Uint8Array(0);
@@ -47,11 +48,11 @@ class FakeContext implements GssAccepting {
   }
 }
 
-function begin(auth: AuthMode = "required", hasKeys = true): Negotiation {
+function begin(auth: AuthMode = "required", hasKeys = true, book = loadedBook()): Negotiation {
   const map = new Map([["etl/node7@A", "jobs"]]);
   const rules = { service: "pegasus", host: "db", realms: ["A"], map };
   const kerberos = hasKeys ? { rules, begin: () => new FakeContext() } : undefined;
-  return new Negotiation(acceptSecurity({ ...OPEN, auth }, new AccessBook(), undefined, kerberos));
+  return new Negotiation(acceptSecurity({ ...OPEN, auth }, book, undefined, kerberos));
 }
 
 type Step = readonly [status: number, msg: Uint8Array];
@@ -149,4 +150,16 @@ Deno.test("Negotiation: without authentication the client is told to go on", asy
   const answers = await talk(begin("required", false), LIST);
   assert.match(answers[0]!, /^closed: This server does not accept Kerberos tickets/);
   assert.deepEqual(await talk(begin("optional"), LIST), ["2 GSSAPI"]);
+});
+
+Deno.test("Negotiation: the connection is closed if the server has not loaded the user's roles", async () => {
+  const negotiation = begin("required", true, new AccessBook());
+  const responses = await talk(
+    ...[negotiation, LIST, SELECT] as const,
+    [Status.INITIATE, utf8("for ada@A")],
+    [Status.CHALLENGE_RESP, sealed(choiceOf(""))],
+  );
+  negotiation.end();
+  assert.match(responses.at(-1), /^closed: The server has not loaded/);
+  assert.equal(negotiation.admitted, undefined);
 });
