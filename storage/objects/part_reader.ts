@@ -5,6 +5,7 @@
 
 import { inParallel, retry } from "../../src/base/async.ts";
 import { compareBytes, fromHex, utf8 } from "../../src/base/bytes.ts";
+import type { KeyRange } from "../../src/base/key_ranges.ts";
 import { type Decree, indexOf, parsePartition } from "../../src/base/ids.ts";
 import {
   type BackupPart,
@@ -212,12 +213,6 @@ async function openInDir(
   }
   signal?.throwIfAborted();
   return await openLevelEngine(dir, { createIfMissing: false });
-}
-
-/** Keys from one on, up to another one. */
-interface KeyRange {
-  readonly from: Uint8Array;
-  readonly to: Uint8Array;
 }
 
 /** What a replica keeps for itself: the decree of the tables, and how rows are written. */

@@ -61,6 +61,17 @@ interface MemberRange {
   readonly count?: number;
 }
 
+/** The sort keys that enclose a range. A long bound cannot be compared with stored names directly. */
+function boundsOf(
+  generation: bigint,
+  kind: MemberKind,
+  { from = EMPTY, to }: MemberRange,
+): { start: Uint8Array; end: Uint8Array; hasLongBound: boolean } {
+  const start = memberKey(generation, kind, from);
+  const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
+  return { start, end, hasLongBound: Math.max(start.length, end.length) > INLINE_NAME_BYTES };
+}
+
 type HeadOf<T> = T extends CollectionType ? CollectionHead : Extract<Head, { readonly type: T }>;
 
 /** See the file comment. */
@@ -267,11 +278,9 @@ export class StructureKey {
       readonly having?: Uint8Array;
     } = {},
   ): readonly Row[] {
-    const { from = EMPTY, to, reverse = false, count = Infinity, having } = range;
-    const start = memberKey(generation, kind, from);
-    const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
+    const { reverse = false, count = Infinity, having } = range;
+    const { start, end, hasLongBound } = boundsOf(generation, kind, range);
     if (count <= 0) return [];
-    const hasLongBound = Math.max(start.length, end.length) > INLINE_NAME_BYTES;
     let rows = hasLongBound ? undefined : this.#view.range(start, end, reverse, count, having);
     if (rows === undefined || rows.some(mayBeLong)) {
       rows = this.#longNames(generation, kind).range(start, end, reverse, count);
@@ -282,10 +291,9 @@ export class StructureKey {
 
   /** As {@link members}, for counts, offsets and random draws. The result is valid until the next write. */
   rankedMembers(generation: bigint, kind: MemberKind, range: MemberRange = {}): RankedRows {
-    const { from = EMPTY, to, reverse = false, count = Infinity } = range;
-    const start = memberKey(generation, kind, from);
-    const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
-    const isPlain = count > 0 && Math.max(start.length, end.length) <= INLINE_NAME_BYTES;
+    const { reverse = false, count = Infinity } = range;
+    const { start, end, hasLongBound } = boundsOf(generation, kind, range);
+    const isPlain = count > 0 && !hasLongBound;
     const ranked = isPlain ? this.#view.ranked?.(start, end, reverse, count) : undefined;
     if (ranked === undefined) return this.members(generation, kind, range);
     let complete: readonly Row[] | undefined;
