@@ -1,12 +1,20 @@
 // Records on their way to a log file: encoded as they are queued, into blocks in one reused buffer,
-// so that writing a group is one call and queueing copies each payload exactly once. A burst goes on in further buffers:
+// so that writing a group is one call and queueing copies each payload at most once. A burst goes on in further buffers:
 // one that grew with it would copy everything again and again. Writer's half of docs/internals/log-format.md; the reader's is
 // log_reader.ts.
 
 import { clear } from "../../src/base/arrays.ts";
-import { blocks, grown } from "../../src/base/block_pool.ts";
+import { BLOCK_BYTES, blocks, grown } from "../../src/base/block_pool.ts";
 import type { FileHandle } from "../../src/base/files.ts";
-import { BLOCK_HEAD_BYTES, putRecord, recordBytes, sealBlock, viewOf } from "./log_format.ts";
+import {
+  BLOCK_HEAD_BYTES,
+  putRecord,
+  putRecordHead,
+  RECORD_HEAD_BYTES,
+  recordBytes,
+  sealBlock,
+  viewOf,
+} from "./log_format.ts";
 import type { LogRecord } from "./log.ts";
 
 const BLOCK_BODY_BYTES_MAX = 1024 * 1024;
@@ -24,6 +32,8 @@ interface Filled {
   readonly used: number;
   /** Offsets of its blocks. */
   readonly blocks: readonly number[];
+  /** The payload of the last record, if it was not copied into the buffer. */
+  readonly tail: Uint8Array | undefined;
 }
 
 /** Queue of encoded blocks. */
@@ -51,9 +61,10 @@ export class BlockBuffer {
     return this.#fullBytes + this.#used;
   }
 
-  /** Queues a record. */
+  /** Queues a record. Its payload must not change until `clear`. */
   append(record: LogRecord): void {
     const length = recordBytes(record);
+    if (length > BLOCK_BODY_BYTES_MAX) return this.#appendLarge(record);
     this.#reserve(length + BLOCK_HEAD_BYTES);
     const blockFrom = this.#blocks.at(-1);
     const fits = blockFrom !== undefined &&
@@ -64,6 +75,15 @@ export class BlockBuffer {
     }
     putRecord(this.#bytes, this.#view, this.#used, record);
     this.#used += length;
+  }
+
+  /** A record that fills a block is written from its own memory, because a copy takes as long as the write. */
+  #appendLarge(record: LogRecord): void {
+    this.#reserve(BLOCK_HEAD_BYTES + RECORD_HEAD_BYTES);
+    this.#blocks.push(this.#used);
+    putRecordHead(this.#view, this.#used + BLOCK_HEAD_BYTES, record);
+    this.#used += BLOCK_HEAD_BYTES + RECORD_HEAD_BYTES;
+    this.#nextBuffer(BLOCK_BYTES, record.payload);
   }
 
   /**
@@ -80,14 +100,18 @@ export class BlockBuffer {
     synced: number,
   ): number {
     let done = 0;
-    const writeOne = ({ bytes, view, used, blocks }: Filled) => {
+    const writeOne = ({ bytes, view, used, blocks, tail }: Filled) => {
       for (let i = 0; i < blocks.length; i++) {
         const at = blocks[i]!;
         const length = (blocks[i + 1] ?? used) - at - BLOCK_HEAD_BYTES;
-        sealBlock(bytes, view, at, { length, position: place.position + done + at, synced });
+        const block = { length, position: place.position + done + at, synced };
+        sealBlock(bytes, view, at, block, i === blocks.length - 1 ? tail : undefined);
       }
       file.write(bytes.subarray(0, used), place.at + done);
       done += used;
+      if (tail === undefined) return;
+      file.write(tail, place.at + done);
+      done += tail.length;
     };
     for (const filled of this.#full) writeOne(filled);
     if (this.#used > 0) writeOne(this.#current());
@@ -111,8 +135,8 @@ export class BlockBuffer {
     this.#fullBytes = 0;
   }
 
-  #current(): Filled {
-    return { bytes: this.#bytes, view: this.#view, used: this.#used, blocks: this.#blocks };
+  #current(tail?: Uint8Array): Filled {
+    return { bytes: this.#bytes, view: this.#view, used: this.#used, blocks: this.#blocks, tail };
   }
 
   /** Makes room for so much more in the current buffer, or in a new one. */
@@ -122,11 +146,15 @@ export class BlockBuffer {
     if (this.#full.length === 0 && this.#used < GROWN_BYTES_MAX) {
       return this.#resize(Math.max(needed, this.#bytes.length * 2));
     }
-    this.#full.push(this.#current());
-    this.#fullBytes += this.#used;
+    this.#nextBuffer(Math.max(bytes, FURTHER_BYTES));
+  }
+
+  #nextBuffer(capacity: number, tail?: Uint8Array): void {
+    this.#full.push(this.#current(tail));
+    this.#fullBytes += this.#used + (tail?.length ?? 0);
     this.#blocks = [];
     this.#used = 0;
-    this.#use(blocks.take(Math.max(bytes, FURTHER_BYTES)));
+    this.#use(blocks.take(capacity));
   }
 
   #resize(capacity: number): void {

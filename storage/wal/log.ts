@@ -80,7 +80,7 @@ export interface SharedLog {
 
 /** Log of one replica, in its directory. */
 export interface PrivateLog {
-  /** Queues a record in memory; it reaches the file at the next `write` or `sync`. */
+  /** Queues a record, whose payload must not change afterwards. It reaches the file at the next `write` or `sync`. */
   append(record: LogRecord): void;
   /**
    * Writes queued records to the file without fsync. Synchronous.

@@ -13,7 +13,7 @@ const BLOCK_MAGIC = 0x4b4c4250; // "PBLK"
 const SEGMENT_FIXED_BYTES = 64;
 const TABLE_ENTRY_BYTES = 24;
 export const BLOCK_HEAD_BYTES = 28;
-const RECORD_HEAD_BYTES = 40;
+export const RECORD_HEAD_BYTES = 40;
 const CRC_FROM = 8;
 
 /** What the files of a log are. Numbers are on disk: frozen. */
@@ -125,28 +125,35 @@ export function recordBytes(record: LogRecord): number {
 
 /** Writes a record at `at`; the caller has made room. */
 export function putRecord(bytes: Uint8Array, view: DataView, at: number, record: LogRecord): void {
+  putRecordHead(view, at, record);
+  bytes.set(record.payload, at + RECORD_HEAD_BYTES);
+}
+
+/** Writes the part of a record that precedes its payload. */
+export function putRecordHead(view: DataView, at: number, record: LogRecord): void {
   view.setUint32(at, record.payload.length, true);
   view.setUint32(at + 4, record.kind, true);
   putU64(view, at + 8, record.partition);
   putU64(view, at + 16, record.generation);
   putU64(view, at + 24, record.sequence);
   putU64(view, at + 32, record.decree);
-  bytes.set(record.payload, at + RECORD_HEAD_BYTES);
 }
 
-/** Fills in the head of a block whose body of `length` bytes stands behind it. */
+/** Fills in the head of a block. Its body consists of the next `length` bytes, and then of `tail`. */
 export function sealBlock(
   bytes: Uint8Array,
   view: DataView,
   at: number,
   block: { readonly length: number; readonly position: number; readonly synced: number },
+  tail?: Uint8Array,
 ): void {
   view.setUint32(at, BLOCK_MAGIC, true);
-  view.setUint32(at + 8, block.length, true);
+  view.setUint32(at + 8, block.length + (tail?.length ?? 0), true);
   putU64(view, at + 12, block.position);
   putU64(view, at + 20, block.synced);
   const end = at + BLOCK_HEAD_BYTES + block.length;
-  view.setUint32(at + 4, crc32(bytes.subarray(at + CRC_FROM, end)), true);
+  const checksum = crc32(bytes.subarray(at + CRC_FROM, end));
+  view.setUint32(at + 4, tail === undefined ? checksum : crc32(tail, checksum), true);
 }
 
 /**
@@ -260,7 +267,7 @@ export function viewOf(bytes: Uint8Array): DataView {
 
 function putU64(view: DataView, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, "Not an unsigned safe integer", { value });
-  view.setUint32(at, value % 0x1_0000_0000, true);
+  view.setUint32(at, value >>> 0, true);
   view.setUint32(at + 4, Math.floor(value / 0x1_0000_0000), true);
 }
 

@@ -132,3 +132,27 @@ Deno.test("Ballot payload reads back and nothing else does", () => {
   assert.equal(decodeBallot(new Uint8Array(15)), undefined);
   assert.equal(decodeBallot(new Uint8Array(16).fill(0xff)), undefined);
 });
+
+Deno.test("Large records are written without a copy, and read back among small ones", () => {
+  const buffer = new BlockBuffer(64);
+  const MIB = 2 ** 20;
+  for (const sizes of [[2 * MIB], [5, MIB, 3 * MIB, 0, 100_000, MIB - 40, MIB - 39, 7], [9]]) {
+    const records = sizes.map((bytes, i) => mutationRecord(i + 1, { bytes }));
+    for (const record of records) buffer.append(record);
+    // A write that fails on a full disk is repeated, possibly at another position.
+    const parts = [];
+    buffer.write({ write: (part) => parts.push(part) }, { at: 0, position: 0 }, 0);
+    for (const { payload } of records) {
+      assert.equal(parts.includes(payload), payload.length > MIB - 40);
+    }
+    const bytes = written(buffer, 1000, 0);
+    const read = [];
+    for (let at = 0; at < bytes.length;) {
+      const { end } = checkBlock(bytes, viewOf(bytes), at, 1000);
+      read.push(...decodeRecords(bytes, viewOf(bytes), at, end).map(copyRecord));
+      at = end;
+    }
+    assert.deepEqual(read, records);
+    buffer.clear();
+  }
+});
