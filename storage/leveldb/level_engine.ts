@@ -3,7 +3,7 @@
 // and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
-import { compareBytes, EMPTY, successor } from "../../src/base/bytes.ts";
+import { compareBytes, EMPTY, plainBytes, successor } from "../../src/base/bytes.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
@@ -570,13 +570,9 @@ class LevelIterator implements EngineIterator {
         const before = bytes;
         for (let i = 0; i < part.length; i++) {
           const [key, value] = part[i]!;
-          // Without values LevelDB yields undefined.
-          if (value === undefined) part[i] = [key, EMPTY];
-          else {
-            if (this.#check.hasChecksums) part[i] = [key, this.#check.open(key, value)!];
-            bytes += value.length;
-          }
-          bytes += key.length;
+          // Without values LevelDB yields undefined. Its Buffers would slow down every function that loops over bytes.
+          part[i] = [plainBytes(key), this.#check.open(key, value) ?? EMPTY];
+          bytes += key.length + (value?.length ?? 0);
         }
         this.#show(part);
         if (part.length === 0) break;

@@ -5,6 +5,7 @@
 
 import { blocks } from "../../src/base/block_pool.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
+import { plainBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import { EngineError } from "../engine/engine.ts";
 import { engineError } from "./level_errors.ts";
@@ -55,7 +56,8 @@ export class RowCheck {
 
   /** The value of a row as it is stored. @throws {EngineError} */
   open(key: Uint8Array, stored: Uint8Array | undefined): Uint8Array | undefined {
-    if (stored === undefined || !this.hasChecksums) return stored;
+    if (stored === undefined) return undefined;
+    if (!this.hasChecksums) return plainBytes(stored);
     try {
       return unsealRow(key, stored);
     } catch (error) {
@@ -76,7 +78,7 @@ export class RowCheck {
 function unsealRow(key: Uint8Array, stored: Uint8Array): Uint8Array {
   const end = stored.length - ROW_CHECKSUM_BYTES;
   if (end < 0) throw damagedRow(key);
-  const value = stored.subarray(0, end);
+  const value = new Uint8Array(stored.buffer, stored.byteOffset, end);
   const sum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) |
     stored[end + 3]!) >>> 0;
   if (crc32(value, crc32(key)) !== sum) throw damagedRow(key);

@@ -56,6 +56,11 @@ export function engineSuite(factory: EngineFactory): void {
       }
     });
   }
+  test("returns plain byte arrays, whose slice() makes a copy", async (engine) => {
+    await engine.write([put("k", "v")]);
+    const parts = [engine.get(utf8("k")), ...(await all(engine.range({}))).flat()];
+    assert.deepEqual(parts.map((part) => part.constructor), [Uint8Array, Uint8Array, Uint8Array]);
+  });
   pointTests(test);
   rangeTests(test);
   isolationTests(test);
