@@ -11,6 +11,8 @@ export const SHARE_MAX = SLAB_BYTES / 8;
 export class ByteSlab {
   /** The slab that is being cut. */
   bytes = new Uint8Array(0);
+  /** The constructor creates a view of it in half the time that `subarray` takes. */
+  #buffer = this.bytes.buffer;
   #used = 0;
 
   /** `length` bytes: zeros, or what was written there after {@link reserve}. */
@@ -18,7 +20,7 @@ export class ByteSlab {
     if (length > SHARE_MAX) return new Uint8Array(length);
     const start = this.reserve(length);
     this.#used += length;
-    return this.bytes.subarray(start, this.#used);
+    return new Uint8Array(this.#buffer, start, length);
   }
 
   copy(bytes: Uint8Array): Uint8Array {
@@ -34,6 +36,7 @@ export class ByteSlab {
   reserve(bound: number): number {
     if (this.#used + bound > this.bytes.length) {
       this.bytes = new Uint8Array(SLAB_BYTES);
+      this.#buffer = this.bytes.buffer;
       this.#used = 0;
     }
     return this.#used;

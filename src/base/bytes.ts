@@ -72,6 +72,8 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 
 /** Whether `bytes` begin with `prefix`. It allocates nothing. */
 export function startsWithBytes(bytes: Uint8Array, prefix: Uint8Array, start = 0): boolean {
+  // After one read beyond the end, V8 would compile a loop that is five times slower for every caller.
+  if (start + prefix.length > bytes.length) return false;
   for (let i = 0; i < prefix.length; i++) if (bytes[start + i] !== prefix[i]) return false;
   return true;
 }

@@ -85,6 +85,7 @@ export function crc64Mod(
   end = bytes.length,
 ): number {
   const { high, low } = crc64Halves(bytes, start, end);
+  if ((divisor & (divisor - 1)) === 0) return low & (divisor - 1);
   // (high * 2^32 + low) mod n, every product below 2^53 because the remainders are below 2^20.
   return (((high % divisor) * (0x1_0000_0000 % divisor)) + (low % divisor)) % divisor;
 }

@@ -51,7 +51,7 @@ export function getU64BE(bytes: Uint8Array, at: number): number {
 export function putU64BE(bytes: Uint8Array, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, "Not an unsigned safe integer", { value });
   putU32BE(bytes, at, Math.floor(value / TWO_32));
-  putU32BE(bytes, at + 4, value % TWO_32);
+  putU32BE(bytes, at + 4, value >>> 0);
 }
 
 /** Reads 4 bytes, signed. */
@@ -81,6 +81,6 @@ export function getU64LE(bytes: Uint8Array, at: number): number {
 /** Writes an unsigned safe integer as 8 bytes. */
 export function putU64LE(bytes: Uint8Array, at: number, value: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, "Not an unsigned safe integer", { value });
-  putU32LE(bytes, at, value % TWO_32);
+  putU32LE(bytes, at, value >>> 0);
   putU32LE(bytes, at + 4, Math.floor(value / TWO_32));
 }

@@ -14,7 +14,7 @@ export function varintSize(value: number): number {
 
 /** Writes an integer at an offset, and returns the offset after it. */
 export function putVarint(bytes: Uint8Array, at: number, value: number): number {
-  for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes[at++] = (value % 0x80) | 0x80;
+  for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes[at++] = (value & 0x7f) | 0x80;
   bytes[at++] = value;
   return at;
 }
@@ -32,6 +32,8 @@ export function encodeVarints(...values: readonly number[]): Uint8Array {
  * @returns -1 if the bytes end first, or if the integer is longer.
  */
 export function tryVarint(bytes: Uint8Array, cursor: Cursor): number {
+  // The loop computes in floating point, which makes its result slow to use as an offset.
+  if (cursor.at < bytes.length && bytes[cursor.at]! < 0x80) return bytes[cursor.at++]!;
   let value = 0;
   for (let scale = 1; scale < 2 ** 64; scale *= 0x80) {
     const byte = bytes[cursor.at++];

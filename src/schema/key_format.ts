@@ -7,6 +7,7 @@ import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 import { hashBytes } from "../base/bytes.ts";
 import { crc64Mod } from "../base/crc.ts";
+import { putU32BE } from "../base/integers.ts";
 import { partitionOfSlot, slotOf } from "./key_slots.ts";
 
 /** Longest hash key: the length 0xffff is reserved. */
@@ -107,9 +108,17 @@ const TAG_HEAD_BYTES = 6;
  *
  * @param start Where the part begins; a "{" stands before it, and a "}" at `end`.
  */
-export function taggedHashKey(name: Uint8Array, start: number, end: number): Uint8Array {
-  const hashKey = new Uint8Array(TAG_HEAD_BYTES + name.length);
-  hashKey.set([MARK, OPEN, start >>> 8, start & 0xff, (end - start) >>> 8, (end - start) & 0xff]);
+export function taggedHashKey(
+  name: Uint8Array,
+  start: number,
+  end: number,
+  slab?: ByteSlab,
+): Uint8Array {
+  const bytes = TAG_HEAD_BYTES + name.length;
+  const hashKey = slab === undefined ? new Uint8Array(bytes) : slab.take(bytes);
+  hashKey[0] = MARK;
+  hashKey[1] = OPEN;
+  putU32BE(hashKey, 2, start << 16 | (end - start) & 0xffff);
   hashKey.set(name, TAG_HEAD_BYTES);
   return hashKey;
 }

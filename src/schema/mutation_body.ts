@@ -245,7 +245,7 @@ class Cursor {
     this.keyLength = Math.floor(head / 2);
     this.keyAt = this.#skip(this.keyLength);
     this.valueLength = REMOVED;
-    if (head % 2 === 0) return this.ok;
+    if ((head & 1) === 0) return this.ok;
     this.valueLength = this.#varint();
     this.valueAt = this.#skip(this.valueLength);
     return this.ok;

@@ -63,7 +63,7 @@ export function putValue(
   // The 64-bit timetag in two halves: the low one holds the low 24 bits of the timestamp.
   putU32BE(target, at, expireTs);
   putU32BE(target, at + 4, Math.floor(timestampUs / 0x100_0000));
-  putU32BE(target, at + 8, (timestampUs % 0x100_0000) * 0x100 + clusterId * 2);
+  putU32BE(target, at + 8, (timestampUs & 0xff_ffff) * 0x100 + clusterId * 2);
   target.set(userData, at + VALUE_HEADER_BYTES);
   return at + VALUE_HEADER_BYTES + userData.length;
 }

@@ -6,11 +6,12 @@
 // user gives it back.
 
 import { Semaphore } from "../../src/base/async.ts";
-import { compareBytes, equalBytes, successor } from "../../src/base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, successor } from "../../src/base/bytes.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
 import { REMOVED } from "../../src/schema/mutation_body.ts";
+import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
 import type {
   BatchOp,
   EngineIterator,
@@ -38,7 +39,8 @@ const MERGED_MIN = 16;
 const FORGOTTEN_MIN = 5000;
 /** Fewest rows that are read: the next commands want their neighbours. */
 const ROWS_MIN = 64;
-const BLOCK_ROWS = 1000;
+/** Rows per iteration of the event loop. A small write needs several iterations, and waits for one block of each load in each. */
+const BLOCK_ROWS = 400;
 const BLOCK_BYTES = 256 * 1024;
 /** Only one load of a thread at a time continues beyond this many rows, because each row takes several objects. */
 const LONG_LOAD_ROWS = 10_000;
@@ -540,12 +542,19 @@ function copiesOf(block: readonly Entry[]): Entry[] {
   const bytes = new Uint8Array(
     block.reduce((sum, [key, value]) => sum + key.length + value.length, 0),
   );
+  const { buffer } = bytes;
   let at = 0;
-  const copy = (part: Uint8Array) => {
+  const copy = (part: Uint8Array): Uint8Array => {
     bytes.set(part, at);
-    return bytes.subarray(at, at += part.length);
+    at += part.length;
+    return new Uint8Array(buffer, at - part.length, part.length);
   };
-  return block.map(([key, value]) => [copy(key), copy(value)]);
+  // Set members that were added together have the same value, which is only a header.
+  let last = EMPTY;
+  return block.map(([key, value]) => {
+    if (value.length > VALUE_HEADER_BYTES || !equalBytes(value, last)) last = copy(value);
+    return [copy(key), last];
+  });
 }
 
 /** A span in one array: as objects, a row of 60 bytes takes 300 and more, which V8's collector has to go through. */

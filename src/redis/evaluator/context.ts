@@ -3,7 +3,7 @@
 // evaluation is synchronous; if rows are missing it has no effect, and is repeated when the source has loaded them.
 
 import { ByteSlab } from "../../base/byte_slab.ts";
-import { compareBytes, EMPTY, equalBytes, latin } from "../../base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, latin, startsWithBytes } from "../../base/bytes.ts";
 import { threadMemory } from "../../base/memory_budget.ts";
 import { Prng } from "../../base/prng.ts";
 import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
@@ -202,6 +202,8 @@ export class EvaluationContext implements Scene {
   #declared: ReadonlySet<string> | undefined;
   /** Generations assigned by this evaluation, which have no committed rows, with the raw prefix of their members if any. */
   #created: Map<bigint, Uint8Array | undefined> | undefined;
+  /** The prefix in {@link #created} that was used last. Comparing it is cheaper than a lookup by `bigint`. */
+  #lastPrefix: Uint8Array | undefined;
   #prng: Prng | undefined;
   /** Lookups of rows that are not loaded. The commands continue without them, to find out what else they need. */
   #misses = 0;
@@ -470,12 +472,21 @@ export class EvaluationContext implements Scene {
     }
     this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
     if (value === undefined) return this.#source.remove(key);
-    const generation = this.#created && generationOf(sortKey);
-    if (generation !== undefined && this.#created!.has(generation)) {
-      const length = key.length - sortKey.length + GENERATION_BYTES;
-      if (!this.#created!.get(generation)) this.#created!.set(generation, key.slice(0, length));
-    }
+    if (this.#created !== undefined) this.#notePrefix(this.#created, key, sortKey);
     this.#source.put(key, value, expireTs);
+  }
+
+  /** Records the raw prefix of a new collection when its first member is written. */
+  #notePrefix(
+    created: Map<bigint, Uint8Array | undefined>,
+    key: Uint8Array,
+    sortKey: Uint8Array,
+  ): void {
+    if (this.#lastPrefix !== undefined && startsWithBytes(key, this.#lastPrefix)) return;
+    const generation = generationOf(sortKey);
+    if (generation === undefined || !created.has(generation)) return;
+    const length = key.length - sortKey.length + GENERATION_BYTES;
+    created.set(generation, this.#lastPrefix = created.get(generation) ?? key.slice(0, length));
   }
 
   /**

@@ -501,7 +501,7 @@ export function hashKeyFor(key: Uint8Array, isSlotted = false): Uint8Array {
   while (open < key.length && key[open] !== OPEN) open++;
   if (open < key.length) {
     const close = key.indexOf(CLOSE, open + 1);
-    if (close > open + 1) return taggedHashKey(key, open + 1, close);
+    if (close > open + 1) return taggedHashKey(key, open + 1, close, slab);
   }
   if (key.length > 0 && key[0] !== MARK) return key;
   const hashKey = new Uint8Array(key.length + 1);

@@ -244,7 +244,8 @@ export class CommandParser {
       if (digit < 0 || digit > 9) break;
       value = value * 10 + digit;
     }
-    if (i === this.#at + 1 || chunk[i] !== CR || chunk[i + 1] !== LF) return -1;
+    if (i === this.#at + 1 || i + 1 >= chunk.length) return -1;
+    if (chunk[i] !== CR || chunk[i + 1] !== LF) return -1;
     this.#at = i + 2;
     return value;
   }

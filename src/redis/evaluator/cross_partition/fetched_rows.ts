@@ -72,6 +72,8 @@ export function checkKeys(count: number): void {
 }
 
 const slab = new ByteSlab();
+/** The members of all sets share this value. */
+const STORED_EMPTY = encodeValue(EMPTY, 0, 0);
 
 type WantedRange = WantedRows["ranges"][number];
 
@@ -158,7 +160,8 @@ export class FetchedKey {
       const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
-        return [encodeKey(this.hashKey, sortKey, slab), encodeValue(value, 0, 0, 0, slab)];
+        const stored = value.length === 0 ? STORED_EMPTY : encodeValue(value, 0, 0, 0, slab);
+        return [encodeKey(this.hashKey, sortKey, slab), stored];
       });
       // A widened range may have the same bounds as one of which only the first rows are wanted.
       if (range.count < (this.range(range)?.count ?? 0)) continue;
