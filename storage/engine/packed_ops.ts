@@ -15,6 +15,11 @@ export class PackedOps implements Iterable<BatchOp> {
   /** See readPlaces(). */
   readonly places: number[] = [];
 
+  /** The total size of the bodies. */
+  get bytes(): number {
+    return this.bodies.reduce((sum, { length }) => sum + length, 0);
+  }
+
   /** Adds those of a body. @returns False if it is not whole: nothing may be used then. */
   addBody(body: Uint8Array): boolean {
     const isWhole = readPlaces(body, this.places);

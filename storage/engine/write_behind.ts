@@ -24,6 +24,7 @@ import {
 } from "./engine.ts";
 import { evictRanges, KeptRanges } from "./kept_ranges.ts";
 import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
+import { PackedOps } from "./packed_ops.ts";
 import { RecentRows } from "./recent_rows.ts";
 import { hashOf, RowLayer } from "./row_layer.ts";
 
@@ -76,6 +77,8 @@ const LARGE_ROWS = 500;
  * for having been read lately, once a minute.
  */
 const FEW_ROWS = 16;
+/** Small writes may add this part of `waitingBytesMax` beyond the limits, so that they do not wait until the database has taken one large batch. */
+const SMALL_WRITES_PART = 1 / 128;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
 
@@ -160,7 +163,7 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
-    if (this.#mustWait()) {
+    if (this.#mustWait(ops)) {
       return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
     }
     this.#take(ops);
@@ -295,8 +298,11 @@ export class WriteBehindEngine implements ReplicaEngine {
     return this.#active.bytes + (this.#leaving?.bytes ?? 0);
   }
 
-  #mustWait(): boolean {
-    return this.#exclusive > 0 || this.#held.length > 0 || this.#isFull;
+  #mustWait(ops: Iterable<BatchOp>): boolean {
+    if (this.#exclusive > 0 || this.#held.length > 0) return true;
+    if (!this.#isFull) return false;
+    const spareBytes = SMALL_WRITES_PART * this.#waitingBytesMax - this.#active.bytes;
+    return !(ops instanceof PackedOps && ops.bytes <= spareBytes);
   }
 
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */

@@ -23,7 +23,7 @@ import { BatchGrants, type Grant } from "./batch_grants.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
-import { LongEvaluations } from "./long_evaluations.ts";
+import { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
 import { reportReadFailure } from "./read_failure.ts";
 import { RangeQueue } from "./range_queue.ts";
@@ -37,6 +37,10 @@ import type { ScanContexts } from "../driver/scans.ts";
 import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
+
+/** Requests that arrive with a write of this size have waited for its transfer. They get a head start before it is logged. */
+const YIELDING_BYTES = 8 * 1024 * 1024;
+const YIELD_MS = 20;
 
 /** What a read may use of one replica. */
 export interface Readable {
@@ -78,6 +82,8 @@ export interface ReadNeeds<Q> {
 export interface AdmissionHost {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** @default turns of its own, because simulated servers share a thread */
+  readonly longEvaluations?: LongEvaluations | undefined;
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
   readonly lease: LeaseGate;
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
@@ -121,7 +127,7 @@ export class Admission {
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
     this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
-    this.longEvaluations = new LongEvaluations(host.clock);
+    this.longEvaluations = host.longEvaluations ?? new LongEvaluations(host.clock);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 
@@ -405,6 +411,10 @@ export class Admission {
         this.#host.throttled?.("write", verdict.kind);
         return this.#hold(verdict, call, now, partition, pending.retry);
       }
+    }
+    if (request.bytes >= YIELDING_BYTES && !pending.hasYielded) {
+      pending.hasYielded = true;
+      if (this.#line.add(YIELD_MS, pending.retry)) return;
     }
     if (this.#shedsWrite(driver, request, pending, now.mono)) return;
     const { engine, versions } = driver;

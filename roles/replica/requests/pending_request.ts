@@ -9,7 +9,7 @@ import { unionOf } from "../../../src/base/key_ranges.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
-import type { LongEvaluations } from "./long_evaluations.ts";
+import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 
 /** The least number of rows that is loaded of a range. */
 const ROWS_MIN = 64;
@@ -57,6 +57,8 @@ export class PendingRequest {
   readonly retry: () => void;
   /** It has been charged to the table's rate limits. */
   isCharged = false;
+  /** It is a large write that has let smaller requests go first. */
+  hasYielded = false;
   /** It has waited for the locks that it found on arrival. Only scans use this. */
   hasWaitedForLocks = false;
   /** When it first waited for rows, monotonic ms; `undefined` if it has not. */

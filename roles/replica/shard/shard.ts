@@ -13,6 +13,7 @@ import { callbackOf, type Logger } from "../../../src/observe/logger.ts";
 import type { FamilyDump, MetricRegistry } from "../../../src/observe/metric.ts";
 import { type METRICS, openMetrics } from "../../../src/observe/metrics.ts";
 import type { ReplicaSettings } from "../../../src/replication/io.ts";
+import { threadEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import { BEAT_MS, everyBeat } from "../../../src/runtime/beat.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
@@ -486,6 +487,7 @@ export class Shard implements ShardLink {
       sharedLog: this.#sharedLog!,
       room: this.#room,
       traces,
+      longEvaluations: threadEvaluations,
       ...(this.#turnsAreFast ? { endOfTurn: atEndOfTurn } : {}),
       ...(this.#metrics === undefined ? {} : { metrics: this.#metrics }),
       ...(this.#requests === undefined ? {} : { observer: this.#requests }),

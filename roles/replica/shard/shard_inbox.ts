@@ -13,6 +13,7 @@ import {
   type PartitionId,
   tableOf,
 } from "../../../src/base/ids.ts";
+import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type {
@@ -121,6 +122,8 @@ export interface ShardInboxOptions {
   readonly traces?: RequestTraces;
   /** Runs work at the end of the turn of the event loop. @default the end of each batch of input */
   readonly endOfTurn?: (work: () => void) => void;
+  /** The turns that long Redis commands take. @default the shard shares them with nothing */
+  readonly longEvaluations?: LongEvaluations;
   /** @default PLAIN_HOOKS */
   readonly hooks?: ShardHooks;
 }
@@ -187,6 +190,7 @@ export class ShardInbox implements ReplicaDriverHost {
       clock: this.clock,
       logger: this.logger,
       endOfTurn: options.endOfTurn,
+      longEvaluations: options.longEvaluations,
       lease: options.lease,
       drivers: this.#drivers,
       parentOf: (child) => {

@@ -1,9 +1,9 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
-import { sleep } from "../../base/async.ts";
 import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
+import { threadEvaluations } from "../../runtime/long_evaluations.ts";
 import {
   isSameVersion,
   SMALL_TRANSACTION_KEYS_MAX,
@@ -48,9 +48,8 @@ interface Facts {
 /** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
 const TRACKED_KEYS_MAX = 1000;
 
-/** Decoding so many bytes of rows takes long, and so does their evaluation. Other clients get a pause between the two. */
+/** An evaluation over so many bytes of rows waits for a turn. */
 const LONG_READ_BYTES = 2 * 1024 * 1024;
-const PAUSE_MS = 10;
 
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
@@ -310,12 +309,16 @@ export class ApartCommands {
       }
       const options = { rules, nowMs: now, seed, generation };
       const rulesOf = (table: TableState) => this.#facts.get(table)!.rules;
-      const result = evaluateFetched(
-        rows,
-        calls,
-        (scene, call) => tables.evaluate(scene, tables.completed(call, rows), rulesOf),
-        options,
-      );
+      const evaluate = () =>
+        evaluateFetched(
+          rows,
+          calls,
+          (scene, call) => tables.evaluate(scene, tables.completed(call, rows), rulesOf),
+          options,
+        );
+      const result = rows.bytes < LONG_READ_BYTES
+        ? evaluate()
+        : await threadEvaluations.run(evaluate);
       if ("replies" in result) return result;
       const isSame = await this.#read(own, this.#withHeads(own, result.wanted)).catch((error) => {
         if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
@@ -353,7 +356,6 @@ export class ApartCommands {
         tracksAbsence,
       };
     });
-    const bytesBefore = rows.bytes;
     let isSame = true;
     // A stale read waits for no lock. If it is too old, the check of the version finds out.
     own.reads += await fetchRows(
@@ -374,7 +376,6 @@ export class ApartCommands {
         });
       },
     );
-    if (rows.bytes - bytesBefore >= LONG_READ_BYTES) await sleep(PAUSE_MS);
     return isSame;
   }
 

@@ -3,6 +3,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
+import { threadEvaluations } from "../../runtime/long_evaluations.ts";
 import { Refusal } from "../../redis/evaluator/command.ts";
 import { RANGE_MISSES_MAX } from "../../redis/evaluator/context.ts";
 import {
@@ -34,6 +35,9 @@ interface FetchOptions {
   /** Monotonic ms. */
   readonly deadline: number;
 }
+
+/** Decoding the rows of a key waits for a turn from this size on. */
+const LONG_DECODING_BYTES = 256 * 1024;
 
 const READ = spec({
   rpc: StructureRead,
@@ -81,7 +85,9 @@ export async function fetchRows<Q extends RowQuery>(
       }
       if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");
       const versions = response.versions.slice(at, at += 1 + query.others.length);
-      take(query, foundRowsIn(reply.value), versions);
+      const decode = (): void => take(query, foundRowsIn(reply.value), versions);
+      if (query.wanted.ranges.length === 0 || reply.value.length < LONG_DECODING_BYTES) decode();
+      else await threadEvaluations.run(decode);
     }
     return 1;
   };

@@ -77,6 +77,41 @@ Deno.test("A large write waits while the engines are behind, and small ones pass
   await shard.close();
 });
 
+Deno.test("Small writes that arrive together with a very large one complete before it is evaluated", async () => {
+  const shard = await LeadShard.start();
+  const [rpc, small] = WRITES[1];
+  const large = shard.call(rpc, { ...small, ...pipeline("set", "k", "v".repeat(8 * 2 ** 20)) });
+  assert.deepEqual(await errorsOf(shard, WRITES), [Err.OK, Err.OK]);
+  assert.equal(large.error, undefined);
+  shard.now.mono += 100;
+  shard.inbox.admission.tick();
+  await shard.settle(() => large.error !== undefined);
+  assert.equal(large.error, Err.OK);
+  await shard.close();
+});
+
+Deno.test("A bounded number of small writes complete while the database takes one large batch", async () => {
+  const database = new MemoryEngine();
+  const engine = new WriteBehindEngine(database);
+  const shard = await LeadShard.start({ engine });
+  const [write, taken] = [database.write.bind(database), Promise.withResolvers()];
+  database.write = (ops) => taken.promise.then(() => write(ops));
+  const set = (
+    bytes,
+  ) => [Structure, { ...WRITES[1][1], ...pipeline("set", "k", "v".repeat(bytes)) }];
+  for (const bytes of [5 * 2 ** 20, 10, 20_000]) {
+    assert.deepEqual(await errorsOf(shard, [set(bytes)]), [Err.OK]);
+  }
+  const held = shard.call(...set(20_000));
+  let iterations = 0;
+  await shard.settle(() => ++iterations > 20);
+  assert.equal(held.error, undefined);
+  taken.resolve();
+  await shard.settle(() => held.error === Err.OK);
+  await shard.close();
+  await engine.close();
+});
+
 Deno.test("A command that reads many members announces their memory", async () => {
   const engine = new WriteBehindEngine(new MemoryEngine());
   const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
