@@ -115,6 +115,11 @@ export class ClockVote {
     if (isSameClock || agree(time, this.#base(machine))) return true;
     const [counted, doubt] = [this.#votes.get(node), this.#doubts.get(node)];
     if (counted !== undefined && agree(system, counted.system)) return true;
+    // A delay cannot make a report later than the one that counts.
+    if (
+      counted !== undefined && system > counted.system &&
+      time > (counted.time ?? counted.system) + CLOCK_TOLERANCE_MS
+    ) return true;
     if (doubt !== undefined && agree(system, doubt.system)) {
       return heardAt - doubt.heardAt >= this.#settings.beaconIntervalMs / 2;
     }

@@ -382,3 +382,18 @@ Deno.test("A new leader keeps its time when the only server that it hears restar
   world.pass(10_000, world.assertSafe);
   assert.equal(world.errors(1).wall, 0);
 });
+
+Deno.test("The first prompt heartbeat corrects a time that came from equally delayed ones", () => {
+  const world = new World([4000, 0, 0, 0]);
+  world.pass(10_000);
+  world.down.add(1).add(2).add(3);
+  world.restart(0);
+  for (let i = 0; i < 6; i++) {
+    world.pass(1000);
+    const sentAt = START + world.elapsed - 3000;
+    world.meta.hear(world.machine(0), "r1", { system: sentAt, time: sentAt });
+  }
+  assert.equal(world.errors(0).wall, -3000);
+  world.beat(1);
+  assert.equal(world.errors(1).wall, 0);
+});
