@@ -119,6 +119,8 @@ function accept(s: ReplicaState, message: PrepareMessage, mutation: Mutation): v
     // Never acknowledge across a gap.
     return askFor(s, message, list.contiguousEnd + 1);
   }
+  const stale = firstStaleBefore(s, message, decree);
+  if (stale < decree) return askFor(s, message, stale);
   if (decree > list.committed + UNCOMMITTED_MAX) {
     return answer(s, message, Err.CAPACITY_EXCEEDED, decree);
   }
@@ -129,6 +131,19 @@ function accept(s: ReplicaState, message: PrepareMessage, mutation: Mutation): v
   const token = append(s, { kind: "mutation", decree, payload: message.mutation });
   passCut(s, decree);
   list.put(mutation, message.mutation, token, s.now);
+}
+
+/**
+ * The first of the entries directly before `decree` that this primary has yet to replace; `decree` if there is none. They are
+ * replaced in order, so that a log that loses its end cannot expose a ghost below a committed entry (§12.5).
+ */
+function firstStaleBefore(s: ReplicaState, message: PrepareMessage, decree: Decree): Decree {
+  const settled = Math.max(s.list.committed, s.ackEnd, s.commitTarget, message.committed);
+  let first = decree;
+  while (first - 1 > settled && (s.list.get(first - 1)?.mutation.ballot ?? Infinity) < s.ballot) {
+    first--;
+  }
+  return first;
 }
 
 /** Asks for what is missing from a decree on. Each answer brings all of it again, so one is enough for a batch. */

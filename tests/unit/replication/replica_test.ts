@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";
+import { decodeMutation } from "../../../src/schema/mutation.ts";
 import { formed, Group, SETTINGS } from "./group.ts";
 
 Deno.test("ReplicaCore answers a write after every member has logged it", () => {
@@ -200,6 +201,34 @@ Deno.test("ReplicaCore is not readable before it has applied all it had prepared
   group.pass(600);
   assert.equal(group.core("B").readable, true);
   assert.equal(group.row("B", "k"), "v");
+});
+
+Deno.test("ReplicaCore replaces the entries of an earlier primary in decree order", () => {
+  const group = formed();
+  group.drop = (to, message) => to === "A" && message.kind === "prepareAck";
+  for (const value of ["1", "2", "3"]) {
+    group.put("A", `w${value}`, "k", value);
+    group.run();
+  }
+  group.crash("A");
+  const firstDecree = group.core("C").committed + 1;
+  let lost = 0;
+  group.drop = (to, { kind, body }) =>
+    to === "C" && kind === "prepare" && decodeMutation(body.mutation).decree === firstDecree &&
+    lost++ === 0;
+  const core = group.core("C");
+  const [step, logged] = [core.step.bind(core), []];
+  core.step = (event, now, out) => {
+    const before = out.length;
+    step(event, now, out);
+    for (const { record } of out.slice(before)) {
+      if (record?.kind === "mutation") logged.push(record.decree - firstDecree);
+    }
+  };
+  group.failOver("A", "B");
+  group.pass(600);
+  assert.equal(group.row("B", "k"), "3");
+  assert.deepEqual(logged, [0, 1, 2, 3]);
 });
 
 Deno.test("ReplicaCore drops a ghost tail when another primary has gone on", () => {
