@@ -2,7 +2,6 @@
 // indexes or the allocator's slack, so each serving thread watches the resident size. Near the limit it shrinks the shares
 // that can shrink, and asks for garbage collection. Work always continues, because no share falls to zero.
 
-import { threadEvaluations } from "../../src/runtime/long_evaluations.ts";
 import { type MemoryBudget, threadMemory } from "../../src/base/memory_budget.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
 import { ExternalMemory, TOLD_AFTER_BYTES } from "../../src/runtime/external_memory.ts";
@@ -16,8 +15,6 @@ const COLLECT_BYTES = 12 * 1024 * 1024;
 const COPIES = { buffer: 8, objects: 2 } as const;
 /** Garbage is collected at once if those copies would bring the process to this part of the limit. */
 const COLLECT_NOW_PART = 0.8;
-/** Up to this further part of the limit, a collection for objects does not prolong the command that creates them. */
-const DEFERRED_PART = 0.08;
 /** The bytes of large allocations between two such collections, each of which stops the thread for 20 to 100 ms. */
 const COLLECT_NOW_BYTES = 32 * 1024 * 1024;
 /** The bytes of allocations between two readings of the resident size, each of which costs more than a row lookup. */
@@ -30,8 +27,6 @@ export interface Runtime {
   collectGarbage(): void;
   /** Completes a full collection before it returns. */
   collectGarbageNow(): void;
-  /** Runs work after the current long command and the small requests that have waited for it. */
-  defer(work: () => void): void;
 }
 
 const garbage = new ExternalMemory();
@@ -40,7 +35,6 @@ const DENO: Runtime = {
   collectGarbage: () => garbage.abandon(TOLD_AFTER_BYTES),
   // The function exists with the flags of roles/process/runtime_flags.ts.
   collectGarbageNow: () => ((globalThis as { gc?(): void }).gc ?? DENO.collectGarbage)(),
-  defer: (work) => void setTimeout(() => threadEvaluations.run(work)),
 };
 
 /** Makes the function that checks the resident size. It takes the bytes of traffic since the last check. */
@@ -65,12 +59,6 @@ export function allocationCheck(
 ): MemoryBudget["onAllocation"] {
   let uncollectedBytes = 0;
   let unmeasuredBytes = 0;
-  let isDeferred = false;
-  const collect = (): void => {
-    uncollectedBytes = 0;
-    isDeferred = false;
-    runtime.collectGarbageNow();
-  };
   return (bytes, kind = "buffer") => {
     if ((uncollectedBytes += bytes) < COLLECT_NOW_BYTES) return;
     if ((unmeasuredBytes += bytes) < MEASURE_BYTES) return;
@@ -78,10 +66,8 @@ export function allocationCheck(
     const roomBytes = COLLECT_NOW_PART * budget.plan.limitBytes - runtime.residentBytes();
     if (COPIES.buffer * bytes < roomBytes) return;
     if (COPIES[kind] * bytes < roomBytes) return runtime.collectGarbage();
-    const spareBytes = kind === "objects" ? DEFERRED_PART * budget.plan.limitBytes : 0;
-    if (COPIES[kind] * bytes >= roomBytes + spareBytes) return collect();
-    if (!isDeferred) runtime.defer(() => isDeferred && collect());
-    isDeferred = true;
+    uncollectedBytes = 0;
+    runtime.collectGarbageNow();
   };
 }
 

@@ -58,32 +58,17 @@ Deno.test("memory pressure: garbage is collected before the copies of a large va
 Deno.test("memory pressure: many rows stop the thread for a collection only close to the limit", () => {
   const collectionsAt = (mebibytes) => {
     const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
-    const [collections, deferred] = [[], []];
+    const collections = [];
     budget.onAllocation = allocationCheck(budget, {
       residentBytes: () => mebibytes * MIB,
       collectGarbage: () => collections.push("incremental"),
       collectGarbageNow: () => collections.push("full"),
-      defer: (work) => deferred.push(work),
     });
     budget.willHandleRows(90_000);
     budget.willHandleRows(90_000);
-    collections.push("command");
-    for (const work of deferred) work();
-    return collections.join();
+    return collections;
   };
-  assert.deepEqual(
-    [150, 300, 380, 420].map(collectionsAt),
-    ["command", "incremental,command", "command,full", "full,command"],
-  );
-});
-
-Deno.test("memory pressure: a server with free memory does not measure its size for each row", () => {
-  const budget = new MemoryBudget({ limitBytes: 8192 * MIB, threads: 1, kind: "storage" });
-  let measurements = 0;
-  const check = allocationCheck(budget, { residentBytes: () => (measurements++, 200 * MIB) });
-  check(100 * MIB);
-  for (let i = 0; i < 10_000; i++) check(100);
-  assert.ok(measurements > 1 && measurements < 10, `${measurements} measurements`);
+  assert.deepEqual([150, 300, 380].map(collectionsAt), [[], ["incremental"], ["full"]]);
 });
 
 Deno.test("memory pressure: a heap that grows without traffic is collected near the limit", () => {
@@ -92,8 +77,6 @@ Deno.test("memory pressure: a heap that grows without traffic is collected near 
   const runtime = {
     residentBytes: () => heap + 200 * MIB,
     collectGarbage() {},
-    // The limit has to hold even if a deferred collection never gets its turn.
-    defer() {},
     collectGarbageNow: () => void (collections++, heap = 50 * MIB),
   };
   budget.onTraffic = pressureCheck(budget, runtime);
@@ -105,4 +88,13 @@ Deno.test("memory pressure: a heap that grows without traffic is collected near 
     check();
   }
   assert.ok(collections > 0 && collections < 20, `${collections} collections`);
+});
+
+Deno.test("memory pressure: a server with free memory does not measure its size for each row", () => {
+  const budget = new MemoryBudget({ limitBytes: 8192 * MIB, threads: 1, kind: "storage" });
+  let measurements = 0;
+  const check = allocationCheck(budget, { residentBytes: () => (measurements++, 200 * MIB) });
+  check(100 * MIB);
+  for (let i = 0; i < 10_000; i++) check(100);
+  assert.ok(measurements > 1 && measurements < 10, `${measurements} measurements`);
 });
