@@ -110,7 +110,11 @@ for (const kind of ["TCP", "TLS"]) {
     const peer = await connect(http.port, authority);
     const requests = new TextEncoder().encode("GET /big HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1000));
     const { waiting } = await flood(peer, () => requests);
-    const cut = assert.rejects(waiting);
+    // The stalled write may still complete before the connection is closed. A later one must then fail.
+    const cut = assert.rejects(async () => {
+      let bytes = await waiting;
+      while (bytes < FLOOD_BYTES) bytes += await peer.write(requests);
+    });
     await http.close();
     await cut;
     peer.close();
