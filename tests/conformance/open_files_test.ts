@@ -54,9 +54,18 @@ async function flushDuringShortage(engine): Promise<void> {
 async function writeDuringSync(path: string): Promise<void> {
   const file = diskFiles.open(path, "create");
   const giveBack = takeAll();
-  const syncing = file.sync();
-  assert.throws(() => file.write(new Uint8Array([7]), 0), { kind: "noFile" });
-  await syncing;
+  const refusals = [];
+  // The sync runs in another thread, and sometimes completes before the write.
+  for (let attempt = 0; attempt < 100 && refusals.length === 0; attempt++) {
+    const syncing = file.sync();
+    try {
+      file.write(new Uint8Array([7]), 0);
+    } catch (error) {
+      refusals.push(error.kind);
+    }
+    await syncing;
+  }
+  assert.deepEqual(refusals, ["noFile"]);
   file.write(new Uint8Array([7]), 0);
   giveBack();
   file.close();
