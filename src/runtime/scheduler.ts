@@ -13,6 +13,8 @@ const PRIORITIES = {
   heartbeat: { untilMs: 5, count: 50 },
   /** Requests to the meta leader, and confirmations of its store, which arrive by the thousand. */
   request: { untilMs: 5, count: Infinity },
+  /** Reads for blocked Redis clients, which wake up by the thousand. Most of their time is spent after the task. */
+  poll: { untilMs: 5, count: 25 },
   /** Timers and control work. */
   maintenance: { untilMs: 2, count: Infinity },
   /** Long asynchronous jobs, which take turns. */
@@ -57,7 +59,7 @@ export class Scheduler {
   }
 
   /** Whether a request may start now. If not, the caller passes it to {@link defer}. */
-  tryStart(priority: "heartbeat" | "request"): boolean {
+  tryStart(priority: "heartbeat" | "request" | "poll"): boolean {
     const queue = this.#queues[priority];
     this.#resetIfIdle();
     if (queue.waiting.length > 0 || !this.#hasRoom(queue)) return false;
@@ -143,9 +145,9 @@ export class Scheduler {
       for (const queue of this.#ordered) this.#drain(queue);
     } finally {
       this.#depth--;
-      const { heartbeat, request } = this.#queues;
+      const { heartbeat, request, poll } = this.#queues;
       const isWaiting = this.#ordered.some(({ waiting }) => waiting.length > 0);
-      if (isWaiting || heartbeat.started + request.started > 0) this.#schedule();
+      if (isWaiting || heartbeat.started + request.started + poll.started > 0) this.#schedule();
     }
   };
 

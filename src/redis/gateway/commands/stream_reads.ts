@@ -4,6 +4,7 @@
 
 import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
+import { threadScheduler } from "../../../runtime/scheduler.ts";
 import { type Args, type CommandCall, orRefusal, WRONG_TYPE } from "../../evaluator/command.ts";
 import { COMMANDS } from "../../evaluator/command_table.ts";
 import { NIL_ARRAY, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
@@ -65,6 +66,9 @@ async function readAll({ keyspace }: Client, reading: Reading): Promise<Reply> {
 type Seen = Uint8Array | undefined;
 
 async function seenOf({ keyspace }: Client, keys: Args): Promise<Seen[]> {
+  if (!threadScheduler.tryStart("poll")) {
+    await new Promise<void>((resolve) => threadScheduler.defer("poll", resolve));
+  }
   const watched = await Promise.all(keys.map((key) => keyspace.watch(key)));
   return watched.map(({ seen }) => seen && new Uint8Array(seen));
 }

@@ -9,6 +9,7 @@ import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { replyMemory } from "../../../../src/redis/gateway/reply_memory.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
+import { threadScheduler } from "../../../../src/runtime/scheduler.ts";
 import { waitFor } from "../../../support/wait.ts";
 import { ManualTimers } from "../../rpc/fixture.ts";
 import { MapHost } from "./map_keyspace.ts";
@@ -241,6 +242,28 @@ Deno.test("clients that block on one stream share a request, and each gets the e
     await writer!.say(`XADD s 1-1 f ${"v".repeat(50 * KIB)}`);
     for (const reply of await Promise.all(read)) assert.match(reply, / 1-1 .* f \$51200 v+$/);
     assert.ok(most <= 2, `${most} requests waited at the same time`);
+  }));
+
+Deno.test("the reads of many blocked clients are spread over iterations, and other clients pass them", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const [writer, ...readers] = await connect(81);
+    const table = host.anyone!.database(0)!;
+    const watch = table.watch.bind(table);
+    let polls = 0;
+    table.watch = (key) => (polls++, watch(key));
+    const { nextIteration } = threadScheduler;
+    const iterations = [];
+    threadScheduler.nextIteration = (task) => iterations.push(task);
+    const read = readers.map((one) => one.say("XREAD BLOCK 0 STREAMS s 0"));
+    try {
+      await waitFor("the clients to block", () => host.arrivals.size === readers.length);
+      await writer!.say("XADD s 1-1 f v");
+      assert.ok(polls < readers.length, `${polls} reads in one iteration`);
+    } finally {
+      threadScheduler.nextIteration = nextIteration;
+      iterations.forEach(nextIteration);
+    }
+    for (const reply of await Promise.all(read)) assert.match(reply, / 1-1 /);
   }));
 
 Deno.test("clients that block at the end of a stream share the lookup of its last ID, but not an earlier one", () =>
