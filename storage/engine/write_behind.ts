@@ -77,8 +77,8 @@ const LARGE_ROWS = 500;
  * for having been read lately, once a minute.
  */
 const FEW_ROWS = 16;
-/** Small writes may add this part of `waitingBytesMax` beyond the limits, so that they do not wait until the database has taken one large batch. */
-const SMALL_WRITES_PART = 1 / 128;
+/** Small writes may add this part of the batch that is being written beyond the limits, so that they do not wait for a large one. */
+const SMALL_WRITES_PART = 1 / 8;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
 
@@ -299,10 +299,13 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   #mustWait(ops: Iterable<BatchOp>): boolean {
-    if (this.#exclusive > 0 || this.#held.length > 0) return true;
-    if (!this.#isFull) return false;
-    const spareBytes = SMALL_WRITES_PART * this.#waitingBytesMax - this.#active.bytes;
-    return !(ops instanceof PackedOps && ops.bytes <= spareBytes);
+    return this.#exclusive > 0 || this.#held.length > 0 || !this.#hasRoomFor(ops);
+  }
+
+  #hasRoomFor(ops: Iterable<BatchOp>): boolean {
+    if (!this.#isFull) return true;
+    const spareBytes = SMALL_WRITES_PART * (this.#leaving?.bytes ?? 0) - this.#active.bytes;
+    return ops instanceof PackedOps && ops.bytes <= spareBytes;
   }
 
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */
@@ -467,7 +470,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** Applies what was held, as far as there is room. */
   #release(): void {
     while (this.#held.length > 0 && this.#exclusive === 0) {
-      if (this.#isFull) return;
+      if (!this.#hasRoomFor(this.#held[0]!.ops)) return;
       const { ops, done } = this.#held.shift()!;
       this.#take(ops);
       done();

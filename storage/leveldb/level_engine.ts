@@ -176,6 +176,8 @@ export async function describeLevel(
 
 /** Rows that are copied into a batch in one turn: 0.4 ms. */
 const PIECE_ROWS = 500;
+/** The same limit for large rows, as growth of the batch's memory. */
+const PIECE_BYTES = 2 * 1024 * 1024;
 
 /** What a row takes in a memtable besides its key and value: a skip list node, lengths, sequence and checksum. */
 const MEMTABLE_ROW_BYTES = 40;
@@ -327,9 +329,12 @@ class LevelEngine implements ClosableDatabase {
     const write = async () => {
       const batch = this.#newBatch();
       try {
-        let rows = 0;
+        let [rows, pieceFrom] = [0, 0];
         for (const op of ops) {
-          if (++rows % PIECE_ROWS === 0) await threadScheduler.yield();
+          if (++rows % PIECE_ROWS === 0 || batch.bytes - pieceFrom > PIECE_BYTES) {
+            pieceFrom = batch.bytes;
+            await threadScheduler.yield();
+          }
           this.#add(batch, op);
         }
       } catch (error) {

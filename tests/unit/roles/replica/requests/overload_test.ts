@@ -99,10 +99,10 @@ Deno.test("A bounded number of small writes complete while the database takes on
   const set = (
     bytes,
   ) => [Structure, { ...WRITES[1][1], ...pipeline("set", "k", "v".repeat(bytes)) }];
-  for (const bytes of [5 * 2 ** 20, 10, 20_000]) {
+  for (const bytes of [5 * 2 ** 20, 10, 400_000]) {
     assert.deepEqual(await errorsOf(shard, [set(bytes)]), [Err.OK]);
   }
-  const held = shard.call(...set(20_000));
+  const held = shard.call(...set(400_000));
   let iterations = 0;
   await shard.settle(() => ++iterations > 20);
   assert.equal(held.error, undefined);
