@@ -234,9 +234,13 @@ export function ownsKey(raw: Uint8Array, index: number, count: number): boolean 
 const HASH_SEED = 0x811c9dc5;
 
 /** Hash of the hash key in front of a raw key that begins at a place: rows of one hash key have the same. */
-export function hashOfGroup(bytes: Uint8Array, at = 0): number {
+export function hashOfGroup(
+  bytes: Uint8Array,
+  at = 0,
+  keyLength: number = bytes.length - at,
+): number {
   const length = (bytes[at]! << 8) | bytes[at + 1]!;
-  return hashBytes(bytes, at + 2, Math.min(length, bytes.length - at - 2), HASH_SEED);
+  return hashBytes(bytes, at + 2, Math.min(length, keyLength - 2), HASH_SEED);
 }
 
 /** Whether a raw key has the empty sort key, as the head of a Redis key does. */

@@ -13,6 +13,7 @@ import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 import { getU32LE, putU32LE } from "../base/integers.ts";
 import { putVarint, tryVarint, varintSize } from "../base/varint.ts";
+import { EncodedPut, OpCursor, REMOVED, SplitPut, valueLengthOf } from "./body_ops.ts";
 
 /**
  * The outcome of one exactly-once write; sequence 0 opens the session named by the mutation's decree, and its result is
@@ -61,10 +62,7 @@ export function encodeBody(
     size += varintSize(s.session) + varintSize(s.sequence) + varintSize(s.answeredBelow) +
       varintSize(s.error) + varintSize(resultSize(s)) + (s.result?.length ?? 0);
   }
-  for (const op of ops) {
-    size += varintSize(op.key.length * 2) + op.key.length;
-    if (op.value !== undefined) size += varintSize(op.value.length) + op.value.length;
-  }
+  size += sizeOfOps(ops);
   const bytes = slab === undefined ? new Uint8Array(size) : slab.take(size);
   let at = putVarint(bytes, room, records);
   if (oldSize > 0) at = putOld(bytes, at, ops, oldSize);
@@ -80,17 +78,53 @@ export function encodeBody(
       at += s.result.length;
     }
   }
-  for (const op of ops) {
-    at = putVarint(bytes, at, op.key.length * 2 + (op.value === undefined ? 0 : 1));
-    bytes.set(op.key, at);
-    at += op.key.length;
-    if (op.value === undefined) continue;
-    at = putVarint(bytes, at, op.value.length);
-    bytes.set(op.value, at);
-    at += op.value.length;
-  }
+  at = putOps(bytes, at, ops);
   assert(at === size, "Mutation body size is wrong", { at, size });
   return bytes;
+}
+
+function sizeOfOps(ops: readonly BodyOp[]): number {
+  let size = 0;
+  for (let i = 0; i < ops.length; i++) {
+    const op = ops[i]!;
+    if (op instanceof EncodedPut) size += op.end - op.start;
+    else {
+      size += varintSize(op.key.length * 2) + op.key.length;
+      const length = valueLengthOf(op);
+      if (length !== REMOVED) size += varintSize(length) + length;
+    }
+  }
+  return size;
+}
+
+function putOps(bytes: Uint8Array, at: number, ops: readonly BodyOp[]): number {
+  for (let i = 0; i < ops.length;) {
+    const op = ops[i++]!;
+    if (op instanceof EncodedPut) {
+      // Puts that are adjacent in their chunk are copied together.
+      let { end } = op;
+      for (; i < ops.length; i++) {
+        const next = ops[i];
+        if (!(next instanceof EncodedPut) || next.chunk !== op.chunk || next.start !== end) break;
+        end = next.end;
+      }
+      bytes.set(op.chunk.subarray(op.start, end), at);
+      at += end - op.start;
+      continue;
+    }
+    const length = valueLengthOf(op);
+    at = putVarint(bytes, at, op.key.length * 2 + (length === REMOVED ? 0 : 1));
+    bytes.set(op.key, at);
+    at += op.key.length;
+    if (length === REMOVED) continue;
+    at = putVarint(bytes, at, length);
+    if (op instanceof SplitPut) {
+      bytes.set(op.header, at);
+      bytes.set(op.data, at + op.header.length);
+    } else bytes.set(op.value!, at);
+    at += length;
+  }
+  return at;
 }
 
 /** Bytes of the values from before; 0 = there are none. */
@@ -156,43 +190,27 @@ export interface BodyVisitor {
  * @returns False if the bytes are not a whole body; the visitor may then have seen a part of it.
  */
 export function readBody(bytes: Uint8Array, visitor: BodyVisitor): boolean {
+  const op = opsOf(bytes, visitor);
+  if (visitor.put === undefined && visitor.remove === undefined) return op.at <= bytes.length;
+  while (op.next()) {
+    const value = op.value();
+    if (value === undefined) visitor.remove?.(op.key());
+    else visitor.put?.(op.key(), value);
+  }
+  return op.isComplete;
+}
+
+/** Reads the session records of a body, and returns a cursor over its operations. If the records are corrupt, it never completes. */
+export function opsOf(bytes: Uint8Array, visitor: BodyVisitor = {}): OpCursor {
   const cursor = new Cursor(bytes);
   cursor.sessions(visitor);
-  if (visitor.put === undefined && visitor.remove === undefined) return cursor.ok;
-  while (cursor.nextOp()) {
-    const key = bytes.subarray(cursor.keyAt, cursor.keyAt + cursor.keyLength);
-    if (cursor.valueLength === REMOVED) visitor.remove?.(key);
-    else visitor.put?.(key, bytes.subarray(cursor.valueAt, cursor.valueAt + cursor.valueLength));
-  }
-  return cursor.ok;
+  return new OpCursor(bytes, (cursor.ok ? cursor.at : bytes.length + 1) | 0);
 }
 
-/** In place of a value's length: the key is removed. */
-export const REMOVED = -1;
-
-/**
- * Appends where the operations of a body are: four numbers each, where its key begins, the key's length, where its value
- * begins, and the value's length or {@link REMOVED}.
- *
- * @returns False if the bytes are not a whole body; `places` is then of no use.
- */
-export function readPlaces(bytes: Uint8Array, places: number[]): boolean {
-  const cursor = new Cursor(bytes);
-  cursor.sessions({});
-  while (cursor.nextOp()) {
-    places.push(cursor.keyAt, cursor.keyLength, cursor.valueAt, cursor.valueLength);
-  }
-  return cursor.ok;
-}
-
-/** A place in a body, and the operation in front of it. */
+/** A position in the session records of a body. */
 class Cursor {
   at = 0;
   ok = true;
-  keyAt = 0;
-  keyLength = 0;
-  valueAt = 0;
-  valueLength = REMOVED;
 
   constructor(readonly bytes: Uint8Array) {}
 
@@ -236,19 +254,6 @@ class Cursor {
       values.push(length < 0 ? undefined : this.bytes.subarray(start, this.at));
     }
     return this.ok ? values : [];
-  }
-
-  /** @returns False at the end, or when `ok` has become false. */
-  nextOp(): boolean {
-    if (!this.ok || this.at >= this.bytes.length) return false;
-    const head = this.#varint();
-    this.keyLength = Math.floor(head / 2);
-    this.keyAt = this.#skip(this.keyLength);
-    this.valueLength = REMOVED;
-    if ((head & 1) === 0) return this.ok;
-    this.valueLength = this.#varint();
-    this.valueAt = this.#skip(this.valueLength);
-    return this.ok;
   }
 
   #varint(): number {

@@ -10,7 +10,6 @@ import { compareBytes, EMPTY, equalBytes, successor } from "../../src/base/bytes
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
-import { REMOVED } from "../../src/schema/mutation_body.ts";
 import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
 import type {
   BatchOp,
@@ -22,7 +21,7 @@ import type {
   RowMemory,
   WantedRows,
 } from "./engine.ts";
-import { PackedOps, PLACE } from "./packed_ops.ts";
+import { batchOpAt, PackedOps } from "./packed_ops.ts";
 import { RecentRows } from "./recent_rows.ts";
 
 /** Of all databases of a thread: beyond it, spans that are not in use go, the oldest first. */
@@ -289,26 +288,19 @@ export class KeptRanges implements RowMemory {
   }
 
   /** The same. Makes no view of operations that concern no watcher and no span. */
-  #notePacked({ bodies, ends, places }: PackedOps): readonly Uint8Array[] {
+  #notePacked(ops: PackedOps): readonly Uint8Array[] {
     const told: Uint8Array[] = [];
-    for (let i = 0, at = 0; i < bodies.length; i++) {
-      const body = bodies[i]!;
-      for (; at < ends[i]!; at += PLACE) {
-        const keyAt = places[at]!;
-        const group = hashOfGroup(body, keyAt);
+    // The rows of a collection follow each other, so the last hash key without a span or watcher is remembered.
+    let ignored: number | undefined;
+    for (const op of ops.cursors()) {
+      while (op.next()) {
+        const group = hashOfGroup(op.bytes, op.keyAt, op.keyLength);
+        if (group === ignored) continue;
         this.#forget(group);
         const held = this.#groups.get(group);
-        const isWatched = this.#watchers.has(group);
-        if (held === undefined && !isWatched) continue;
-        const key = body.subarray(keyAt, keyAt + places[at + 1]!);
-        if (isWatched) told.push(key);
-        const [valueAt, length] = [places[at + 2]!, places[at + 3]!];
-        this.#noteIn(
-          held,
-          length === REMOVED
-            ? { type: "del", key }
-            : { type: "put", key, value: body.subarray(valueAt, valueAt + length) },
-        );
+        if (held !== undefined) this.#noteIn(held, batchOpAt(op));
+        if (this.#watchers.has(group)) told.push(op.key());
+        else if (held === undefined) ignored = group;
       }
     }
     return told;

@@ -1,53 +1,43 @@
-// The operations of one batch as places in the bodies of its mutations: an object and two views for each of them cost
-// more than the rows. Invariant: the bodies must not change while the operations are read.
+// The operations of one batch, left in the bodies of its mutations. The bodies must not change while the operations are read.
 
-import { readPlaces, REMOVED } from "../../src/schema/mutation_body.ts";
+import { OpCursor } from "../../src/schema/body_ops.ts";
+import { opsOf } from "../../src/schema/mutation_body.ts";
 import type { BatchOp } from "./engine.ts";
 
-/** Numbers per operation, as readPlaces() gives them. */
-export const PLACE = 4;
-
-/** See the file comment. */
+/** A batch that consumers can read through cursors, without an object for each operation. */
 export class PackedOps implements Iterable<BatchOp> {
-  readonly bodies: Uint8Array[] = [];
-  /** Of each body: how many numbers there are up to its last operation. */
-  readonly ends: number[] = [];
-  /** See readPlaces(). */
-  readonly places: number[] = [];
-
+  readonly #bodies: Uint8Array[] = [];
+  /** The offset of the first operation in each body. */
+  readonly #starts: number[] = [];
+  /** The number of operations. */
+  count = 0;
   /** The total size of the bodies. */
-  get bytes(): number {
-    return this.bodies.reduce((sum, { length }) => sum + length, 0);
-  }
+  bytes = 0;
 
-  /** Adds those of a body. @returns False if it is not whole: nothing may be used then. */
+  /** Adds the operations of a body. @returns False if the body is corrupt; the batch must not be used then. */
   addBody(body: Uint8Array): boolean {
-    const isWhole = readPlaces(body, this.places);
-    this.bodies.push(body);
-    this.ends.push(this.places.length);
-    return isWhole;
+    const cursor = opsOf(body);
+    if (cursor.isComplete) return true;
+    this.#bodies.push(body);
+    this.#starts.push(cursor.at);
+    this.bytes += body.length;
+    while (cursor.next()) this.count++;
+    return cursor.isComplete;
   }
 
-  /** Adds the put of a key and a value that follow each other in `bytes`. */
-  addPut(bytes: Uint8Array, keyLength: number): void {
-    this.places.push(0, keyLength, keyLength, bytes.length - keyLength);
-    this.bodies.push(bytes);
-    this.ends.push(this.places.length);
+  /** A new cursor for each body that has operations. */
+  cursors(): OpCursor[] {
+    return this.#bodies.map((body, i) => new OpCursor(body, this.#starts[i]!));
   }
 
-  /** In order; keys and values are views. */
   *[Symbol.iterator](): Iterator<BatchOp> {
-    const { places } = this;
-    for (let i = 0, at = 0; i < this.bodies.length; i++) {
-      const body = this.bodies[i]!;
-      for (; at < this.ends[i]!; at += PLACE) {
-        const key = body.subarray(places[at]!, places[at]! + places[at + 1]!);
-        const start = places[at + 2]!;
-        const length = places[at + 3]!;
-        yield length === REMOVED
-          ? { type: "del", key }
-          : { type: "put", key, value: body.subarray(start, start + length) };
-      }
-    }
+    for (const cursor of this.cursors()) while (cursor.next()) yield batchOpAt(cursor);
   }
+}
+
+/** The current operation of a cursor. Its key and value are views. */
+export function batchOpAt(cursor: OpCursor): BatchOp {
+  const key = cursor.key();
+  const value = cursor.value();
+  return value === undefined ? { type: "del", key } : { type: "put", key, value };
 }

@@ -8,9 +8,9 @@
 import { BLOCK_BYTES, blocks } from "../../src/base/block_pool.ts";
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { EMPTY, hashBytes } from "../../src/base/bytes.ts";
-import { REMOVED } from "../../src/schema/mutation_body.ts";
+import { REMOVED } from "../../src/schema/body_ops.ts";
 import type { BatchOp } from "./engine.ts";
-import { PackedOps, PLACE } from "./packed_ops.ts";
+import { PackedOps } from "./packed_ops.ts";
 import type { RecentRows } from "./recent_rows.ts";
 
 /** Bytes that a row costs beyond its key and value: its cells and its share of the table. */
@@ -106,6 +106,7 @@ export class RowLayer {
       this.#block.set(op.key, at);
       this.#block.set(value, at + op.key.length);
       const length = op.type === "put" ? value.length : REMOVED;
+      this.#reserve(1);
       this.#place(at, op.key.length, at + op.key.length, length);
     }
   }
@@ -133,13 +134,12 @@ export class RowLayer {
   }
 
   /** One copy per body, whatever is in it; one that would fill a block of its own is held as it is. */
-  #addPacked({ bodies, ends, places }: PackedOps): void {
-    for (let i = 0, n = 0; i < bodies.length; i++) {
-      const end = ends[i]!;
-      if (n === end) continue;
-      const shift = this.#takeIn(bodies[i]!, places[n]!);
-      for (; n < end; n += PLACE) {
-        this.#place(shift + places[n]!, places[n + 1]!, shift + places[n + 2]!, places[n + 3]!);
+  #addPacked(ops: PackedOps): void {
+    this.#reserve(ops.count);
+    for (const op of ops.cursors()) {
+      const shift = this.#takeIn(op.bytes, op.at);
+      while (op.next()) {
+        this.#place(shift + op.keyAt, op.keyLength, shift + op.valueAt, op.valueLength);
       }
     }
   }
@@ -154,7 +154,7 @@ export class RowLayer {
       return 0;
     }
     const at = this.#take(length);
-    this.#block.set(start === 0 ? body : body.subarray(start), at);
+    this.#block.set(body.subarray(start), at);
     return at - start;
   }
 
@@ -172,7 +172,6 @@ export class RowLayer {
 
   /** The newest operation on its key is this one in the newest block. */
   #place(keyAt: number, keyLength: number, valueAt: number, valueLength: number): void {
-    if (this.#size * 2 >= this.#table.length) this.#grow();
     const hash = this.#hash(this.#block, keyAt, keyLength);
     this.#recent?.forget(hash);
     const slot = this.#slotOf(hash, this.#block, keyAt, keyLength);
@@ -223,10 +222,14 @@ export class RowLayer {
     return length === REMOVED ? undefined : this.#viewOf(row, VALUE_AT, length);
   }
 
-  #grow(): void {
-    const cells = new Int32Array(this.#cells.length * 2);
+  /** Makes room for so many more rows. */
+  #reserve(rows: number): void {
+    let slots = this.#table.length;
+    while (2 * (this.#size + rows) > slots) slots *= 2;
+    if (slots === this.#table.length) return;
+    const cells = new Int32Array(slots / 2 * CELLS);
     cells.set(this.#cells);
-    const table = new Int32Array(this.#table.length * 2);
+    const table = new Int32Array(slots);
     const mask = table.length - 1;
     for (let row = 0; row < this.#size; row++) {
       let slot = cells[row * CELLS + HASH]! & mask;

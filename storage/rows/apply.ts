@@ -3,12 +3,14 @@
 // exactly-once window of its last checkpoint and the format of its data. docs/internals/storage.md, "Engine".
 
 import { assert } from "../../src/base/assert.ts";
+import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { getU64BE, putU64BE } from "../../src/base/integers.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
+import { encodeBody } from "../../src/schema/mutation_body.ts";
 import { type RulePass, rulePass } from "../../src/schema/rule_pass.ts";
 import { DATA_VERSION } from "../../src/schema/value_format.ts";
 import { type BatchOp, type Engine, EngineError, META_KEY_PREFIX } from "../engine/engine.ts";
@@ -45,8 +47,10 @@ export const FORMAT_KEY: Uint8Array = metaKey("format");
 /** Row of how far the rules for rows have come: the record of src/schema/rule_pass.ts. */
 export const RULES_KEY: Uint8Array = metaKey("rules");
 
+const slab = new ByteSlab();
+
 /**
- * Turns committed mutations into one batch: places in the mutations' bodies.
+ * Turns committed mutations into one batch, which refers to their bodies.
  *
  * @param mutations Consecutive decrees; may be empty.
  * @param applied Decree the engine holds before; the first mutation continues it.
@@ -73,24 +77,21 @@ export function applyOps(
     }
   }
   const end = stands ?? mutations[mutations.length - 1]!;
-  ops.addPut(appliedRow(end.decree, end.timestampUs), APPLIED_KEY.length);
+  const value = appliedValue(end.decree, end.timestampUs);
+  ops.addBody(encodeBody([], [{ key: APPLIED_KEY, value }], 0, slab));
   return ops;
 }
 
 /** The row of the applied decree. @param timestampUs Of its mutation, 0 = not known. */
 export function appliedOp(decree: Decree, timestampUs = 0): BatchOp {
-  const value = appliedRow(decree, timestampUs).subarray(APPLIED_KEY.length);
-  return { type: "put", key: APPLIED_KEY, value };
+  return { type: "put", key: APPLIED_KEY, value: appliedValue(decree, timestampUs) };
 }
 
-/** Its key and its value, one after the other. */
-function appliedRow(decree: Decree, timestampUs: number): Uint8Array {
-  const start = APPLIED_KEY.length;
-  const row = new Uint8Array(start + (timestampUs === 0 ? 8 : 16));
-  row.set(APPLIED_KEY);
-  putU64BE(row, start, decree);
-  if (timestampUs !== 0) putU64BE(row, start + 8, timestampUs);
-  return row;
+function appliedValue(decree: Decree, timestampUs: number): Uint8Array {
+  const value = new Uint8Array(timestampUs === 0 ? 8 : 16);
+  putU64BE(value, 0, decree);
+  if (timestampUs !== 0) putU64BE(value, 8, timestampUs);
+  return value;
 }
 
 /** Highest decree whose effects the source holds; 0 for a new replica. @throws {EngineError} */

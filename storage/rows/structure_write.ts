@@ -121,6 +121,7 @@ function writeSource(
     // Members live as long as their head, whatever the table's default.
     put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
     remove: (key) => context.remove(key),
+    appender: (prefix) => context.appender(prefix),
     mark: () => ops.length,
     undo: (mark) => {
       if (ops.length === mark) return;

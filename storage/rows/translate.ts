@@ -163,7 +163,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
       if (!isUserKey(op.key)) continue;
       const inFlight = pending.lookup(op.key);
       const old = inFlight === undefined ? this.engine.get(op.key) : inFlight ?? undefined;
-      if (old !== undefined) ops[i] = { ...op, old };
+      if (old !== undefined) ops[i] = { key: op.key, value: op.value, old };
     }
   }
 }

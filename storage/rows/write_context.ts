@@ -1,11 +1,12 @@
 // The rows of a partition as one write reads and changes them. Invariant: a read sees the earlier writes of the same
 // mutation, then the mutations in flight, then the engine.
 
-import type { ByteSlab } from "../../src/base/byte_slab.ts";
+import { type ByteSlab, SHARE_MAX } from "../../src/base/byte_slab.ts";
 import { EMPTY, equalBytes } from "../../src/base/bytes.ts";
 import { CLOCK_TOLERANCE_MS } from "../../src/base/cluster_time.ts";
 import type { PendingView, PhysicalOp } from "../../src/replication/io.ts";
 import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
+import { PutEncoder, putShort, SplitPut } from "../../src/schema/body_ops.ts";
 import type { DupRole } from "../../src/schema/dup_records.ts";
 import { hashOfGroup, isUserKey } from "../../src/schema/key_format.ts";
 import {
@@ -14,11 +15,13 @@ import {
   expireTsOf,
   isExpired,
   nextSecondSince2016,
+  putValue,
   secondsSince2016,
   timestampUsOf,
   userDataOf,
+  VALUE_HEADER_BYTES,
 } from "../../src/schema/value_format.ts";
-import type { StructureRules } from "../../src/redis/evaluator/command.ts";
+import type { Appender, StructureRules } from "../../src/redis/evaluator/command.ts";
 import type { AbsentKeys } from "./absent_keys.ts";
 import type { Engine, RowMemory } from "../engine/engine.ts";
 import { hashOf } from "../engine/row_layer.ts";
@@ -63,7 +66,9 @@ export interface LiveRow {
  */
 const AHEAD_MS_MAX = 2 * CLOCK_TOLERANCE_MS;
 
-let lastEmpty = { expiry: -1, versionUs: -1, value: EMPTY };
+/** Further puts of a mutation are encoded at once, because their views would survive a collection of the young generation. */
+const PLAIN_OPS_MAX = 1000;
+const encoder = new PutEncoder();
 
 /** See the file comment. */
 export class WriteContext {
@@ -91,6 +96,7 @@ export class WriteContext {
     return { timestampUs, nowSeconds, ops, find: (key) => this.stored(key) };
   }
 
+  /** The arguments must not change until the mutation has been encoded. */
   put(key: Uint8Array, userData: Uint8Array, expireTs: number): void {
     // The last moment there is means never, whatever the table's default.
     let expiry = expireTs === EXPIRE_TS_MAX ? 0 : expireTs;
@@ -103,19 +109,30 @@ export class WriteContext {
     const versionUs = role === undefined
       ? this.timestampUs
       : this.state.versions.timeOf(key, false, role, this.versioned);
-    // Copied into the mutation's body in the same turn.
-    const value = userData.length === 0 && role === undefined
-      ? this.#emptyValue(expiry, versionUs)
-      : encodeValue(userData, expiry, versionUs, role?.self ?? 0, this.state.slab);
-    this.ops.push({ key, value });
+    const clusterId = role?.self ?? 0;
+    const length = VALUE_HEADER_BYTES + userData.length;
+    const { ops, state: { slab } } = this;
+    if (key.length + length > SHARE_MAX) {
+      const header = encodeValue(EMPTY, expiry, versionUs, clusterId, slab);
+      ops.push(new SplitPut(key, header, userData));
+    } else if (ops.length < PLAIN_OPS_MAX) {
+      ops.push({ key, value: encodeValue(userData, expiry, versionUs, clusterId, slab) });
+    } else {
+      const op = encoder.add(key, EMPTY, EMPTY, length);
+      putValue(op.chunk, op.end - length, userData, expiry, versionUs, clusterId);
+      ops.push(op);
+    }
   }
 
-  /** Members of sets and sorted sets have no value of their own, so those of one mutation share one. */
-  #emptyValue(expiry: number, versionUs: number): Uint8Array {
-    if (lastEmpty.expiry !== expiry || lastEmpty.versionUs !== versionUs) {
-      lastEmpty = { expiry, versionUs, value: encodeValue(EMPTY, expiry, versionUs) };
-    }
-    return lastEmpty.value;
+  /** Puts short rows without a TTL under a key prefix. A duplicated table cannot, because each of its rows has its own version. */
+  appender(prefix: Uint8Array): Appender | undefined {
+    if (this.role !== undefined) return undefined;
+    const header = encodeValue(EMPTY, 0, this.timestampUs);
+    return (index, name, value) => {
+      const op = encoder.add(prefix, index, name, VALUE_HEADER_BYTES + value.length);
+      putShort(op.chunk, putShort(op.chunk, op.end - op.valueLength, header), value);
+      this.ops.push(op);
+    };
   }
 
   /** @param read See {@link Versions.remove} */

@@ -3,6 +3,7 @@
 
 import { Err, type ErrorCode } from "../../src/base/errors.ts";
 import type { GroupView, PhysicalOp } from "../../src/replication/io.ts";
+import { EncodedPut, valueLengthOf } from "../../src/schema/body_ops.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 
 const MIB = 1024 * 1024;
@@ -21,8 +22,10 @@ export function effectBytesMaxFor(frameBytesMax: number): number {
 export function effectBytes(ops: readonly PhysicalOp[], first: number): number {
   let bytes = 0;
   for (let i = first; i < ops.length; i++) {
-    const { key, value, old } = ops[i]!;
-    bytes += key.length + (value?.length ?? 0) + (old?.length ?? 0);
+    const op = ops[i]!;
+    bytes += op instanceof EncodedPut
+      ? op.keyLength + op.valueLength
+      : op.key.length + Math.max(0, valueLengthOf(op)) + (op.old?.length ?? 0);
   }
   return bytes;
 }

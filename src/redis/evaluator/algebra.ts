@@ -15,16 +15,18 @@ import {
   wordOf,
   WRONG_TYPE,
 } from "./command.ts";
-import { type CollectionHead, restOf } from "./heads.ts";
+import { type CollectionHead, MEMBER_HEAD_BYTES, restOf, scoreOf } from "./heads.ts";
 import { countArg, doubleArg, intArg } from "./numbers.ts";
 import { bytes, integer, setReply } from "./reply.ts";
-import { addMembers } from "./sets.ts";
-import { ofMemberRow, type Scored } from "./sorted_ranges.ts";
-import { scoredReply, scoreOfMember, storeScored } from "./sorted_sets.ts";
+import type { Scored } from "./sorted_ranges.ts";
+import { scoredReply, scoreOfMember } from "./sorted_sets.ts";
+import { storeResult } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
 
 type Operation = "union" | "inter" | "diff";
 type Aggregate = (a: number, b: number) => number;
+/** Returns the next member in byte order, or `undefined` at the end. */
+type Members = () => Scored | undefined;
 
 /** What each member costs beside its row: to compare it with others, or to look for it. */
 const STEPS_PER_MEMBER = 10;
@@ -49,12 +51,19 @@ class Source {
     return this.#head?.members ?? 0;
   }
 
-  all(): Scored[] {
-    if (this.#head === undefined) return [];
+  /** Reads the rows at once, and decodes each member when it is asked for. */
+  all(weight = 1): Members {
+    if (this.#head === undefined) return () => undefined;
     this.#scene.pay(this.#head.members * STEPS_PER_MEMBER);
     const isSorted = this.#head.type === "zset";
-    return this.#key.allMembers(this.#head, "member")
-      .map((row) => isSorted ? ofMemberRow(row) : { member: restOf(row.sortKey), score: 1 });
+    const rows = this.#key.allMembers(this.#head, "member");
+    let at = 0;
+    return () => {
+      if (at === rows.length) return undefined;
+      const row = rows[at++]!;
+      const score = weighted(isSorted ? scoreOf(row.value) : 1, weight);
+      return { member: row.sortKeyFrom?.(MEMBER_HEAD_BYTES) ?? restOf(row.sortKey), score };
+    };
   }
 
   scoreOf(member: Uint8Array): number | undefined {
@@ -87,37 +96,49 @@ function weighted(score: number, weight: number): number {
   return Number.isNaN(product) ? 0 : product;
 }
 
-/** @returns In the order of members. */
-function solve({ operation, sources, weights, aggregate, limit }: Question): Scored[] {
+/** Merges sorted sequences. Equal members stay in the order of their sequences, on which a sum of floats depends. */
+function merged(parts: readonly Members[]): Members {
+  if (parts.length === 1) return parts[0]!;
+  const left = merged(parts.slice(0, parts.length >> 1));
+  const right = merged(parts.slice(parts.length >> 1));
+  let [a, b] = [left(), right()];
+  return () => {
+    const isLeft = b === undefined || (a !== undefined && compareBytes(a.member, b.member) <= 0);
+    const first = isLeft ? a : b;
+    if (isLeft) a = left();
+    else b = right();
+    return first;
+  };
+}
+
+/** Yields each member once, with its aggregated score. */
+function* distinct(next: Members, aggregate: Aggregate): Generator<Scored> {
+  for (let last = next(); last !== undefined;) {
+    const one = next();
+    if (one !== undefined && equalBytes(one.member, last.member)) {
+      last = { member: one.member, score: aggregate(last.score, one.score) };
+    } else {
+      yield last;
+      last = one;
+    }
+  }
+}
+
+/** @returns The result in the order of members. Writes that are made during the iteration do not change it. */
+function solve({ operation, sources, weights, aggregate, limit }: Question): Iterable<Scored> {
   if (operation === "union") {
-    const all: Scored[] = [];
-    for (const [i, source] of sources.entries()) {
-      const weight = weights[i]!;
-      for (const one of source.all()) {
-        all.push(weight === 1 ? one : { member: one.member, score: weighted(one.score, weight) });
-      }
-    }
-    // Each source is sorted: they are only merged, and equal members stay in the order of sources.
-    all.sort((a, b) => compareBytes(a.member, b.member));
-    const found: Scored[] = [];
-    for (const one of all) {
-      const { member, score } = one;
-      const last = found.at(-1);
-      if (last === undefined || !equalBytes(last.member, member)) found.push(one);
-      else found[found.length - 1] = { member, score: aggregate(last.score, score) };
-    }
-    return found;
+    return distinct(merged(sources.map((source, i) => source.all(weights[i]))), aggregate);
   }
   const [first, ...others] = sources;
   if (operation === "diff") {
-    return first!.all().filter(({ member }) =>
+    return [...distinct(first!.all(), aggregate)].filter(({ member }) =>
       others.every((other) => other.scoreOf(member) === undefined)
     );
   }
   const smallest = sources.reduce((a, b) => b.size < a.size ? b : a);
   const common: Scored[] = [];
   if (smallest.size === 0) return common;
-  for (const { member, score: known } of smallest.all()) {
+  for (const { member, score: known } of distinct(smallest.all(), aggregate)) {
     const scores: number[] = [];
     for (const source of sources) {
       const score = source === smallest ? known : source.scoreOf(member);
@@ -139,16 +160,14 @@ function question(scene: Scene, operation: Operation, names: Args, maySort: bool
 function ofSets(operation: Operation): Command["evaluate"] {
   return (scene, names) => {
     const members = solve(question(scene, operation, names, false));
-    return setReply(members.map(({ member }) => bytes(member)));
+    return setReply(Array.from(members, ({ member }) => bytes(member)));
   };
 }
 
 function storeSet(operation: Operation): Command["evaluate"] {
   return (scene, [to, ...names]) => {
-    const members = solve(question(scene, operation, names, false)).map(({ member }) => member);
-    new StructureKey(scene, to!).remove();
-    if (members.length > 0) addMembers(scene, to!, members);
-    return integer(members.length);
+    const members = solve(question(scene, operation, names, false));
+    return integer(storeResult(scene, to!, "set", members));
   };
 }
 
@@ -173,7 +192,7 @@ function countInter(name: string, maySort: boolean): Command["evaluate"] {
     const limit = onlyOption(options, "LIMIT");
     const most = limit === undefined ? 0 : countArg(limit, 0, "ERR LIMIT can't be negative");
     const asked = question(scene, "inter", names, maySort);
-    return integer(solve({ ...asked, limit: most === 0 ? Infinity : most }).length);
+    return integer([...solve({ ...asked, limit: most === 0 ? Infinity : most })].length);
   };
 }
 
@@ -211,7 +230,9 @@ function ofSorted(operation: Operation): Command["evaluate"] {
   return (scene, args) => {
     const [asked, withScores] = sortedQuestion(scene, operation, args, `z${operation}`, false);
     // Equal scores stay in the order of members.
-    const members = solve(asked).sort((a, b) => a.score < b.score ? -1 : a.score > b.score ? 1 : 0);
+    const members = [...solve(asked)].sort((a, b) =>
+      a.score < b.score ? -1 : a.score > b.score ? 1 : 0
+    );
     return scoredReply(members, withScores);
   };
 }
@@ -219,7 +240,7 @@ function ofSorted(operation: Operation): Command["evaluate"] {
 function storeSorted(operation: Operation): Command["evaluate"] {
   return (scene, [to, ...args]) => {
     const [asked] = sortedQuestion(scene, operation, args, `z${operation}store`, true);
-    return integer(storeScored(scene, to!, solve(asked)));
+    return integer(storeResult(scene, to!, "zset", solve(asked)));
   };
 }
 

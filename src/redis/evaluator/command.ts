@@ -23,6 +23,8 @@ export interface Row {
   readonly sortKey: Uint8Array;
   /** The length of `sortKey`, if that is allocated only on demand. */
   readonly sortKeyBytes?: number;
+  /** The end of `sortKey` from an offset on, if that is cheaper than a view of a view. */
+  sortKeyFrom?(offset: number): Uint8Array;
   readonly value: Uint8Array;
 }
 
@@ -67,7 +69,12 @@ export interface KeyView {
   /** @param expireTs Seconds since 2016; 0 = never, whatever the table's default. */
   put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void;
   remove(sortKey: Uint8Array): void;
+  /** A cheaper form of {@link put} for many short rows without a TTL whose sort keys start with `prefix`. */
+  appender?(prefix: Uint8Array): Appender | undefined;
 }
+
+/** Puts a row whose key ends with `index` and `name`. It copies its arguments. */
+export type Appender = (index: Uint8Array, name: Uint8Array, value: Uint8Array) => void;
 
 /** What a server knows about a request across its evaluations. */
 export interface Pacing {

@@ -15,6 +15,7 @@ import {
   VALUE_HEADER_BYTES,
 } from "../../schema/value_format.ts";
 import {
+  type Appender,
   BYTES_PER_STEP,
   checkRows,
   type CommandCall,
@@ -120,6 +121,8 @@ export interface RowSource {
   /** @param expireTs Seconds since 2016; 0 = never */
   put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
   remove(key: Uint8Array): void;
+  /** See {@link KeyView.appender}. */
+  appender?(prefix: Uint8Array): Appender | undefined;
   /** The keys with a changed head; `undefined` if their committed heads have to be loaded first, which the source records. */
   writtenKeys?(): readonly WrittenKey[] | undefined;
   /** A savepoint for {@link undo}. */
@@ -456,11 +459,19 @@ export class EvaluationContext implements Scene {
     value: Uint8Array | undefined,
     expireTs = 0,
   ): void {
-    this.#changes++;
-    this.changedBytes += key.length + (value?.length ?? 0);
     if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
       (this.#longValues ??= []).push(key);
     }
+    this.#countChange(key.length + (value?.length ?? 0));
+    this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
+    if (value === undefined) return this.#source.remove(key);
+    if (this.#created !== undefined) this.#notePrefix(this.#created, key, sortKey);
+    this.#source.put(key, value, expireTs);
+  }
+
+  #countChange(bytes: number): void {
+    this.#changes++;
+    this.changedBytes += bytes;
     if (this.changedBytes > TOGETHER_MAX.changedBytes && this.#options.keys !== undefined) {
       // A mutation holds every version of a row, whereas a cross-partition transaction commits only the last one.
       const keys = this.#longValues ?? [];
@@ -470,10 +481,16 @@ export class EvaluationContext implements Scene {
       const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
       throw isAlone ? new Refusal(`ERR ${text}`) : new TooMuchWork(text);
     }
-    this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
-    if (value === undefined) return this.#source.remove(key);
-    if (this.#created !== undefined) this.#notePrefix(this.#created, key, sortKey);
-    this.#source.put(key, value, expireTs);
+  }
+
+  /** No range may be read while the appender is in use. */
+  appender(prefix: Uint8Array): Appender | undefined {
+    const append = this.#source.appender?.(prefix);
+    this.#caches = undefined;
+    return append && ((index, name, value) => {
+      this.#countChange(prefix.length + index.length + name.length + value.length);
+      append(index, name, value);
+    });
   }
 
   /** Records the raw prefix of a new collection when its first member is written. */
@@ -639,6 +656,10 @@ class View implements KeyView {
     this.#context.writeRow(this.#rawKey(sortKey), sortKey, undefined);
   }
 
+  appender(prefix: Uint8Array): Appender | undefined {
+    return this.#context.appender(this.#rawKey(prefix));
+  }
+
   range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
     return this.#rowsOf(this.#read(low, high, reverse, most, having, false));
   }
@@ -693,6 +714,10 @@ class FoundRow implements Row {
 
   get sortKey(): Uint8Array {
     return this.#key.subarray(this.#sortKeyAt);
+  }
+
+  sortKeyFrom(offset: number): Uint8Array {
+    return this.#key.subarray(this.#sortKeyAt + offset);
   }
 
   get sortKeyBytes(): number {

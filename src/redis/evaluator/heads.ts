@@ -442,11 +442,10 @@ export function positionBytes(position: bigint): Uint8Array {
 }
 
 /** A score as the value of a member's row. */
-export function scoreBytes(score: number): Uint8Array {
+export function scoreBytes(score: number, bytes: Uint8Array = slab.take(8)): Uint8Array {
   // 0 and -0 are one score.
   number.setFloat64(0, score === 0 ? 0 : score);
-  const bytes = slab.take(8);
-  bytes.set(numberBytes);
+  for (let i = 0; i < 8; i++) bytes[i] = numberBytes[i]!;
   return bytes;
 }
 
@@ -457,8 +456,8 @@ export function scoreOf(bytes: Uint8Array): number {
 }
 
 /** A score as 8 bytes that sort as numbers do. */
-export function sortableScore(score: number): Uint8Array {
-  return flipped(scoreBytes(score));
+export function sortableScore(score: number, bytes?: Uint8Array): Uint8Array {
+  return flipped(scoreBytes(score, bytes));
 }
 
 /** What names the row of a member by its score. */

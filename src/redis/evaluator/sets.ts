@@ -25,7 +25,7 @@ import { array, integer, NIL, type Reply, setReply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
 
 /** @returns How many are new */
-export function addMembers(scene: Scene, name: Uint8Array, members: Args): number {
+function addMembers(scene: Scene, name: Uint8Array, members: Args): number {
   const key = new StructureKey(scene, name);
   const head = key.collectionToFill("set");
   let added = 0;

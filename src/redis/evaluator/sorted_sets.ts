@@ -46,6 +46,7 @@ import {
   type Scored,
   type SortedRange,
 } from "./sorted_ranges.ts";
+import { storeResult } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
 
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
@@ -248,19 +249,9 @@ function readsRange(
 function storeRange(scene: Scene, [to, from, start, stop, ...rest]: Args): Reply {
   const options = rangeOptionsOf(rest, ["BYSCORE", "BYLEX", "REV", "LIMIT"]);
   const range = rangeOf(start!, stop!, options);
-  return integer(storeScored(scene, to!, readRange(new Collection(scene, from!, "zset"), range)));
-}
-
-/** Replaces a key by a sorted set of these members. @returns How many they are */
-export function storeScored(scene: Scene, name: Uint8Array, members: readonly Scored[]): number {
-  const key = new StructureKey(scene, name);
-  key.remove();
-  if (members.length === 0) return 0;
-  // The members are distinct, so none is looked up.
-  const head = { ...key.collectionToFill("zset"), members: members.length };
-  for (const one of members) putScore(key, head, one, undefined);
-  key.put(head);
-  return members.length;
+  return integer(
+    storeResult(scene, to!, "zset", readRange(new Collection(scene, from!, "zset"), range)),
+  );
 }
 
 /** A command that counts or removes the members of a range. */

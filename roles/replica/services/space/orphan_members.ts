@@ -17,9 +17,9 @@ import {
   MEMBER_HEAD_BYTES,
   type StringHead,
 } from "../../../../src/redis/evaluator/heads.ts";
-import { REMOVED } from "../../../../src/schema/mutation_body.ts";
+import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
+import type { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {
@@ -50,16 +50,15 @@ export function isMember(bytes: Uint8Array, start = 0, length = bytes.length): b
 }
 
 /** What a batch does to each hash key. It allocates nothing for a member row, of which one command may write 200,000. */
-function changesOf({ bodies, ends, places }: PackedOps): Map<string, Change> {
+function changesOf(ops: PackedOps): Map<string, Change> {
   const changes = new Map<string, Change>();
   let change: Change | undefined;
-  for (let i = 0, n = 0; i < bodies.length; i++) {
-    const body = bodies[i]!;
-    for (; n < ends[i]!; n += PLACE) {
-      const keyAt = places[n]!;
+  for (const op of ops.cursors()) {
+    while (op.next()) {
+      const { bytes: body, keyAt, keyLength, valueAt, valueLength } = op;
       const length = 2 + ((body[keyAt]! << 8) | body[keyAt + 1]!);
-      const isHead = length > 2 && length === places[n + 1];
-      if (!isHead && !isMember(body, keyAt, places[n + 1])) continue;
+      const isHead = length > 2 && length === keyLength;
+      if (!isHead && !isMember(body, keyAt, keyLength)) continue;
       // The rows of a collection mostly follow each other.
       if (change === undefined || !startsWithBytes(body, change.key, keyAt)) {
         const key = body.subarray(keyAt, keyAt + length);
@@ -67,14 +66,10 @@ function changesOf({ bodies, ends, places }: PackedOps): Map<string, Change> {
         change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
         changes.set(name, change);
       }
-      const valueAt = places[n + 2]!;
-      const valueBytes = places[n + 3]!;
-      const isLive = valueBytes !== REMOVED && !isTombstoneAt(body, valueAt, valueBytes);
+      const isLive = valueLength !== REMOVED && !isTombstoneAt(body, valueAt, valueLength);
       if (!isHead) change.memberRows += isLive ? 1 : -1;
       else {
-        const head = isLive
-          ? collectionOf(body.subarray(valueAt, valueAt + valueBytes))
-          : undefined;
+        const head = isLive ? collectionOf(op.value()) : undefined;
         if (change.heads.push(head) === 1) change.isBlind = isLive && head === undefined;
       }
     }

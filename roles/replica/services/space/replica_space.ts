@@ -6,7 +6,7 @@
 import { getU32BE } from "../../../../src/base/integers.ts";
 import { latin } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
-import { REMOVED } from "../../../../src/schema/mutation_body.ts";
+import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import { isTombstone, secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { DeletedSpans, ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import {
@@ -17,7 +17,7 @@ import {
 import { ExpiryRanges } from "../../../../src/space/expiry_ranges.ts";
 import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_effort.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
+import type { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { DeletedRows } from "./deleted_rows.ts";
 import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
 import type { Replica } from "../../replica.ts";
@@ -190,26 +190,23 @@ export class ReplicaSpace {
     // A replica has one apply outstanding at a time, so the engine has the batch before this one.
     if (this.#pending !== undefined) this.#note(now);
     const rows: ExpiringRow[] = [];
-    const { bodies, ends, places } = ops;
-    for (let i = 0, n = 0; i < bodies.length; i++) {
-      const body = bodies[i]!;
-      for (; n < ends[i]!; n += PLACE) {
-        const [keyAt, keyLength] = [places[n]!, places[n + 1]!];
+    for (const op of ops.cursors()) {
+      while (op.next()) {
+        const { bytes: body, keyAt, keyLength, valueLength: length } = op;
         const hashKeyLength = (body[keyAt]! << 8) | body[keyAt + 1]!;
         // The replica's own rows.
         if (hashKeyLength === 0xffff) continue;
-        const length = places[n + 3]!;
-        const at = length === REMOVED ? 0 : getU32BE(body, places[n + 2]!);
+        const at = length === REMOVED ? 0 : getU32BE(body, op.valueAt);
         const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
         this.hasTtl ||= at > 0;
         if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
         else this.#flow.written += weightOf(keyLength + length);
         if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
-        const key = body.subarray(keyAt, keyAt + keyLength);
+        const key = op.key();
         this.hasMembers ||= isMarked && isMember(key);
         if (length === REMOVED) this.#deletedRows.add(key, mono);
         else if (at > 0 && this.isLeading) {
-          rows.push(expiringRow(key, body.subarray(places[n + 2]!, places[n + 2]! + length), now));
+          rows.push(expiringRow(key, op.value()!, now));
         }
       }
     }

@@ -16,7 +16,7 @@ import {
   TransactionRead,
 } from "../../../../src/schema/messages/transaction_rpc.ts";
 import { MUTATION_HEAD_BYTES } from "../../../../src/schema/mutation.ts";
-import { readPlaces } from "../../../../src/schema/mutation_body.ts";
+import { opsOf } from "../../../../src/schema/mutation_body.ts";
 import {
   expireTsOf,
   isExpired,
@@ -145,15 +145,13 @@ class RecentWrites {
   /** @returns False if the mutation is no longer in memory, or may have touched any row. */
   #examine(decree: Decree): boolean {
     const body = this.#core.mutation?.(decree)?.subarray(MUTATION_HEAD_BYTES);
-    const places: number[] = [];
-    if (body === undefined || ingestIn(body) !== undefined || !readPlaces(body, places)) {
-      return false;
-    }
-    for (let i = 0; i < places.length; i += 4) {
-      const hashKey = hashKeyOf(body.subarray(places[i]!, places[i]! + places[i + 1]!));
+    if (body === undefined || ingestIn(body) !== undefined) return false;
+    const op = opsOf(body);
+    while (op.next()) {
+      const hashKey = hashKeyOf(op.key());
       const id = hashKey && latin(hashKey);
       if (id !== undefined && !this.#touchedAt.has(id)) this.#touchedAt.set(id, decree);
     }
-    return true;
+    return op.isComplete;
   }
 }

@@ -27,7 +27,8 @@ import { Collection } from "../members.ts";
 import { countArg, doubleArg } from "../numbers.ts";
 import { array, bytes, double, integer, NIL, NIL_ARRAY, type Reply, textReply } from "../reply.ts";
 import { ofScoreRow, type Scored } from "../sorted_ranges.ts";
-import { addOptionsOf, addScored, scoreOfMember, storeScored } from "../sorted_sets.ts";
+import { addOptionsOf, addScored, scoreOfMember } from "../sorted_sets.ts";
+import { storeResult } from "../store_result.ts";
 
 const UNITS: Readonly<Record<string, number>> = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 };
 
@@ -224,7 +225,7 @@ function run(scene: Scene, name: Uint8Array, search: Search): Reply {
   const scored = found.map(({ member, score, distance }) => {
     return { member, score: search.storesDistance ? distance / search.unit : score };
   });
-  return integer(storeScored(scene, search.store, scored));
+  return integer(storeResult(scene, search.store, "zset", scored));
 }
 
 function geoSearch(scene: Scene, [name, ...args]: Args): Reply {

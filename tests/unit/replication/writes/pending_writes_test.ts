@@ -74,4 +74,27 @@ Deno.test("Keys with the same hash keep their own values", () => {
   const ops = [first, second].map((key, i) => ({ key, value: new Uint8Array(2000).fill(i) }));
   for (const { key, value } of ops) assert.deepEqual(inFlight([ops], 0).lookup(key), value);
   assert.equal(inFlight([ops.slice(1)], 0).lookup(first), undefined);
+  const indexed = [ops[0], ...Array(20).fill(ops[1])];
+  assert.deepEqual(inFlight([indexed], 0).lookup(first), ops[0].value);
+});
+
+Deno.test("Lookups and ranges find the rows of interleaved hash keys, newest first", () => {
+  const raw = (hashKey, sortKey) => utf8(`\0\x01${hashKey}${sortKey}`);
+  const ops = Array.from({ length: 600 }, (_, i) => ({
+    key: raw("abc"[Math.floor(i / 7) % 3], 10 + i % 40),
+    value: i % 11 === 0 ? undefined : utf8(`v${i}`),
+  }));
+  const own = { key: Uint8Array.of(0xff, 0xff, 1), value: utf8("own") };
+  const pending = inFlight([ops.slice(0, 400), [own, ...ops.slice(400)]], 0);
+  for (const [, { key, value }] of new Map([own, ...ops].map((op) => [op.key.join(), op]))) {
+    assert.deepEqual(pending.lookup(key), value ?? null);
+  }
+  assert.equal(pending.lookup(raw("a", 99)), undefined);
+  const found = [];
+  pending.within(
+    raw("b", 20),
+    raw("b", 30),
+    (key, value) => found.push({ key, value: value ?? undefined }),
+  );
+  assert.deepEqual(found, ops.filter(({ key }) => key[2] === 0x62 && key[3] === 0x32).reverse());
 });

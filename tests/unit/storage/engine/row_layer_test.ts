@@ -107,7 +107,7 @@ Deno.test("RowLayer counts what it holds, replaced rows included: a hot key must
 Deno.test("PackedOps yields what was packed, and refuses a body that is cut", () => {
   const ops = [putOf(1, "one"), { type: "del", key: keyOf(2) } as const, putOf(3, "")];
   const all = packed(ops);
-  all.addPut(utf8("keyvalue"), 3);
+  all.addBody(encodeBody([], [{ key: utf8("key"), value: utf8("value") }]));
   const last = { type: "put", key: utf8("key"), value: utf8("value") };
   assert.deepEqual([...all], [...ops, last]);
   const body = encodeBody([], [{ key: keyOf(1), value: utf8("value") }]);
