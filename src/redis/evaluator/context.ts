@@ -57,6 +57,8 @@ const UNCACHED_RANGES = 2;
 const KEPT_CHANGES_MIN = 8;
 /** Sorting and merging this many changes takes about as long as {@link LONG_STEPS}. */
 const LONG_CHANGES = 10_000;
+/** So does writing this many rows, which costs almost no steps. */
+const LONG_WRITES = 5000;
 /** After this many steps the event loop runs before the next request. */
 const LONG_STEPS = 200_000;
 /** A request, or a command of a pipeline, needs a turn to exceed this many steps. */
@@ -383,7 +385,8 @@ export class EvaluationContext implements Scene {
 
   /** Whether other requests were delayed noticeably. */
   get isLong(): boolean {
-    return this.steps > LONG_STEPS || this.#mergedChanges > LONG_CHANGES;
+    return this.steps > LONG_STEPS || this.#mergedChanges > LONG_CHANGES ||
+      this.#changes > LONG_WRITES;
   }
 
   view(hashKey: Uint8Array): KeyView {

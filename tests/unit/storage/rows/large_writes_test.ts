@@ -28,14 +28,14 @@ function translate(op, settings = {}, stored = undefined) {
   return { result, body, rows };
 }
 
-function run(lines, settings = {}) {
+function run(lines, settings = {}, pipelined = undefined) {
   const commands = lines.map(([name, ...args]) => ({
     name,
     args: args.map((arg) => utf8(`${arg}`)),
   }));
-  const keys = [encodeKey(utf8("a"), EMPTY)];
+  const keys = lines.map(() => encodeKey(utf8("a"), EMPTY));
   const op = { kind: "structure", keys, commands, watched: [], evaluate, isWriteCall, draw: {} };
-  const { result, rows } = translate(op, settings);
+  const { result, rows } = translate({ ...op, pipelined }, settings);
   return { replies: result && decodeReply(result).items, rows };
 }
 
@@ -94,4 +94,12 @@ Deno.test("Many rows and large rows keep their values, TTLs and old values", () 
     assert.deepEqual([...written.rows], expected);
     assert.deepEqual(readOld(written.body), keepsOld ? rows.map(() => old) : []);
   }
+});
+
+Deno.test("A pipeline yields after a command that writes many rows", () => {
+  const executed = (fields) => {
+    const set = ["hset", "a", ...times(2 * fields, (i) => i)];
+    return run([set, set], {}, 2).replies.length;
+  };
+  assert.deepEqual([executed(100), executed(6000)], [2, 1]);
 });
