@@ -304,7 +304,8 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   #hasRoomFor(ops: Iterable<BatchOp>): boolean {
     if (!this.#isFull) return true;
-    const spareBytes = SMALL_WRITES_PART * (this.#leaving?.bytes ?? 0) - this.#active.bytes;
+    const batchBytes = Math.max(this.#leaving?.bytes ?? 0, this.#batchBytes);
+    const spareBytes = SMALL_WRITES_PART * batchBytes - this.#active.bytes;
     return ops instanceof PackedOps && ops.bytes <= spareBytes;
   }
 
