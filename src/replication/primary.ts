@@ -298,6 +298,8 @@ function formOne(s: ReplicaState): boolean {
     }
   }
   if (replies.length > 0) assign(s, encodeBody(sessions, ops, MUTATION_HEAD_BYTES, slab), replies);
+  // The translator's indexes still refer to the list.
+  ops.length = 0;
   return isLong;
 }
 

@@ -36,6 +36,10 @@ import { specOf, WRITE_TRAITS } from "./ops.ts";
 const WRONG_CLUSTER: Translation = { error: Err.WRONG_CLUSTER, result: undefined };
 const WITHOUT_ROLE: Translation = { error: Err.TRY_AGAIN, result: undefined };
 
+// Both retain the last list of operations, which may be tens of megabytes, so the replicas of a thread share them.
+const threadIndex = new OpsIndex();
+const threadGroups = new OpsGroups();
+
 /** See the file comment. One per replica. */
 export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   /**
@@ -58,8 +62,8 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   readonly absentKeys = new AbsentKeys();
   envs: RowState["envs"] = NO_ENVS;
   readonly generation = { newest: 0n };
-  readonly index = new OpsIndex();
-  readonly groups = new OpsGroups();
+  readonly index: OpsIndex = threadIndex;
+  readonly groups: OpsGroups = threadGroups;
   readonly slab = new ByteSlab();
   readonly traits = WRITE_TRAITS;
 
