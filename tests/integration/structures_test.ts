@@ -231,10 +231,11 @@ Deno.test("structures: what does not fit together is refused", async () => {
   assert.equal(big.error, Err.INVALID_DATA);
   assert.deepEqual(await write(shard, `setrange a ${2 ** 24 - 1} x`), [`:${2 ** 24}`]);
   assert.match((await write(shard, "append a x"))[0]!, /^-ERR string exceeds/);
-  assert.match(
-    (await write(shard, `sadd b x${large.repeat(16)}`))[0]!,
-    /^-ERR a field name or member/,
-  );
+  const added = write(shard, `sadd b x${large.repeat(16)}`);
+  // Admission delays a write of this size, and the fixture's clock does not advance by itself.
+  shard.now.mono += 100;
+  shard.inbox.admission.tick();
+  assert.match((await added)[0]!, /^-ERR a field name or member/);
   assert.match((await write(shard, "frobnicate a"))[0]!, /unknown command/);
   await shard.close();
 });
