@@ -85,6 +85,8 @@ const ROOM_LOOK_MS = 100;
 /** A caller that waits for its turn to apply. */
 interface Held {
   readonly ops: Iterable<BatchOp>;
+  /** The space that it needs in a full buffer. */
+  readonly bytes: number;
   readonly done: () => void;
   readonly failed: (error: unknown) => void;
 }
@@ -163,8 +165,16 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
-    if (this.#mustWait(ops)) {
-      return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
+    return this.#enqueue(ops, ops instanceof PackedOps ? ops.bytes : Infinity);
+  }
+
+  get acceptsOnlySmallWrites(): boolean {
+    return this.#isFull && this.#held.length === 0 && this.#cancelLook === undefined;
+  }
+
+  #enqueue(ops: Iterable<BatchOp>, bytes: number): Promise<void> | undefined {
+    if (this.#exclusive > 0 || this.#held.length > 0 || !this.#hasRoomFor(bytes)) {
+      return new Promise((done, failed) => this.#held.push({ ops, bytes, done, failed }));
     }
     this.#take(ops);
     return undefined;
@@ -175,7 +185,8 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (this.#failure !== undefined) throw this.#failure;
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
     if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
-    await this.apply(copiesOf(ops));
+    // The caller waits for the database, which bounds its memory. Holding its rows would only block the applies behind them.
+    await this.#enqueue(copiesOf(ops), 0);
     await this.#settled();
   }
 
@@ -298,15 +309,10 @@ export class WriteBehindEngine implements ReplicaEngine {
     return this.#active.bytes + (this.#leaving?.bytes ?? 0);
   }
 
-  #mustWait(ops: Iterable<BatchOp>): boolean {
-    return this.#exclusive > 0 || this.#held.length > 0 || !this.#hasRoomFor(ops);
-  }
-
-  #hasRoomFor(ops: Iterable<BatchOp>): boolean {
+  #hasRoomFor(bytes: number): boolean {
     if (!this.#isFull) return true;
     const batchBytes = Math.max(this.#leaving?.bytes ?? 0, this.#batchBytes);
-    const spareBytes = SMALL_WRITES_PART * batchBytes - this.#active.bytes;
-    return ops instanceof PackedOps && ops.bytes <= spareBytes;
+    return this.#active.bytes + bytes <= SMALL_WRITES_PART * batchBytes;
   }
 
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */
@@ -471,7 +477,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** Applies what was held, as far as there is room. */
   #release(): void {
     while (this.#held.length > 0 && this.#exclusive === 0) {
-      if (!this.#hasRoomFor(this.#held[0]!.ops)) return;
+      if (!this.#hasRoomFor(this.#held[0]!.bytes)) return;
       const { ops, done } = this.#held.shift()!;
       this.#take(ops);
       done();

@@ -38,6 +38,7 @@ export abstract class FilelessEngine {
   }
   tick(): undefined {}
   closedReader(): undefined {}
+  readonly acceptsOnlySmallWrites = false;
   stopWaiting(): void {}
 }
 

@@ -284,7 +284,7 @@ export class Admission {
 
   /** Whether a write was refused because of overload, or waits for memory. Otherwise it is told how long it may wait in the queue. */
   #shedsWrite(
-    { core, partition }: ReplicaDriver,
+    { core, partition, engine }: ReplicaDriver,
     request: WriteRequest<WriteOp>,
     { retry }: PendingRequest,
     now: number,
@@ -295,7 +295,7 @@ export class Admission {
     if (op.kind === "transaction" && op.step.kind !== "lock") return false;
     const { deadline } = call;
     const shedder = this.#shedder;
-    const large = shedder.largeWrite(bytes, deadline, now);
+    const large = shedder.largeWrite(bytes, engine, deadline, now);
     if (large === "wait") return this.#line.add(0, retry) || shed(call, "request_memory");
     if (shed(call, large)) return true;
     const ownMs = Math.max(0, now - (core.queuedSince ?? Infinity));
