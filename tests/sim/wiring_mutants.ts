@@ -149,4 +149,18 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/client/typed_table_test.ts",
     filter: "silently",
   },
+  {
+    name: "M521 the row of a checkpoint blocks small writes",
+    file: "storage/engine/write_behind.ts",
+    edits: [["copiesOf(ops), 0)", "copiesOf(ops), Infinity)"]],
+    test: "tests/unit/roles/replica/requests/overload_test.ts",
+    filter: "row of a checkpoint",
+  },
+  {
+    name: "M522 admission ignores a full write-behind buffer",
+    file: "roles/replica/requests/admission.ts",
+    edits: [["largeWrite(bytes, engine,", "largeWrite(bytes, undefined,"]],
+    test: "tests/unit/roles/replica/requests/overload_test.ts",
+    filter: "second large write",
+  },
 ];

@@ -115,7 +115,7 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     }),
   },
   multi: { run: transactions(100, 300) },
-  "large-multi": { run: transactions(6, 1600) },
+  "large-multi": { run: transactions(30, 1500) },
   "wide-multi": {
     run: clients(4, async (client, i) => {
       const sets = times(1600, (j) => command("SET", `wide${i}:${j}`, valueOf(j, 10_000)));
