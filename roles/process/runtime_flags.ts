@@ -8,9 +8,12 @@ import { EVERY } from "../../src/config/group.ts";
  *   SET, because more responses are in flight during a collection. With 16 MiB, every server needs 10 to 25 MB more memory.
  * - No memory reducer. After 8 idle seconds, it would return 15 MB of heap and discard the optimized code of the write path, so
  *   that sets would run at two thirds of their throughput until that code is compiled again.
+ * - No pretenuring. After a burst, V8 would allocate some objects of every request in the old generation from then on. Those keep
+ *   the rest of their request alive until a full collection, which costs a pipelined GET up to a quarter of its CPU time.
  * - The function `gc`, which a server near its memory limit calls before it copies a large value.
  */
-export const V8_FLAGS = "--max-semi-space-size=8,--no-memory-reducer,--expose-gc";
+export const V8_FLAGS =
+  "--max-semi-space-size=8,--no-memory-reducer,--no-allocation-site-pretenuring,--expose-gc";
 
 /** The environment variables of the runtime and of the C library. */
 export const RUNTIME_ENV: Readonly<Record<string, string>> = {

@@ -27,12 +27,9 @@ class SharedRequest {
   send!: () => void;
 
   constructor(parts: Parts, readonly id: number) {
-    const sent = new Promise<readonly Reply[]>((resolve) => {
+    this.replies = new Promise((resolve) => {
       this.send = () => resolve(parts.run(this.calls, true));
     });
-    // V8 may allocate this array in the old generation, where it would keep its commands alive until a full collection.
-    // That tripled the bytes that a gateway promotes, and cost a quarter of its CPU time for a pipelined GET.
-    this.replies = sent.finally(() => this.calls.length = 0);
   }
 
   hasRoom({ commands, bytes }: Share): boolean {
