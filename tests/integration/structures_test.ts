@@ -431,6 +431,23 @@ Deno.test("structures: members of a collection that was made lately are in memor
   await shard.close();
 });
 
+Deno.test("structures: a read whose deadline passes while it waits to load rows is refused as late", async () => {
+  const engine = new WriteBehindEngine(new MemoryEngine());
+  const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
+  await write(shard, "sadd s a b");
+  engine.kept.forget();
+  const request = { ...READ, ...asked("smembers s") };
+  const reads = Array.from(
+    { length: 50 },
+    () => shard.call(StructureRead, request, shard.now.mono + 100),
+  );
+  shard.pass(200);
+  await shard.settle(() => reads.every(({ error }) => error !== undefined));
+  assert.deepEqual(new Set(reads.map(({ error }) => error)), new Set([Err.BUSY]));
+  assert.match(reads.at(-1)!.detail, /deadline passed/);
+  await shard.close();
+});
+
 Deno.test("structures: who may not read any more hears nothing of a key that was waited for", async () => {
   const types = { "redis.types": "all" };
   const shard = await start(types);

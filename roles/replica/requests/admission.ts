@@ -196,8 +196,9 @@ export class Admission {
     pending.loadedFrom ??= clock.now().mono;
     const run = () => {
       const engine = this.driverOf(partition)?.engine;
-      const isLate = clock.now().mono > pending.call.deadline;
-      if (engine === undefined || isLate) return void pending.fail(Err.INVALID_STATE);
+      if (engine === undefined) return void pending.fail(Err.INVALID_STATE);
+      const late = this.#shedder.expired(pending.call.deadline, clock.now().mono);
+      if (late !== undefined) return void pending.fail(Err.BUSY, SHED_DETAILS[late]);
       return missing.load(engine).then((refusal) => {
         if (refusal !== undefined) return pending.fail(refusal.code, refusal.detail);
         const resume = (): void => {
