@@ -13,8 +13,10 @@ import { CommandParser } from "./command_parser.ts";
 import { findWord } from "./commands/catalogue.ts";
 import { Conversation, type Said } from "./conversation.ts";
 import type { Host } from "./host.ts";
+import { fitsArity } from "../evaluator/command.ts";
+import { keysNamedBy } from "../evaluator/command_table.ts";
 import { refusal, type Reply, replyBytesOf } from "../evaluator/reply.ts";
-import { BLOCKED_READ, replyMemory, type Reservation } from "./reply_memory.ts";
+import { BLOCKED_READ, replyMemory, type Requester, type Reservation } from "./reply_memory.ts";
 import { writeReply } from "./reply_writer.ts";
 
 /** Commands that wait, and their bytes; then reading stops. */
@@ -48,7 +50,7 @@ interface Received extends Said {
 }
 
 /** Reads a client's commands, runs them in groups within the memory budget, and writes the replies. */
-export class RedisConnection implements StreamOwner, CommandHolder {
+export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   readonly client: Client;
   chargedBytes = 0;
   readonly #listener: RedisListener;
@@ -67,6 +69,8 @@ export class RedisConnection implements StreamOwner, CommandHolder {
   #isPaused = false;
   /** The memory for the replies to the running commands. */
   #reservation: Reservation | undefined;
+  /** The first of the commands that run, or wait for that memory. */
+  #first: Said | undefined;
   /** The first command of the last group, if the replies to that group were small. */
   #smallCommand: string | undefined;
   /** Since when output has been waiting for the client, in monotonic ms. */
@@ -210,6 +214,19 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     }
   }
 
+  partition(): number | undefined {
+    const [word, ...args] = this.#first?.args ?? [];
+    const command = word && findWord(word).command;
+    if (command === undefined || !fitsArity(command.arity, args.length)) return undefined;
+    const [key] = keysNamedBy(command, args);
+    if (key === undefined || this.client.account === undefined) return undefined;
+    const parts = this.client.keyspace.parts();
+    if (!(parts instanceof Promise)) return parts.of(key);
+    // Without routes, all keys count as one partition. The commands themselves report a failed lookup.
+    parts.catch(() => {});
+    return 0;
+  }
+
   /** Grows by the memory of each reply while a group of commands runs. */
   get #replyBytes(): number {
     return this.#streamedBytes + this.#out.end + this.#conversation.itemBytes;
@@ -223,8 +240,9 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     try {
       while (this.#isOpen && this.#waiting.length > 0) {
         const some = this.#next();
-        const name = nameOf(some[0]!);
-        const reserving = replyMemory.reserve(name, wordsOf(some), name === this.#smallCommand);
+        const name = nameOf(this.#first = some[0]!);
+        const wasSmall = name === this.#smallCommand;
+        const reserving = replyMemory.reserve(name, wordsOf(some), wasSmall, this);
         const hasWaited = reserving instanceof Promise;
         this.#reservation = hasWaited ? await reserving : reserving;
         const admittedAt = hasWaited ? timers.now() : startedAt;
@@ -234,6 +252,7 @@ export class RedisConnection implements StreamOwner, CommandHolder {
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
         this.#executingBytes = 0;
+        this.#first = undefined;
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
         const bytes = this.#replyBytes - before;

@@ -6,6 +6,7 @@
 
 import { setImmediate } from "node:timers";
 import { type MemoryAccount, threadMemory } from "../../base/memory_budget.ts";
+import { type Listed, RunningCalls } from "../../rpc/serving/running_calls.ts";
 import { COMMANDS } from "../evaluator/command_table.ts";
 
 const MIB = 1024 * 1024;
@@ -16,6 +17,11 @@ const BURST_BYTES = 4 * MIB;
 const COMPUTING_BURST_BYTES = 16 * MIB;
 /** A burst whose commands do not complete, as during a failover, doubles at this interval. */
 const BURST_STEP_MS = 500;
+/**
+ * For this many steps, the doubling skips the commands for a partition that still owes a reply. If that reply is late because
+ * it is large, they would all time out behind it. If the partition has failed, they could not complete either.
+ */
+const HELD_STEPS = 6;
 /** A reply exists as a response frame, as decoded items and as output. */
 const COPIES = 3;
 /** An estimate rises at once, and falls by this part of its error with each reply. */
@@ -37,11 +43,11 @@ class CommandCost {
   /** Per word of the request, because both a pipeline and an MGET return more as they grow. */
   bytesPerWord: number | undefined;
   /** The groups that have started, or wait for memory. */
-  running = 0;
+  readonly running: RunningCalls<Reservation> = new RunningCalls();
   /** How far `running` may exceed the initial burst. Each reply during a burst raises it by one. */
   window: number;
-  /** The groups that wait for the window. */
-  readonly burst: Set<() => void> = new Set();
+  /** The groups that wait for the window, each with the function that starts it. */
+  readonly burst: Map<Reservation, () => void> = new Map();
 
   constructor(name: string) {
     this.isComputing = COMPUTING.test(name);
@@ -56,13 +62,26 @@ class CommandCost {
   }
 }
 
+/** The connection that a group of commands belongs to. */
+export interface Requester {
+  /** The partition of the group's first key, if it has a key. */
+  partition(): number | undefined;
+}
+
 /** The memory that is reserved for one group of commands. */
-export interface Reservation {
-  readonly cost: CommandCost;
-  readonly words: number;
-  bytes: number;
-  /** It has not been released yet. */
-  isHeld: boolean;
+export class Reservation implements Listed<Reservation> {
+  previous: Reservation | undefined = undefined;
+  next: Reservation | undefined = undefined;
+  isListed = false;
+  bytes = 0;
+  /** The steps of a burst that it has waited for. */
+  steps = 0;
+
+  constructor(
+    readonly cost: CommandCost,
+    readonly words: number,
+    readonly requester: Requester | undefined,
+  ) {}
 }
 
 /** The accounting for one thread. */
@@ -91,16 +110,21 @@ class ReplyMemory {
    * @param name The name of the first command, from a bounded set of names.
    * @param wasSmall This connection's last reply to that command was small, whatever other clients get.
    */
-  reserve(name: string, words: number, wasSmall: boolean): Reservation | Promise<Reservation> {
+  reserve(
+    name: string,
+    words: number,
+    wasSmall: boolean,
+    requester?: Requester,
+  ): Reservation | Promise<Reservation> {
     let cost = this.#costs.get(name);
     if (cost === undefined) this.#costs.set(name, cost = new CommandCost(name));
-    const reservation: Reservation = { cost, words, bytes: 0, isHeld: true };
+    const reservation = new Reservation(cost, words, requester);
     // The larger window lets a client with small replies pass the burst of other clients.
-    if (cost.running < (wasSmall ? 2 : 1) * this.#windowOf(cost)) {
+    if (cost.running.size < (wasSmall ? 2 : 1) * this.#windowOf(cost)) {
       return this.#admit(reservation, wasSmall);
     }
     return new Promise((resolve) =>
-      cost.burst.add(() => resolve(this.#admit(reservation, wasSmall)))
+      cost.burst.set(reservation, () => resolve(this.#admit(reservation, wasSmall)))
     );
   }
 
@@ -110,7 +134,7 @@ class ReplyMemory {
   }
 
   #admit(reservation: Reservation, wasSmall: boolean): Reservation | Promise<Reservation> {
-    reservation.cost.running++;
+    reservation.cost.running.add(reservation);
     const take = (): Reservation => {
       this.#take(reservation.bytes = this.#estimate(reservation));
       return reservation;
@@ -122,9 +146,27 @@ class ReplyMemory {
   }
 
   #continueBurst(cost: CommandCost): void {
-    for (const start of cost.burst) {
-      if (cost.running >= this.#windowOf(cost)) return;
-      cost.burst.delete(start);
+    for (const [reservation, start] of cost.burst) {
+      if (cost.running.size >= this.#windowOf(cost)) return;
+      cost.burst.delete(reservation);
+      start();
+    }
+  }
+
+  /** Starts up to one more window of a burst, so that a failed partition does not delay the commands for the others. */
+  #doubleBurst(cost: CommandCost): void {
+    const owing = new Set<number | undefined>();
+    cost.running.forEach(({ requester }) => owing.add(requester?.partition()));
+    let room = this.#windowOf(cost);
+    for (const [reservation, start] of cost.burst) {
+      if (reservation.steps++ < HELD_STEPS) {
+        const partition = reservation.requester?.partition();
+        if (partition !== undefined && owing.has(partition)) continue;
+        owing.add(partition);
+      }
+      if (room-- <= 0) continue;
+      cost.window++;
+      cost.burst.delete(reservation);
       start();
     }
   }
@@ -135,8 +177,8 @@ class ReplyMemory {
     if (now - this.#steppedAt < BURST_STEP_MS) return;
     this.#steppedAt = now;
     for (const cost of this.#costs.values()) {
-      if (cost.burst.size === 0) cost.window = Math.max(cost.running, cost.window * 0.8);
-      else if (!cost.isComputing) cost.window += this.#windowOf(cost);
+      if (cost.burst.size === 0) cost.window = Math.max(cost.running.size, cost.window * 0.8);
+      else if (!cost.isComputing) this.#doubleBurst(cost);
       this.#continueBurst(cost);
     }
   }
@@ -150,9 +192,7 @@ class ReplyMemory {
     const { cost, words } = reservation;
     const computed = cost.isComputing ? COMPUTING_BYTES_PER_MS * elapsedMs : 0;
     const bytes = Math.max(0, COPIES * replyBytes, computed);
-    if (reservation.isHeld) {
-      reservation.isHeld = false;
-      cost.running--;
+    if (cost.running.delete(reservation)) {
       cost.record(bytes / words);
       this.#giveBack(reservation.bytes, elapsedMs);
       if (cost.burst.size > 0) cost.window++;

@@ -391,3 +391,44 @@ for (
       assert.ok(peakBytes > 4096 * KIB && peakBytes < 12_288 * KIB, `${peakBytes} bytes`);
     }));
 }
+
+/** The time of the last step of a burst. It runs ahead of the real clock, so the tests that use it come last. */
+let steppedAt = performance.now() + 3_600_000;
+
+/** Sends a read for each key from its own client, and lets none complete until `finish` is called. */
+async function stalledBurst({ host, connect }: Gateway, name: string, keys: string[]) {
+  const reads = delay(host, name);
+  const gate = Promise.withResolvers<void>();
+  reads.gate = gate.promise;
+  const read = [];
+  for (const [i, client] of (await connect(keys.length)).entries()) {
+    const before = commands.usedBytes;
+    read.push(client.say(`${name} ${keys[i]}`));
+    await waitFor("the command to be read", () => commands.usedBytes > before);
+  }
+  return {
+    /** Advances the time by half seconds, and returns the number of reads that have started. */
+    async step(count: number) {
+      for (let i = 0; i < count; i++) replyMemory.tick(steppedAt += 500);
+      await new Promise((resolve) => setTimeout(resolve, 20));
+      return reads.running;
+    },
+    finish: () => (gate.resolve(), Promise.all(read)),
+  };
+}
+
+Deno.test("reads wait behind a slow reply from their partition, but not behind another partition", () =>
+  withSmallShares(async (gateway) => {
+    const burst = await stalledBurst(gateway, "hkeys", [...Array(20).fill("k0"), "k1"]);
+    const started = [await burst.step(1), await burst.step(4)];
+    assert.deepEqual(new Set(await burst.finish()), new Set(["*0"]));
+    assert.deepEqual(started, [2, 2]);
+  }, { timers: new ManualTimers() }));
+
+Deno.test("reads for a partition that does not respond all start within a few seconds", () =>
+  withSmallShares(async (gateway) => {
+    const burst = await stalledBurst(gateway, "hgetall", Array(20).fill("k0"));
+    const started = await burst.step(11);
+    await burst.finish();
+    assert.equal(started, 20);
+  }, { timers: new ManualTimers() }));
