@@ -19,6 +19,10 @@ const COLLECT_NOW_PART = 0.8;
 const COLLECT_NOW_BYTES = 32 * 1024 * 1024;
 /** The bytes of allocations between two readings of the resident size, each of which costs more than a row lookup. */
 const MEASURE_BYTES = 256 * 1024;
+/** V8 lets short-lived buffers grow to about this size before it has freed them. */
+const UNCOLLECTED_COPIES_BYTES = 192 * 1024 * 1024;
+/** Without room for that, the young generation is collected after this many bytes of them, which takes about 1 ms. */
+const COLLECT_YOUNG_BYTES = 8 * 1024 * 1024;
 
 /** What the watcher needs of the runtime. */
 export interface Runtime {
@@ -27,14 +31,18 @@ export interface Runtime {
   collectGarbage(): void;
   /** Completes a full collection before it returns. */
   collectGarbageNow(): void;
+  /** Collects only recent objects. */
+  collectYoungGarbage(): void;
 }
 
 const garbage = new ExternalMemory();
+/** The function exists with the flags of roles/process/runtime_flags.ts. */
+const { gc } = globalThis as { gc?(options?: { type: "minor" }): void };
 const DENO: Runtime = {
   residentBytes: () => Deno.memoryUsage().rss,
   collectGarbage: () => garbage.abandon(TOLD_AFTER_BYTES),
-  // The function exists with the flags of roles/process/runtime_flags.ts.
-  collectGarbageNow: () => ((globalThis as { gc?(): void }).gc ?? DENO.collectGarbage)(),
+  collectGarbageNow: () => (gc ?? DENO.collectGarbage)(),
+  collectYoungGarbage: () => gc?.({ type: "minor" }),
 };
 
 /** Makes the function that checks the resident size. It takes the bytes of traffic since the last check. */
@@ -71,6 +79,17 @@ export function allocationCheck(
   };
 }
 
+/** Makes the function that frees short-lived copies early. A full collection for every few of them would take seconds in total. */
+export function copyCheck(budget: MemoryBudget, runtime: Runtime): MemoryBudget["onCopy"] {
+  let uncollectedBytes = 0;
+  return (bytes) => {
+    if ((uncollectedBytes += bytes) < COLLECT_YOUNG_BYTES) return;
+    uncollectedBytes = 0;
+    const roomBytes = COLLECT_NOW_PART * budget.plan.limitBytes - runtime.residentBytes();
+    if (roomBytes < UNCOLLECTED_COPIES_BYTES) runtime.collectYoungGarbage();
+  };
+}
+
 /** Makes the function that reports the growth of the heap, which V8 lets fill with garbage to several times its live size. */
 export function heapCheck(budget: MemoryBudget, heapBytes: () => number): () => void {
   let lastBytes = heapBytes();
@@ -87,5 +106,6 @@ export function heapCheck(budget: MemoryBudget, heapBytes: () => number): () => 
 export function watchMemoryPressure(): void {
   threadMemory.onTraffic = pressureCheck(threadMemory, DENO);
   threadMemory.onAllocation = allocationCheck(threadMemory, DENO);
+  threadMemory.onCopy = copyCheck(threadMemory, DENO);
   everyBeat(CHECK_MS, heapCheck(threadMemory, () => Deno.memoryUsage().heapTotal));
 }

@@ -111,6 +111,8 @@ export class MemoryBudget {
   onTraffic: (bytes: number) => void = () => {};
   /** Called with the memory that is taken for a message, a log record or rows, and with the growth of the heap. */
   onAllocation: (bytes: number, kind?: "buffer" | "objects") => void = () => {};
+  /** Called with the size of short-lived copies that are made in a loop, where no timer can notice them. */
+  onCopy: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;

@@ -464,6 +464,8 @@ export class EvaluationContext implements Scene {
   ): void {
     if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
       (this.#longValues ??= []).push(key);
+      // The command and the source each copy the value, and a transaction may rewrite it hundreds of times.
+      threadMemory.onCopy(2 * value.length);
     }
     this.#countChange(key.length + (value?.length ?? 0));
     this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
