@@ -163,4 +163,18 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/roles/replica/requests/overload_test.ts",
     filter: "second large write",
   },
+  {
+    name: "M523 a burst of reads ignores the partition that it waits for",
+    file: "src/redis/gateway/connection.ts",
+    edits: [["wasSmall, this);", "wasSmall);"]],
+    test: "tests/unit/redis/gateway/memory_test.ts",
+    filter: "behind a slow reply",
+  },
+  {
+    name: "M524 the copies of a rewritten value are not reported",
+    file: "src/redis/evaluator/context.ts",
+    edits: [["threadMemory.onCopy(2 * value.length);", ""]],
+    test: "tests/integration/structures_test.ts",
+    filter: "rewritten value",
+  },
 ];
