@@ -77,7 +77,7 @@ const LARGE_ROWS = 500;
  * for having been read lately, once a minute.
  */
 const FEW_ROWS = 16;
-/** Small writes may add this part of the batch that is being written beyond the limits, so that they do not wait for a large one. */
+/** Small writes may add this part to a full buffer until the current batch is written, so that they do not wait for a large write. */
 const SMALL_WRITES_PART = 1 / 8;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
@@ -105,6 +105,8 @@ export class WriteBehindEngine implements ReplicaEngine {
   readonly #memory: MemoryAccount | undefined;
   /** What this database has added to `#memory`. */
   #accountedBytes = 0;
+  /** The part of `#active` that was added while the buffer was full. */
+  #excessBytes = 0;
   /** Takes new rows. */
   #active: RowLayer;
   /** On its way to the database; older than `#active`. */
@@ -311,8 +313,8 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   #hasRoomFor(bytes: number): boolean {
     if (!this.#isFull) return true;
-    const batchBytes = Math.max(this.#leaving?.bytes ?? 0, this.#batchBytes);
-    return this.#active.bytes + bytes <= SMALL_WRITES_PART * batchBytes;
+    const fullBytes = Math.max(this.#waitingBytes - this.#excessBytes, this.#batchBytes);
+    return this.#excessBytes + bytes <= SMALL_WRITES_PART * fullBytes;
   }
 
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */
@@ -357,7 +359,9 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   #take(ops: Iterable<BatchOp>): void {
+    const [wasFull, before] = [this.#isFull, this.#active.bytes];
     this.#active.add(ops);
+    if (wasFull) this.#excessBytes += this.#active.bytes - before;
     this.#account(this.#waitingBytes);
     this.kept.note(ops);
     if (this.#leaving !== undefined || this.#failure !== undefined) return;
@@ -392,6 +396,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     const layer = this.#active;
     if (this.#leaving !== undefined || layer.size === 0) return;
     this.#leaving = layer;
+    this.#excessBytes = 0;
     this.#active = this.#spare ?? new RowLayer(this.#recent);
     this.#spare = undefined;
     this.#writeBatch(layer, (error) => this.#onRefused(layer, error, isShortOfRoom(error)));

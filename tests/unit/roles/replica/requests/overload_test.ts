@@ -95,14 +95,14 @@ function set(bytes) {
   return [Structure, { ...WRITES[1][1], ...pipeline("set", "k", "v".repeat(bytes)) }];
 }
 
-/** A shard whose database has stalled in a batch of 5 MiB. `resume` ends the stall and waits for the given writes. */
-async function stalledShard() {
+/** A shard whose database has stalled in a batch of this size. `resume` ends the stall and waits for the given writes. */
+async function stalledShard(batchBytes = 5 * 2 ** 20) {
   const database = new MemoryEngine();
   const engine = new WriteBehindEngine(database);
   const shard = await LeadShard.start({ engine });
   const [write, taken] = [database.write.bind(database), Promise.withResolvers()];
   database.write = (ops) => taken.promise.then(() => write(ops));
-  assert.deepEqual(await errorsOf(shard, [set(5 * 2 ** 20)]), [Err.OK]);
+  assert.deepEqual(await errorsOf(shard, [set(batchBytes)]), [Err.OK]);
   const resume = async (...writes) => {
     taken.resolve();
     await shard.settle(() => {
@@ -129,6 +129,18 @@ Deno.test("A bounded number of small writes complete while the database takes on
   await idle(shard);
   assert.equal(held.error, undefined);
   await resume(held);
+});
+
+Deno.test("Small writes complete while a large write is buffered behind a stalled small batch", async () => {
+  const { shard, resume } = await stalledShard(300_000);
+  assert.deepEqual(await errorsOf(shard, [set(5 * 2 ** 20)]), [Err.OK]);
+  const [small, beyond] = [shard.call(...set(10)), set(2 ** 20)];
+  await idle(shard);
+  const held = shard.call(...beyond);
+  await idle(shard);
+  const errors = [small.error, held.error];
+  await resume(small, held);
+  assert.deepEqual(errors, [Err.OK, undefined]);
 });
 
 Deno.test("The row of a checkpoint waits for a stalled database without blocking small writes", async () => {
