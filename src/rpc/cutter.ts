@@ -28,6 +28,7 @@ export abstract class Cutter {
   // The head of a frame that straddles chunks: #tail[0 .. #have).
   #tail: Uint8Array = EMPTY;
   #have = 0;
+  #want = 0;
 
   constructor(headBytes: number) {
     this.headBytes = headBytes;
@@ -56,6 +57,11 @@ export abstract class Cutter {
   /** Whether a frame has begun and is not complete. Meaningful after `next` said "more". */
   get partial(): boolean {
     return this.#have > 0;
+  }
+
+  /** The size of the frame that has begun, as far as it is known; 0 if there is none. */
+  get partialFrameBytes(): number {
+    return this.#have > 0 ? this.#want : 0;
   }
 
   /** Bytes held: not yet parsed, or of a frame that is not complete. */
@@ -124,6 +130,7 @@ export abstract class Cutter {
     this.#tail.set(this.#chunk.subarray(this.#at, this.#at + bytes), this.#have);
     this.#at += bytes;
     this.#have = end;
+    this.#want = want;
   }
 
   /** Ends the stream for the peer's fault. */

@@ -26,7 +26,9 @@ const BACKLOG_BYTES = 64 * 1024;
 const STALLED_MS = 2000;
 
 /** Finds frames in what comes. */
-type Parser = Pick<Cutter, "push" | "next" | "partial" | "fault">;
+type Parser =
+  & Pick<Cutter, "push" | "next" | "partial" | "fault">
+  & Partial<Pick<Cutter, "partialFrameBytes">>;
 
 /** What a stream tells the connection that it is of. */
 export interface StreamOwner {
@@ -108,6 +110,10 @@ export class FrameStream implements WireEvents, Sender {
   /** How long the socket has not been drained, ms. */
   get backlogMs(): number {
     return this.#wire.backlog?.ageMs ?? 0;
+  }
+
+  get partialFrameBytes(): number {
+    return this.#parser.partialFrameBytes ?? 0;
   }
 
   get queuedBytes(): number {

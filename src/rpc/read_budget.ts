@@ -121,15 +121,21 @@ export class ReadBudget {
     this.#endOfTurn = endOfTurn;
   }
 
-  /** A connection that does not rest has delivered. */
-  spend(source: Source, bytes: number): void {
+  /**
+   * A connection that does not rest has delivered.
+   *
+   * @param frameBytes The size of the frame that these bytes continue. A frame that exceeds even the larger budget gets that
+   *   budget, because its parts are only copied, and the small requests behind it wait for every turn that it takes.
+   */
+  spend(source: Source, bytes: number, frameBytes = 0): void {
     const { backlog } = source;
     backlog?.read(bytes, this.#turn, this.#now);
     if (bytes < COUNTED_MIN) return;
     if (this.#turnsLeft === 0) this.#endOfTurn(this.#onTurnEnd);
     this.#turnsLeft = TURNS_AFTER_READ;
     this.#spent += bytes;
-    if (this.#spent < (backlog?.isCatchingUp === true ? CATCH_UP_BYTES : this.#turnBytes)) return;
+    const readsFaster = backlog?.isCatchingUp === true || frameBytes > CATCH_UP_BYTES;
+    if (this.#spent < (readsFaster ? CATCH_UP_BYTES : this.#turnBytes)) return;
     backlog?.stopped(this.#turn, this.#now);
     this.#resting.push(source);
     source.rest();

@@ -16,6 +16,8 @@ import { resumeReading, stopReading, tcpHandleOf } from "../runtime/socket_pause
 
 /** What a wire reports. */
 export interface WireEvents {
+  /** The size of the message that the next bytes belong to, if it has begun. @default 0 */
+  readonly partialFrameBytes?: number;
   /** Bytes arrived. The chunk is fresh and belongs to the receiver. */
   onData(chunk: Uint8Array): void;
   /**
@@ -142,7 +144,7 @@ class TcpWire implements Wire, Source {
     if (isOpen) return;
     this.#socket.on("data", (chunk: Uint8Array) => {
       if (this.#events === undefined) return;
-      this.#budget.spend(this, chunk.byteLength);
+      this.#budget.spend(this, chunk.byteLength, this.#events.partialFrameBytes);
       // A Buffer's views are Buffers, whose slice() does not copy: nothing above may meet one.
       this.#events.onData(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength));
       if (!this.#isPaused && !this.#isResting) return;

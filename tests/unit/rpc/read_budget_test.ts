@@ -3,6 +3,9 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers";
 import { Err } from "../../../src/base/errors.ts";
+import { OutBuffer } from "../../../src/base/out_buffer.ts";
+import { FrameKind, FrameParser, FrameWriter } from "../../../src/rpc/frame.ts";
+import { FrameStream } from "../../../src/rpc/frame_stream.ts";
 import { rpcContext } from "../../../src/rpc/options.ts";
 import { Dispatch } from "../../../src/rpc/serving/dispatch.ts";
 import { TRUSTED } from "../../../src/schema/access.ts";
@@ -73,6 +76,27 @@ async function bytesByTurn(size: number, received: (wire: Wire) => void): Promis
 Deno.test("A socket with megabytes leaves turns to others, and loses nothing", async () => {
   const turns = await bytesByTurn(32 * TURN_BYTES, () => {});
   assert(Math.max(...turns) < 2 * TURN_BYTES, `${Math.max(...turns)} bytes in one turn`);
+});
+
+Deno.test("A large frame is received in few turns, so that the requests behind it do not wait long", async () => {
+  const context = rpcContext({ identity: { cluster: "", node: "", role: "client" } });
+  const writer = new FrameWriter();
+  writer.add(FrameKind.RESPONSE, 1, 1, 0, new Uint8Array(128 * TURN_BYTES));
+  const listening = await listen("127.0.0.1:0", (wire) => {
+    wire.open({ onData() {}, onClose() {} });
+    wire.write(writer.out.take(), () => {});
+  });
+  const wire = await new Promise<Wire>((opened, failed) => dial(listening.address, opened, failed));
+  const { rest } = wire;
+  let pauses = 0;
+  wire.rest = () => (pauses++, rest.call(wire));
+  await new Promise((onFrame) => {
+    const owner = { onRead() {}, onFrame, onBatchEnd() {}, onFault: assert.fail, onGone() {} };
+    new FrameStream(wire, new FrameParser(Infinity), new OutBuffer(), context, owner, false);
+  });
+  wire.destroy();
+  await Promise.all([wire.closed, listening.close()]);
+  assert.ok(pauses <= 10, `reading paused ${pauses} times`);
 });
 
 Deno.test("A socket that its owner has paused stays so when the turn is over", async () => {
