@@ -3,7 +3,7 @@
 import { Prng } from "../../src/base/prng.ts";
 
 /** The environment variable that holds the seed of a test run. */
-export const SEED_VARIABLE = "TEST_SEED";
+const SEED_VARIABLE = "TEST_SEED";
 
 /** The seed of this run. */
 export const SEED: number = Number(Deno.env.get(SEED_VARIABLE) || 1);
