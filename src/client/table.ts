@@ -3,6 +3,7 @@
 // repeated in docs/develop/client-typescript.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
 // returns a promise never throws.
 
+import type { KeyTransfer } from "../redis/evaluator/keys.ts";
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
@@ -595,6 +596,24 @@ export class Table extends StructureTable {
     });
     const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
     return await withRedis((redis) => this.#apart(redis).run(this.#state, placed, seen, deadline));
+  }
+
+  /**
+   * Atomically copies or moves a Redis key to another table of the cluster.
+   *
+   * @returns 1, or 0 if the key does not exist or its new name is taken.
+   * @deprecated Pass a call with `transfer` to {@link structuresApart} instead.
+   * @internal
+   */
+  async transferStructure(
+    other: Table,
+    transfer: KeyTransfer,
+    options?: Pick<CallOptions, "timeoutMs">,
+  ): Promise<Reply> {
+    checkOptions("transferStructure", options, { timeoutMs: true });
+    const args = [transfer.from, transfer.from];
+    const call = { name: "copy", args, transfer: { ...transfer, table: other } };
+    return (await this.structuresApart([call], [], options))![0]!;
   }
 
   /**

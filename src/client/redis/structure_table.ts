@@ -11,6 +11,11 @@ import { withRedis } from "./loader.ts";
 import type { RedisSupport } from "./support.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 
+type KeyedCall = structures.CommandCall & { readonly key: Uint8Array };
+type Placement = Pick<RouteMap, "partitionCount" | "isSlotted">;
+type ListArguments = [readonly KeyedCall[], Placement, boolean, (boolean | undefined)?];
+type SingleArguments = [Uint8Array, structures.CommandCall, Placement];
+
 /** See the file comment. */
 export abstract class StructureTable {
   /** Scripts that its servers have. */
@@ -85,8 +90,46 @@ export abstract class StructureTable {
    * @internal
    */
   structurePart(
-    calls: readonly (structures.CommandCall & { readonly key: Uint8Array })[],
-    { partitionCount, isSlotted }: Pick<RouteMap, "partitionCount" | "isSlotted">,
+    calls: readonly KeyedCall[],
+    routes: Placement,
+    isPipeline: boolean,
+    mayLeave?: boolean,
+  ): Promise<readonly structures.Reply[]>;
+  /**
+   * Executes one command whose keys share the partition of `hashKey` under `routes`.
+   *
+   * @deprecated Pass a list of calls instead.
+   * @internal
+   */
+  structurePart(
+    hashKey: Uint8Array,
+    call: structures.CommandCall,
+    routes: Placement,
+  ): Promise<structures.Reply>;
+  structurePart(
+    ...args: ListArguments | SingleArguments
+  ): Promise<readonly structures.Reply[] | structures.Reply> {
+    return args[0] instanceof Uint8Array
+      ? this.#sendOne(...args as SingleArguments)
+      : this.#sendList(...args as ListArguments);
+  }
+
+  #sendOne(
+    hashKey: Uint8Array,
+    call: structures.CommandCall,
+    { partitionCount }: Placement,
+  ): Promise<structures.Reply> {
+    return withRedis(async (redis) => {
+      const target = { ...requests.groupTarget(hashKey), partitionCount };
+      const keys = [redis.structures.headKey(hashKey)];
+      const body = redis.structures.structureBody(keys, [call], [], false);
+      return (await this.#send(redis, target, body, undefined, false, false))![0]!;
+    });
+  }
+
+  #sendList(
+    calls: readonly KeyedCall[],
+    { partitionCount, isSlotted }: Placement,
     isPipeline: boolean,
     mayLeave = false,
   ): Promise<readonly structures.Reply[]> {
