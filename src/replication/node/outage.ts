@@ -127,7 +127,7 @@ export class OutageWatch {
   /** Votes if this server misses the leader too (§21.2). */
   onPoll(poll: OutagePollMessage, now: Now, out: NodeEffect[]): void {
     if (!this.#misses(now)) return;
-    const { receivedAt } = this.#contact!;
+    const { receivedAt, stamp } = this.#contact!;
     this.#votedUntil = Math.max(this.#votedUntil, now.mono + poll.leaseMs);
     const vote = {
       from: this.#self,
@@ -136,6 +136,7 @@ export class OutageWatch {
       round: poll.round,
       contactAt: receivedAt,
       silentMs: Math.floor(now.mono - receivedAt),
+      stamp,
     };
     out.push({ kind: "outageVote", to: poll.from, vote });
   }
@@ -146,13 +147,23 @@ export class OutageWatch {
     if (poll === undefined || !this.#misses(now) || !this.#voters.includes(vote.from)) return;
     const known = this.#accepted.get(vote.from);
     if (known?.incarnation !== vote.incarnation || known.contactAt !== vote.contactAt) {
-      const { sent } = this.#contact!;
-      // The monotonic clock stops while a virtual machine sleeps.
-      const silentMs = Math.max(now.mono - sent.mono, now.wall - sent.wall);
-      if (silentMs * CLOCK_RATE_MAX - vote.silentMs > this.#settings.leaseMs) return;
+      if (this.#hasMissedLeader(vote, now)) return;
       this.#accepted.set(vote.from, vote);
     }
     this.#count(poll, vote.from, now, out);
+  }
+
+  /** Whether the voter's last contact may be more than one lease later than this server's. */
+  #hasMissedLeader(vote: OutageVoteMessage, now: Now): boolean {
+    const { sent, stamp } = this.#contact!;
+    const { leaseMs } = this.#settings;
+    // Stamps of one leader stay comparable, whereas the ages lose precision with every second of the outage.
+    const isSameReign = stamp !== undefined && stamp.reign !== "" &&
+      stamp.reign === vote.stamp?.reign;
+    if (isSameReign && vote.stamp!.at - stamp.at <= leaseMs) return false;
+    // The monotonic clock stops while a virtual machine sleeps.
+    const silentMs = Math.max(now.mono - sent.mono, now.wall - sent.wall);
+    return silentMs * CLOCK_RATE_MAX - vote.silentMs > leaseMs;
   }
 
   #count({ sent, votes }: Poll, voter: NodeId, now: Now, out: NodeEffect[]): void {

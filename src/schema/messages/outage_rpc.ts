@@ -54,6 +54,8 @@ export const OutageVote = defineMessage({
     silentMs: u53,
     /** A time that the cluster time has certainly reached, in Unix ms, for an asker that was suspended. */
     time: optional(u53),
+    /** The leader's stamp on the voter's last contact. Absent if either of the two runs an earlier build. */
+    stamp: optional(struct({ reign: str, at: u53 })),
   },
 });
 

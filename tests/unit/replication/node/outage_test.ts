@@ -135,3 +135,21 @@ Deno.test("a large cluster has the same 15 voters in any order of servers", () =
   assert.equal(votersOf(names).length, 15);
   assert.deepEqual(votersOf(names), votersOf(names.toReversed()));
 });
+
+Deno.test("a first vote counts after a day if the leader's stamps are at most one lease apart", () => {
+  const DAY = 86_400_000;
+  for (const [reign, at, counts] of [["a", 6000, true], ["a", 6001, false], ["b", 1000, false]]) {
+    const story = new Story(["m1"]);
+    story.pass(0);
+    story.ack(story.beacon().attempt, { stamp: { reign: "a", at: 1000 } });
+    story.sync([], { nodes: servers(3) });
+    story.pass(DAY);
+    const { round } = story.of("outagePoll")[0].poll;
+    story.step({ kind: "outagePoll", poll: POLL });
+    const own = story.of("outageVote")[0].vote;
+    assert.deepEqual(own.stamp, { reign: "a", at: 1000 });
+    const vote = { ...own, from: "r2", asker: 7, round, stamp: { reign, at } };
+    story.step({ kind: "outageVote", vote });
+    assert.equal(story.core.isInOutage, counts);
+  }
+});
