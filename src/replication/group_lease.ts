@@ -9,7 +9,14 @@ import { failWaiting } from "./execution.ts";
 import type { LeaseTerms, RecoveredState } from "./io.ts";
 import { becomePrimary } from "./primary.ts";
 import { becomeSecondary, becomeTransient, discardGrants } from "./standing.ts";
-import { head, note, type OutageState, type ReplicaState, send } from "./state.ts";
+import {
+  head,
+  note,
+  type OutageState,
+  type Reconfiguration,
+  type ReplicaState,
+  send,
+} from "./state.ts";
 
 /** Requests per lease while it is held, and while it is not. */
 const RENEWALS = 5;
@@ -56,10 +63,8 @@ export function onOutage(s: ReplicaState, active: boolean): void {
 
 function endOutage(s: ReplicaState): void {
   const { outage } = s;
-  if (outage.isUnconfirmed) {
-    suspend(s, "lost contact with meta");
-    if (s.connected) s.out.push({ kind: "requestConfigSync" });
-  }
+  if (outage.isUnconfirmed) suspend(s, "lost contact with meta");
+  if (s.connected && isIdle(s)) s.out.push({ kind: "requestConfigSync" });
   discardGrants(s);
   if (outage.askedUnder !== s.ballot) return;
   outage.askedUnder = -1;
@@ -116,10 +121,18 @@ export function checkGroupLease(s: ReplicaState): void {
   suspend(s, "the group lease has expired");
 }
 
-/** A primary takes back a request that has certainly never reached meta, so that it can resume (§21.8). */
+/** Whether every member that the request names is one already, with the same primary and the same keys. */
+function onlyRemovesOthers({ self }: ReplicaState, { change, node }: Reconfiguration): boolean {
+  if (change === "PRIMARY_FORCE_UPDATE_BALLOT") return true;
+  return (change === "DOWNGRADE_TO_INACTIVE" || change === "REMOVE") && node !== self;
+}
+
+/** A primary withdraws a request that never reached meta, or that is harmless if it did, so that it can resume (§21.8). */
 function withdrawRequest(s: ReplicaState): void {
-  if (s.reconfiguration?.inDoubt !== 0 || !s.reigning || s.restarted) return;
-  note(s, "reconfigure", { withdrawn: s.reconfiguration.change });
+  const { reconfiguration: open } = s;
+  if (open === undefined || !s.reigning || s.restarted) return;
+  if (open.inDoubt !== 0 && !onlyRemovesOthers(s, open)) return;
+  note(s, "reconfigure", { withdrawn: open.change });
   s.reconfiguration = undefined;
 }
 
@@ -192,18 +205,11 @@ function silentGrantors({ config, outage, now }: ReplicaState): NodeId[] {
   return config.secondaries.filter((node) => (outage.grants.get(node)?.mono ?? -Infinity) <= now);
 }
 
-/** The secondaries that keep a primary from serving. It may have asked meta to remove one just before the outage was noticed. */
-function missingMembers(s: ReplicaState): NodeId[] {
-  const { reconfiguration: open } = s;
-  if (open?.change === "DOWNGRADE_TO_INACTIVE" && open.node !== s.self) return [open.node];
-  return mayLead(s) ? silentGrantors(s) : [];
-}
-
 /** Why the replica does not serve, if the reason is that meta is unreachable; otherwise "". */
 export function outageProblem(s: ReplicaState): string {
   if (s.connected) return "";
   if (!s.outage.isActive) return "The replica server has no contact with a meta leader";
-  const silent = missingMembers(s);
+  const silent = mayLead(s) ? silentGrantors(s) : [];
   const cause = silent.length > 0
     ? `a member (${silent.join(", ")}) is unavailable or runs an earlier build`
     : s.reconfiguration !== undefined

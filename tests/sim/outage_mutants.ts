@@ -11,7 +11,7 @@ const META_TEST = "tests/unit/meta/servers/outage_test.ts";
 const often = "metaOutageMs";
 
 const ANY_VOTE_COUNTS = [
-  "if (silentMs * CLOCK_RATE_MAX - vote.silentMs > this.#settings.leaseMs) return;",
+  "if (this.#hasMissedLeader(vote, now)) return;",
   "",
 ] as const;
 
@@ -107,7 +107,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
     name: "M420 a request is withdrawn although meta may have received it",
     file: GROUP,
     test: GROUP_TEST,
-    edits: [["s.reconfiguration?.inDoubt !== 0", "s.reconfiguration === undefined"]],
+    edits: [["  if (open.inDoubt !== 0 && !onlyRemovesOthers(s, open)) return;\n", ""]],
   },
   {
     name: "M412 a new lease from meta covers a role that no config sync has confirmed",

@@ -154,7 +154,7 @@ Deno.test("a request that never got a connection is withdrawn, unless one transm
   for (const first of [Err.CONNECT_FAILED, Err.TIMEOUT]) {
     const group = formed();
     group.metaDown = true;
-    group.propose("A", "REMOVE", "C");
+    group.propose("A", "DOWNGRADE_TO_SECONDARY", "A");
     // Assignment and two promotions came before.
     const fail = (error: number) =>
       group.step("A", { kind: "configReply", attempt: 4, error, config: undefined });
@@ -241,4 +241,52 @@ Deno.test("a role that no config sync confirms ends with the outage", () => {
   assert.ok(group.core("A").isUnconfirmed);
   group.step("A", { kind: "outage", active: false });
   assert.equal(group.core("A").readable, false);
+});
+
+/** The network drops everything until A has asked meta to remove B. Then the servers reach each other, but not meta. */
+function afterNetworkOutage(): Group {
+  const group = formed();
+  group.metaDown = true;
+  group.drop = () => true;
+  group.put("A", "lost", "k", "1");
+  group.pass(4000);
+  assert.match(group.updates.at(-1)!, /^DOWNGRADE_TO_INACTIVE B/);
+  for (const name of "ABC") group.step(name, { kind: "metaContact", connected: false });
+  group.drop = () => false;
+  loseMeta(group).pass(500);
+  return group;
+}
+
+Deno.test("a primary resumes with all members although meta may have its request to remove one", () => {
+  const group = afterNetworkOutage();
+  group.member("B").holdLog = true;
+  group.put("A", "w", "k", "2");
+  group.pass(500);
+  assert.deepEqual([serves(group), group.reply("w")], [true, undefined]);
+  group.member("B").holdLog = false;
+  group.run();
+  assert.equal(group.reply("w")?.error, Err.OK);
+});
+
+Deno.test("a withdrawn removal that meta has stored loses no write, whoever leads next", () => {
+  for (const next of ["A", "C"]) {
+    const group = afterNetworkOutage();
+    group.config = { ...group.config, ballot: group.config.ballot + 1, secondaries: ["C"] };
+    group.put("A", "w", "k", "2");
+    group.run();
+    assert.equal(group.reply("w")?.error, Err.OK);
+    group.metaDown = false;
+    regainMeta(group, "C");
+    if (next === "A") regainMeta(group, "A");
+    else {
+      isolate(group, "A");
+      group.failOver("A", "C");
+      assert.equal(group.config.primary, "", "C has promised not to lead");
+      group.pass(LEASE.leaseMs);
+      group.propose("C", "UPGRADE_TO_PRIMARY", "C");
+    }
+    group.pass(100);
+    assert.deepEqual([group.core(next).readable, group.row(next, "k")], [true, "2"]);
+    assert.equal(serves(group), false);
+  }
 });
