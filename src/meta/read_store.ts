@@ -6,7 +6,7 @@ import { messageOf } from "../base/errors.ts";
 import { PARTITION_INDEX_END, partitionId, type TableId } from "../base/ids.ts";
 import { NO_MARK } from "../schema/types.ts";
 import type { MetaEvent, StoredValue } from "./state/io.ts";
-import { newDoubt } from "./recovery/doubt.ts";
+import { newDoubt, tieBreakerOf } from "./recovery/doubt.ts";
 import { historyChange, NO_HISTORY, withReign } from "./state/history.ts";
 import { type MetaState, type NodeList, type Reign, write } from "./state/meta_state.ts";
 import {
@@ -81,12 +81,13 @@ export function* loadCluster(
     // Half a recovery is no state of a cluster: its nodes only wait to be replaced.
     if (reign.identity.recovering) reign.leftovers = nodes.filter(isTableNode);
     else yield* readTables(s, reign, nodes);
-    reign.doubt = newDoubt(reign.cluster);
     reign.drained = listOf(nodeAt(DRAINED_PATH)) ?? reign.drained;
     reign.forgotten = listOf(nodeAt(FORGOTTEN_PATH)) ?? reign.forgotten;
     reign.blackList = listOf(nodeAt(BLACK_LIST_PATH)) ?? reign.blackList;
     reign.excluded = listOf(nodeAt(EXCLUDED_PATH)) ?? reign.excluded;
     reign.degraded = listOf(nodeAt(DEGRADED_PATH)) ?? reign.degraded;
+    reign.tieBreaker = tieBreakerOf(reign);
+    reign.doubt = newDoubt(reign);
     reign.clusters = storedClusters(nodeAt(CLUSTERS_PATH));
     reign.users = storedUsers(nodeAt(USERS_PATH), nodeAt(ROLES_PATH));
   } catch (error) {

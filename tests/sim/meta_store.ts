@@ -73,6 +73,8 @@ export interface StoreCopy {
   readonly revision: number;
   /** The members of its configurations. */
   readonly members: ReadonlySet<NodeId>;
+  /** Lost members that were not replaced. One of them also votes on the copy. */
+  readonly tieBreakers: readonly NodeId[];
 }
 
 /** What the judge knows of a store. */
@@ -138,6 +140,10 @@ export class StoreWitness {
     const configs = [...this.#env.watch.ghosts.values()].flatMap((ghost) =>
       ghost.newestConfig ?? []
     );
-    return { content, revision: this.revision, members: new Set(configs.flatMap(membersOf)) };
+    const members = new Set(configs.flatMap(membersOf));
+    const lost = configs.filter((config) => membersOf(config).length < config.maxReplicaCount)
+      .flatMap(({ lastDrops }) => lastDrops).filter((node) => !members.has(node));
+    const tieBreakers = members.size % 2 === 0 ? lost : [];
+    return { content, revision: this.revision, members, tieBreakers };
   }
 }

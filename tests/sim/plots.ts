@@ -563,7 +563,8 @@ export function ageStore(stage: Stage, chance: Prng): void {
   const knows = (node: NodeId) => stage.machine(node)!.disk.storeRevision > copy.revision;
   const wait = (polls: number) => {
     if (polls === 0 || env.healed) return;
-    const isKnown = [...copy.members].filter(knows).length * 2 >= copy.members.size;
+    const lead = [...copy.members].filter(knows).length * 2 - copy.members.size;
+    const isKnown = lead > 0 || (lead === 0 && copy.tieBreakers.every(knows));
     if (!isKnown || stage.isQuiet()) {
       return stage.later(50, () => wait(polls - 1));
     }

@@ -5,14 +5,37 @@
 import { Err } from "../../base/errors.ts";
 import { formatPartition, type NodeId } from "../../base/ids.ts";
 import { listNames } from "../../base/name_list.ts";
-import type { ClusterState } from "../state/cluster_state.ts";
+import { membersOf } from "../state/config_change.ts";
 import type { MetaRequest, Token } from "../state/io.ts";
 import { type Doubt, fail, type MetaState, type Reign } from "../state/meta_state.ts";
 import { foreignText } from "./recovery.ts";
 
+/**
+ * The server that also votes if the number of members is even: one that is excluded, or that a partition has lost and not
+ * replaced. Without it, a cluster of three that runs on two could not confirm its store after losing either of them.
+ */
+export function tieBreakerOf(
+  { cluster, degraded, excluded, forgotten }: Reign,
+): NodeId | undefined {
+  const members = new Set(cluster.members);
+  if (members.size === 0 || members.size % 2 === 1) return undefined;
+  const qualifies = (node: NodeId): boolean => !members.has(node) && !forgotten.nodes.has(node);
+  const listed = [...degraded.nodes, ...excluded.nodes].find(qualifies);
+  if (listed !== undefined) return listed;
+  for (const { info, partitions } of cluster.tables.values()) {
+    if (info.status !== "available") continue;
+    for (const { config } of partitions) {
+      const lost = config.lastDrops.findLast(qualifies);
+      if (lost !== undefined && membersOf(config).length < config.maxReplicaCount) return lost;
+    }
+  }
+  return undefined;
+}
+
 /** Of a store that was just read. */
-export function newDoubt(cluster: ClusterState): Doubt {
+export function newDoubt({ cluster, tieBreaker }: Reign): Doubt {
   const named = new Set(cluster.members);
+  if (tieBreaker !== undefined) named.add(tieBreaker);
   const [agreeing, objecting] = [new Set<NodeId>(), new Set<NodeId>()];
   return { named, agreeing, objecting, isWaived: false, parked: new Map() };
 }

@@ -117,7 +117,7 @@ export function onForgetNode(
   const isMarked = reign.drained.nodes.has(node);
   // A partition that lost everybody would wait for it, also under a leader that never met it.
   const isMissed = lost.has(node) && !reign.forgotten.nodes.has(node);
-  if (state === undefined && !isMarked && !isMissed) {
+  if (state === undefined && !isMarked && !isMissed && reign.tieBreaker !== node) {
     return fail(s, token, Err.OBJECT_NOT_FOUND, `Unknown replica server "${node}"`);
   }
   const held = partitionsOf(reign, node);
@@ -144,6 +144,7 @@ export function onForgetNode(
       );
     }
     reign.detector.forget(node);
+    if (reign.tieBreaker === node) reign.tieBreaker = undefined;
     reign.nextCureAt = s.now.mono;
     note(s, "drain", { node, forgotten: true });
     reply<"forgetNode">(s, token, {});

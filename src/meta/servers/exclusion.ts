@@ -17,6 +17,7 @@ import {
   note,
   type Reign,
   reply,
+  serverCount,
 } from "../state/meta_state.ts";
 import { storeLists } from "./drain.ts";
 
@@ -96,8 +97,9 @@ function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
   const record = recordOf(reign, node);
   const { level, cause, evidence } = reign.exclusions.detector.findingOf(node);
   if (level === "degraded") Object.assign(record, { cause, evidence });
-  // Without probes nothing speaks against it: too few servers are left, or it runs an older version.
-  const isUnprobed = reign.exclusions.detector.peersOf(node).length === 0;
+  // It can never be compared if the cluster is too small or runs an older version. A peer that is down only delays that.
+  const awaitsPeers = liveServers(reign).length < 3 && serverCount(reign) >= 3;
+  const isUnprobed = !awaitsPeers && reign.exclusions.detector.peersOf(node).length === 0;
   const isHealthy = level === "healthy" || (isUnprobed && reign.detector.isAlive(node));
   record.healthySince = isHealthy ? Math.min(record.healthySince, s.now.mono) : Infinity;
 }
@@ -175,7 +177,7 @@ function onReadmitted(s: MetaState, reign: Reign, node: NodeId): void {
 function watchHandOvers(s: MetaState, reign: Reign): void {
   const { exclusions: { handOvers }, cluster, detector } = reign;
   const now = s.now.mono;
-  const { aliveCount, knownCount } = detector;
+  const [aliveCount, knownCount] = [detector.aliveCount, serverCount(reign)];
   const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
   for (const node of reign.degraded.nodes.union(reign.excluded.nodes)) {
     const { primaries } = cluster.held(node);

@@ -124,7 +124,7 @@ export interface Listing {
 
 /** Whether the store that a new leader has read is the newest one there is. */
 export interface Doubt {
-  /** Members of the stored configurations. */
+  /** Members of the stored configurations, and the tie-breaker. */
   readonly named: ReadonlySet<NodeId>;
   /** Servers that have told everything they hold, and hold nothing newer. */
   readonly agreeing: Set<NodeId>;
@@ -172,6 +172,8 @@ export interface KnownClusters {
 
 /** What this process knows while it leads. */
 export interface Reign {
+  /** A server that votes on the store without being a member (recovery/doubt.ts). Unset when it is forgotten. */
+  tieBreaker?: NodeId | undefined;
   readonly epoch: number;
   /** When it began to decide, monotonic ms. */
   since: number;
@@ -331,8 +333,14 @@ export function note(s: MetaState, event: MetaNote, details: Record<string, unkn
 
 /** The chosen function level, lowered while too few servers are alive. */
 export function levelNow(s: MetaState, reign: Reign): FunctionLevel {
-  const { aliveCount, knownCount } = reign.detector;
-  return effectiveLevel(s.level, aliveCount, knownCount, s.settings.alivePercentMin);
+  const { aliveCount } = reign.detector;
+  return effectiveLevel(s.level, aliveCount, serverCount(reign), s.settings.alivePercentMin);
+}
+
+/** The known servers, dead or alive. An absent tie-breaker counts, because it can confirm the store for the next leader. */
+export function serverCount({ detector, tieBreaker }: Reign): number {
+  const isAbsent = tieBreaker !== undefined && detector.get(tieBreaker) === undefined;
+  return detector.knownCount + Number(isAbsent);
 }
 
 /** Why the level forbids something and how that ends, for people. */
@@ -342,7 +350,7 @@ export function levelText(s: MetaState, reign: Reign): string {
     return `The function level is ${level}; set_meta_level steady lifts ` +
       "this restriction";
   }
-  const { aliveCount, knownCount } = reign.detector;
+  const [aliveCount, knownCount] = [reign.detector.aliveCount, serverCount(reign)];
   return `${CLUSTER_FROZEN}: ${aliveCount} of ${knownCount} known replica servers are alive; ` +
     "restart the others, or start new ones, which may be empty";
 }

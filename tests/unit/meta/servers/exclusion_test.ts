@@ -304,3 +304,47 @@ Deno.test("a server of an older version is not probed", () => {
   w.run(3000);
   assert.deepEqual(w.node("n1:1").probed.toSorted(), ["n2:1", "n3:1"]);
 });
+
+const membersAre = (w, names) =>
+  w.configs.forEach((config) => assert.deepEqual(membersOf(config).toSorted(), names));
+
+Deno.test("a slow server is not readmitted while too few servers are alive to compare it", () => {
+  const w = new Cluster(3);
+  w.own["n1:1"] = { syncMs: 400 };
+  w.run(10_000);
+  w.node("n2:1").up = false;
+  w.run(200_000);
+  w.node("n2:1").up = true;
+  w.run(20_000);
+  assert.equal(w.count("nodeReadmitted"), 0);
+  membersAre(w, ["n2:1", "n3:1"]);
+});
+
+for (const absence of ["excluded", "down"]) {
+  Deno.test(`a server that was ${absence} confirms the store for a new leader that lacks a member`, () => {
+    const w = new Cluster(3);
+    w.own["n1:1"] = { syncMs: 400 };
+    w.node("n1:1").up = absence !== "down";
+    w.run(15_000);
+    membersAre(w, ["n2:1", "n3:1"]);
+    w.node("n2:1").up = false;
+    w.restartMeta();
+    w.node("n1:1").up = true;
+    w.run(15_000);
+    membersAre(w, ["n1:1", "n3:1"]);
+  });
+}
+
+Deno.test("one server of three does not continue alone, because the other two can confirm a store", () => {
+  const w = new Cluster(3);
+  w.node("n1:1").up = false;
+  w.run(15_000);
+  w.restartMeta();
+  w.run(5000);
+  w.node("n2:1").up = false;
+  w.run(15_000);
+  assert.ok(w.info("n2:1").replicas > 0);
+  w.ok("forgetNode", { node: "n1:1" });
+  w.run(5000);
+  membersAre(w, ["n3:1"]);
+});
