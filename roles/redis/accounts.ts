@@ -33,6 +33,8 @@ export interface Opened {
   readonly shard?: OwnShard | undefined;
   /** Proves the user's password to the servers. */
   readonly prover?: Pick<Prover, "lastSalt"> | undefined;
+  /** Presents the password to the server of an embedded gateway again. */
+  readonly logInLocally?: () => Promise<void>;
 }
 
 type Outcome = { readonly account: ClusterAccount } | { readonly refusal: string };
@@ -60,15 +62,17 @@ export class ClusterAccount implements Account {
   /** The same user where cluster clients are sent to. */
   readonly node: Account;
   readonly identity: () => string;
+  readonly opened: Opened;
   readonly #nodeKeyspace: NodeKeyspace | undefined;
   /** The databases without a table of their own that have been used, by their numbers. */
   readonly #shared: SharedDatabase[] = [];
 
   constructor(
     name: string,
-    { cluster, shard, prover }: Opened,
+    connection: Opened,
     { tables, timeoutMs }: AccountOptions,
   ) {
+    const { cluster, shard, prover } = this.opened = connection;
     this.name = name;
     this.identity = () => `${name} ${toHex(prover?.lastSalt ?? new Uint8Array())}`;
     this.cluster = cluster;
@@ -82,6 +86,11 @@ export class ClusterAccount implements Account {
       database: (index) => index === 0 ? first : undefined,
       users: (database) => this.users(database),
     };
+  }
+
+  /** Whether the server of an embedded gateway has revoked the login. */
+  get isRevoked(): boolean {
+    return (this.opened.shard?.refusal ?? "") !== "";
   }
 
   database(index: number): Keyspace | undefined {
@@ -152,7 +161,9 @@ export class Accounts {
       .digest("base64");
     const known = this.#known.get(name);
     const account = known?.proof === proof ? known.account : undefined;
-    if (account !== undefined && performance.now() - account.provenAt < SURE_MS) return { account };
+    if (account?.isRevoked === false && performance.now() - account.provenAt < SURE_MS) {
+      return { account };
+    }
     const asked = this.#asked.get(proof);
     if (asked !== undefined) return await asked;
     const asking = account === undefined
@@ -170,6 +181,10 @@ export class Accounts {
   async #askAgain(account: ClusterAccount): Promise<Outcome> {
     try {
       await checkLogin(account.cluster);
+      await account.opened.logInLocally?.();
+      if (account.isRevoked) {
+        return { refusal: "TRYAGAIN The server has not loaded the user's password yet" };
+      }
       account.provenAt = performance.now();
       return { account };
     } catch (error) {

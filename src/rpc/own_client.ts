@@ -34,19 +34,22 @@ export class OwnClient extends TcpRpcClient {
 
   /** The short way, as soon as there is one. */
   get own(): OwnConnection | undefined {
-    if (this.#own === undefined && !this.#isClosed) this.#ask();
+    if (this.#needsLogin && performance.now() - this.#askedAt >= AGAIN_MS) void this.logIn();
     return this.#own;
   }
 
-  #ask(): void {
-    const now = performance.now();
-    if (now - this.#askedAt < AGAIN_MS) return;
-    this.#askedAt = now;
-    this.#open().then((own) => {
-      if (this.#isClosed || this.#own !== undefined) own?.drop("It is not needed");
-      else this.#own = own;
-      // There is the long way.
-    }, () => {});
+  /** A refused password becomes valid again if it is set again, or if its user is recreated or restored. */
+  get #needsLogin(): boolean {
+    return !this.#isClosed && this.#own?.refusal !== "";
+  }
+
+  /** Opens the short way now, unless it is open. If that fails, there is still the long way. */
+  async logIn(): Promise<void> {
+    if (!this.#needsLogin) return;
+    this.#askedAt = performance.now();
+    const own = await this.#open().catch(() => undefined);
+    if (this.#needsLogin) this.#own = own ?? this.#own;
+    else own?.drop("It is not needed");
   }
 
   override start<Q, A>(

@@ -88,6 +88,7 @@ export class ShardFront {
     return {
       cluster: new Cluster(short, { meta, servers: [address] }, systemClock),
       prover: dial.prover,
+      logInLocally: () => short.logIn(),
       shard: {
         get redis() {
           return shownAddress();
