@@ -9,6 +9,7 @@ import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import { ExportState } from "../../src/schema/messages/operator_rpc.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
 import { COMMIT } from "../process/commit.ts";
+import { accessChangeOf, type BarrierHost, whenEnforced } from "./access_barrier.ts";
 import { judgeOf } from "./authorize.ts";
 import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
 import { formatPartition } from "../../src/base/ids.ts";
@@ -27,7 +28,7 @@ export function registerHandlers(
   driver: MetaDriver,
   about: { readonly version: string; readonly startedAt: number; readonly httpPort: number },
   commands: () => RemoteCommands,
-  host: Omit<DrainHost, "core">,
+  host: Omit<DrainHost & BarrierHost, "core">,
 ): void {
   server.judge = judgeOf(driver.core);
   for (const name of Object.keys(META_REQUESTS) as MetaRequestName[]) {
@@ -38,6 +39,14 @@ export function registerHandlers(
       rpc,
       (body, call) => {
         const request = { name, body } as MetaRequest;
+        // Callers have no name where access is not controlled.
+        const change = call.who?.name ? accessChangeOf(request) : undefined;
+        if (change !== undefined) {
+          return driver.request(
+            request,
+            whenEnforced({ ...host, core: driver.core }, change, call),
+          );
+        }
         if (request.name !== "dropTable") return driver.request(request, call);
         const drop = () => driver.request(request, call);
         void drainThenDrop({ ...host, core: driver.core }, request.body.name, call, drop);

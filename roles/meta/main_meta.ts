@@ -126,7 +126,8 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const fleet = fleetOf(options, address, driver, client);
   const allCommands = () => ({ ...commands(), ...fleet.commands });
   const about = { version, startedAt, httpPort };
-  registerHandlers(server, driver, about, allCommands, { client, clock, logger });
+  const barrier = { self: address, pause: sleep, heartbeatMs: settings.beaconIntervalMs };
+  registerHandlers(server, driver, about, allCommands, { client, clock, logger, ...barrier });
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
   const common = { core, ask, coordinator, client, logger, metas, pause: sleep, audit };

@@ -59,8 +59,8 @@ async function assemble(process: ServerProcess): Promise<string> {
   const coordinator = await openCoordinator(settings, storeLog, lives);
   const openClient = (node: string) =>
     new TcpRpcClient({ ...network, identity: { ...identity, node }, dialMap, dial });
-  let commands = processCommands({ role: "meta", ...process });
   const users = new UserSource(book, coordinator);
+  let commands = { ...processCommands({ role: "meta", ...process }), ...users.commands };
   const audit = callAudit(process.audit);
   let nodes = (): string[] => [];
   const { server, named } = await openListener(process, identity, () => nodes());

@@ -8,6 +8,7 @@ import type { MetaCore } from "../../src/meta/meta.ts";
 import { ROLES_PATH, USERS_PATH } from "../../src/meta/state/stored.ts";
 import { storedUsers, usersWithRoles } from "../../src/meta/tables/user_store.ts";
 import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
+import type { RemoteCommands } from "../server/remote_commands.ts";
 
 /** A standby looks this often, ms. */
 const LOOK_MS = 1000;
@@ -20,13 +21,26 @@ export class UserSource {
   #timer: ReturnType<typeof setInterval> | undefined;
   /** What the book was told of the store last; "" = it was told by the leader. */
   #seen = "";
-  #isLooking = false;
+  #reading: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(book: AccessBook, coordinator: Coordinator) {
     this.#book = book;
     this.#coordinator = coordinator;
   }
+
+  /** The command by which the leader makes a standby reload after a change. */
+  readonly commands: RemoteCommands = {
+    "sync-access": {
+      brief: "Reload the users and roles",
+      run: async () => {
+        // A read that is in progress may have started before the change.
+        await this.#reading;
+        await this.#reload();
+        return "OK";
+      },
+    },
+  };
 
   /** Begins to look. */
   start(core: MetaCore): void {
@@ -46,32 +60,36 @@ export class UserSource {
   changed(): void {
     const reign = this.#core?.reign;
     if (reign?.started !== true) return;
-    // After the answer, which is on its way: a user who changes their own password is cut off by this.
+    // Not during a step of the core, because this closes connections.
     queueMicrotask(() => {
       this.#seen = "";
       this.#book.update(usersWithRoles(reign.users));
     });
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking || this.#isClosed || this.#core?.role === "leading") return;
-    this.#isLooking = true;
-    try {
-      const nodes = [
-        await this.#coordinator.get(USERS_PATH),
-        await this.#coordinator.get(ROLES_PATH),
-      ] as const;
-      // Not their versions: a store that was made anew counts from the beginning.
-      const digest = nodes.map((node) => node === undefined ? "none" : crc64(node.value)).join();
-      // A server that has become the leader during these reads may already have newer users.
-      if (this.#isClosed || this.#core?.reign?.started === true || digest === this.#seen) return;
-      this.#book.update(usersWithRoles(storedUsers(...nodes)));
-      this.#seen = digest;
-    } catch (error) {
+  #look(): void {
+    if (this.#reading !== undefined) return;
+    this.#reload().catch((error) => {
       // The coordinator logs its own outages.
       reportFailure("read_users", error, [(one) => one instanceof CoordinatorError]);
-    } finally {
-      this.#isLooking = false;
-    }
+    });
+  }
+
+  #reload(): Promise<void> {
+    return this.#reading ??= this.#read().finally(() => this.#reading = undefined);
+  }
+
+  async #read(): Promise<void> {
+    if (this.#isClosed || this.#core === undefined || this.#core.role === "leading") return;
+    const nodes = [
+      await this.#coordinator.get(USERS_PATH),
+      await this.#coordinator.get(ROLES_PATH),
+    ] as const;
+    // Not their versions: a store that was made anew counts from the beginning.
+    const digest = nodes.map((node) => node === undefined ? "none" : crc64(node.value)).join();
+    // A server that has become the leader during these reads may already have newer users.
+    if (this.#isClosed || this.#core.reign?.started === true || digest === this.#seen) return;
+    this.#book.update(usersWithRoles(storedUsers(...nodes)));
+    this.#seen = digest;
   }
 }

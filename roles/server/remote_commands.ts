@@ -84,6 +84,7 @@ export const ASKING_COMMANDS: ReadonlySet<string> = new Set([
     "config",
     "config-dump",
     "stored-config",
+    "sync-access",
     "metrics",
     "log",
   ],

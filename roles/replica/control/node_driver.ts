@@ -5,7 +5,7 @@
 import { withTimeout } from "../../../src/base/async.ts";
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import type { ClusterTime } from "../../../src/base/cluster_time.ts";
-import { Err, errorName } from "../../../src/base/errors.ts";
+import { Err, errorName, StoreError } from "../../../src/base/errors.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
 import { isNoSpace } from "../../../src/base/files.ts";
 import { reportFailure } from "../../../src/observe/background.ts";
@@ -144,6 +144,11 @@ export class NodeDriver {
   #requests = 0;
   /** What the shards know of users. */
   #access: Pick<AccessState, "version" | "digest"> = NO_USERS;
+  /** The numbers of the latest request for the users, and of the latest one whose response was applied. */
+  #usersAsked = 0;
+  #usersApplied = 0;
+  /** Settled with the error code of the next config sync that is sent. */
+  #nextSync: PromiseWithResolvers<number> | undefined;
   /** Revision of the mark that is durable, and when it was written, monotonic ms. */
   #markKept: number;
   #markKeptAt = -Infinity;
@@ -221,6 +226,29 @@ export class NodeDriver {
   stop(): void {
     this.#stopped = true;
     this.#options.probes?.stop();
+  }
+
+  /**
+   * Resolves when every shard enforces the users that the meta leader has now, and with `withTables` also its table permissions.
+   *
+   * @throws {StoreError} TRY_AGAIN if the leader does not provide them.
+   */
+  async syncAccess(withTables: boolean): Promise<void> {
+    let error: number = this.state === "disconnected" ? Err.CONNECT_FAILED : Err.OK;
+    if (error === Err.OK && withTables) {
+      const { promise } = this.#nextSync ??= Promise.withResolvers<number>();
+      this.#deliver({ kind: "requestConfigSync" });
+      error = await promise;
+    }
+    // Without a digest, because a response that is still in transit may replace the users that it describes.
+    if (error === Err.OK) {
+      error = await new Promise((done) => this.#syncUsers(this.leader, NO_USERS, done));
+    }
+    if (error !== Err.OK) {
+      throw new StoreError(Err.TRY_AGAIN, `Cannot sync with the meta leader: ${errorName(error)}`);
+    }
+    // Shards process their commands in order.
+    await new Promise((done) => this.#collect(done));
   }
 
   /** Takes a message of a shard. */
@@ -484,13 +512,22 @@ export class NodeDriver {
         disks,
       };
       const body = { node, incarnation, replicas: reported, stats, reign: this.#core.reign };
+      const waiting = this.#nextSync;
+      this.#nextSync = undefined;
       client.start(to, ConfigSync, body, settings.configSyncTimeoutMs, (error, answer) => {
-        this.#deliver({ kind: "syncReply", attempt, error, reported, answer });
-        if (error !== Err.OK) return;
-        const { clusters } = answer!;
+        const deliver = (error: number): void =>
+          this.#deliver({ kind: "syncReply", attempt, error, reported, answer });
+        waiting?.resolve(error);
+        if (error !== Err.OK) return deliver(error);
+        const { clusters, tables } = answer!;
+        // The core may postpone or ignore this response. Shards keep the newest revision of a table.
+        if (waiting !== undefined) this.#toAll({ kind: "tables", tables });
+        // A server that was out of contact may have missed a revocation, and must not serve before it has the users.
+        const isConnected = this.state === "connected";
+        if (isConnected) deliver(error);
+        this.#syncUsers(to, this.#access, isConnected ? () => {} : deliver);
         // Clusters are known for ever: an older leader tells of none.
         if (clusters.length > 0) this.#toAll({ kind: "clusters", clusters });
-        if (this.#options.asksForUsers === true) this.#syncUsers(to);
       });
     });
   }
@@ -518,18 +555,26 @@ export class NodeDriver {
     });
   }
 
-  #syncUsers(to: string): void {
-    const { client, logger, settings } = this.#options;
-    const { version, digest } = this.#access;
+  #syncUsers(
+    to: string,
+    { version, digest }: Pick<AccessState, "version" | "digest">,
+    done: (error: number) => void,
+  ): void {
+    const { client, logger, settings, asksForUsers } = this.#options;
+    if (asksForUsers !== true) return done(Err.OK);
     const request = { version, digest };
+    const number = ++this.#usersAsked;
     client.start(to, SyncUsers, request, settings.configSyncTimeoutMs, (error, answer, detail) => {
       // The next config sync asks again.
-      if (error !== Err.OK) return logger.warn("Cannot load the users", { reason: detail });
+      if (error !== Err.OK) logger.warn("Cannot load the users", { reason: detail });
       const access = answer?.access;
-      if (access === undefined || this.#stopped) return;
-      this.#access = access;
-      this.#options.book?.update(access.users);
-      this.#toAll({ kind: "access", access });
+      if (access !== undefined && !this.#stopped && number > this.#usersApplied) {
+        this.#usersApplied = number;
+        this.#access = access;
+        this.#options.book?.update(access.users);
+        this.#toAll({ kind: "access", access });
+      }
+      done(error);
     });
   }
 

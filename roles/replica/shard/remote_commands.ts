@@ -96,6 +96,11 @@ export function serverCommands(
 ): RunRemote {
   const own: RemoteCommands = {
     ...ofProcess,
+    "sync-access": {
+      args: "[users]",
+      brief: "Reload the users and table permissions, and respond when they are enforced",
+      run: ([scope]) => control.syncAccess(scope !== "users").then(() => "OK"),
+    },
     "server-state": {
       brief: "Print the state of the meta server connection",
       run: () => `${control.state}, meta leader ${control.leader}`,

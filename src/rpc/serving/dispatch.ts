@@ -213,6 +213,13 @@ export class Dispatch<T> {
     return this.#running.size + this.#waiting;
   }
 
+  /** Whether a request of one of these kinds is running. */
+  isRunning(rpcs: readonly AnyRpc[]): boolean {
+    let isFound = false;
+    this.#running.forEach((call) => void (isFound ||= rpcs.includes(call.rpc)));
+    return isFound;
+  }
+
   /** An admitted request waits for its turn, or (-1) does so no more. */
   wait(bytes: number, sign: 1 | -1): void {
     this.#waiting += sign;

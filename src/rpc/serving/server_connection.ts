@@ -7,6 +7,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { shedCounts } from "../../base/shed_counts.ts";
 import { type Principal, TRUSTED } from "../../schema/access.ts";
 import { decode, encodeShared } from "../../schema/codec/codec.ts";
+import { DropUser, PutUser } from "../../schema/messages/access_rpc.ts";
 import type { AnyRpc } from "../../schema/messages/rpc.ts";
 import { Connection, type ConnectionOwner } from "../connection.ts";
 import type { IncomingCall } from "../contract.ts";
@@ -86,6 +87,8 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   // When what the dialer showed ends, monotonic ms.
   #admittedUntil = Infinity;
   #isLeaving = false;
+  // Why the credentials are no longer valid; "" while they are.
+  #revocation = "";
   // When the request was read that has waited for its turn and begins now; -1 = none does.
   #waitedSince = -1;
 
@@ -188,6 +191,9 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     body: Uint8Array,
     trace: Uint8Array | undefined,
   ): void {
+    if (this.#revocation !== "") {
+      return this.#dispatch.refuse(route.rpc.code, id, Err.UNAUTHENTICATED, this.#revocation);
+    }
     let request: unknown;
     try {
       request = decode(route.rpc.request, body, route.rpc.name);
@@ -206,8 +212,10 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     const { admitted } = this.#connection;
     if (admitted === undefined) return;
     const { book, auth } = this.#context.accept!;
-    const reason = book.recheck(admitted, auth);
-    if (reason !== undefined) this.close(Err.UNAUTHENTICATED, reason);
+    this.#revocation ||= book.recheck(admitted, auth) ?? "";
+    // Users who change their own password or drop themselves still get the response.
+    if (this.#revocation === "" || this.#dispatch.isRunning([PutUser, DropUser])) return;
+    this.close(Err.UNAUTHENTICATED, this.#revocation);
   }
 
   #onMessage(frame: FrameParser): void {
@@ -260,6 +268,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   tick(now: number): void {
     this.#connection.tick(now);
     if (now >= this.#admittedUntil) this.#leave(now);
+    if (this.#revocation !== "") this.recheck();
     this.#dispatch.tick(now);
   }
 
@@ -281,6 +290,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       return `The response has ${body.length} bytes, but the frame limit is ${frameBytesMax}`;
     }
     this.#connection.send(FrameKind.RESPONSE, rpc.code, id, Math.min(U32_MAX, servedUs), body);
+    if (this.#revocation !== "") queueMicrotask(() => this.recheck());
     return body.length;
   }
 

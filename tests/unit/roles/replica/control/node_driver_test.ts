@@ -6,6 +6,7 @@ import { Err } from "../../../../../src/base/errors.ts";
 import { loggerOf } from "../../../../../src/observe/logger.ts";
 import { NODE_DEFAULTS } from "../../../../../src/replication/node/node_io.ts";
 import type { CallDone, RpcClient } from "../../../../../src/rpc/contract.ts";
+import { SyncUsers } from "../../../../../src/schema/messages/access_rpc.ts";
 import { Beacon, ConfigSync } from "../../../../../src/schema/messages/meta_rpc.ts";
 import { OutageVote } from "../../../../../src/schema/messages/outage_rpc.ts";
 import type { Rpc } from "../../../../../src/schema/messages/rpc.ts";
@@ -16,7 +17,7 @@ import { NodeDriver } from "../../../../../roles/replica/control/node_driver.ts"
 type Done = CallDone<unknown>;
 
 /** What a control part works with: clocks that move by hand, a meta whose answers the test gives, one shard. */
-function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime) {
+function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, asksForUsers = false) {
   const time = { mono: 0, wall: 1_000_000 };
   const clock = { now: () => ({ ...time }) };
   const calls: { rpc: Rpc<unknown, unknown>; request: unknown; done: Done }[] = [];
@@ -35,7 +36,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime) {
   const disks: Partial<DiskInfo>[] = [{ tag: "data1", state: "good" }];
   const driver = new NodeDriver({
     ...{ node: "r1:1", incarnation: 7, metas: ["m1:1"], shardPorts: [1], httpPort: 0 },
-    ...{ clock, lease, time: clusterTime, labels: new Map() },
+    ...{ clock, lease, time: clusterTime, asksForUsers, labels: new Map() },
     client: { start, send: start } as unknown as RpcClient,
     settings: { ...NODE_DEFAULTS, leaseMs },
     logger: loggerOf((level, message) => lines.push(`${level} ${message}`)),
@@ -204,4 +205,12 @@ Deno.test("NodeDriver sends the time with outage votes, and takes it from them a
   time.wall += 60_000;
   driver.onReport({ kind: "outageVote", vote: { ...vote, from: "r2:1", time: 9_064_000 } });
   assert.equal(clusterTime.read(time).wall, 9_064_000);
+});
+
+Deno.test("NodeDriver does not serve before it has loaded the users", () => {
+  const { driver, lease, connect, call, commands } = fixture(undefined, undefined, true);
+  connect();
+  assert.deepEqual([driver.state, lease.held], ["connecting", false]);
+  call(SyncUsers).done(Err.OK, { access: { version: 1, digest: "a", users: [] } }, "");
+  assert.deepEqual([driver.state, commands[0].kind], ["connected", "access"]);
 });

@@ -80,7 +80,7 @@ Deno.test("a replica server names the commands of its process and of its shards"
   assert.equal(await run("server-state", []), "connected, meta leader m1:1");
   await assert.rejects(
     run("nope", []),
-    coded("INVALID_ARGUMENT", "compact, help, server-state, version"),
+    coded("INVALID_ARGUMENT", "compact, help, server-state, sync-access, version"),
   );
   await assert.rejects(run("versio", []), coded("INVALID_ARGUMENT", '"version"'));
   assert.equal((await run("help", [])).split("\n").length, 4);

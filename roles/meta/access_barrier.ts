@@ -1,0 +1,116 @@
+// Delays the response to a change of users or permissions until the live servers enforce it. They keep serving without a meta
+// leader, so a change that only the leader knows would have no effect after its crash. docs/internals/meta.md, "Users".
+
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { listNames } from "../../src/base/name_list.ts";
+import type { MetaRequest } from "../../src/meta/state/io.ts";
+import type { IncomingCall } from "../../src/rpc/contract.ts";
+import { RIGHT_ENVS } from "../../src/schema/access.ts";
+import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
+import type { TaskHost } from "./leader_tasks.ts";
+
+const ATTEMPT_MS = 2000;
+const RETRY_MS = 100;
+const WAIT_MS_MAX = 60_000;
+/** The share of the caller's timeout that is spent waiting. The rest is for the response. */
+const WAIT_SHARE = 0.9;
+
+/** How a request affects access. */
+export interface AccessChange {
+  /** What the servers must reload. */
+  readonly scope: "users" | "tables";
+  /** Whether it may take access away. Other changes succeed even if a server does not confirm them. */
+  readonly mayRevoke: boolean;
+}
+
+/** What the barrier needs of the meta server. */
+export interface BarrierHost extends Pick<TaskHost, "core" | "client" | "clock" | "pause"> {
+  readonly self: string;
+  readonly heartbeatMs: number;
+}
+
+/** Classifies a request. Returns `undefined` if it does not affect access. */
+export function accessChangeOf({ name, body }: MetaRequest): AccessChange | undefined {
+  switch (name) {
+    case "putUser":
+      return { scope: "users", mayRevoke: body.action === "password" };
+    case "dropUser":
+    case "dropRole":
+      return { scope: "users", mayRevoke: true };
+    case "grantRole":
+      return { scope: "users", mayRevoke: body.revoke };
+    case "grant":
+      // The first grant on a table closes it to all other users.
+      return body.table === ""
+        ? { scope: "users", mayRevoke: body.revoke }
+        : { scope: "tables", mayRevoke: true };
+    case "updateTableEnvs": {
+      const keys = [...body.set.keys(), ...body.keys];
+      const isAccess = Object.keys(RIGHT_ENVS)
+        .some((env) => keys.some((key) => env === key || env.startsWith(`${key}.`)));
+      return isAccess ? { scope: "tables", mayRevoke: true } : undefined;
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** Wraps a call so that its response waits for the servers. */
+export function whenEnforced(
+  host: BarrierHost,
+  { scope, mayRevoke }: AccessChange,
+  call: IncomingCall<never>,
+): IncomingCall<never> {
+  const reply = async (response: never): Promise<void> => {
+    const leftMs = (call.deadline - host.clock.now().mono) * WAIT_SHARE;
+    const waitMs = Math.min(leftMs, mayRevoke ? WAIT_MS_MAX : ATTEMPT_MS);
+    const silent = await syncAccess(host, scope, waitMs);
+    if (silent.length === 0 || !mayRevoke) return call.reply(response);
+    call.fail(
+      Err.OUTCOME_UNKNOWN,
+      `The change is stored, but ${listNames(silent)} may not enforce it yet; ` +
+        '"remote_command sync-access" responds with OK for each server that does',
+    );
+  };
+  return {
+    deadline: call.deadline,
+    peer: call.peer,
+    reply: (response) => void reply(response),
+    fail: (error, detail) => call.fail(error, detail),
+  };
+}
+
+/** Makes all servers reload. Returns the live replica servers that have not confirmed it within `waitMs`. */
+async function syncAccess(
+  { core, client, clock, pause, self, heartbeatMs }: BarrierHost,
+  scope: AccessChange["scope"],
+  waitMs: number,
+): Promise<string[]> {
+  const { reign } = core;
+  if (reign === undefined) return ["the replica servers"];
+  const deadline = clock.now().mono + waitMs;
+  const leftMs = (): number => Math.ceil(deadline - clock.now().mono);
+  const ask = (address: string): Promise<number> => {
+    const request = { command: "sync-access", args: [scope] };
+    return client.call(address, RemoteCommand, request, Math.max(1, Math.min(ATTEMPT_MS, leftMs())))
+      .then(() => Err.OK, (error) => error instanceof StoreError ? error.code : Err.INTERNAL);
+  };
+  const confirm = async (node: string): Promise<boolean> => {
+    // A dead server has no lease, and reloads everything before it gets a new one.
+    while (reign.detector.isAlive(node)) {
+      if (core.reign !== reign || leftMs() <= 0) return false;
+      const code = await ask(node);
+      if (code === Err.OK) break;
+      // An earlier build does not know the command. Its next heartbeat makes it reload.
+      const isEarlier = code === Err.INVALID_ARGUMENT;
+      await pause(Math.min(isEarlier ? 2 * heartbeatMs : RETRY_MS, Math.max(0, leftMs())));
+      if (isEarlier) return core.reign === reign && leftMs() > 0;
+    }
+    return true;
+  };
+  // A standby reads the store by itself every second, so one attempt is enough.
+  const standbys = scope === "users" ? core.metaServers.filter((one) => one !== self) : [];
+  const nodes = Array.from(reign.detector.nodes, ({ node }) => node);
+  const [confirmed] = await Promise.all([Promise.all(nodes.map(confirm)), ...standbys.map(ask)]);
+  return nodes.filter((_, i) => !confirmed[i]);
+}

@@ -1,0 +1,53 @@
+// The response to a change of access when a server does not confirm it.
+
+import assert from "node:assert/strict";
+import { accessChangeOf, whenEnforced } from "../../../../roles/meta/access_barrier.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+
+/** Server r2 fails with `code`, and is declared dead at `deadAt` on a simulated clock. */
+function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true }) {
+  let mono = 0;
+  const asked = new Set();
+  const isAlive = (node) => node === "r1" || mono < deadAt;
+  const detector = { nodes: [{ node: "r1" }, { node: "r2" }], isAlive };
+  const call = async (address) => {
+    asked.add(address);
+    if (address === "r2") throw new StoreError(code);
+  };
+  const host = {
+    core: { reign: { detector }, metaServers: ["m1", "m2"] },
+    client: { call },
+    clock: { now: () => ({ mono }) },
+    pause: async (ms) => void (mono += ms),
+    self: "m1",
+    heartbeatMs: 1000,
+  };
+  return new Promise((resolve) => {
+    const fail = (error, detail) => resolve({ error, detail, mono, asked: [...asked] });
+    const call = { deadline: 5000, fail, reply: () => fail(Err.OK) };
+    whenEnforced(host, { scope: "users", mayRevoke }, call).reply({});
+  });
+}
+
+Deno.test("a revocation that a live server does not confirm is not acknowledged", async () => {
+  const { error, detail, asked } = await respond({});
+  assert.equal(error, Err.OUTCOME_UNKNOWN);
+  assert.match(detail, /is stored, but r2 may not enforce it/);
+  assert.deepEqual(asked, ["r1", "r2", "m2"]);
+  assert.equal((await respond({ mayRevoke: false })).error, Err.OK);
+});
+
+Deno.test("a revocation waits until a silent server is dead, and two heartbeats for an earlier build", async () => {
+  const dead = await respond({ deadAt: 3000 });
+  assert.deepEqual([dead.error, dead.mono], [Err.OK, 3000]);
+  const earlier = await respond({ code: Err.INVALID_ARGUMENT });
+  assert.deepEqual([earlier.error, earlier.mono], [Err.OK, 2000]);
+});
+
+Deno.test("table settings count as a revocation only if they are permissions", () => {
+  const revokes = (set, keys) =>
+    accessChangeOf({ name: "updateTableEnvs", body: { set: new Map(set), keys } })?.mayRevoke;
+  assert.equal(revokes([["replica_access_controller.read_users", "ada"]], []), true);
+  assert.equal(revokes([], ["replica_access_controller"]), true);
+  assert.equal(revokes([["default_ttl", "5"]], ["replica"]), undefined);
+});
