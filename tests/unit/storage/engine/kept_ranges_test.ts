@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { compareBytes, equalBytes, toHex, utf8 } from "../../../../src/base/bytes.ts";
+import { compareBytes, equalBytes, successor, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { BatchOp, Entry, LoadedRows, WantedRows } from "../../../../storage/engine/engine.ts";
@@ -69,6 +69,22 @@ function rowsOf(model: ReadonlyMap<string, Entry>, wanted: WantedRows): Entry[] 
   return (wanted.reverse ? all.reverse() : all).slice(0, wanted.count);
 }
 
+/** The key range that holds the wanted rows. A load guarantees this range, but not its row count, which a deletion can lower. */
+function rangeOf(model: ReadonlyMap<string, Entry>, wanted: WantedRows): WantedRows {
+  const last = rowsOf(model, wanted)[wanted.count - 1]?.[0];
+  if (last === undefined) return wanted;
+  return wanted.reverse ? { ...wanted, from: last } : { ...wanted, to: successor(last) };
+}
+
+/** The second load is served by the range of the first, which then loses a row. */
+const DELETION_DURING_LOAD: Step[] = [
+  { do: "apply", rows: [["a", 1, 1], ["a", 2, 1], ["a", 5, 1]] },
+  { do: "load", wanted: { from: rowKey("a", 0), to: rowKey("a", 3), reverse: false, count: 2 } },
+  { do: "settle" },
+  { do: "load", wanted: { from: rowKey("a", 0), to: rowKey("a", 9), reverse: false, count: 2 } },
+  { do: "apply", rows: [["a", 2, 0]] },
+];
+
 function check(engine: WriteBehindEngine, model: ReadonlyMap<string, Entry>, wanted: WantedRows) {
   const { rows, edge } = engine.kept.find(wanted);
   const expected = rowsOf(model, wanted);
@@ -93,12 +109,13 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
       const engine = new WriteBehindEngine(new MemoryEngine(), { batchMs: 0 });
       const model = new Map<string, Entry>();
-      let loading: { readonly wanted: WantedRows; readonly rows: Promise<LoadedRows> }[] = [];
+      let loading: { wanted: WantedRows; range: WantedRows; rows: Promise<LoadedRows> }[] = [];
       const settle = async () => {
         const loaded = await Promise.all(loading.map(({ rows }) => rows));
         // What was just read is there, until it is given back.
-        for (const { wanted } of loading) {
-          const known = check(engine, model, wanted);
+        for (const { wanted, range } of loading) {
+          check(engine, model, wanted);
+          const known = check(engine, model, range);
           assert.notEqual(known, undefined);
           found += known!;
         }
@@ -123,7 +140,8 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
           ));
           await engine.apply(one.rows.length % 2 === 0 ? packed : ops);
         } else if (one.do === "load") {
-          loading.push({ wanted: one.wanted, rows: engine.kept.load(one.wanted) });
+          const { wanted } = one;
+          loading.push({ wanted, range: rangeOf(model, wanted), rows: engine.kept.load(wanted) });
         } else if (one.do === "find") found += check(engine, model, one.wanted) ?? 0;
         else if (one.do === "crowd") await others.crowd();
         else await settle();
@@ -131,7 +149,7 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
       await settle();
       await engine.close();
     }),
-    { numRuns: 150 },
+    { numRuns: 150, examples: [[DELETION_DURING_LOAD]] },
   );
   assert.ok(found > 0);
   await others.close();
