@@ -1,6 +1,8 @@
 // Ports for test servers that are restarted at the same address. A kernel-chosen port does not do: while its server is down,
 // the kernel can give it to a connection or listener of another test. These lie below the ephemeral range.
 
+import { randomInt } from "node:crypto";
+
 const FIRST_PORT = 10_000;
 const PAIRS = 4500;
 
@@ -15,7 +17,8 @@ export function reserveAddress(): string {
 /** Returns a port that no other test process gets until this one exits. */
 export function reservePort(): number {
   for (;;) {
-    const port = FIRST_PORT + 2 * Math.floor(Math.random() * PAIRS);
+    // A seeded choice would make all jobs compete for the same ports.
+    const port = FIRST_PORT + 2 * randomInt(PAIRS);
     try {
       // Listening on the next port tells other test processes that this one is taken.
       reservations.push(listen(port + 1));

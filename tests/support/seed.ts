@@ -3,13 +3,16 @@
 import { Prng } from "../../src/base/prng.ts";
 
 /** The environment variable that holds the seed of a test run. */
-const SEED_VARIABLE = "TEST_SEED";
+export const SEED_VARIABLE = "TEST_SEED";
 
-/** The seed of this run. */
+/** V8 and fast-check take 32-bit seeds. */
+export const SEED_MAX = 2 ** 31 - 1;
+
+/** The seed of this run. The runner refuses an invalid one. */
 export const SEED: number = Number(Deno.env.get(SEED_VARIABLE) || 1);
 
 /** Returns a generator that depends only on the seed and the name, and therefore not on which other tests have run. */
-export function seeded(name: string): Prng {
+export function seeded(name: string | number): Prng {
   return new Prng(`${SEED}/${name}`);
 }
 

@@ -7,15 +7,15 @@ import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts
 import { SKIPPED } from "../support/requirements.ts";
 import { bundle } from "./bundle.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, ROOT, runsAlone, SLOW, takeJob, TIERS, usesBundle } from "./tiers.ts";
+import { type Job, jobsIn, ROOT, runsAlone, takeJob, TIERS, usesBundle } from "./tiers.ts";
+import { SEED, SEED_MAX, SEED_VARIABLE } from "../support/seed.ts";
 
 const USAGE: Usage = {
   task: "test",
-  summary: "Runs a tier of tests, or the named files and folders.",
+  summary: "Runs a tier of tests, or the named files and folders. TEST_SEED sets the seed (1).",
   flags: {
     "--tier": { value: "A,B", help: `${Object.keys(TIERS).join(", ")} (default)` },
     "--filter": { value: "TEXT", help: "run only tests whose name contains TEXT" },
-    "--quick": { value: "", help: "leave out the slowest files, as CI does" },
     "--jobs": {
       value: "N",
       help: "test processes at a time (the CPUs plus 2)",
@@ -60,7 +60,8 @@ class Summary implements Counts {
     this.failed += failed;
     this.skipped += skipped;
     if (failed > 0) {
-      this.#failedJobs.push(`FAILED: deno task test ${job.files.join(" ")}`, ...causeIn(output));
+      const command = `${SEED_VARIABLE}=${SEED} deno task test ${job.files.join(" ")}`;
+      this.#failedJobs.push(`FAILED: ${command}`, ...causeIn(output));
     }
     for (const line of output.split("\n")) {
       if (line.startsWith(SKIPPED)) this.#skipReasons.add(line);
@@ -127,16 +128,15 @@ async function bundleIn(cacheDir: string): Promise<string | undefined> {
 async function main(): Promise<number> {
   const given = flagsOrExit(USAGE);
   const { flags, rest } = given;
+  if (!Number.isInteger(SEED) || SEED < 1 || SEED > SEED_MAX) {
+    exitUsage(USAGE, `${SEED_VARIABLE} must be an integer from 1 to ${SEED_MAX}`);
+  }
   const tiers = flags.has("--tier")
     ? namesOf(USAGE, given, "--tier", Object.keys(TIERS))
     : ["default"];
-  const all = rest.length > 0
+  const jobs = rest.length > 0
     ? rest.flatMap(jobsAt)
     : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
-  const jobs = flags.has("--quick") ? all.filter(({ name }) => !SLOW.includes(name)) : all;
-  if (jobs.length < all.length) {
-    console.log(`--quick leaves ${all.length - jobs.length} slow files to "deno task nightly"`);
-  }
   // Tests spend part of their time waiting for timeouts.
   const parallel = Number(
     flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 2),
@@ -148,7 +148,9 @@ async function main(): Promise<number> {
     Deno.addSignalListener(signal, () => interruption.abort(SIGNAL_EXIT_CODES[signal]));
   }
   const files = jobs.reduce((sum, job) => sum + job.files.length, 0);
-  console.log(`Running ${files} test files in ${jobs.length} jobs, ${parallel} at a time`);
+  console.log(
+    `Running ${files} test files in ${jobs.length} jobs, ${parallel} at a time, with seed ${SEED}`,
+  );
   const isBundled = flags.has("--bundle") || rest.length === 0;
   const filter = flags.get("--filter");
   const cacheDir = Deno.makeTempDirSync({ prefix: "pegasus-cache-" });

@@ -22,43 +22,6 @@ const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 /** These check how long a failover takes, which other jobs on the same cores would distort. */
 const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover_test.ts"];
 
-/** `--quick` leaves these slow files to the nightly run. */
-export const SLOW: readonly string[] = [
-  "tests/cluster/bulk_load_test.ts",
-  "tests/cluster/changes_test.ts",
-  "tests/cluster/disk_recovery_test.ts",
-  "tests/cluster/duplication_test.ts",
-  "tests/cluster/long_calls_test.ts",
-  "tests/cluster/manual_test.ts",
-  "tests/cluster/migration_test.ts",
-  "tests/cluster/moments_test.ts",
-  "tests/cluster/onebox_test.ts",
-  "tests/cluster/policies_test.ts",
-  "tests/cluster/redis_apart_test.ts",
-  "tests/cluster/redis_groups_test.ts",
-  "tests/cluster/region_security_test.ts",
-  "tests/cluster/regions_history_test.ts",
-  "tests/cluster/restore_test.ts",
-  "tests/cluster/runbook_test.ts",
-  "tests/cluster/shards_test.ts",
-  "tests/cluster/smoke_test.ts",
-  "tests/external/browser/dashboard_work_test.ts",
-  "tests/external/browser/long_names_test.ts",
-  "tests/external/cuts_test.ts",
-  "tests/external/kerberos_thrift_test.ts",
-  "tests/external/manual_operations_test.ts",
-  "tests/external/packaging/compiled_test.ts",
-  "tests/external/packaging/examples_test.ts",
-  "tests/external/packaging/install_test.ts",
-  "tests/external/packaging/node_codecs_test.ts",
-  "tests/external/redis_slots_test.ts",
-  "tests/external/s3_servers_test.ts",
-  "tests/integration/big_row_test.ts",
-  "tests/integration/region_driver_test.ts",
-  "tests/integration/sim_regions_test.ts",
-  "tests/integration/structures_test.ts",
-];
-
 /** This test can wait two minutes for retries, so it starts first. */
 const STARTS_FIRST = "tests/unit/roles/replica/services/duplication/strange_peer_test.ts";
 

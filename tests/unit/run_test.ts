@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { waitFor } from "../support/wait.ts";
-import { jobsIn, SLOW, TIERS } from "../tools/tiers.ts";
+import { jobsIn, TIERS } from "../tools/tiers.ts";
 
 const RUNNER = fileURLToPath(new URL("../tools/run.ts", import.meta.url));
 const REQUIREMENTS = import.meta.resolve("../support/requirements.ts");
@@ -67,11 +67,6 @@ Deno.test("SIGINT to the runner kills the servers that tests started", async () 
 Deno.test("A test that never ends fails after the timeout", async () => {
   const { code, last } = await run(ENDLESS, ["--timeout", "1"]);
   assert.deepEqual([code, last], [1, "0 passed, 1 failed"]);
-});
-
-Deno.test("Every file that --quick leaves out is a job of a tier that runs nightly", () => {
-  const names = [...TIERS.cluster, ...TIERS.external].flatMap(jobsIn).map(({ name }) => name);
-  assert.deepEqual(SLOW.filter((file) => !names.includes(file)), []);
 });
 
 Deno.test("Every test file belongs to a tier", () => {

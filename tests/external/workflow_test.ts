@@ -1,0 +1,12 @@
+// The GitHub Actions workflow passes actionlint.
+
+import assert from "node:assert/strict";
+import { fromUtf8 } from "../../src/base/bytes.ts";
+import { needs } from "../support/requirements.ts";
+import { ROOT } from "../tools/tiers.ts";
+
+Deno.test("The CI workflow is valid", needs("actionlint"), async () => {
+  const options = { args: [".github/workflows/ci.yml"], cwd: ROOT };
+  const { success, stdout, stderr } = await new Deno.Command("actionlint", options).output();
+  assert.ok(success, fromUtf8(stdout) + fromUtf8(stderr));
+});
