@@ -21,6 +21,7 @@ const STORAGE_PARTS = {
   row_cache: 0.05,
   write_behind: 0.03,
   mutation_cache: 0.03,
+  sessions: 0.01,
   scans: 0.05,
   feeds: 0.03,
   requests: 0.04,

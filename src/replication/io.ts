@@ -441,6 +441,8 @@ export interface ReplicaSettings {
   /** Bounds of the exactly-once window (docs/internals/replication.md, "Exactly once"). */
   readonly sessionsMax: number;
   readonly sessionResultsMax: number;
+  /** Stores results of every size in rows, so that the small writes of a simulation use them. @default false */
+  readonly storesAllResults?: boolean;
 }
 
 /** Looks up rows while an operation is translated: the newest value including everything in flight. */
@@ -472,8 +474,6 @@ export interface Translation {
   readonly error: ErrorCode;
   /** Encoded `result` of the response, if the operation returns something. */
   readonly result: Uint8Array | undefined;
-  /** What is remembered for a repetition in place of a result that is too long for that. @default the result */
-  readonly remembered?: Uint8Array;
   /** Of its physical operations, if they may be more than those of the request. */
   readonly bytes?: number;
   /** It took so long that others have their turn before the next write. @default false */
@@ -510,6 +510,8 @@ export interface WriteTranslator<Op extends Operation = Operation> {
   readonly traits: OpTraits<Op>;
   /** The replica begins to lead: what the translator remembers of rows may be out of date. */
   reign?(): void;
+  /** The value of a result row (§16.4), or the error for the retry that needs it. */
+  storedResult(key: Uint8Array): Uint8Array | ErrorCode;
   /** No work that spans several writes is in progress. A backup cut and an ingestion wait for this. @default true */
   readonly isSettled?: boolean;
   /** There was such work in this reign, so a cut first lets it finish. @default false */
@@ -573,6 +575,8 @@ export type ReplicaMachine =
     readonly sessionsImage: Uint8Array;
     /** Bytes of the mutations in memory. @default 0 */
     readonly heldBytes?: number;
+    /** Bytes of the session window in memory. @default 0 */
+    readonly sessionBytes?: number;
     /** Since when the oldest write has waited for room in the window, monotonic ms. @default Infinity: none does */
     readonly queuedSince?: number;
     /** When the oldest mutation that is not applied was formed, monotonic ms. @default Infinity: there is none */

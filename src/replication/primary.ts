@@ -17,6 +17,7 @@ import { withoutMember } from "./config_steps.ts";
 import { continueHandOver, outdated, reconfigure } from "./standing.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
 import { WriteWindow } from "../base/write_window.ts";
+import { ResultRetention } from "./writes/result_retention.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
 import {
   append,
@@ -92,6 +93,7 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     drainsUntil: 0,
     window: new WriteWindow(WINDOW_MS, WINDOW_BYTES_MIN),
     isBackedUp: false,
+    results: new ResultRetention(s.sessions, s.resultShareBytes, s.settings.storesAllResults),
   };
   for (let decree = committed + 1; decree <= end; decree++) prepareAgain(s, decree);
   if (newReign) addBarrier(s);
@@ -272,7 +274,7 @@ function formOne(s: ReplicaState): boolean {
     if (session !== 0 && answeredFromWindow(s, request, fingerprint)) continue;
     const translation = translated(s, request, timestampUs, pending, ops);
     if (translation === undefined) continue;
-    const { error, result, remembered = result } = translation;
+    const { error, result } = translation;
     isLong = translation.isLong === true;
     // The results of exactly-once writes are part of the mutation, and may hold a value each.
     bytes += request.bytes + (translation.bytes ?? 0) + (result?.length ?? 0);
@@ -292,15 +294,33 @@ function formOne(s: ReplicaState): boolean {
       });
     } else if (session !== 0) {
       const { answeredBelow } = request;
-      const record = { session, sequence, answeredBelow, error, fingerprint };
-      sessions.push({ ...record, result: remembered });
+      sessions.push({ session, sequence, answeredBelow, error, result, fingerprint });
       remember(s, reply);
     }
   }
-  if (replies.length > 0) assign(s, encodeBody(sessions, ops, MUTATION_HEAD_BYTES, slab), replies);
+  if (replies.length > 0) {
+    s.primary!.results.complete(decree, sessions, ops);
+    assign(s, encodeBody(sessions, ops, MUTATION_HEAD_BYTES, slab), replies);
+  }
   // The translator's indexes still refer to the list.
   ops.length = 0;
   return isLong;
+}
+
+/** Deletes unneeded result rows in a partition that has no writes to carry the deletions (§16.4). */
+export function tickResults(s: ReplicaState): void {
+  const { results, handOverSince, readableFrom, secondaries, fullMembers } = s.primary!;
+  results.tick(s.now);
+  if (!results.hasGarbage || s.applied < Math.max(readableFrom, s.list.maxPrepared)) return;
+  if (handOverSince !== undefined || holdsWrites(s) || s.closing || s.readOnly) return;
+  if (s.diskFull || fullMembers.size > 0 || secondaries.size + 1 < minMembers(s)) return;
+  const records: SessionRecord[] = [];
+  const ops: PhysicalOp[] = [];
+  results.complete(s.list.maxPrepared + 1, records, ops);
+  nextTimestamp(s);
+  assign(s, encodeBody(records, ops, MUTATION_HEAD_BYTES), []);
+  sendAll(s);
+  tryCommit(s);
 }
 
 /** Sends every receiver what it has not been sent. */

@@ -71,6 +71,7 @@ import {
   onWrite,
   resend,
   tickPrepares,
+  tickResults,
   tryCommit,
 } from "./primary.ts";
 import { onRejoin, onRejoinReply } from "./rejoin.ts";
@@ -105,6 +106,8 @@ export interface ReplicaOptions {
   readonly logFirstDecree?: () => Decree;
   /** This replica's part of the memory for applied mutations; it does not apply while a learner lags. @default no limit */
   readonly cacheShareBytes?: () => number;
+  /** This replica's part of the memory for the results of writes. @default no limit */
+  readonly resultShareBytes?: () => number;
   /** @default no group lease is ever valid */
   readonly lease?: LeaseTerms | undefined;
   /** @default not noted */
@@ -163,6 +166,9 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   /** Bytes of the mutations in memory. */
   get heldBytes(): number {
     return this.#s.list.heldBytes;
+  }
+  get sessionBytes(): number {
+    return this.#s.sessions.heldBytes;
   }
   get durable(): Decree {
     return this.#s.durable;
@@ -474,6 +480,7 @@ function onTick(s: ReplicaState): void {
   flushDelayedAck(s);
   if (s.status === "primary") tickPrepares(s);
   if (s.status === "primary") tickTeacher(s);
+  if (s.status === "primary") tickResults(s);
   tickSplit(s);
   continueHandOver(s);
   tickLearner(s);
@@ -521,6 +528,7 @@ function optionalInputs(options: ReplicaOptions, now: Now) {
   return {
     outage: initialOutage(options.lease ?? NO_LEASE, options.recovered, now),
     logFirstDecree: options.logFirstDecree ?? (() => Infinity),
+    resultShareBytes: options.resultShareBytes ?? (() => Infinity),
     cacheShareBytes: options.cacheShareBytes ?? (() => Infinity),
     timing: options.timing ?? NOBODY_ASKS,
   };

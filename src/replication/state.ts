@@ -20,6 +20,7 @@ import type {
   WriteTranslator,
   WriteWait,
 } from "./io.ts";
+import type { ResultRetention } from "./writes/result_retention.ts";
 import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
 import type { WriteWindow } from "../base/write_window.ts";
 import type { SessionWindow } from "./window/session_window.ts";
@@ -112,6 +113,7 @@ export interface PrimaryState {
   readonly window: WriteWindow;
   /** Writes wait in the queue because the window is full. */
   isBackedUp: boolean;
+  readonly results: ResultRetention;
 }
 
 /** What a member says with each answer to a group check, of one life of its process. */
@@ -242,6 +244,8 @@ export interface ReplicaState {
   readonly logFirstDecree: () => Decree;
   /** This replica's part of the memory for applied mutations. */
   readonly cacheShareBytes: () => number;
+  /** This replica's part of the memory for the results of writes. */
+  readonly resultShareBytes: () => number;
   readonly timing: Timing;
 
   status: ReplicaStatus;

@@ -12,7 +12,8 @@ import {
   type TransactionParty,
 } from "../../src/schema/messages/transaction_records.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
-import { readBody } from "../../src/schema/mutation_body.ts";
+import { isRowDeleted } from "../../src/schema/result_rows.ts";
+import { readBody, type SessionRecord } from "../../src/schema/mutation_body.ts";
 import { APPLIED_KEY, changesOfLock, hashKeyOfLockRow, OPEN_KEY } from "../rows/locks.ts";
 
 /** One lock of a transaction, named by its first hash key. All times are mutation timestamps in microseconds. */
@@ -104,8 +105,9 @@ function stepsOf(table: TableId, body: Uint8Array): Steps {
     }
     isMarked = false;
   };
-  const session = (one: { session: number; sequence: number }) =>
-    void steps.writes.add(`${one.session} ${one.sequence}`);
+  const session = (one: SessionRecord) => {
+    if (!isRowDeleted(one)) steps.writes.add(`${one.session} ${one.sequence}`);
+  };
   readBody(body, { session, put: visit, remove: visit });
   return steps;
 }

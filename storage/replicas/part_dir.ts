@@ -6,6 +6,7 @@ import { userKey } from "../leveldb/level_manifest.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
+import { RESULT_ROWS } from "../../src/schema/result_rows.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import type { BatchOp, ReplicaEngine } from "../engine/engine.ts";
 import type { TableRun } from "../leveldb/table_run.ts";
@@ -108,6 +109,7 @@ export async function takeIn(
   const joined = await openEngine(to);
   try {
     await ensureFormat(joined);
+    if (old === undefined) await copyResults(engine, joined);
     await joined.write([
       ...own === undefined ? [] : loadedOps(own, engine, joined, part.run, at),
       sessionsOp(at.decree, at.sessions),
@@ -120,6 +122,20 @@ export async function takeIn(
     throw error;
   }
   return joined;
+}
+
+/** Result rows belong to the session window, which a replacing load preserves. */
+async function copyResults(from: ReplicaEngine, to: ReplicaEngine): Promise<void> {
+  const iterator = from.range(RESULT_ROWS);
+  try {
+    for (;;) {
+      const rows = await iterator.next(1000, 1 << 20);
+      if (rows.length === 0) return;
+      await to.write(rows.map(([key, value]) => ({ type: "put", key, value })));
+    }
+  } finally {
+    await iterator.close();
+  }
 }
 
 /** Of a table that lives in several clusters: its rows of before go through the log, or others would not hear of it. */

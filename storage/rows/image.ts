@@ -7,6 +7,7 @@ import { compareBytes, equalBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
+import { isResultRow } from "../../src/schema/result_rows.ts";
 import { BytePack } from "../engine/byte_pack.ts";
 import {
   appliedOp,
@@ -75,6 +76,8 @@ export interface ImageOptions {
   readonly chunkBytesMax?: number;
   /** Which rows belong to the partition. @default all */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
+  /** Leaves out result rows, for a learner of a build that would reject them. @default false */
+  readonly omitsResults?: boolean;
 }
 
 /** The giving side: the rows of one moment, read once from the first row to the last, and let go there. Close it always. */
@@ -86,6 +89,7 @@ export class ImageExport {
   readonly #iterator: EngineIterator;
   readonly #chunkBytesMax: number;
   readonly #shows: ImageOptions["shows"];
+  readonly #omitsResults: boolean;
   /** Row that opens chunk 0. */
   readonly #sessions: Uint8Array;
   /** Rows of the newest chunk and of the one before, which may still be on its way out. */
@@ -107,6 +111,7 @@ export class ImageExport {
     options: ImageOptions = {},
   ) {
     this.#shows = options.shows;
+    this.#omitsResults = options.omitsResults ?? false;
     this.#chunkBytesMax = options.chunkBytesMax ?? IMAGE_CHUNK_BYTES;
     const moment = engine.snapshot();
     try {
@@ -175,7 +180,7 @@ export class ImageExport {
       for (const [key, value] of entries) {
         // Rows under the empty key and other non-row keys never exist; an image must not spread damage.
         if (!isUserKey(key)) {
-          if (isDupRow(key) || isLockRow(key)) {
+          if (isDupRow(key) || isLockRow(key) || (isResultRow(key) && !this.#omitsResults)) {
             pack.add(key);
             pack.add(value);
             left -= key.length + value.length;
@@ -238,8 +243,9 @@ export class ImageImport {
     for (let i = 0; i < rows.length; i += 2) {
       const key = rows[i]!;
       const value = rows[i + 1]!;
-      if (isUserKey(key) || isDupRow(key) || isLockRow(key)) ops.push({ type: "put", key, value });
-      else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
+      if (isUserKey(key) || isDupRow(key) || isLockRow(key) || isResultRow(key)) {
+        ops.push({ type: "put", key, value });
+      } else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
       else return "Chunk holds an invalid row key";
     }
     if (sessions !== undefined) {

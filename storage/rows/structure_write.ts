@@ -6,9 +6,8 @@ import { RowsMissing, type Translation } from "../../src/replication/io.ts";
 import type { StructureOp } from "./write_op.ts";
 import { isHeadKey, isUserKey } from "../../src/schema/key_format.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
-import { encodeReply, NIL, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
+import { array, encodeReply, NIL, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
 import {
-  encodeAnswers,
   EvaluationContext,
   OtherPartition,
   type RowSource,
@@ -61,7 +60,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     }
     return {
       error: Err.OK,
-      ...encodeAnswers(replies, op.pipelined !== undefined),
+      result: encodeReply(array(replies)),
       bytes: scene.changedBytes,
       isLong: scene.isLong,
     };

@@ -4,7 +4,7 @@
 // ops.ts has the rules for each kind of operation.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
-import { Err, StoreError } from "../../src/base/errors.ts";
+import { Err, type ErrorCode, StoreError } from "../../src/base/errors.ts";
 import { EngineError } from "../engine/engine.ts";
 import { reportFailure } from "../../src/observe/background.ts";
 import {
@@ -94,6 +94,16 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     this.absentKeys.reset();
   }
 
+  storedResult(key: Uint8Array): Uint8Array | ErrorCode {
+    try {
+      // The row is missing if this replica was copied from, or by, a build without result rows.
+      return this.engine.get(key) ?? Err.SESSION_EXPIRED;
+    } catch (error) {
+      if (error instanceof EngineError) return Err.INVALID_STATE;
+      throw error;
+    }
+  }
+
   get isSettled(): boolean {
     return this.locks.isSettled;
   }
@@ -126,7 +136,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     const translation = this.#evaluate(op, new WriteContext(this, timestampUs, pending, ops));
     const bytes = effectBytes(ops, first);
     const refusal = specOf(op).isUserWrite(op)
-      ? sizeRefusal(bytes, this.effectBytesMax, group)
+      ? sizeRefusal(bytes, this.effectBytesMax, group, translation.result?.length)
       : undefined;
     if (refusal !== undefined) {
       this.versions.forgetState();

@@ -35,9 +35,12 @@ export function sizeRefusal(
   bytes: number,
   bytesMax: number,
   group: GroupView | undefined,
+  resultBytes = 0,
 ): ErrorCode | undefined {
-  if (bytes > bytesMax) return Err.INVALID_DATA;
-  if (bytes <= SMALL_EFFECT_BYTES_MAX || group === undefined) return undefined;
+  // The result is in the mutation too, and may use most of the margin of the frame.
+  const total = bytes + resultBytes;
+  if (bytes > bytesMax || total > bytesMax * 9 / 8) return Err.INVALID_DATA;
+  if (total <= SMALL_EFFECT_BYTES_MAX || group === undefined) return undefined;
   const version = group.lowestVersion();
   if (version === undefined) return Err.TRY_AGAIN;
   return version < Version.LARGE_WRITES ? Err.INVALID_DATA : undefined;

@@ -1,4 +1,4 @@
-// Large transactions and values of Redis programs, through ioredis on a table of 8 partitions.
+// Large transactions and values of Redis programs, through ioredis on a table of 8 partitions with default settings.
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -159,16 +159,8 @@ async function failover(cluster, large, small) {
   assert.deepEqual(distinct(await forEach(small, keys, "hget", "large")), [`"${done.large}"`]);
 }
 
-// The harness's lease of 2 s expires while a busy machine handles 16 MiB, and a retried pop does not return a long element.
-const settings = {
-  "beacon-timeout": "4s",
-  "lease": "15s",
-  "grace": "16s",
-  "rpc-answer-probe": "10s",
-};
-
 Deno.test("Large transactions and values through a gateway", (test) =>
-  withCluster({ replicas: 3, settings }, async (cluster) => {
+  withCluster({ replicas: 3 }, async (cluster) => {
     // Database 0 has one replica of each partition, database 1 has two, and database 2 has three.
     await Promise.all([1, 2, 3].map(async (replicas) => {
       await cluster.probe.createTable(
@@ -182,7 +174,6 @@ Deno.test("Large transactions and values through a gateway", (test) =>
     await using front = await new Front(cluster, [
       "--redis-tables=t1,t2,t3",
       "--redis-timeout=60s",
-      "--rpc-answer-probe=10s",
     ])
       .start();
     const [single, double, large, small] = [0, 1, 2, 2].map((db) =>

@@ -4,6 +4,7 @@
 
 import { BACKUP_MUTANTS } from "./backups/mutants.ts";
 import { OUTAGE_MUTANTS } from "./outage_mutants.ts";
+import { RETRY_MUTANTS } from "./retry_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
 import { COLD_MUTANTS } from "./cold_mutants.ts";
 import { CORE_MUTANTS } from "./core_mutants.ts";
@@ -547,6 +548,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...BACKUP_MUTANTS,
   ...CLOCK_MUTANTS,
+  ...RETRY_MUTANTS,
   ...COLD_MUTANTS,
   ...OUTAGE_MUTANTS,
   ...LOAD_MUTANTS,

@@ -164,7 +164,7 @@ export function drawSwarm(chance: Chance): Swarm {
     tickMs: between(draw, 20, 80),
     priorityMs: draw.chance(1 / 4) ? logUniform(draw, 0.5, 40) : 0,
     priorityChanges: integerBetween(draw, 0, 3),
-    replica: drawReplica(draw),
+    replica: { ...drawReplica(draw), storesAllResults: chance.stream("swarm.results").chance(0.3) },
     // One virtual second of lease instead of five: failovers are as frequent as everything else.
     server: {
       beaconIntervalMs: 200,

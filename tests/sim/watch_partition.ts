@@ -6,6 +6,7 @@ import { Err } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PhysicalOp, ReplicaEvent, Translation } from "../../src/replication/io.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
+import { isRowDeleted } from "../../src/schema/result_rows.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
@@ -357,7 +358,10 @@ export class PartitionGhost {
       this.#doneOps.add(op);
     }
     readBody(proposal.mutation.body, {
-      session: ({ session, sequence }) => {
+      session: (record) => {
+        const { session, sequence } = record;
+        // Such a record is no write: it accompanies the deletion of an earlier write's result row.
+        if (isRowDeleted(record)) return;
         const key = `${session}/${sequence}`;
         const earlier = this.#sequences.get(key);
         if (earlier !== undefined && sequence > 0) {

@@ -11,6 +11,9 @@ import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
 
+import { Err, type ErrorCode } from "../../src/base/errors.ts";
+import { toHex } from "../../src/base/bytes.ts";
+import { Violation } from "./env.ts";
 import { rowsOfLoad } from "./load_rows.ts";
 import type { TranslatedWrite } from "./watch_partition.ts";
 
@@ -33,6 +36,12 @@ export class WatchedTranslator implements WriteTranslator {
 
   reign(): void {
     this.#inner.reign?.();
+  }
+
+  storedResult(key: Uint8Array): Uint8Array | ErrorCode {
+    const result = this.#inner.storedResult(key);
+    if (result !== Err.SESSION_EXPIRED) return result;
+    throw new Violation("S9", "The result row of a retried write is missing", { key: toHex(key) });
   }
 
   get isSettled(): boolean {

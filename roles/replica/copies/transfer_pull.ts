@@ -131,7 +131,13 @@ async function fetchChunk(
   { client, address, node, pull, turns, pause, received }: PullOptions,
   what: Pick<RequestOf<typeof LearnFetch>, "source" | "position" | "image">,
 ): Promise<Chunk> {
-  const request = { partition: pull.partition, from: node, signature: pull.signature, ...what };
+  const request = {
+    partition: pull.partition,
+    from: node,
+    signature: pull.signature,
+    takesResults: true,
+    ...what,
+  };
   let failures = 0;
   while (!pull.cancelled) {
     try {

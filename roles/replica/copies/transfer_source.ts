@@ -118,7 +118,8 @@ export class TransferSource {
     let rows: ImageExport;
     try {
       const shows = guard.hasForeignRows ? guard.shownRows() : undefined;
-      rows = new ImageExport(engine, core.sessionsImage, { shows });
+      const omitsResults = request.takesResults !== true;
+      rows = new ImageExport(engine, core.sessionsImage, { shows, omitsResults });
     } catch (error) {
       return this.#onFailed(error, call);
     }

@@ -1,6 +1,6 @@
 // Bounds the log that a restart has to replay. Checkpoints by time and by number of mutations do not, because a mutation
 // may have a megabyte and a shard may have a thousand replicas. When the bytes logged since the last checkpoints exceed
-// the bound, the replicas that have logged most take a checkpoint. The same pass measures the mutations in memory.
+// the bound, the replicas that have logged most take a checkpoint. The same pass measures the mutations and sessions in memory.
 
 import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";
@@ -16,7 +16,7 @@ const CHECK_TICKS = 5;
 const CHECKPOINTS_MAX = 16;
 
 type Replica = Pick<ReplicaDriver, "replayBytes" | "deliver"> & {
-  readonly core: { readonly heldBytes?: number };
+  readonly core: { readonly heldBytes?: number; readonly sessionBytes?: number };
 };
 
 /** See the file comment. */
@@ -36,15 +36,16 @@ export class ReplayBound implements ShardService {
     return bytes;
   }
 
-  get #heldBytes(): number {
+  #sum(field: keyof Replica["core"]): number {
     let bytes = 0;
-    for (const { core } of this.#replicas.values()) bytes += core.heldBytes ?? 0;
+    for (const { core } of this.#replicas.values()) bytes += core[field] ?? 0;
     return bytes;
   }
 
   tick(): void {
     if (++this.#ticks % CHECK_TICKS !== 0) return;
-    threadMemory.accounts.mutation_cache.usedBytes = this.#heldBytes;
+    threadMemory.accounts.mutation_cache.usedBytes = this.#sum("heldBytes");
+    threadMemory.accounts.sessions.usedBytes = this.#sum("sessionBytes");
     let excess = this.#bytes - this.#bytesMax;
     if (excess <= 0) return;
     const largestFirst = [...this.#replicas.values()].sort((a, b) => b.replayBytes - a.replayBytes);

@@ -277,6 +277,7 @@ export class ShardInbox implements ReplicaDriverHost {
       maxReplicaCount,
       lease: this.#options.leaseTerms,
       logFirstDecree: () => store.ownFirstDecree,
+      resultShareBytes: () => threadMemory.accounts.sessions.limitBytes / this.#drivers.size,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
     }, this.clock.now());

@@ -41,7 +41,7 @@ import {
   type RawRow,
   type RowRange,
 } from "./range_cache.ts";
-import { array, encodeReply, NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
+import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 
 /** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
@@ -827,29 +827,4 @@ export const TOO_LONG = refusal(`ERR the reply is longer than ${TOGETHER_MAX.ans
 
 function boundedReply(reply: Reply): Reply {
   return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? TOO_LONG : reply;
-}
-
-/** Longer answers to writes are not remembered for repetitions. */
-const REMEMBERED_BYTES_MAX = 16 * 1024;
-
-const FORGOTTEN = refusal(
-  "UNKNOWN the command was executed, but its reply was too long to be kept",
-);
-
-/**
- * Answers to all commands as they travel, and what of them is remembered for a repetition of the write.
- *
- * @param isPipeline The commands may come from several clients, so only the long replies are forgotten.
- */
-export function encodeAnswers(replies: readonly Reply[], isPipeline = false): {
-  readonly result: Uint8Array;
-  readonly remembered: Uint8Array;
-} {
-  const result = encodeReply(array(replies));
-  if (result.length <= REMEMBERED_BYTES_MAX) return { result, remembered: result };
-  const share = REMEMBERED_BYTES_MAX / replies.length;
-  const kept = isPipeline
-    ? array(replies.map((reply) => replyBytesOf(reply) > share ? FORGOTTEN : reply))
-    : FORGOTTEN;
-  return { result, remembered: encodeReply(kept) };
 }

@@ -18,6 +18,7 @@ import {
 import { mayContinue } from "../../schema/access.ts";
 import { type Ingested, ingestIn, NOTHING_INGESTED } from "../../schema/ingest_body.ts";
 import { readBody, type SessionRecord } from "../../schema/mutation_body.ts";
+import { isInRow, isRowDeleted, ROW_DELETED, type WriteId } from "../../schema/result_rows.ts";
 import { Packer } from "../../schema/codec/pack.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { Decree } from "../../base/ids.ts";
@@ -32,6 +33,7 @@ export interface Outcome {
 }
 
 interface Session {
+  readonly id: number;
   /** Name of the user who opened it; "" = without a name. */
   readonly owner: string;
   /** Sequences below this are answered or forgotten. */
@@ -55,15 +57,25 @@ const imageField = struct({
     owner: withDefault(str, ""),
   })),
   ingested: withDefault(struct({ load: u53, decree: u53 }), NOTHING_INGESTED),
+  orphans: withDefault(list(struct({ session: u53, sequence: u53 })), []),
 });
 
 const packer = new Packer();
 
 /**
- * Bytes of results remembered, equal on all replicas. A conditional write may answer with a value of 1 MiB, and an
- * image of the window has to fit into a message.
+ * Bytes of results remembered, equal on all replicas, because an image of the window has to fit into a message. The primary
+ * stays below it by storing results in rows (result_retention.ts).
  */
 export const RESULT_BYTES_MAX = 4 << 20;
+
+/** Approximate heap memory of a session and of an outcome, without its result. */
+const [SESSION_BYTES, OUTCOME_BYTES] = [300, 200];
+
+const NO_ROWS: readonly WriteId[] = [];
+
+function nameOf({ session, sequence }: WriteId): string {
+  return `${session} ${sequence}`;
+}
 
 /** What the window knows of a write. */
 export type Known =
@@ -82,6 +94,10 @@ export class SessionWindow {
   #newest: Session | undefined;
   readonly #sessionsMax: number;
   readonly #resultsMax: number;
+  /** The outcomes whose results are in rows, by ascending decree. */
+  #rows = new Map<Outcome, WriteId>();
+  /** Result rows whose outcomes have been forgotten, until a mutation deletes them. */
+  readonly #orphans = new Map<string, WriteId>();
   #results = 0;
   #resultBytes = 0;
   #decree: Decree = 0;
@@ -104,6 +120,27 @@ export class SessionWindow {
   /** The last load that was taken in: none is taken in twice (§20). */
   get ingested(): Ingested {
     return this.#ingested;
+  }
+
+  /** The size of the results that are not in rows. */
+  get resultBytes(): number {
+    return this.#resultBytes;
+  }
+
+  /** An estimate of all the memory that the window holds. */
+  get heldBytes(): number {
+    return this.#resultBytes + this.#results * OUTCOME_BYTES + this.#sessions.size * SESSION_BYTES;
+  }
+
+  /** At most `count` result rows that no retry can ask for, or that were written up to decree `expiredThrough`. */
+  unneededRows(expiredThrough: Decree, count: number): readonly WriteId[] {
+    if (this.#orphans.size + this.#rows.size === 0) return NO_ROWS;
+    const found = this.#orphans.values().take(count).toArray();
+    for (const [{ decree }, id] of this.#rows) {
+      if (decree > expiredThrough || found.length === count) break;
+      found.push(id);
+    }
+    return found;
   }
 
   /** What `user` hears of (session, sequence) when he asks for the operation of this fingerprint. */
@@ -136,14 +173,16 @@ export class SessionWindow {
 
   #record(decree: Decree, record: SessionRecord): void {
     const session = this.#sessions.get(record.session);
+    if (isRowDeleted(record)) return this.#onRowDeleted(session, record);
     if (record.sequence === 0) {
       if (session === undefined) {
         const owner = record.result === undefined ? "" : fromUtf8(record.result);
-        this.#sessions.set(record.session, this.#newest = { owner, floor: 1, outcomes: new Map() });
+        this.#newest = { id: record.session, owner, floor: 1, outcomes: new Map() };
+        this.#sessions.set(record.session, this.#newest);
       }
     } else {
       // A session evicted while its write was in flight: the write counts, but is not remembered.
-      if (session === undefined) return;
+      if (session === undefined) return this.#orphan(record.session, record.sequence, record);
       if (session !== this.#newest) {
         this.#sessions.delete(record.session);
         this.#sessions.set(record.session, this.#newest = session);
@@ -154,7 +193,7 @@ export class SessionWindow {
         const result = record.result === undefined ? undefined : new Uint8Array(record.result);
         const { error, fingerprint } = record;
         this.#remember(session, record.sequence, { decree, error, result, fingerprint });
-      }
+      } else this.#orphan(record.session, record.sequence, record);
     }
     while (this.#sessions.size > this.#sessionsMax) this.#evictSession();
     while (this.#results > this.#resultsMax || this.#resultBytes > RESULT_BYTES_MAX) {
@@ -162,7 +201,21 @@ export class SessionWindow {
     }
   }
 
+  #onRowDeleted(session: Session | undefined, id: WriteId): void {
+    this.#orphans.delete(nameOf(id));
+    const outcome = session?.outcomes.get(id.sequence);
+    if (outcome === undefined || !this.#rows.delete(outcome)) return;
+    // The outcome stays, so that a late retry is not applied again.
+    session!.outcomes.set(id.sequence, { ...outcome, ...ROW_DELETED });
+  }
+
+  /** Marks the result row of a forgotten outcome for deletion, if it has one. */
+  #orphan(session: number, sequence: number, outcome: Outcome | SessionRecord): void {
+    if (isInRow(outcome)) this.#orphans.set(nameOf({ session, sequence }), { session, sequence });
+  }
+
   #remember(session: Session, sequence: number, outcome: Outcome): void {
+    if (isInRow(outcome)) this.#rows.set(outcome, { session: session.id, sequence });
     session.outcomes.set(sequence, outcome);
     this.#results++;
     this.#resultBytes += outcome.result?.length ?? 0;
@@ -170,11 +223,13 @@ export class SessionWindow {
 
   #forgetBelow(session: Session, floor: number): void {
     if (floor <= session.floor) return;
-    for (const [sequence, { result }] of session.outcomes) {
+    for (const [sequence, outcome] of session.outcomes) {
       if (sequence >= floor) continue;
       session.outcomes.delete(sequence);
       this.#results--;
-      this.#resultBytes -= result?.length ?? 0;
+      this.#resultBytes -= outcome.result?.length ?? 0;
+      if (isInRow(outcome)) this.#rows.delete(outcome);
+      this.#orphan(session.id, sequence, outcome);
     }
     session.floor = floor;
   }
@@ -212,7 +267,8 @@ export class SessionWindow {
     // general codec 6.7 ms when warm and 130 ms the first time, and the event loop waits for it.
     const out = packer;
     out.begin();
-    out.array(ingested.load === 0 ? 2 : 3);
+    const fields = this.#orphans.size > 0 ? 4 : ingested.load !== 0 ? 3 : 2;
+    out.array(fields);
     out.uint(decree);
     out.array(this.#sessions.size);
     for (const [session, { owner, floor, outcomes }] of this.#sessions) {
@@ -230,10 +286,18 @@ export class SessionWindow {
       }
       out.text(owner);
     }
-    if (ingested.load !== 0) {
+    if (fields >= 3) {
       out.array(2);
       out.uint(ingested.load);
       out.uint(ingested.decree);
+    }
+    if (fields === 4) {
+      out.array(this.#orphans.size);
+      for (const { session, sequence } of this.#orphans.values()) {
+        out.array(2);
+        out.uint(session);
+        out.uint(sequence);
+      }
     }
     return out.end().slice();
   }
@@ -245,6 +309,8 @@ export class SessionWindow {
    */
   load(image: Uint8Array, decree: Decree): void {
     this.#sessions.clear();
+    this.#rows.clear();
+    this.#orphans.clear();
     this.#results = 0;
     this.#resultBytes = 0;
     this.#decree = decree;
@@ -254,11 +320,13 @@ export class SessionWindow {
     this.#decree = value.decree;
     this.#ingested = value.ingested;
     for (const { session, owner, floor, outcomes } of value.sessions) {
-      const held: Session = { owner, floor, outcomes: new Map() };
+      const held: Session = { id: session, owner, floor, outcomes: new Map() };
       for (const { sequence, result, ...rest } of outcomes) {
         this.#remember(held, sequence, { ...rest, result: result && new Uint8Array(result) });
       }
       this.#sessions.set(session, held);
     }
+    this.#rows = new Map([...this.#rows].sort(([a], [b]) => a.decree - b.decree));
+    for (const id of value.orphans) this.#orphans.set(nameOf(id), id);
   }
 }

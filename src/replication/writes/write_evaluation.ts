@@ -14,6 +14,7 @@ import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
 import { OWN_VERSION } from "../../schema/cluster_version.ts";
+import { isInRow, resultKey } from "../../schema/result_rows.ts";
 import { note, type ReplicaState } from "../state.ts";
 import { groupCheck } from "../group_check.ts";
 
@@ -119,7 +120,16 @@ export function answeredFromWindow(
     s.out.push(refusal(request, Err.SESSION_EXPIRED));
     return true;
   }
-  const { error, decree, result } = known.outcome;
+  const { decree } = known.outcome;
+  let { error, result } = known.outcome;
+  if (isInRow(known.outcome)) {
+    const row = s.primary!.results.load(s.now, () => s.translator.storedResult(resultKey(request)));
+    if (typeof row === "number") {
+      s.out.push(refusal(request, row));
+      return true;
+    }
+    [error, result] = [Err.OK, row];
+  }
   note(s, "duplicate", { in: "window" });
   s.out.push({
     kind: "reply",

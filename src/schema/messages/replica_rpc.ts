@@ -285,6 +285,8 @@ export const LearnFetch = defineRpc({
     position: u53,
     /** Name of the image; 0 opens a new one. */
     image: u53,
+    /** The learner accepts result rows in an image. */
+    takesResults: optional(bool),
   },
   response: {
     /** Alternating key and value of image rows. */

@@ -15,12 +15,19 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M231 a repeated script has published nothing",
-    file: "src/redis/evaluator/context.ts",
+    file: "storage/rows/structure_write.ts",
     together: true,
+    also: {
+      file: "src/replication/primary.ts",
+      edits: [[
+        "answeredBelow, error, result, fingerprint }",
+        "answeredBelow, error, result: translation.kept ?? result, fingerprint }",
+      ]],
+    },
     edits: [[
-      "REMEMBERED_BYTES_MAX) return { result, remembered: result };",
-      "REMEMBERED_BYTES_MAX) return { result, remembered: encodeReply(array(replies.map((one) => " +
-      'one.kind === "sending" ? one.items[0]! : one))) };',
+      "bytes: scene.changedBytes,",
+      "bytes: scene.changedBytes, kept: encodeReply(array(replies.map((one) => " +
+      'one.kind === "sending" ? one.items[0]! : one))),',
     ]],
   },
   {

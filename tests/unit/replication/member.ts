@@ -47,6 +47,8 @@ export class Member implements WriteTranslator {
   damage: Error = new Error("A row is damaged");
   /** Writes to the row of this key take long. */
   slowKey: string | undefined;
+  /** The result of an increment is padded to this length. */
+  resultBytes = 0;
 
   /** Whether no transaction over several hash keys is open, and whether there was one. */
   isSettled = true;
@@ -56,6 +58,10 @@ export class Member implements WriteTranslator {
   readonly traits = WRITE_TRAITS;
 
   constructor(readonly name: string) {}
+
+  storedResult(key: Uint8Array) {
+    return this.rows.get(toHex(key)) ?? Err.SESSION_EXPIRED;
+  }
 
   translate(
     op: WriteOp,
@@ -76,7 +82,7 @@ export class Member implements WriteTranslator {
         : pending.lookup(op.key) ?? this.rows.get(toHex(op.key));
       const value = BigInt(held === undefined ? "0" : fromUtf8(held)) + op.increment;
       ops.push({ key: op.key, value: utf8(String(value)) });
-      return { error: Err.OK, result: utf8(String(value)) };
+      return { error: Err.OK, result: utf8(String(value).padEnd(this.resultBytes)) };
     }
     return { error: Err.OK, result: undefined };
   }

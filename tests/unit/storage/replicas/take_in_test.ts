@@ -2,6 +2,7 @@
 // finds all of it or nothing, and never less than was logged.
 
 import assert from "node:assert/strict";
+import { resultKey } from "../../../../src/schema/result_rows.ts";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { encodeMutation, type Mutation } from "../../../../src/schema/mutation.ts";
@@ -210,6 +211,23 @@ Deno.test("A program that does not know engines apart from their logs refuses to
   await staged.commit(1, 5);
   staged.activate(Promise.resolve());
   assert.match(manifest(), /"layout":1/);
+  await store.close();
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("A replacing load keeps the result rows", async () => {
+  const dir = Deno.makeTempDirSync();
+  Deno.mkdirSync(dir + "/replicas");
+  const { store } = await storesIn(dir, 1).create(PARTITION, undefined);
+  const key = resultKey({ session: 1, sequence: 2 });
+  const body = encodeBody([], [{ key, value: utf8("popped") }]);
+  await put(store, { ballot: 1, decree: 1, lastCommitted: 0, timestampUs: 7, body });
+  await put(store, mutationOf(2, "a", "old"));
+  await addPart(store, ["b"]);
+  const at = { load: LOAD, replace: true, decree: 3, timestampUs: 30, sessions: NONE };
+  await store.takeIn(at, () => Promise.resolve());
+  assert.notEqual(read(store, "a"), "old");
+  assert.equal(fromUtf8(store.engine.get(key)!), "popped");
   await store.close();
   Deno.removeSync(dir, { recursive: true });
 });

@@ -18,6 +18,7 @@ import {
   rowsChecksum,
 } from "../../../../storage/rows/image.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { resultKey } from "../../../../src/schema/result_rows.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 
 const key = (i: number) => encodeKey(utf8("h"), utf8(String(i).padStart(5, "0")));
@@ -206,4 +207,16 @@ Deno.test("ImageExport leaves no snapshot open that it cannot use", () => {
   });
   assert.throws(() => new ImageExport(source, WINDOW), { kind: "corruption" });
   assert.equal(closed, 1);
+});
+
+Deno.test("An image has result rows only for a learner that accepts them", async () => {
+  const key = resultKey({ session: 1, sequence: 2 });
+  for (const omitsResults of [false, true]) {
+    const [source, target] = [new MemoryEngine(), new MemoryEngine()];
+    await source.write([{ type: "put", key, value: utf8("popped") }]);
+    const image = new ImageExport(source, WINDOW, { omitsResults });
+    await copy(image, new ImageImport(target));
+    await image.close();
+    assert.equal(target.get(key) === undefined, omitsResults);
+  }
 });

@@ -67,7 +67,7 @@ Deno.test("A script in a pipeline may compute keys with the tag of its own key",
   await shard.close();
 });
 
-Deno.test("A pipeline stops when its response is large, and a retry forgets only the long replies", async () => {
+Deno.test("A pipeline stops when its response is large, and a retry returns the same replies", async () => {
   const { shard, read, write } = await start();
   await write([`set big ${"x".repeat(40_000)}`]);
   assert.equal((await read(...Array(100).fill("get big"))).length, 2);
@@ -75,8 +75,7 @@ Deno.test("A pipeline stops when its response is large, and a retry forgets only
   const lines = ["incr n", "get big", "incr n", "get big", "incr n"];
   const big = `$40000 ${"x".repeat(17)}`;
   assert.deepEqual(await write(lines, head), [":1", big, ":2", big]);
-  const forgotten = "-UNKNOWN the command was";
-  assert.deepEqual(await write(lines, head), [":1", forgotten, ":2", forgotten]);
+  assert.deepEqual(await write(lines, head), [":1", big, ":2", big]);
   assert.deepEqual(await read("get n"), ["$1 2"]);
   await shard.close();
 });

@@ -1,0 +1,44 @@
+// Bugs in the results that are kept for retries.
+
+import type { Mutant } from "./mutant.ts";
+
+const RETENTION = "src/replication/writes/result_retention.ts";
+const test = "tests/unit/replication/writes/result_retention_test.ts";
+
+export const RETRY_MUTANTS: readonly Mutant[] = [
+  {
+    name: "M621 a large result evicts other outcomes from the session window",
+    file: RETENTION,
+    test,
+    edits: [["!this.#reserve(decree, result.length)", "false"]],
+  },
+  {
+    name: "M622 a result row is deleted before its client has the response",
+    file: "src/replication/window/session_window.ts",
+    test,
+    edits: [["decree > expiredThrough || ", ""]],
+  },
+  {
+    name: "M623 an image of the session window forgets the rows to delete",
+    file: "src/replication/window/session_window.ts",
+    test,
+    edits: [["const id of value.orphans", "const id of []"]],
+  },
+  {
+    name: "M624 a learner gets no result rows",
+    file: "roles/replica/copies/transfer_pull.ts",
+    test: "tests/unit/roles/replica/copies/result_rows_test.ts",
+    edits: [["takesResults: true", "takesResults: false"]],
+  },
+  {
+    name: "M625 a replacing bulk load drops the result rows",
+    file: "storage/replicas/part_dir.ts",
+    test: "tests/unit/storage/replicas/take_in_test.ts",
+    edits: [["await copyResults(engine, joined);", ";"]],
+  },
+  {
+    name: "M626 a result row is never written",
+    file: RETENTION,
+    edits: [["ops.push({ key: resultKey(record), value: result });", ""]],
+  },
+];
