@@ -83,5 +83,5 @@ Deno.test("a replica server names the commands of its process and of its shards"
     coded("INVALID_ARGUMENT", "compact, help, server-state, sync-access, version"),
   );
   await assert.rejects(run("versio", []), coded("INVALID_ARGUMENT", '"version"'));
-  assert.equal((await run("help", [])).split("\n").length, 4);
+  assert.equal((await run("help", [])).split("\n").length, 5);
 });
