@@ -350,6 +350,15 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   owned: 0x6f,
 };
 
+const KIND_NAMES: ReadonlyMap<number, MemberKind> = new Map(
+  Object.entries(KINDS).map(([kind, letter]) => [letter, kind as MemberKind]),
+);
+
+/** The kind of a member's sort key; `undefined` if this version does not know it. */
+export function kindOf(sortKey: Uint8Array): MemberKind | undefined {
+  return KIND_NAMES.get(sortKey[MEMBER_HEAD_BYTES - 1]!);
+}
+
 /** Keys, and scores of members: a large command makes some ten thousand. */
 const slab = new ByteSlab();
 const number = new DataView(new ArrayBuffer(8));
@@ -425,13 +434,19 @@ export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): b
   const found = head === undefined ? undefined : decodeHead(head, 0);
   // Of a later version: this one does not know what belongs to it.
   if (typeof found === "string") return false;
-  if (found === undefined || found.type === "string") return true;
-  if (found.generation !== generation) {
-    return found.type !== "stream" || found.groups.every(({ life }) => life !== generation);
+  return found === undefined || !isMemberOf(found, sortKey);
+}
+
+/** Whether a row is a part of the key that has this head. */
+export function isMemberOf(head: Head, sortKey: Uint8Array): boolean {
+  if (head.type === "string") return false;
+  const generation = generationOf(sortKey);
+  if (head.generation !== generation) {
+    return head.type === "stream" && head.groups.some(({ life }) => life === generation);
   }
-  if (found.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return false;
+  if (head.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return true;
   const position = getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
-  return position < found.first || position >= found.next;
+  return position >= head.first && position < head.next;
 }
 
 /** A position as 8 bytes. */

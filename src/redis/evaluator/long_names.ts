@@ -24,6 +24,12 @@ export function mayBeLong(row: Row): boolean {
   return (row.sortKeyBytes ?? row.sortKey.length) > INLINE_NAME_BYTES;
 }
 
+/** The sort key of the tail row that a field or member needs; `undefined` if its name is stored whole. */
+export function tailKeyOf(generation: bigint, sortKey: Uint8Array): Uint8Array | undefined {
+  if (sortKey.length !== MEMBER_HEAD_BYTES + INLINE_NAME_BYTES + DIGEST_BYTES) return undefined;
+  return memberKey(generation, "tail", sortKey.subarray(-DIGEST_BYTES));
+}
+
 /** Converts between complete and stored names for the rows of one kind in a collection. Shorter names pass through unchanged. */
 export class LongNames {
   readonly #scene: Scene;

@@ -41,7 +41,7 @@ export interface Consumer {
   readonly pending: number;
 }
 
-interface State {
+export interface State {
   /** The newest entry that a consumer was given. */
   readonly last: bigint;
   /** No newer entry was ever pending: most need not be looked for. */
@@ -52,9 +52,9 @@ interface State {
   readonly consumers: number;
 }
 
-const NEW: State = { last: 0n, top: 0n, read: UNKNOWN, pending: 0, consumers: 0 };
+export const NEW: State = { last: 0n, top: 0n, read: UNKNOWN, pending: 0, consumers: 0 };
 
-function encodeState({ last, top, read, pending, consumers }: State): Uint8Array {
+export function encodeState({ last, top, read, pending, consumers }: State): Uint8Array {
   const stored = new Uint8Array(48);
   stored.set(entryNameBytes(last));
   stored.set(entryNameBytes(top), 16);
@@ -64,7 +64,7 @@ function encodeState({ last, top, read, pending, consumers }: State): Uint8Array
   return stored;
 }
 
-function decodeState(stored: Uint8Array): State {
+export function decodeState(stored: Uint8Array): State {
   return {
     last: entryNameFrom(stored),
     top: entryNameFrom(stored, 16),
@@ -74,7 +74,7 @@ function decodeState(stored: Uint8Array): State {
   };
 }
 
-function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
+export function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
   const stored = new Uint8Array(20);
   putBigU64BE(stored, 0, BigInt(seenMs));
   putBigU64BE(stored, 8, BigInt(activeMs));
@@ -82,7 +82,7 @@ function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
   return stored;
 }
 
-function decodeConsumer(name: Uint8Array, stored: Uint8Array): Consumer {
+export function decodeConsumer(name: Uint8Array, stored: Uint8Array): Consumer {
   const [seenMs, activeMs] = [0, 8].map((at) => Number(getBigU64BE(stored, at))) as [
     number,
     number,
@@ -98,13 +98,13 @@ function encodeDelivery({ atMs, times, consumer }: Delivery): Uint8Array {
   return stored;
 }
 
-function decodeDelivery(stored: Uint8Array): Delivery {
+export function decodeDelivery(stored: Uint8Array): Delivery {
   const [atMs, times] = [0, 8].map((at) => Number(getBigU64BE(stored, at))) as [number, number];
   return { atMs, times, consumer: stored.subarray(16) };
 }
 
 /** What begins the rows of a consumer's entries. */
-function ownerOf(consumer: Uint8Array): Uint8Array {
+export function ownerOf(consumer: Uint8Array): Uint8Array {
   return concatBytes([new Uint8Array([consumer.length >> 8, consumer.length & 0xff]), consumer]);
 }
 

@@ -1,0 +1,113 @@
+// Rewrites the rows of one Redis key for another table, or with other TTLs. It works row by row, and produces the head last,
+// because the head summarizes the TTLs of hash fields.
+
+import { EMPTY } from "../../../base/bytes.ts";
+import { putBigU64BE } from "../../../base/integers.ts";
+import type { Row } from "../command.ts";
+import {
+  generationOf,
+  type Head,
+  kindOf,
+  MEMBER_HEAD_BYTES,
+  rowExpiryOf,
+  STAGING_EXPIRE_MS,
+  timeBytes,
+  timeFrom,
+} from "../heads.ts";
+import { headRow } from "./head_row.ts";
+import type { KeyRow, StoredKey } from "./stored_key.ts";
+
+/** A change to the TTLs of a key and its fields. */
+export interface TtlChange {
+  /** Whatever had expired at this time stays expired. Unix ms. */
+  readonly asOfMs: number;
+  /** Added to all later expiry times. Infinity removes the TTLs. */
+  readonly shiftMs: number;
+}
+
+export interface RewriteOptions {
+  readonly ttl?: TtlChange | undefined;
+  /**
+   * 64 random bits, from which the key gets new generations. It needs them in any table that may hold another state of the same
+   * key, whose rows would otherwise become a part of it.
+   */
+  readonly salt?: bigint;
+  /** The target table's `redis.plain_expiry`. */
+  readonly hasPlainExpiry?: boolean;
+}
+
+/** See the file comment. */
+export class KeyRewriter {
+  readonly #key: StoredKey;
+  readonly #options: RewriteOptions;
+  readonly #ttls = { count: 0, firstMs: Infinity, lastMs: 0 };
+
+  constructor(key: StoredKey, options: RewriteOptions) {
+    this.#key = key;
+    this.#options = options;
+  }
+
+  /** The new form of a row that the key owns; `undefined` if it is no longer needed. */
+  member(row: Row): KeyRow | undefined {
+    let { value } = row;
+    const sortKey = new Uint8Array(row.sortKey);
+    putBigU64BE(sortKey, 1, this.#generation(generationOf(sortKey)!));
+    const kind = this.#key.type === "hash" ? kindOf(sortKey) : undefined;
+    if (kind === "deadline") {
+      const ms = this.#time(timeFrom(sortKey, MEMBER_HEAD_BYTES));
+      if (ms === 0) return undefined;
+      sortKey.set(timeBytes(ms), MEMBER_HEAD_BYTES);
+    } else if (kind === "expiry") {
+      const ms = this.#time(timeFrom(value));
+      if (ms === 0) return undefined;
+      value = timeBytes(ms);
+      const ttls = this.#ttls;
+      ttls.count++;
+      ttls.firstMs = Math.min(ttls.firstMs, ms);
+      ttls.lastMs = Math.max(ttls.lastMs, ms);
+    }
+    return { sortKey, value, expireTs: 0 };
+  }
+
+  /** The new head row. Call it after {@link member} has seen all other rows. */
+  head(): KeyRow {
+    const { head, row } = this.#key;
+    const { value, expireTs } = head === undefined
+      ? row
+      : headRow(this.#changed(head), row, this.#options.hasPlainExpiry);
+    return { sortKey: EMPTY, value, expireTs };
+  }
+
+  /** A head that hides the key from clients, but keeps the sweeper away from its members until `untilMs`. */
+  stagingHead(untilMs: number): KeyRow {
+    const { head, row } = this.#key;
+    const { value } = headRow({ ...this.#changed(head!), expireMs: STAGING_EXPIRE_MS }, row);
+    return { sortKey: EMPTY, value, expireTs: rowExpiryOf(untilMs) };
+  }
+
+  #changed(head: Head): Head {
+    const expireMs = this.#time(head.expireMs);
+    if (head.type === "string") return { ...head, expireMs };
+    const common = { expireMs, generation: this.#generation(head.generation) };
+    if (head.type === "list") return { ...head, ...common };
+    if (head.type === "stream") {
+      const groups = head.groups.map(({ name, life }) => ({ name, life: this.#generation(life) }));
+      return { ...head, ...common, groups };
+    }
+    const { fieldTtls, ...plain } = head;
+    if (fieldTtls === undefined || this.#ttls.count === 0) return { ...plain, ...common };
+    return { ...plain, ...common, fieldTtls: this.#ttls };
+  }
+
+  /** The highest bit keeps a new generation apart from those that servers derive from their clocks. */
+  #generation(old: bigint): bigint {
+    const { salt } = this.#options;
+    return salt === undefined ? old : 2n ** 63n | (old ^ salt);
+  }
+
+  #time(ms: number): number {
+    const { ttl } = this.#options;
+    if (ttl === undefined || ms === 0 || ms <= ttl.asOfMs) return ms;
+    return ttl.shiftMs === Infinity ? 0 : ms + ttl.shiftMs;
+  }
+}

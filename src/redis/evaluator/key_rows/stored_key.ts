@@ -1,0 +1,153 @@
+// One Redis key, assembled from its rows. docs/internals/redis-format.md, "Row tools".
+
+import { RowBlock } from "../../../schema/codec/row_block.ts";
+import type { Row, StoredRow } from "../command.ts";
+import { generationOf, hasExpired, type Head, isMemberOf } from "../heads.ts";
+import { Audit, declaredSize } from "./audit.ts";
+import { hasExpiryConflict, headRow, storedHead, visibleHead } from "./head_row.ts";
+import { hashKeyIn, headName, type KeyName } from "./names.ts";
+import { equalBytes } from "../../../base/bytes.ts";
+import type { RedisLayout } from "../../../schema/redis_layout.ts";
+
+/** A row of a known hash key. */
+export type KeyRow = Row & StoredRow;
+
+/** A row of a table or a file. */
+export type FullRow = KeyRow & { readonly hashKey: Uint8Array };
+
+const BLOCK_ROWS = 1024;
+
+/** Rows in the order in which they were added. They are packed, because the objects for a row take about 250 bytes of heap. */
+export class RowBuffer implements Iterable<KeyRow> {
+  readonly #blocks: Uint8Array[] = [];
+  #recent: KeyRow[] = [];
+
+  get length(): number {
+    return this.#blocks.length * BLOCK_ROWS + this.#recent.length;
+  }
+
+  add(row: KeyRow): void {
+    if (this.#recent.push(row) < BLOCK_ROWS) return;
+    const block = new RowBlock();
+    for (const { sortKey, value, expireTs } of this.#recent) block.add(sortKey, value, expireTs);
+    this.#blocks.push(block.bytes());
+    this.#recent = [];
+  }
+
+  *[Symbol.iterator](): Generator<KeyRow, void> {
+    for (const block of this.#blocks) {
+      for (const { key, value, expireTs } of RowBlock.received(block, "rows").toArray()) {
+        yield { sortKey: key, value: value!, expireTs: expireTs! };
+      }
+    }
+    yield* this.#recent;
+  }
+}
+
+/** A key starts with its head row, which alone gives its type, size and TTL. {@link add} takes the other rows in any order. */
+export class StoredKey {
+  /** Only for the files of this directory; `undefined` if this version cannot read it. */
+  readonly head: Head | undefined;
+  /** The rows besides the head; empty unless they are kept. */
+  readonly members = new RowBuffer();
+  /** The number of its rows, including the head. */
+  rows = 1;
+  /** The total size of its sort keys and values. */
+  bytes: number;
+  readonly #audit: Audit | undefined;
+  readonly #keepsMembers: boolean;
+  #hasExpiringMembers = false;
+
+  /** The key that starts with a row; `undefined` if it is not a head row. */
+  static of(row: FullRow, keepsMembers = true): StoredKey | undefined {
+    const name = headName(row);
+    return name && new StoredKey(row.hashKey, name, row, keepsMembers);
+  }
+
+  constructor(
+    readonly hashKey: Uint8Array,
+    readonly name: KeyName,
+    readonly row: StoredRow,
+    keepsMembers = true,
+  ) {
+    const head = this.head = visibleHead(row);
+    this.bytes = row.value.length;
+    this.#audit = head === undefined || head.type === "string" ? undefined : new Audit(head);
+    this.#keepsMembers = keepsMembers;
+  }
+
+  get type(): Head["type"] | "unknown" {
+    return this.head?.type ?? "unknown";
+  }
+
+  /** The bytes of a string, or the elements of a collection, including expired hash fields that are still stored. */
+  get size(): number {
+    const { head } = this;
+    if (head === undefined) return this.row.value.length;
+    return head.type === "string" ? head.value.length : declaredSize(head);
+  }
+
+  /** What GET returns; `undefined` for other types. */
+  get stringValue(): Uint8Array | undefined {
+    return this.head?.type === "string" ? this.head.value : undefined;
+  }
+
+  /** Unix ms; 0 = never. */
+  get expireMs(): number {
+    return this.head?.expireMs ?? 0;
+  }
+
+  /** The head row, without an {@link expiryProblem}. */
+  get visibleRow(): StoredRow {
+    const { head, row } = this;
+    return head === undefined || this.expiryProblem === undefined ? row : headRow(head, row);
+  }
+
+  /** Whether the key cannot have further rows. */
+  get isSingleRow(): boolean {
+    return this.type === "string";
+  }
+
+  /** Whether Redis clients see the key. */
+  existsAt(nowMs: number): boolean {
+    return this.head === undefined || !hasExpired(this.head, nowMs);
+  }
+
+  /** Whether a row of the same hash key is a part of this key, and not an orphan or the row of another client. */
+  owns(sortKey: Uint8Array): boolean {
+    const { head } = this;
+    return head === undefined ? generationOf(sortKey) !== undefined : isMemberOf(head, sortKey);
+  }
+
+  /** Takes a row of the same hash key if it {@link owns} it, and returns whether it does. */
+  add(row: KeyRow): boolean {
+    if (!this.owns(row.sortKey)) return false;
+    this.rows++;
+    this.bytes += row.sortKey.length + row.value.length;
+    this.#hasExpiringMembers ||= row.expireTs !== 0;
+    this.#audit?.add(row);
+    if (this.#keepsMembers) this.members.add(row);
+    return true;
+  }
+
+  /** Why the rows so far do not form a whole key, as a clause; `undefined` if they do. */
+  get problem(): string | undefined {
+    if (this.head !== undefined || this.rows === 1) return this.#audit?.problem;
+    return "its first row is corrupt, or was written by a later version";
+  }
+
+  /** Why Redis clients do not find the key in a table; `undefined` if they do. */
+  placementProblem(layout: RedisLayout): string | undefined {
+    if (equalBytes(hashKeyIn(layout, this.name), this.hashKey)) return undefined;
+    return `it is placed for a table ${layout.isSlotted ? "without" : "with"} redis.slots`;
+  }
+
+  /** What is wrong with the expiry of its rows. A rewritten key does not inherit this. */
+  get expiryProblem(): string | undefined {
+    const head = storedHead(this.row);
+    if (head !== undefined && hasExpiryConflict(head, this.row.expireTs)) {
+      return "it has two different expiry times";
+    }
+    return this.#hasExpiringMembers ? "its elements expire independently of it" : undefined;
+  }
+}

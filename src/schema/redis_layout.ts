@@ -1,0 +1,28 @@
+// Which tables are Redis tables for the row tools, and how they store keys. docs/operate/redis-tables.md.
+
+/** The table settings that determine the rows of a Redis key. */
+export interface RedisLayout {
+  readonly hasCollections: boolean;
+  readonly hasPlainExpiry: boolean;
+  readonly isSlotted: boolean;
+}
+
+/** The layout of a table that has any `redis.*` setting; `undefined` for other tables. */
+export function redisLayoutOf(
+  settings: Iterable<readonly [name: string, value: string]>,
+): RedisLayout | undefined {
+  const envs = new Map([...settings].filter(([name]) => name.startsWith("redis.")));
+  if (envs.size === 0) return undefined;
+  return {
+    hasCollections: envs.get("redis.types") === "all",
+    hasPlainExpiry: envs.get("redis.plain_expiry") === "true",
+    isSlotted: envs.get("redis.slots") === "true",
+  };
+}
+
+/** How Redis clients use a table without such settings. */
+export const DEFAULT_LAYOUT: RedisLayout = {
+  hasCollections: false,
+  hasPlainExpiry: false,
+  isSlotted: false,
+};
