@@ -98,6 +98,8 @@ export interface Coordinator {
    * where no one else can be elected. (docs/internals/meta.md, "Leadership")
    */
   leaderUntil(): number;
+  /** Maintains the store's reserve of disk space; call it about once a second. Absent if the disk is not local. */
+  checkSpace?(): StoreSpace;
   /** Names of everybody who campaigns, the leader first; absent where there can be only one. */
   candidates?(): Promise<string[]>;
   /** Tells the other candidates a number, 0 = nothing. Absent, as the next two, where there can be only one. */
@@ -108,3 +110,6 @@ export interface Coordinator {
   giveWay?(): void;
   close(): Promise<void>;
 }
+
+/** `reserve`: the disk is full, but changes are still stored. `none`: they wait for space. */
+export type StoreSpace = "enough" | "reserve" | "none";

@@ -14,6 +14,7 @@ import {
   type LeadershipEvent,
   type StoredNode,
   type StoreOp,
+  type StoreSpace,
 } from "./coordinator.ts";
 import { StoreFiles } from "./store_files.ts";
 import type { Block } from "./store_format.ts";
@@ -118,6 +119,15 @@ export class EmbeddedCoordinator implements Coordinator {
 
   leaderUntil(): number {
     return this.#refusal() === undefined ? Infinity : -Infinity;
+  }
+
+  checkSpace(): StoreSpace {
+    try {
+      if (this.#refusal() === undefined) return this.#store.checkSpace();
+    } catch (error) {
+      reportFailure("reserve_metadata_space", error);
+    }
+    return "enough";
   }
 
   async close(): Promise<void> {

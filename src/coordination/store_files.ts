@@ -5,9 +5,10 @@
 
 import { retry } from "../base/async.ts";
 import { equalBytes } from "../base/bytes.ts";
-import { type FileHandle, type Files, isDamaged, isNoSpace } from "../base/files.ts";
+import { type FileHandle, type Files, isDamaged, isNoFile, isNoSpace } from "../base/files.ts";
 import type { LogCallback, LogDetails } from "../observe/logger.ts";
-import type { StoreOp } from "./coordinator.ts";
+import type { StoreOp, StoreSpace } from "./coordinator.ts";
+import { SpaceReserve } from "./space_reserve.ts";
 import {
   type Block,
   encodeBlock,
@@ -33,6 +34,7 @@ const UNREADABLE = new Uint8Array(1);
 /** Pause before a full disk is tried again, ms. */
 const FULL_RETRY_MS = 200;
 const DISK_FULL = "The metadata store's disk is full: changes are blocked until space is freed";
+const USES_RESERVE = "The metadata store's disk is full: changes use its reserve";
 
 /** One pair of files as read. */
 interface Copy {
@@ -65,11 +67,16 @@ export class StoreFiles {
   /** Of the last block. */
   #checksum = 0;
   #isWaitingOver = false;
+  readonly #reserve: SpaceReserve;
+  #space: StoreSpace = "enough";
+  /** A write is being retried for lack of space. */
+  #isRetrying = false;
 
   private constructor(options: StoreFilesOptions) {
     this.#options = options;
     const { files, dir } = options;
     this.#logs = COPIES.map(({ log }) => files.open(`${dir}/${log}`, "create"));
+    this.#reserve = new SpaceReserve(files, dir);
   }
 
   /** Reads both copies, and makes anew what is not whole. @throws {Error} If no copy has it. */
@@ -79,7 +86,11 @@ export class StoreFiles {
     const store = new StoreFiles(options);
     try {
       const isWhole = store.#load(copies);
-      for (const log of store.#logs) await log.sync();
+      for (const [i, log] of store.#logs.entries()) {
+        // If the previous process exited because of a failed fsync, its last block may be only in the page cache.
+        if (isWhole) await store.#whenThereIsRoom(() => log.write(copies[i]!.logBytes, 0));
+        await log.sync();
+      }
       await files.syncDir(dir);
       if (isWhole) return store;
       await store.#whenThereIsRoom(() => store.writeSnapshots());
@@ -139,6 +150,12 @@ export class StoreFiles {
     this.#position = 0;
   }
 
+  /** Replenishes the reserve. @throws {FilesError} */
+  checkSpace(): StoreSpace {
+    if (!this.#isRetrying) this.#space = this.#reserve.grow() ? "enough" : "reserve";
+    return this.#space;
+  }
+
   /** Writes that wait for room on a full disk are refused now. */
   stopWaiting(): void {
     this.#isWaitingOver = true;
@@ -146,6 +163,7 @@ export class StoreFiles {
 
   close(): void {
     for (const log of this.#logs) log.close();
+    this.#reserve.close();
   }
 
   /** Nothing is lost by a full disk, and a meta that ended would take every lease with it. */
@@ -153,9 +171,14 @@ export class StoreFiles {
     await retry(write, (error, attempts) => {
       if (!isNoSpace(error) || this.#isWaitingOver) return undefined;
       const { dir, log } = this.#options;
-      if (attempts === 1) log("error", DISK_FULL, { dir, error });
-      return FULL_RETRY_MS;
-    });
+      this.#isRetrying = true;
+      const space = !isNoFile(error) && this.#reserve.release(attempts) ? "reserve" : "none";
+      if (space !== this.#space) {
+        log("error", space === "none" ? DISK_FULL : USES_RESERVE, { dir, error });
+      }
+      this.#space = space;
+      return space === "none" ? FULL_RETRY_MS : 0;
+    }).finally(() => this.#isRetrying = false);
   }
 
   /** @returns Whether both copies are whole and equal. */

@@ -178,3 +178,50 @@ Deno.test("EmbeddedCoordinator that is closed on a full disk says that the chang
   assert.equal(await again.get("/a"), undefined);
   await again.close();
 });
+
+Deno.test("EmbeddedCoordinator stores changes on a full disk until its reserve is used up", async () => {
+  const files = new MemoryFiles();
+  const blocked = Promise.withResolvers();
+  const log = (_level, message) => message.includes("blocked") && blocked.resolve();
+  const store = await EmbeddedCoordinator.open({ files, dir: DIR, log });
+  const epoch = await elected(store);
+  assert.equal(store.checkSpace(), "enough");
+  // Another program takes all free space, and the store gets only what it has just released.
+  const reserve = files.open(`${DIR}/reserve`, "read");
+  let size = reserve.size();
+  files.fault = () => {
+    files.bytesFree = Math.max(0, size - reserve.size());
+    size = reserve.size();
+  };
+  let [stored, isBlocked] = [0, false];
+  const writing = (async () => {
+    while (!isBlocked) await store.multi([create(`/${stored++}`, "x".repeat(20_000))], epoch);
+  })();
+  await blocked.promise;
+  isBlocked = true;
+  assert.ok(stored > 10, `${stored} changes were stored`);
+  assert.equal(store.checkSpace(), "none");
+  files.fault = () => {};
+  files.bytesFree = 100_000;
+  await writing;
+  assert.equal(store.checkSpace(), "reserve");
+  files.bytesFree = Infinity;
+  assert.equal(store.checkSpace(), "enough");
+  await store.close();
+});
+
+Deno.test("EmbeddedCoordinator makes durable what it reads after a failed sync", async () => {
+  const files = new MemoryFiles();
+  const first = await open(files);
+  const epoch = await elected(first);
+  files.fault = (operation) => {
+    if (operation === "sync") throw new FilesError("io", "injected");
+  };
+  await assert.rejects(first.multi([create("/a", "0")], epoch), { kind: "unknown" });
+  await first.close();
+  files.fault = () => {};
+  const second = await open(files);
+  await second.multi([set("/a", "1", 0)], await elected(second));
+  files.powerLoss(new Prng(1));
+  assert.equal(fromUtf8((await (await open(files)).get("/a"))!.value), "1");
+});
