@@ -153,6 +153,8 @@ const diskInfo = struct({
   reason: str,
   /** Directories of replicas that are kept because they hold more than their partitions have now. */
   ahead: withDefault(list(str, 10_000), []),
+  /** Directories of replicas that were quarantined as unusable. Absent if there are none, and from an earlier build. */
+  quarantined: optional(list(str, 10_000)),
 });
 export type DiskInfo = Of<typeof diskInfo>;
 

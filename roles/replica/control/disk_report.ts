@@ -6,6 +6,9 @@ import type { BadDir, DataDir, StoragePlan } from "../../../storage/replicas/dat
 import { type AsideDir, listAside } from "../../../storage/replicas/replica_dir.ts";
 import { deviceOf, type DiskSpace, diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
 
+/** The limit of the list in `DiskInfo`. */
+const QUARANTINED_MAX = 10_000;
+
 /** What is known of the directories of a server. */
 export interface DiskSources {
   readonly good: readonly DataDir[];
@@ -48,9 +51,29 @@ export function describeDisks(
     const replicas = own.length;
     const listed = reports === undefined ? [] : aside(path);
     const ahead = listed.filter(({ reason }) => reason === "ahead").map((dir) => dir.path);
-    return { tag, path, state, totalBytes, freeBytes, replicas, primaries, reason: "", ahead };
+    const unusable = listed.filter(({ reason }) => reason === "err").map((dir) => dir.path);
+    const quarantined = unusable.length === 0 ? undefined : unusable.slice(-QUARANTINED_MAX);
+    return {
+      tag,
+      path,
+      state,
+      totalBytes,
+      freeBytes,
+      replicas,
+      primaries,
+      reason: "",
+      ahead,
+      quarantined,
+    };
   });
-  const nothing = { totalBytes: 0, freeBytes: 0, replicas: 0, primaries: 0, ahead: [] };
+  const nothing = {
+    totalBytes: 0,
+    freeBytes: 0,
+    replicas: 0,
+    primaries: 0,
+    ahead: [],
+    quarantined: undefined,
+  };
   return [...rows, ...bad.map((dir): DiskInfo => ({ ...dir, ...nothing, state: "bad" }))];
 }
 

@@ -10,6 +10,9 @@ import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { fileProblem } from "../../process/file_problem.ts";
 import type { Json } from "../render.ts";
+import type { NodeInfo } from "../../../src/schema/messages/meta_rpc.ts";
+import { counted } from "../../../src/base/format.ts";
+import { nextStep, quarantinedCopies } from "./recovery_advice.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { readText } from "../../process/saved_text.ts";
@@ -106,7 +109,8 @@ const dddDiagnose: Command = {
   brief: "Diagnose partitions that have no primary, and assign the most complete replica",
   details: [
     "Lists the partitions to which the meta server will not assign a primary automatically, with",
-    "their former members, the state of each replica, and the reason. It also reports how many",
+    "their former members, the state of each replica, quarantined copies, the reason, and the next",
+    "step. It also reports how many",
     "hash keys in other partitions are locked by transactions until the partition has a primary.",
     "-a proposes the replica that loses the least data. Committed writes that this replica lacks",
     "are lost permanently. To choose a replica yourself, run propose GPID ASSIGN_PRIMARY NODE.",
@@ -144,18 +148,18 @@ const dddDiagnose: Command = {
       proposed.push(`proposed ${choice} for ${formatPartition(config.partition)}`);
     }
     context.isNegative = lost.length > proposed.length;
-    const locked = lost.length === 0 ? new Map() : await lockedFor(context);
-    const texts = lost.map((one) => lostText(one, locked));
+    const servers = lost.length === 0 ? [] : await context.admin.listNodes();
+    const locked = await lockedFor(context, servers);
+    const texts = lost.map((one) => lostText(one, locked, servers));
     context.answer(
-      lost.map((one) => lostObject(one, locked)),
+      lost.map((one) => lostObject(one, locked, servers)),
       [...texts, ...proposed].join("\n\n"),
     );
-    context.note(lost.length === 0 ? "No partition is lost" : `${lost.length} partitions are lost`);
-    if (!args.has("assign") && lost.some(({ choice }) => choice !== "")) {
-      context.note(
-        'Start any server that may have a newer replica. If none will return, "ddd_diagnose -a" accepts the least loss.',
-      );
-    }
+    context.note(
+      lost.length === 0
+        ? "No partition is lost"
+        : `${counted(lost.length, "partition")} without a primary`,
+    );
   },
 };
 
@@ -163,8 +167,8 @@ const dddDiagnose: Command = {
 type Locked = ReadonlyMap<string, number>;
 
 /** Asks all servers; one that does not answer, or knows no transactions, has none. */
-async function lockedFor({ admin }: Context): Promise<Locked> {
-  const alive = (await admin.listNodes()).filter((one) => one.alive);
+async function lockedFor({ admin }: Context, servers: readonly NodeInfo[]): Promise<Locked> {
+  const alive = servers.filter((one) => one.alive);
   const told = await Promise.all(
     alive.map(({ node }) => admin.remoteCommand(node, "transactions", []).catch(() => "")),
   );
@@ -179,10 +183,8 @@ async function lockedFor({ admin }: Context): Promise<Locked> {
   return all;
 }
 
-function lostText(
-  { table, config, reason, choice, lost, nodes }: LostPartition,
-  locked: Locked,
-): string {
+function lostText(partition: LostPartition, locked: Locked, servers: readonly NodeInfo[]): string {
+  const { table, config, reason, choice, lost, nodes } = partition;
   const lines = nodes.map(({ node, alive, collected, report }) => {
     const has = report === undefined
       ? collected ? "no replica" : "has not reported"
@@ -200,17 +202,19 @@ function lostText(
     `${name}: ${reason}`,
     `  last members: ${drops}; committed at least ${config.committedHint}`,
     ...lines,
+    ...quarantinedCopies(partition, servers).map(({ node, path }) =>
+      `  ${node} has a quarantined copy: ${path}`
+    ),
     ...(count === 0 ? [] : [
       `  transactions: ${count} hash keys of other partitions are locked until it has a primary`,
     ]),
-    choice === "" ? "  no live server has data" : `  least loss: ${choice}, ${loss}`,
+    choice === "" ? "  no live server has a usable replica" : `  least loss: ${choice}, ${loss}`,
+    `  next: ${nextStep(partition, servers)}`,
   ].join("\n");
 }
 
-function lostObject(
-  { table, config, reason, choice, lost, nodes }: LostPartition,
-  locked: Locked,
-): Json {
+function lostObject(partition: LostPartition, locked: Locked, servers: readonly NodeInfo[]): Json {
+  const { table, config, reason, choice, lost, nodes } = partition;
   return {
     partition: formatPartition(config.partition),
     table,
@@ -220,6 +224,8 @@ function lostObject(
     committed: config.committedHint,
     choice,
     lost,
+    quarantined: quarantinedCopies(partition, servers),
+    next_step: nextStep(partition, servers),
     locked_hash_keys: locked.get(formatPartition(config.partition)) ?? 0,
     nodes: nodes.map(({ node, alive, collected, report }) => ({
       node,
