@@ -289,3 +289,25 @@ Deno.test("onebox start that is interrupted while it starts leaves nothing behin
 Deno.test("onebox start in the background that is interrupted leaves nothing, and failed", async () => {
   await interruptStart(SMALL, 130);
 });
+
+Deno.test("onebox starts again with an excluded server", async () => {
+  await inPlace(async (place) => {
+    const onebox = (...words) => place.done(...words, "--dir", place.dir);
+    const addressOf = (name) =>
+      readState(place.dir)!.servers.find((one) => one.name === name)!.address;
+    await onebox("start", "--detach", "--shards=1", "--port-base=0");
+    {
+      await using cluster = openCluster({ meta: [addressOf("m1")], timeoutMs: WAIT_MS });
+      await cluster.admin.exclude(addressOf("r2"), true);
+      await waitFor("r2 has left its groups", async () => {
+        const { partitions } = await cluster.admin.tableConfig("temp");
+        return partitions.every(({ secondaries }) => secondaries.length === 1);
+      });
+    }
+    await onebox("stop");
+    const { code, err } = await place.onebox("start", "--detach", "--dir", place.dir);
+    assert.deepEqual([code, err], [0, ""]);
+    await using cluster = openCluster({ meta: [addressOf("m1")], timeoutMs: WAIT_MS });
+    await cluster.table("temp").set("h", "s", "v");
+  });
+});

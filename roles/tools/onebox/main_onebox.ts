@@ -219,10 +219,15 @@ async function bringUp(
   try {
     await waitForServers(probe, nodes, options.dir, isInterrupted);
     keepPlan(options.dir);
-    await probe.createTable(TABLE.name, TABLE.partitionCount, members);
+    const isNew = await probe.createTable(TABLE.name, TABLE.partitionCount, members);
     await createFrontTables(cluster, probe, members);
-    if (!(await probe.waitForTable(TABLE.name, members, READY_MS, isInterrupted))) {
-      throw new Error(`Table "${TABLE.name}" is not available; see the logs in "${options.dir}"`);
+    const attainable = await probe.attainableMembers(TABLE.name);
+    if (!(await probe.waitForTable(TABLE.name, attainable, READY_MS, isInterrupted))) {
+      if (isNew || isInterrupted()) {
+        throw new Error(`Table "${TABLE.name}" is not available; see the logs in "${options.dir}"`);
+      }
+      // The servers have to run for the table to be repaired.
+      console.error(`Table "${TABLE.name}" is not fully replicated; run "ls -d" in the shell`);
     }
     await addOwnStore(options.dir, options.config, probe);
     await ensureAdmin(options.dir, cluster.metas);

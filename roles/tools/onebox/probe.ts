@@ -70,11 +70,27 @@ export class Probe {
     return (await this.#rpc.call(address, ServerInfo, {}, CALL_MS)).httpPort;
   }
 
-  /** What meta says an operator must act on; "" = nothing. @throws {StoreError} If no meta server answers. */
+  /** What keeps meta from serving until an operator acts; "" = nothing. @throws {StoreError} If no meta server answers. */
   async warning(): Promise<string> {
     const options = { timeoutMs: CALL_MS, isRead: true };
     const { details } = await this.#meta.call(ClusterInfo, {}, options);
-    return details.get("warning") ?? "";
+    if (!details.has("warning")) return "";
+    // Quarantined replicas are worth a warning too, but a server that reports them has been admitted.
+    const { nodes } = await this.#meta.call(ListNodes, {}, options);
+    const isAhead = nodes.some(({ stats }) => stats?.disks.some(({ ahead }) => ahead.length > 0));
+    return isAhead ? "" : details.get("warning")!;
+  }
+
+  /** How many members the partitions of a table can have, given that excluded and drained servers get none. */
+  async attainableMembers(table: string): Promise<number> {
+    const options = { timeoutMs: CALL_MS * 5, isRead: true };
+    const { nodes } = await this.#meta.call(ListNodes, {}, options);
+    const { tables } = await this.#meta.call(ListTables, { status: undefined }, options);
+    const usable = nodes.filter(({ alive, degradation, stats }) =>
+      alive && degradation?.state !== "excluded" && stats?.draining !== true
+    );
+    const info = tables.find(({ name, status }) => name === table && status !== "dropped");
+    return Math.min(usable.length, info?.maxReplicaCount ?? Infinity);
   }
 
   /** Waits until `count` replica servers are alive. @returns False after `timeoutMs`. */
@@ -82,13 +98,13 @@ export class Probe {
     return waitFor(() => tolerant(async () => (await this.look()).nodesAlive >= count), timeoutMs);
   }
 
-  /** Creates a table unless it exists. @throws {StoreError} If meta refuses. */
+  /** Creates a table unless it exists. @returns Whether it is new. @throws {StoreError} If meta refuses. */
   async createTable(
     name: string,
     partitionCount: number,
     replicas: number,
     envs: ReadonlyMap<string, string> = new Map(),
-  ): Promise<void> {
+  ): Promise<boolean> {
     try {
       await this.#meta.call(CreateTable, {
         name,
@@ -97,9 +113,11 @@ export class Probe {
         envs: new Map(envs),
         successIfExists: false,
       }, { timeoutMs: CALL_MS * 5 });
+      return true;
     } catch (error) {
       // Perhaps with other options: a user made it to their own liking.
       if (!(error instanceof StoreError) || error.code !== Err.APP_EXIST) throw error;
+      return false;
     }
   }
 
