@@ -146,9 +146,10 @@ export class Accounts {
   /** Loads routes before the first client comes, so that a meta outage does not find the gateway without any. */
   async preload(signal: AbortSignal): Promise<void> {
     const { cluster } = this.anyone ?? {};
-    while (cluster?.servers.addresses.length === 0 && !signal.aborted) {
+    while (cluster !== undefined && !signal.aborted) {
       // The table may not exist yet.
-      await cluster.table(this.#options.tables[0]!).loadRoutes().catch(() => {});
+      const routes = cluster.table(this.#options.tables[0]!).loadRoutes();
+      if (await routes.then(() => cluster.servers.addresses.length > 0, () => false)) return;
       await sleep(PRELOAD_MS, signal);
     }
   }

@@ -41,7 +41,7 @@ function followClusterTime(
 
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, security, log, lifecycle, http, certificates, metrics } = process;
-  const { listen, advertise, redisCluster, meta } = settings.redisFront;
+  const { listen, advertise, redisCluster, meta, servers } = settings.redisFront;
   const { cluster } = settings.process;
   // Without a name of its own the front serves the cluster that its meta servers or the proxy lead to.
   const named = cluster === PROCESS.fields.cluster.default ? "" : cluster;
@@ -52,7 +52,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     // Without our own certificate, which would say that a server comes.
     const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
     const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
-    return { cluster: new Cluster(rpc, { meta }, clientClock), prover: dial.prover };
+    return { cluster: new Cluster(rpc, { meta, servers }, clientClock), prover: dial.prover };
   }, time.over(systemClock));
   front.preload();
   lifecycle.onStop("connections to the cluster", () => front.close());

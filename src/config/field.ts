@@ -231,10 +231,11 @@ function itemsOf(input: unknown, fits: (item: unknown) => boolean): readonly str
 
 type ListOptions = Common & { default: readonly string[] };
 
-/** One or more addresses. */
+/** One or more addresses, or none if that is the default. */
 export function hostPorts(options: ListOptions): Setting<readonly string[]> {
   const expected = "HOST:PORT,HOST:PORT,... such as 10.0.0.1:34601,10.0.0.2:34601";
   const parse = (input: unknown): Parsed<readonly string[]> => {
+    if (options.default.length === 0 && String(input) === "") return yes([]);
     const items = itemsOf(input, isHostPort);
     return items === undefined ? no(expected) : yes([...new Set(items)]);
   };

@@ -20,6 +20,11 @@ export const REDIS_FRONT = group("Redis gateway", ["redis"], {
     default: ["127.0.0.1:34601"],
     doc: "Meta server addresses; one is enough to discover the others",
   }),
+  servers: hostPorts({
+    default: [],
+    doc: "Addresses of a few replica servers, which provide routes and check logins if the " +
+      "gateway starts while no meta server leads",
+  }),
   redisCluster: bool({
     default: false,
     doc: "Report cluster mode in INFO, which some Redis Cluster clients require; this gateway " +

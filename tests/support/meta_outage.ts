@@ -221,6 +221,17 @@ async function createUsersAndTables(cluster: TestCluster, root: Cluster): Promis
   }
 }
 
+/** A new user logs in at a running gateway, an unused embedded one, and one that starts during the outage. */
+async function useNewGateways({ cluster, ca, flags }: Stage, running: string): Promise<void> {
+  const servers = `--servers=${cluster.addressOf("r1")}`;
+  await using started = await new Front(cluster, [...flags, servers]).start();
+  const addresses = [running, started.address, embeddedGateway(cluster, "r3")];
+  await Promise.all(addresses.map(async (address, i) => {
+    await withRedis(address, [ca, "bob", PASSWORD], (redis) => useRedis(redis, `bob${i}`, 1));
+    await assert.rejects(withRedis(address, [ca, "bob", "wrong"], (r) => r.ping()), /WRONGPASS/);
+  }));
+}
+
 async function story({ cluster, ca, flags, centre }: Stage, options: OutageOptions) {
   const open = (user: string, password = PASSWORD, more = {}) =>
     openCluster({
@@ -265,10 +276,7 @@ async function story({ cluster, ca, flags, centre }: Stage, options: OutageOptio
     await ada.table("late").set("h", "s", "v");
     await using bob = open("bob", PASSWORD, { servers: [cluster.addressOf("r2")] });
     assert.equal(await bob.table("late", { codec: "text" }).get("h", "s"), "v");
-    await Promise.all([gateway.address, embeddedGateway(cluster, "r3")].map(async (address, i) => {
-      await withRedis(address, [ca, "bob", PASSWORD], (redis) => useRedis(redis, `bob${i}`, 1));
-      await assert.rejects(withRedis(address, [ca, "bob", "wrong"], (r) => r.ping()), /WRONGPASS/);
-    }));
+    await useNewGateways({ cluster, ca, flags, centre }, gateway.address);
     assert.equal(await eve.servers.find({ table: "late", tableId: 0 }), undefined);
     assert.equal((await eve.servers.find({ table: "open", tableId: 0 }))?.partitions.length, 4);
     await using impatient = open(CLUSTER_USER, SECRET, { timeoutMs: 300 });

@@ -43,9 +43,15 @@ export function writeFrontSettings(servers: readonly ServerEntry[], options: Fro
   if (frontOf(servers) === undefined) return;
   const given = options.config === "" ? "" : readText(options.config);
   const table = /^\s*"?redis-tables/m.test(given) ? "" : `redis-tables = ["${TABLE}"]\n`;
+  const replicas = servers.filter(({ role, address }) =>
+    role === "replica" && !address.endsWith(":0")
+  ).map(({ address }) => address);
+  const known = replicas.length === 0 || /^\s*"?servers\b/m.test(given)
+    ? ""
+    : `servers = ${JSON.stringify(replicas)}\n`;
   const { dataDir } = pathsOf(options.dir, NAME);
   Deno.mkdirSync(dataDir, { recursive: true });
-  Deno.writeTextFileSync(`${dataDir}/${FRONT_SETTINGS}`, table + given);
+  Deno.writeTextFileSync(`${dataDir}/${FRONT_SETTINGS}`, table + known + given);
 }
 
 /** The tables of a front, and the variables that they are made with: where servers take cluster clients, keys have slots. */

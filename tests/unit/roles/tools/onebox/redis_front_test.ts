@@ -39,6 +39,11 @@ Deno.test("the front's settings are those for all servers, and its table unless 
       'redis-tables = ["redis"]\nlog-level = "debug"\n',
     );
     assertEquals(written('redis-tables = ["a"]\n'), 'redis-tables = ["a"]\n');
+    writeFrontSettings([...planServers(1, 1, 34601), ...servers], { dir, config: "", redis: "" });
+    assertEquals(
+      Deno.readTextFileSync(`${dir}/f1/data/settings.toml`),
+      'redis-tables = ["redis"]\nservers = ["127.0.0.1:34801"]\n',
+    );
     // As Windows saves it.
     const wide = new Uint8Array(
       Uint16Array.from('\ufeffredis-tables = ["a"]', (c) => c.charCodeAt(0)).buffer,
