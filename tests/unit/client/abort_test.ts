@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { Cluster, Err, StoreError } from "../../../src/client/mod.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 async function open() {
   const fake = new FakeCluster();
@@ -28,7 +29,7 @@ function facts({ codeName, outcome, retryable }: StoreError) {
 const NOT_DONE = ["CANCELLED", "not done", false];
 const UNKNOWN = ["OUTCOME_UNKNOWN", "unknown", false];
 
-Deno.test("every call with an aborted signal fails as not done and sends nothing", async () => {
+virtualTest("every call with an aborted signal fails as not done and sends nothing", async () => {
   const { fake, cluster, table, control, signal } = await open();
   await using _ = cluster;
   control.abort("enough");
@@ -76,7 +77,7 @@ Deno.test("every call with an aborted signal fails as not done and sends nothing
   assert.deepEqual(fake.takeNames(), []);
 });
 
-Deno.test("an abort in flight leaves a write unknown and a read not done", async () => {
+virtualTest("an abort in flight leaves a write unknown and a read not done", async () => {
   const { fake, cluster, table } = await open();
   await using _ = cluster;
   const cases = [
@@ -95,7 +96,7 @@ Deno.test("an abort in flight leaves a write unknown and a read not done", async
   await table.set("h", "s", "next");
 });
 
-Deno.test("an abort between attempts depends on what the earlier attempts proved", async () => {
+virtualTest("an abort between attempts depends on what the earlier attempts proved", async () => {
   for (
     const [fate, expected] of [[{ before: Err.BUSY }, NOT_DONE], [
       { after: Err.TIMEOUT },
@@ -110,7 +111,7 @@ Deno.test("an abort between attempts depends on what the earlier attempts proved
   }
 });
 
-Deno.test("of many aborted writes, those reported as not done are never applied", async () => {
+virtualTest("of many aborted writes, those reported as not done are never applied", async () => {
   const { fake, cluster, table, control, signal } = await open();
   await using _ = cluster;
   let sent = 0;
@@ -129,7 +130,7 @@ Deno.test("of many aborted writes, those reported as not done are never applied"
   assert.equal(getEventListeners(signal, "abort").length, 0);
 });
 
-Deno.test("a batch that has written some rows never reports not done", async () => {
+virtualTest("a batch that has written some rows never reports not done", async () => {
   const rows = Array.from({ length: 40 }, (_, i) => ({ hashKey: `${i}`, sortKey: "", value: "v" }));
   for (const code of [Err.BUSY, Err.ACL_DENY]) {
     const { fake, cluster, table, control, signal } = await open();
@@ -145,7 +146,7 @@ Deno.test("a batch that has written some rows never reports not done", async () 
   }
 });
 
-Deno.test("an aborted scan stops in the middle of a batch", async () => {
+virtualTest("an aborted scan stops in the middle of a batch", async () => {
   const { cluster, table, control, signal } = await open();
   await using _ = cluster;
   await table.multiSet("h", ["a", "b", "c"].map((sortKey) => ({ sortKey, value: "v" })));
@@ -156,7 +157,7 @@ Deno.test("an aborted scan stops in the middle of a batch", async () => {
   assert.deepEqual([seen, ...facts(error)], [1, ...NOT_DONE]);
 });
 
-Deno.test("retryable is true only if repeating the call is safe and may help", async () => {
+virtualTest("retryable is true only if repeating the call is safe and may help", async () => {
   const { fake, cluster, table } = await open();
   await using _ = cluster;
   const options = { timeoutMs: 200 };
@@ -172,7 +173,7 @@ Deno.test("retryable is true only if repeating the call is safe and may help", a
   }
 });
 
-Deno.test("errors name the argument at fault", async () => {
+virtualTest("errors name the argument at fault", async () => {
   const { cluster, table } = await open();
   await using _ = cluster;
   const wrong = 7 as never;
@@ -192,7 +193,7 @@ Deno.test("errors name the argument at fault", async () => {
   }
 });
 
-Deno.test("the stack of an error names the function that awaited the call", async () => {
+virtualTest("the stack of an error names the function that awaited the call", async () => {
   const { fake, cluster, table } = await open();
   await using _ = cluster;
   fake.fault = () => ({ before: Err.ACL_DENY });

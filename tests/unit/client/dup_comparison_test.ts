@@ -12,6 +12,7 @@ import {
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import type { DifferingRow } from "../../../src/schema/messages/dup_rpc.ts";
 import { coded } from "../../support/errors.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 const key = (name: string) => encodeKey(utf8(name), utf8("s"));
 
@@ -71,26 +72,29 @@ const told = ({ differing }: Awaited<ReturnType<Comparison["run"]>>) =>
     `${fromUtf8(hashKey)} ${there}${isMended ? " mended" : ""}`
   ).sort().join(", ");
 
-Deno.test("compare() tells what still differs a while later, and how many rows it compared", async () => {
-  const fake = new Fake();
-  assert.deepEqual(await fake.compare(), {
-    rows: 40,
-    differing: [],
-    mended: 0,
-    left: 0,
-    isCut: false,
-  });
-  assert.equal(fake.looks, 4, "equal tables are looked at once");
-  fake.add(0, "a");
-  fake.add(1, "z", { there: "extra" });
-  fake.add(0, "late");
-  setTimeout(() => fake.differing.delete(toHex(key("late"))), 20);
-  const found = await fake.compare({ pauseMs: 50 });
-  assert.equal(told(found), "a missing, z extra");
-  assert.deepEqual(fake.renewed, []);
-});
+virtualTest(
+  "compare() tells what still differs a while later, and how many rows it compared",
+  async () => {
+    const fake = new Fake();
+    assert.deepEqual(await fake.compare(), {
+      rows: 40,
+      differing: [],
+      mended: 0,
+      left: 0,
+      isCut: false,
+    });
+    assert.equal(fake.looks, 4, "equal tables are looked at once");
+    fake.add(0, "a");
+    fake.add(1, "z", { there: "extra" });
+    fake.add(0, "late");
+    setTimeout(() => fake.differing.delete(toHex(key("late"))), 20);
+    const found = await fake.compare({ pauseMs: 50 });
+    assert.equal(told(found), "a missing, z extra");
+    assert.deepEqual(fake.renewed, []);
+  },
+);
 
-Deno.test("compare() goes on with both partitions that one becomes on the way", async () => {
+virtualTest("compare() goes on with both partitions that one becomes on the way", async () => {
   const fake = new Fake();
   // One is split between its ranges, and one was before.
   fake.countOf = (index, isSecond) => index % 2 === 0 && !isSecond ? 2 : 4;
@@ -101,63 +105,78 @@ Deno.test("compare() goes on with both partitions that one becomes on the way", 
   assert.equal(found.rows, 70, "the first range of the first one was compared for both");
 });
 
-Deno.test("compare() with repair writes again what differs, and says if that was of no use", async () => {
-  const fake = new Fake();
-  for (const name of ["a", "z"]) fake.add(0, name, { isNewer: true });
-  assert.equal(told(await fake.compare({ repair: true })), "a missing mended, z missing mended");
-  assert.deepEqual(fake.renewed.sort(), ["a", "z"]);
-  fake.add(1, "b");
-  fake.arrives = false;
-  assert.equal(told(await fake.compare({ repair: true })), "b missing");
-});
+virtualTest(
+  "compare() with repair writes again what differs, and says if that was of no use",
+  async () => {
+    const fake = new Fake();
+    for (const name of ["a", "z"]) fake.add(0, name, { isNewer: true });
+    assert.equal(told(await fake.compare({ repair: true })), "a missing mended, z missing mended");
+    assert.deepEqual(fake.renewed.sort(), ["a", "z"]);
+    fake.add(1, "b");
+    fake.arrives = false;
+    assert.equal(told(await fake.compare({ repair: true })), "b missing");
+  },
+);
 
-Deno.test("compare() with repair leaves to another master what is newer there, and followers mend nothing", async () => {
-  const fake = new Fake();
-  fake.add(0, "ours");
-  fake.add(0, "theirs", { there: "extra", isNewer: true });
-  assert.equal(
-    told(await fake.compare({ repair: true }, "peer")),
-    "ours missing mended, theirs extra",
-  );
-  assert.deepEqual(fake.renewed, ["ours"]);
-  assert.throws(
-    () => fake.compare({ repair: true }, "follower"),
-    coded("INVALID_ARGUMENT", "west"),
-  );
-});
+virtualTest(
+  "compare() with repair leaves to another master what is newer there, and followers mend nothing",
+  async () => {
+    const fake = new Fake();
+    fake.add(0, "ours");
+    fake.add(0, "theirs", { there: "extra", isNewer: true });
+    assert.equal(
+      told(await fake.compare({ repair: true }, "peer")),
+      "ours missing mended, theirs extra",
+    );
+    assert.deepEqual(fake.renewed, ["ours"]);
+    assert.throws(
+      () => fake.compare({ repair: true }, "follower"),
+      coded("INVALID_ARGUMENT", "west"),
+    );
+  },
+);
 
-Deno.test("compare() with repair deletes nothing that was never here, unless it is told to", async () => {
-  const fake = new Fake();
-  fake.add(0, "deleted", { there: "extra", isNewer: true });
-  fake.add(0, "last copy", { there: "extra", isNewer: true, isUnseen: true });
-  const found = await fake.compare({ repair: true });
-  assert.equal(told(found), "deleted extra mended, last copy extra");
-  assert.deepEqual(found.differing.map(({ isUnseen }) => isUnseen).sort(), [false, true]);
-  assert.deepEqual(fake.renewed, ["deleted"]);
-  await fake.compare({ repair: true, dropUnseen: true });
-  assert.deepEqual(fake.renewed, ["deleted", "last copy"]);
-});
+virtualTest(
+  "compare() with repair deletes nothing that was never here, unless it is told to",
+  async () => {
+    const fake = new Fake();
+    fake.add(0, "deleted", { there: "extra", isNewer: true });
+    fake.add(0, "last copy", { there: "extra", isNewer: true, isUnseen: true });
+    const found = await fake.compare({ repair: true });
+    assert.equal(told(found), "deleted extra mended, last copy extra");
+    assert.deepEqual(found.differing.map(({ isUnseen }) => isUnseen).sort(), [false, true]);
+    assert.deepEqual(fake.renewed, ["deleted"]);
+    await fake.compare({ repair: true, dropUnseen: true });
+    assert.deepEqual(fake.renewed, ["deleted", "last copy"]);
+  },
+);
 
-Deno.test("compare() ends when a thousand rows differ, and goes on while servers take over", async () => {
-  const fake = new Fake();
-  for (let i = 0; i < 1000; i++) fake.add(0, `a${i}`);
-  fake.add(0, "z");
-  fake.failures = 1;
-  const found = await fake.compare();
-  assert.ok(found.isCut && found.differing.length >= 1000);
-});
+virtualTest(
+  "compare() ends when a thousand rows differ, and goes on while servers take over",
+  async () => {
+    const fake = new Fake();
+    for (let i = 0; i < 1000; i++) fake.add(0, `a${i}`);
+    fake.add(0, "z");
+    fake.failures = 1;
+    const found = await fake.compare();
+    assert.ok(found.isCut && found.differing.length >= 1000);
+  },
+);
 
-Deno.test("compare() with repair mends any number of rows, and names a thousand of them", async () => {
-  const fake = new Fake();
-  for (let i = 0; i < 1500; i++) fake.add(0, `a${i}`);
-  fake.add(0, "z", { there: "extra", isNewer: true });
-  const { differing, mended, left, isCut } = await fake.compare({ repair: true }, "peer");
-  assert.deepEqual([mended, left, isCut], [1500, 1, false]);
-  assert.equal(differing.filter(({ isMended }) => isMended).length, 1000);
-  assert.equal(differing.filter(({ isMended }) => !isMended).length, 1);
-});
+virtualTest(
+  "compare() with repair mends any number of rows, and names a thousand of them",
+  async () => {
+    const fake = new Fake();
+    for (let i = 0; i < 1500; i++) fake.add(0, `a${i}`);
+    fake.add(0, "z", { there: "extra", isNewer: true });
+    const { differing, mended, left, isCut } = await fake.compare({ repair: true }, "peer");
+    assert.deepEqual([mended, left, isCut], [1500, 1, false]);
+    assert.equal(differing.filter(({ isMended }) => isMended).length, 1000);
+    assert.equal(differing.filter(({ isMended }) => !isMended).length, 1);
+  },
+);
 
-Deno.test("compare() that failed asks for nothing more", async () => {
+virtualTest("compare() that failed asks for nothing more", async () => {
   const fake = new Fake();
   const status = { partitions: 50, role: "master" as const, masters: ["west"] };
   const ask: AskPart = async (part) => {
@@ -171,15 +190,17 @@ Deno.test("compare() that failed asks for nothing more", async () => {
   assert.ok(fake.looks <= 7, `${fake.looks} parts were compared in vain`);
 });
 
-Deno.test("compare() that is ended early mends nothing more, and does not wait", async () => {
+virtualTest("compare() that is ended early mends nothing more, and does not wait", async () => {
   const fake = new Fake();
   fake.add(0, "a");
   const ending = new AbortController();
   // By then the difference waits for its second look.
   setTimeout(() => ending.abort(), 50);
-  const startedAt = performance.now();
+  let hasPaused = false;
+  const pause = setTimeout(() => hasPaused = true, 60_000);
   const found = await fake.compare({ repair: true, signal: ending.signal, pauseMs: 60_000 });
-  assert.ok(performance.now() - startedAt < 30_000);
+  clearTimeout(pause);
+  assert.equal(hasPaused, false);
   assert.deepEqual([found.isCut, fake.renewed], [true, []]);
   fake.failures = 1000;
   const failing = new AbortController();

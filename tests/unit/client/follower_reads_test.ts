@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import type { TableOptions } from "../../../src/client/cluster.ts";
 import { FakeCluster, type SeenCall } from "./fake_cluster.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 const ROW = ["h", "s"] as const;
 
@@ -27,26 +28,29 @@ function reads(fake: FakeCluster): SeenCall[] {
   return fake.calls.filter((call) => call.name !== "query_config");
 }
 
-Deno.test("Stale reads of every kind go to the secondaries in turn and spare the primary", async () => {
-  const { fake, table, primary, cluster } = await open();
-  for (let i = 0; i < 2; i++) {
-    await table.get(...ROW, { stale: true });
-    await table.ttl(...ROW, { stale: true });
-    await table.multiGet("h", ["s"], { stale: true });
-    await table.multiGet("h", { stale: true });
-    await table.sortKeyCount("h", { stale: true });
-    await table.batchGet([{ hashKey: "h", sortKey: "s" }], { stale: true });
-    assert.equal(await table.scan("h", { stale: true }).count(), 1);
-  }
-  const asked = reads(fake);
-  assert.equal(asked.length, 14);
-  assert(asked.every(({ request }) => request.stale && request.stalenessMaxMs === 0));
-  const servers = new Set(asked.map(({ address }) => address));
-  assert.deepEqual([servers.size, servers.has(primary)], [2, false]);
-  await cluster.close();
-});
+virtualTest(
+  "Stale reads of every kind go to the secondaries in turn and spare the primary",
+  async () => {
+    const { fake, table, primary, cluster } = await open();
+    for (let i = 0; i < 2; i++) {
+      await table.get(...ROW, { stale: true });
+      await table.ttl(...ROW, { stale: true });
+      await table.multiGet("h", ["s"], { stale: true });
+      await table.multiGet("h", { stale: true });
+      await table.sortKeyCount("h", { stale: true });
+      await table.batchGet([{ hashKey: "h", sortKey: "s" }], { stale: true });
+      assert.equal(await table.scan("h", { stale: true }).count(), 1);
+    }
+    const asked = reads(fake);
+    assert.equal(asked.length, 14);
+    assert(asked.every(({ request }) => request.stale && request.stalenessMaxMs === 0));
+    const servers = new Set(asked.map(({ address }) => address));
+    assert.deepEqual([servers.size, servers.has(primary)], [2, false]);
+    await cluster.close();
+  },
+);
 
-Deno.test("A bounded stale read is left to the primary without asking meta", async () => {
+virtualTest("A bounded stale read is left to the primary without asking meta", async () => {
   const { fake, table, primary, cluster } = await open();
   fake.fault = ({ name, address }) =>
     name === "get" && address !== primary ? { before: Err.INVALID_STATE } : undefined;
@@ -56,7 +60,7 @@ Deno.test("A bounded stale read is left to the primary without asking meta", asy
   await cluster.close();
 });
 
-Deno.test("Stale reads are answered while there is no primary", async () => {
+virtualTest("Stale reads are answered while there is no primary", async () => {
   const { fake, table, primary, cluster } = await open();
   fake.fault = ({ name, address }) =>
     name === "get" && address === primary ? { before: Err.CONNECT_FAILED } : undefined;
@@ -67,7 +71,7 @@ Deno.test("Stale reads are answered while there is no primary", async () => {
   await cluster.close();
 });
 
-Deno.test("A staleness that is no time is refused before anything is sent", async () => {
+virtualTest("A staleness that is no time is refused before anything is sent", async () => {
   const { fake, table, cluster } = await open();
   for (const maxStalenessMs of [0, -1, 1.5, NaN, 2 ** 31]) {
     await assert.rejects(
@@ -79,7 +83,7 @@ Deno.test("A staleness that is no time is refused before anything is sent", asyn
   await cluster.close();
 });
 
-Deno.test("A slow read is repeated at a follower, and the first answer counts", async () => {
+virtualTest("A slow read is repeated at a follower, and the first answer counts", async () => {
   for (const how of ["table", "read"] as const) {
     const { fake, table, primary, cluster } = await open(
       how === "table" ? { hedgeAfterMs: 5 } : {},
@@ -94,23 +98,26 @@ Deno.test("A slow read is repeated at a follower, and the first answer counts", 
   }
 });
 
-Deno.test("A hedged read fails with the first attempt's reason, and only after both have failed", async () => {
-  const { fake, table, cluster } = await open({ hedgeAfterMs: 5, timeoutMs: 100 });
-  let followers = 0;
-  fake.fault = ({ name, request }) => {
-    if (name !== "get") return undefined;
-    if (!request.stale) return { before: Err.BUSY };
-    return ++followers === 1 ? { before: Err.INVALID_ARGUMENT } : { before: Err.BUSY };
-  };
-  const error = await table.get(...ROW).then(() => undefined, (e) => e);
-  assert.equal((error as StoreError).code, Err.BUSY);
-  assert.equal(followers, 1);
-  fake.fault = () => undefined;
-  assert.equal(text(await table.get(...ROW)), "v");
-  await cluster.close();
-});
+virtualTest(
+  "A hedged read fails with the first attempt's reason, and only after both have failed",
+  async () => {
+    const { fake, table, cluster } = await open({ hedgeAfterMs: 5, timeoutMs: 100 });
+    let followers = 0;
+    fake.fault = ({ name, request }) => {
+      if (name !== "get") return undefined;
+      if (!request.stale) return { before: Err.BUSY };
+      return ++followers === 1 ? { before: Err.INVALID_ARGUMENT } : { before: Err.BUSY };
+    };
+    const error = await table.get(...ROW).then(() => undefined, (e) => e);
+    assert.equal((error as StoreError).code, Err.BUSY);
+    assert.equal(followers, 1);
+    fake.fault = () => undefined;
+    assert.equal(text(await table.get(...ROW)), "v");
+    await cluster.close();
+  },
+);
 
-Deno.test("The second attempt of a hedged read ends with the read's own deadline", async () => {
+virtualTest("The second attempt of a hedged read ends with the read's own deadline", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 1);
   let mono = 1000;
@@ -127,7 +134,7 @@ Deno.test("The second attempt of a hedged read ends with the read's own deadline
   await cluster.close();
 });
 
-Deno.test("A read that is answered in time is not repeated, nor is a write ever", async () => {
+virtualTest("A read that is answered in time is not repeated, nor is a write ever", async () => {
   const { fake, table, cluster } = await open({ hedgeAfterMs: 20 });
   let stale = 0;
   fake.fault = ({ request }) => {

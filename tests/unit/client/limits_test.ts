@@ -6,6 +6,7 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { assertNames } from "../../support/errors.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 function open() {
   const fake = new FakeCluster();
@@ -17,7 +18,7 @@ function open() {
 const bytes = (count: number) => new Uint8Array(count).fill(7);
 const text = (count: number) => "x".repeat(count);
 
-Deno.test("Writes above the limit are refused by the client, whatever their kind", async () => {
+virtualTest("Writes above the limit are refused by the client, whatever their kind", async () => {
   const { table, fake, cluster } = open();
   const big = bytes(WRITE_BYTES_MAX);
   const half = { sortKey: "s", value: bytes(WRITE_BYTES_MAX / 2) };
@@ -47,7 +48,7 @@ Deno.test("Writes above the limit are refused by the client, whatever their kind
   await cluster.close();
 });
 
-Deno.test("A row that multiSet stores can be stored by set, and removed by del", async () => {
+virtualTest("A row that multiSet stores can be stored by set, and removed by del", async () => {
   const { table, cluster } = open();
   const rows = [{ sortKey: "s", value: bytes(WRITE_BYTES_MAX - 2) }, {
     sortKey: bytes(WRITE_BYTES_MAX - 1),
@@ -64,29 +65,32 @@ Deno.test("A row that multiSet stores can be stored by set, and removed by del",
   await cluster.close();
 });
 
-Deno.test("Hash keys above 65534 bytes and lists above 100000 are refused by the client", async () => {
-  const { table, fake, cluster } = open();
-  const refused = (started: Promise<unknown>, pattern: RegExp) =>
-    assert.rejects(
-      started,
-      (error) =>
-        error instanceof StoreError && error.code === Err.INVALID_DATA &&
-        pattern.test(error.message),
-    );
-  const long = /65535.*65534/;
-  await refused(table.get(bytes(65535), "s"), long);
-  await refused(table.set(text(65535), "s", "v"), long);
-  await refused(table.multiGet(bytes(65535)), long);
-  assert.throws(() => table.scan(bytes(65535)), long);
-  const many = Array.from({ length: 100_001 }, () => "s");
-  await refused(table.multiGet("h", many), /100001/);
-  await refused(table.multiDel("h", many), /100001/);
-  assert.deepEqual(fake.calls, []);
-  await table.set(bytes(65534), "s", "v");
-  await cluster.close();
-});
+virtualTest(
+  "Hash keys above 65534 bytes and lists above 100000 are refused by the client",
+  async () => {
+    const { table, fake, cluster } = open();
+    const refused = (started: Promise<unknown>, pattern: RegExp) =>
+      assert.rejects(
+        started,
+        (error) =>
+          error instanceof StoreError && error.code === Err.INVALID_DATA &&
+          pattern.test(error.message),
+      );
+    const long = /65535.*65534/;
+    await refused(table.get(bytes(65535), "s"), long);
+    await refused(table.set(text(65535), "s", "v"), long);
+    await refused(table.multiGet(bytes(65535)), long);
+    assert.throws(() => table.scan(bytes(65535)), long);
+    const many = Array.from({ length: 100_001 }, () => "s");
+    await refused(table.multiGet("h", many), /100001/);
+    await refused(table.multiDel("h", many), /100001/);
+    assert.deepEqual(fake.calls, []);
+    await table.set(bytes(65534), "s", "v");
+    await cluster.close();
+  },
+);
 
-Deno.test("batchGet and multiDelRange split what one request cannot carry", async () => {
+virtualTest("batchGet and multiDelRange split what one request cannot carry", async () => {
   const { table, fake, cluster } = open();
   fake.scanBatch = 100_000;
   const rows = Array.from({ length: 12_000 }, (_, i) => `k${i}`);
@@ -104,71 +108,80 @@ Deno.test("batchGet and multiDelRange split what one request cannot carry", asyn
   await cluster.close();
 });
 
-Deno.test("A timeout that is no time above 0 is refused by the client, wherever it is given", async () => {
-  const { table, fake, cluster } = open();
-  const check = { sortKey: "s", type: "exist" as const };
-  for (const timeoutMs of [NaN, 0, -1, "3000" as unknown as number]) {
-    const options = { timeoutMs };
-    const runs: (() => unknown)[] = [
-      () => new Cluster(fake, { meta: ["m1:1"], timeoutMs }),
-      () => cluster.table("t", options),
-      () => table.get("h", "s", options),
-      () => table.multiGet("h", { timeoutMs }),
-      () => table.multiGet("h", { start: "a" }, options),
-      () => table.multiDelRange("h", {}, options),
-      () => table.batchGet([{ hashKey: "h", sortKey: "s" }], options),
-      () => table.set("h", "s", "v", options),
-      () => table.incr("h", "s", 1, options),
-      () => table.checkAndSet("h", check, { value: "v" }, options),
-      () => table.scan("h", options),
-      () => table.fullScan(options),
-      () => cluster.admin.createTable("u", options),
-      () => cluster.admin.recallTable(1, "", options),
-    ];
-    for (const run of runs) {
-      const error = await (async () => await run())().then(() => undefined, (e) => e);
-      assert(error instanceof StoreError, `${run}, ${timeoutMs}`);
-      assert.equal(error.code, Err.INVALID_ARGUMENT, String(run));
-      assertNames(error.message, "timeoutMs");
+virtualTest(
+  "A timeout that is no time above 0 is refused by the client, wherever it is given",
+  async () => {
+    const { table, fake, cluster } = open();
+    const check = { sortKey: "s", type: "exist" as const };
+    for (const timeoutMs of [NaN, 0, -1, "3000" as unknown as number]) {
+      const options = { timeoutMs };
+      const runs: (() => unknown)[] = [
+        () => new Cluster(fake, { meta: ["m1:1"], timeoutMs }),
+        () => cluster.table("t", options),
+        () => table.get("h", "s", options),
+        () => table.multiGet("h", { timeoutMs }),
+        () => table.multiGet("h", { start: "a" }, options),
+        () => table.multiDelRange("h", {}, options),
+        () => table.batchGet([{ hashKey: "h", sortKey: "s" }], options),
+        () => table.set("h", "s", "v", options),
+        () => table.incr("h", "s", 1, options),
+        () => table.checkAndSet("h", check, { value: "v" }, options),
+        () => table.scan("h", options),
+        () => table.fullScan(options),
+        () => cluster.admin.createTable("u", options),
+        () => cluster.admin.recallTable(1, "", options),
+      ];
+      for (const run of runs) {
+        const error = await (async () => await run())().then(() => undefined, (e) => e);
+        assert(error instanceof StoreError, `${run}, ${timeoutMs}`);
+        assert.equal(error.code, Err.INVALID_ARGUMENT, String(run));
+        assertNames(error.message, "timeoutMs");
+      }
     }
-  }
-  assert.deepEqual(fake.calls, []);
-  await cluster.close();
-});
+    assert.deepEqual(fake.calls, []);
+    await cluster.close();
+  },
+);
 
-Deno.test("What is no range is refused, instead of meaning all rows of the hash key", async () => {
-  const { table, fake, cluster } = open();
-  const isRefused = (e: unknown) =>
-    e instanceof StoreError && e.code === Err.INVALID_ARGUMENT && /range/.test(e.message);
-  for (const wrong of ["a", bytes(1), null, 5, ["a", "m"]]) {
-    // deno-lint-ignore no-explicit-any
-    const range = wrong as any;
-    await assert.rejects(table.multiDelRange("log", range), isRefused, String(wrong));
-    await assert.rejects(table.multiGetSortKeys("log", range), isRefused, String(wrong));
-    assert.throws(() => table.scan("log", range), isRefused, String(wrong));
-    if (!Array.isArray(wrong)) await assert.rejects(table.multiGet("log", range), isRefused);
-  }
-  assert.deepEqual(fake.calls, []);
-  await cluster.close();
-});
+virtualTest(
+  "What is no range is refused, instead of meaning all rows of the hash key",
+  async () => {
+    const { table, fake, cluster } = open();
+    const isRefused = (e: unknown) =>
+      e instanceof StoreError && e.code === Err.INVALID_ARGUMENT && /range/.test(e.message);
+    for (const wrong of ["a", bytes(1), null, 5, ["a", "m"]]) {
+      // deno-lint-ignore no-explicit-any
+      const range = wrong as any;
+      await assert.rejects(table.multiDelRange("log", range), isRefused, String(wrong));
+      await assert.rejects(table.multiGetSortKeys("log", range), isRefused, String(wrong));
+      assert.throws(() => table.scan("log", range), isRefused, String(wrong));
+      if (!Array.isArray(wrong)) await assert.rejects(table.multiGet("log", range), isRefused);
+    }
+    assert.deepEqual(fake.calls, []);
+    await cluster.close();
+  },
+);
 
-Deno.test("Operations on a range give every request the time they were given, and read as they were told", async () => {
-  const { table, fake, cluster } = open();
-  const rows = Array.from({ length: 250 }, (_, i) => ({ sortKey: `s${i}`, value: "v" }));
-  await table.multiSet("h", rows);
-  fake.calls.length = 0;
-  await table.multiGet("h", { start: "s" }, { timeoutMs: 900, stale: true });
-  assert.equal(fake.calls[0]!.request.stale, true);
-  assert.equal(await table.multiDelRange("h", {}, { timeoutMs: 900 }), 250);
-  const names = new Set(fake.calls.map(({ name }) => name));
-  assert.deepEqual([...names].sort(), ["get_scanner", "multi_get", "multi_remove", "scan"]);
-  for (const { name, timeoutMs } of fake.calls) {
-    assert.ok(Math.round(timeoutMs) <= 900, `${name} ${timeoutMs}`);
-  }
-  await cluster.close();
-});
+virtualTest(
+  "Operations on a range give every request the time they were given, and read as they were told",
+  async () => {
+    const { table, fake, cluster } = open();
+    const rows = Array.from({ length: 250 }, (_, i) => ({ sortKey: `s${i}`, value: "v" }));
+    await table.multiSet("h", rows);
+    fake.calls.length = 0;
+    await table.multiGet("h", { start: "s" }, { timeoutMs: 900, stale: true });
+    assert.equal(fake.calls[0]!.request.stale, true);
+    assert.equal(await table.multiDelRange("h", {}, { timeoutMs: 900 }), 250);
+    const names = new Set(fake.calls.map(({ name }) => name));
+    assert.deepEqual([...names].sort(), ["get_scanner", "multi_get", "multi_remove", "scan"]);
+    for (const { name, timeoutMs } of fake.calls) {
+      assert.ok(Math.round(timeoutMs) <= 900, `${name} ${timeoutMs}`);
+    }
+    await cluster.close();
+  },
+);
 
-Deno.test("Addresses that cannot be any are refused at once", () => {
+virtualTest("Addresses that cannot be any are refused at once", () => {
   const refused = (meta: unknown, reason: RegExp) => {
     const open = () => new Cluster(new FakeCluster(), { meta: meta as string[] });
     assert.throws(open, (e: unknown) => e instanceof StoreError && reason.test(e.message));

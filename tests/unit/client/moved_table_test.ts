@@ -9,6 +9,7 @@ import { QueryConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { assertNames } from "../../support/errors.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 /** Both clusters have servers n1:1, n2:1 and n3:1; here those of the second one are called e-n1:1 and so on. */
 class TwoClusters extends FakeCluster {
@@ -60,7 +61,7 @@ function move(both: TwoClusters): void {
     writes.includes(name) ? { before: Err.WRONG_CLUSTER, detail: "east" } : undefined;
 }
 
-Deno.test("Writes follow a table to another cluster, with sessions of that one", async () => {
+virtualTest("Writes follow a table to another cluster, with sessions of that one", async () => {
   const { both, table } = open();
   for (let i = 0; i < 20; i++) await table.incr(`h${i}`, "n");
   move(both);
@@ -72,7 +73,7 @@ Deno.test("Writes follow a table to another cluster, with sessions of that one",
   for (let i = 0; i < 20; i++) assert.equal(await table.incr(`h${i}`, "n"), 1n);
 });
 
-Deno.test("A write whose answer was lost is not repeated in another cluster", async () => {
+virtualTest("A write whose answer was lost is not repeated in another cluster", async () => {
   const { both, table } = open();
   await table.incr("h", "n");
   both.west.fault = ({ name }) => {
@@ -87,7 +88,7 @@ Deno.test("A write whose answer was lost is not repeated in another cluster", as
   assert.equal(await table.incr("h", "n"), 1n, "the next one is a write of its own");
 });
 
-Deno.test("A write to a copy is refused at once, when meta says that it is one", async () => {
+virtualTest("A write to a copy is refused at once, when meta says that it is one", async () => {
   const cluster = new FakeCluster();
   const { partitions, writesGoTo } = cluster.addTable("t", 1);
   const table = new Cluster(cluster, { meta: ["m1:1"], timeoutMs: 60_000 }).table("t");
@@ -114,7 +115,7 @@ Deno.test("A write to a copy is refused at once, when meta says that it is one",
   assert.equal(partitions[0]!.rows.size, 1);
 });
 
-Deno.test("A scan is read to the end in the cluster where it began", async () => {
+virtualTest("A scan is read to the end in the cluster where it began", async () => {
   const { both, table } = open();
   for (let i = 0; i < 40; i++) await table.set(`h${i}`, "s", "west");
   const found: string[] = [];

@@ -10,6 +10,7 @@ import type { Scan } from "../../../src/client/scanner.ts";
 import { fullScanParts, hashScanPart, isEmptyPart } from "../../../src/client/scan_plan.ts";
 import { encodeKey, partitionIndexOfKey } from "../../../src/schema/key_format.ts";
 import { FakeCluster, FakePartition } from "./fake_cluster.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 async function filled(hashKeys: number, sortKeys: number, clock?: Clock) {
   const fake = new FakeCluster();
@@ -38,7 +39,7 @@ function openScans(fake: FakeCluster): number {
   return fake.tables.flatMap((t) => t.partitions).reduce((n, p) => n + p.scans.size, 0);
 }
 
-Deno.test("Scan of a hash key yields all its rows in order over many batches", async () => {
+virtualTest("Scan of a hash key yields all its rows in order over many batches", async () => {
   const { table, fake } = await filled(3, 25);
   const seen = await keys(table.scan("h1", { batchSize: 4 }));
   assert.equal(seen.length, 25);
@@ -46,7 +47,7 @@ Deno.test("Scan of a hash key yields all its rows in order over many batches", a
   assert.equal(fake.calls.filter((c) => c.name === "scan").length, 6);
 });
 
-Deno.test("Scan respects bounds and filters", async () => {
+virtualTest("Scan respects bounds and filters", async () => {
   const { table } = await filled(2, 12);
   const of = (options: Parameters<typeof table.scan>[1]) => keys(table.scan("h0", options));
   assert.deepEqual(await of({ start: "s003", stop: "s005" }), ["h0/s003", "h0/s004"]);
@@ -62,7 +63,7 @@ Deno.test("Scan respects bounds and filters", async () => {
   assert.deepEqual(await of({ start: "x", stop: "b" }), []);
 });
 
-Deno.test("Scan of the table yields every row once and counts them", async () => {
+virtualTest("Scan of the table yields every row once and counts them", async () => {
   const { table } = await filled(30, 7);
   const seen = await keys(table.fullScan({ batchSize: 3, parallel: 2 }));
   assert.equal(seen.length, 210);
@@ -76,7 +77,7 @@ Deno.test("Scan of the table yields every row once and counts them", async () =>
   assert.equal(parts.flat().length, 210);
 });
 
-Deno.test("Scan goes on behind the last row when contexts and servers are lost", async () => {
+virtualTest("Scan goes on behind the last row when contexts and servers are lost", async () => {
   const { table, fake } = await filled(20, 10);
   let calls = 0;
   fake.fault = ({ name }) => {
@@ -98,7 +99,7 @@ Deno.test("Scan goes on behind the last row when contexts and servers are lost",
   assert.equal(await table.fullScan({ batchSize: 30 }).count(), 200);
 });
 
-Deno.test("Scan that counts goes on where it was when its context is lost", async () => {
+virtualTest("Scan that counts goes on where it was when its context is lost", async () => {
   const { table, fake } = await filled(1, 100);
   let calls = 0;
   fake.fault = ({ name }) =>
@@ -109,7 +110,7 @@ Deno.test("Scan that counts goes on where it was when its context is lost", asyn
   assert.ok(length > 10 && length <= 50, `${length}`);
 });
 
-Deno.test("Scan does not go on behind rows that may be missing", async () => {
+virtualTest("Scan does not go on behind rows that may be missing", async () => {
   const { table, fake } = await filled(1, 50);
   fake.fault = ({ name }) => name === "scan" ? { before: Err.DISK_IO_ERROR } : undefined;
   for (const run of [keys, (scan: Scan) => scan.count()]) {
@@ -119,16 +120,19 @@ Deno.test("Scan does not go on behind rows that may be missing", async () => {
   assert.equal(fake.takeNames().filter((name) => name === "get_scanner").length, 2);
 });
 
-Deno.test("Scan gives its context back when it is left early, and fails if nothing helps", async () => {
-  const { table, fake } = await filled(1, 50);
-  for await (const _ of table.scan("h0", { batchSize: 5 })) break;
-  await new Promise((resolve) => setTimeout(resolve, 5));
-  assert.equal(fake.calls.at(-1)!.name, "clear_scanner");
-  assert.equal(openScans(fake), 0);
-  fake.fault = ({ name }) => name === "get_scanner" ? { before: Err.ACL_DENY } : undefined;
-  const error = await keys(table.scan("h0")).catch((e: unknown) => e);
-  assert.ok(error instanceof StoreError && error.code === Err.ACL_DENY);
-});
+virtualTest(
+  "Scan gives its context back when it is left early, and fails if nothing helps",
+  async () => {
+    const { table, fake } = await filled(1, 50);
+    for await (const _ of table.scan("h0", { batchSize: 5 })) break;
+    await new Promise((resolve) => setTimeout(resolve, 5));
+    assert.equal(fake.calls.at(-1)!.name, "clear_scanner");
+    assert.equal(openScans(fake), 0);
+    fake.fault = ({ name }) => name === "get_scanner" ? { before: Err.ACL_DENY } : undefined;
+    const error = await keys(table.scan("h0")).catch((e: unknown) => e);
+    assert.ok(error instanceof StoreError && error.code === Err.ACL_DENY);
+  },
+);
 
 /** Drops the table and makes another one of its name, with the same rows. */
 function recreate(fake: FakeCluster): void {
@@ -140,22 +144,25 @@ function recreate(fake: FakeCluster): void {
   }
 }
 
-Deno.test("Scan of a table that is re-created meanwhile fails instead of mixing two tables", async () => {
-  for (const kind of ["fullScan", "scan"] as const) {
-    const { table, fake } = await filled(10, 10);
-    const run = async () => {
-      const scan = kind === "scan"
-        ? table.scan("h1", { batchSize: 2 })
-        : table.fullScan({ batchSize: 2 });
-      for await (const _ of scan) if (fake.tables.length === 1) recreate(fake);
-    };
-    const error = await run().catch((e: unknown) => e);
-    assert.ok(error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED, kind);
-    assert.equal((await keys(table.scan("h1"))).length, 10, "a new scan reads the new table");
-  }
-});
+virtualTest(
+  "Scan of a table that is re-created meanwhile fails instead of mixing two tables",
+  async () => {
+    for (const kind of ["fullScan", "scan"] as const) {
+      const { table, fake } = await filled(10, 10);
+      const run = async () => {
+        const scan = kind === "scan"
+          ? table.scan("h1", { batchSize: 2 })
+          : table.fullScan({ batchSize: 2 });
+        for await (const _ of scan) if (fake.tables.length === 1) recreate(fake);
+      };
+      const error = await run().catch((e: unknown) => e);
+      assert.ok(error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED, kind);
+      assert.equal((await keys(table.scan("h1"))).length, 10, "a new scan reads the new table");
+    }
+  },
+);
 
-Deno.test("multiDelRange leaves a table alone that was created while it ran", async () => {
+virtualTest("multiDelRange leaves a table alone that was created while it ran", async () => {
   for (const isLost of [false, true]) {
     const { table, fake } = await filled(1, 150);
     fake.fault = ({ name }) => {
@@ -187,7 +194,7 @@ function split({ tables }: FakeCluster): void {
   }
 }
 
-Deno.test("multiDelRange goes on where its hash key is after a split", async () => {
+virtualTest("multiDelRange goes on where its hash key is after a split", async () => {
   for (let chunk = 1; chunk <= 3; chunk++) {
     const { table, fake } = await filled(8, 250);
     for (let i = 0; i < 8; i++) {
@@ -203,25 +210,28 @@ Deno.test("multiDelRange goes on where its hash key is after a split", async () 
   }
 });
 
-Deno.test("Scan of the table reads both halves of a partition that became two from where it was", async () => {
-  for (let batch = 1; batch <= 6; batch++) {
-    const { table, fake } = await filled(60, 2);
-    let [batches, isKnown] = [0, true];
-    fake.fault = ({ name }) => {
-      if (name === "query_config") isKnown = true;
-      if (name === "scan" && ++batches === batch) {
-        split(fake);
-        isKnown = false;
-        return { before: Err.CONNECTION_LOST };
-      }
-      return isKnown ? undefined : { before: Err.PARENT_PARTITION_MISUSED };
-    };
-    const seen = await keys(table.fullScan({ batchSize: 4 }));
-    assert.deepEqual([seen.length, new Set(seen).size], [120, 120]);
-  }
-});
+virtualTest(
+  "Scan of the table reads both halves of a partition that became two from where it was",
+  async () => {
+    for (let batch = 1; batch <= 6; batch++) {
+      const { table, fake } = await filled(60, 2);
+      let [batches, isKnown] = [0, true];
+      fake.fault = ({ name }) => {
+        if (name === "query_config") isKnown = true;
+        if (name === "scan" && ++batches === batch) {
+          split(fake);
+          isKnown = false;
+          return { before: Err.CONNECTION_LOST };
+        }
+        return isKnown ? undefined : { before: Err.PARENT_PARTITION_MISUSED };
+      };
+      const seen = await keys(table.fullScan({ batchSize: 4 }));
+      assert.deepEqual([seen.length, new Set(seen).size], [120, 120]);
+    }
+  },
+);
 
-Deno.test("batchSet writes again what a split has left open", async () => {
+virtualTest("batchSet writes again what a split has left open", async () => {
   for (const code of [Err.PARENT_PARTITION_MISUSED, Err.CONNECTION_LOST]) {
     const { table, fake } = await filled(1, 1);
     let state: "whole" | "split" | "known" = "whole";
@@ -241,7 +251,7 @@ Deno.test("batchSet writes again what a split has left open", async () => {
   }
 });
 
-Deno.test("hashScanPart narrows a prefix filter to a range of raw keys", () => {
+virtualTest("hashScanPart narrows a prefix filter to a range of raw keys", () => {
   const hash = utf8("h");
   const part = hashScanPart(hash, { filter: { type: "prefix", pattern: "ab" }, start: "aa" });
   assert.deepEqual(part.startKey, encodeKey(hash, utf8("ab")));
@@ -263,38 +273,45 @@ Deno.test("hashScanPart narrows a prefix filter to a range of raw keys", () => {
   );
 });
 
-Deno.test("Scan of the table refuses numbers that cannot be, instead of waiting or finding nothing", async () => {
-  const { table, fake } = await filled(3, 3);
-  const refused = (error: unknown) =>
-    error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
-  for (const parallel of [NaN, Infinity, 0, -1, 1.5]) {
-    assert.throws(() => table.fullScan({ parallel }), refused, `parallel ${parallel}`);
-  }
-  for (const index of [NaN, -1, 0.5]) {
-    assert.throws(() => table.fullScan({ partitions: [0, index] }), refused, `partition ${index}`);
-  }
-  for (const batchSize of [NaN, 0, -1, 0.5]) {
-    assert.throws(() => table.scan("h0", { batchSize }), refused, `batchSize ${batchSize}`);
-    assert.throws(() => table.fullScan({ batchSize }), refused, `batchSize ${batchSize}`);
-  }
-  for (const most of [NaN, -1, 0.5]) {
-    await assert.rejects(table.multiGet("h0", { countMax: most }), refused, `countMax ${most}`);
-    await assert.rejects(table.multiGet("h0", { bytesMax: most }), refused, `bytesMax ${most}`);
-  }
-  assert.deepEqual(fake.calls, []);
-  await assert.rejects(keys(table.fullScan({ partitions: [1, 9] })), refused);
-  await assert.rejects(table.fullScan({ partitions: [5] }).count(), refused);
-  assert.equal((await keys(table.fullScan({ parallel: 2 ** 40 }))).length, 9);
-  const indicesOf = (...partitions: number[]) =>
-    fullScanParts(4, { partitions }).map(({ index }) => index);
-  assert.deepEqual(indicesOf(3, 1), [3, 1]);
-  assert.deepEqual(indicesOf(3, 1, 3), [3, 1], "no row comes twice");
-});
+virtualTest(
+  "Scan of the table refuses numbers that cannot be, instead of waiting or finding nothing",
+  async () => {
+    const { table, fake } = await filled(3, 3);
+    const refused = (error: unknown) =>
+      error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
+    for (const parallel of [NaN, Infinity, 0, -1, 1.5]) {
+      assert.throws(() => table.fullScan({ parallel }), refused, `parallel ${parallel}`);
+    }
+    for (const index of [NaN, -1, 0.5]) {
+      assert.throws(
+        () => table.fullScan({ partitions: [0, index] }),
+        refused,
+        `partition ${index}`,
+      );
+    }
+    for (const batchSize of [NaN, 0, -1, 0.5]) {
+      assert.throws(() => table.scan("h0", { batchSize }), refused, `batchSize ${batchSize}`);
+      assert.throws(() => table.fullScan({ batchSize }), refused, `batchSize ${batchSize}`);
+    }
+    for (const most of [NaN, -1, 0.5]) {
+      await assert.rejects(table.multiGet("h0", { countMax: most }), refused, `countMax ${most}`);
+      await assert.rejects(table.multiGet("h0", { bytesMax: most }), refused, `bytesMax ${most}`);
+    }
+    assert.deepEqual(fake.calls, []);
+    await assert.rejects(keys(table.fullScan({ partitions: [1, 9] })), refused);
+    await assert.rejects(table.fullScan({ partitions: [5] }).count(), refused);
+    assert.equal((await keys(table.fullScan({ parallel: 2 ** 40 }))).length, 9);
+    const indicesOf = (...partitions: number[]) =>
+      fullScanParts(4, { partitions }).map(({ index }) => index);
+    assert.deepEqual(indicesOf(3, 1), [3, 1]);
+    assert.deepEqual(indicesOf(3, 1, 3), [3, 1], "no row comes twice");
+  },
+);
 
 /** Lets everything run that needs no time: the fake answers in microtasks. */
 const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-Deno.test("Scan tells the loop of a read-ahead that failed while a row was used", async () => {
+virtualTest("Scan tells the loop of a read-ahead that failed while a row was used", async () => {
   const { table, fake } = await filled(1, 50);
   let rows = 0;
   const run = async () => {
@@ -310,7 +327,7 @@ Deno.test("Scan tells the loop of a read-ahead that failed while a row was used"
   assert.ok(rows >= 5 && rows < 50, `${rows} rows before the failure`);
 });
 
-Deno.test("Scan may be left after its cluster was closed", async () => {
+virtualTest("Scan may be left after its cluster was closed", async () => {
   const { table, fake, cluster } = await filled(1, 50);
   // The read-ahead is on its way until the cluster closes.
   const onTheirWay: (() => void)[] = [];
@@ -329,7 +346,7 @@ Deno.test("Scan may be left after its cluster was closed", async () => {
   assert.equal(onTheirWay.length, 1);
 });
 
-Deno.test("Scan stops counting everywhere when one partition fails", async () => {
+virtualTest("Scan stops counting everywhere when one partition fails", async () => {
   const { table, fake } = await filled(30, 10);
   fake.fault = ({ name, request }) =>
     name === "get_scanner" && request.partition === partitionId(1, 1)
@@ -345,34 +362,40 @@ Deno.test("Scan stops counting everywhere when one partition fails", async () =>
   assert.equal(openScans(fake), 0);
 });
 
-Deno.test("Scan of a table that refuses to be read for a while goes on where it was", async () => {
-  const { table, fake } = await filled(1, 50);
-  let calls = 0;
-  fake.fault = ({ name }) =>
-    name === "scan" && ++calls % 2 === 1 ? { before: Err.BUSY } : undefined;
-  assert.equal((await keys(table.scan("h0", { batchSize: 20 }))).length, 50);
-  // More refusals than a scan without a new row may open again.
-  assert.equal(await table.scan("h0", { batchSize: 5 }).count(), 50);
-  assert.equal(fake.calls.filter(({ name }) => name === "get_scanner").length, 2);
-  assert.equal(openScans(fake), 0);
-});
+virtualTest(
+  "Scan of a table that refuses to be read for a while goes on where it was",
+  async () => {
+    const { table, fake } = await filled(1, 50);
+    let calls = 0;
+    fake.fault = ({ name }) =>
+      name === "scan" && ++calls % 2 === 1 ? { before: Err.BUSY } : undefined;
+    assert.equal((await keys(table.scan("h0", { batchSize: 20 }))).length, 50);
+    // More refusals than a scan without a new row may open again.
+    assert.equal(await table.scan("h0", { batchSize: 5 }).count(), 50);
+    assert.equal(fake.calls.filter(({ name }) => name === "get_scanner").length, 2);
+    assert.equal(openScans(fake), 0);
+  },
+);
 
-Deno.test("Scan that is refused for longer than its patience fails and leaves nothing open", async () => {
-  let mono = 1000;
-  const { table, fake } = await filled(1, 50, { now: () => ({ mono, wall: 1e12 }) });
-  fake.fault = ({ name }) => {
-    if (name !== "scan") return undefined;
-    mono += 10_000;
-    return { before: Err.BUSY };
-  };
-  const error = await keys(table.scan("h0", { batchSize: 5 })).catch((e: unknown) => e);
-  assert.ok(error instanceof StoreError && error.code === Err.BUSY);
-  assert.equal(fake.calls.filter(({ name }) => name === "scan").length, 3);
-  await turn();
-  assert.equal(openScans(fake), 0);
-});
+virtualTest(
+  "Scan that is refused for longer than its patience fails and leaves nothing open",
+  async () => {
+    let mono = 1000;
+    const { table, fake } = await filled(1, 50, { now: () => ({ mono, wall: 1e12 }) });
+    fake.fault = ({ name }) => {
+      if (name !== "scan") return undefined;
+      mono += 10_000;
+      return { before: Err.BUSY };
+    };
+    const error = await keys(table.scan("h0", { batchSize: 5 })).catch((e: unknown) => e);
+    assert.ok(error instanceof StoreError && error.code === Err.BUSY);
+    assert.equal(fake.calls.filter(({ name }) => name === "scan").length, 3);
+    await turn();
+    assert.equal(openScans(fake), 0);
+  },
+);
 
-Deno.test("Scan gives its context back before it opens another one", async () => {
+virtualTest("Scan gives its context back before it opens another one", async () => {
   const { table, fake } = await filled(1, 50);
   fake.fault = ({ name }) => name === "scan" ? { before: Err.INVALID_STATE } : undefined;
   assert.equal((await keys(table.scan("h0", { batchSize: 20 }))).length, 50);
@@ -380,7 +403,7 @@ Deno.test("Scan gives its context back before it opens another one", async () =>
   assert.equal(openScans(fake), 0);
 });
 
-Deno.test("A scan whose table is renamed while it opens continues in that table", async () => {
+virtualTest("A scan whose table is renamed while it opens continues in that table", async () => {
   const { table, fake } = await filled(1, 3);
   const start = fake.start.bind(fake);
   const opened = Promise.withResolvers<() => void>();

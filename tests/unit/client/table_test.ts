@@ -7,6 +7,7 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
 function open(options: { timeoutMs?: number; exactlyOnce?: boolean } = {}) {
   const fake = new FakeCluster();
@@ -23,7 +24,7 @@ async function failure(promise: Promise<unknown>): Promise<StoreError> {
 
 const text = (bytes: Uint8Array | undefined) => bytes === undefined ? undefined : fromUtf8(bytes);
 
-Deno.test("Table stores, reads and removes one row", async () => {
+virtualTest("Table stores, reads and removes one row", async () => {
   const { table, fake } = open();
   assert.equal(await table.get("h", "s"), undefined);
   assert.equal(await table.ttl("h", "s"), undefined);
@@ -42,7 +43,7 @@ Deno.test("Table stores, reads and removes one row", async () => {
   assert.equal(names.filter((n) => n === "open_session").length, 1);
 });
 
-Deno.test("Table works on several rows of a hash key", async () => {
+virtualTest("Table works on several rows of a hash key", async () => {
   const { table } = open();
   const rows = ["a", "b", "c", "d"].map((k) => ({ sortKey: k, value: k.toUpperCase() }));
   await table.multiSet("h", rows);
@@ -60,7 +61,7 @@ Deno.test("Table works on several rows of a hash key", async () => {
   assert.deepEqual((await table.multiGetSortKeys("h")).sortKeys.map(text), ["d"]);
 });
 
-Deno.test("Table increments and compares", async () => {
+virtualTest("Table increments and compares", async () => {
   const { table } = open();
   assert.equal(await table.incr("h", "n"), 1n);
   assert.equal(await table.incr("h", "n", 41), 42n);
@@ -88,35 +89,38 @@ Deno.test("Table increments and compares", async () => {
   assert.equal(text(await table.get("h", "y")), "2");
 });
 
-Deno.test("Table refuses arguments that break a rule without sending them, by a rejection", async () => {
-  const { table, fake } = open();
-  const refused = (code: number, started: Promise<unknown>) =>
-    assert.rejects(started, (e) => e instanceof StoreError && e.code === code);
-  const check = { sortKey: "s", type: "exist" } as const;
-  // deno-lint-ignore no-explicit-any
-  const wrong = 5 as any;
-  await refused(Err.INVALID_ARGUMENT, table.set("h", "s", "v", { ttl: -1 }));
-  await refused(Err.INVALID_ARGUMENT, table.set("h", "s", "v", { ttl: 1.5 }));
-  await refused(Err.INVALID_ARGUMENT, table.set("h", "s", wrong));
-  await refused(Err.INVALID_DATA, table.get(new Uint8Array(65535), "s"));
-  await refused(Err.INVALID_ARGUMENT, table.ttl("h", wrong));
-  await refused(Err.INVALID_ARGUMENT, table.exist("h", wrong));
-  await refused(Err.INVALID_ARGUMENT, table.del("h", wrong));
-  await refused(Err.INVALID_ARGUMENT, table.incr("h", "s", 2n ** 63n));
-  await refused(Err.INVALID_ARGUMENT, table.multiSet("h", []));
-  await refused(Err.INVALID_ARGUMENT, table.multiDel("h", []));
-  await refused(Err.INVALID_ARGUMENT, table.multiDelRange(""));
-  await refused(Err.INVALID_ARGUMENT, table.multiGet("", ["a"]));
-  await refused(Err.INVALID_ARGUMENT, table.multiGetSortKeys(""));
-  await refused(Err.INVALID_ARGUMENT, table.sortKeyCount(""));
-  await refused(Err.INVALID_ARGUMENT, table.checkAndSet("h", check, { value: wrong }));
-  await refused(Err.INVALID_ARGUMENT, table.checkAndMutate("h", check, []));
-  await refused(Err.INVALID_ARGUMENT, table.compareExchange("h", "s", "a", wrong));
-  await refused(Err.INVALID_ARGUMENT, table.batchGet([{ hashKey: "h", sortKey: wrong }]));
-  assert.equal(fake.calls.length, 0);
-});
+virtualTest(
+  "Table refuses arguments that break a rule without sending them, by a rejection",
+  async () => {
+    const { table, fake } = open();
+    const refused = (code: number, started: Promise<unknown>) =>
+      assert.rejects(started, (e) => e instanceof StoreError && e.code === code);
+    const check = { sortKey: "s", type: "exist" } as const;
+    // deno-lint-ignore no-explicit-any
+    const wrong = 5 as any;
+    await refused(Err.INVALID_ARGUMENT, table.set("h", "s", "v", { ttl: -1 }));
+    await refused(Err.INVALID_ARGUMENT, table.set("h", "s", "v", { ttl: 1.5 }));
+    await refused(Err.INVALID_ARGUMENT, table.set("h", "s", wrong));
+    await refused(Err.INVALID_DATA, table.get(new Uint8Array(65535), "s"));
+    await refused(Err.INVALID_ARGUMENT, table.ttl("h", wrong));
+    await refused(Err.INVALID_ARGUMENT, table.exist("h", wrong));
+    await refused(Err.INVALID_ARGUMENT, table.del("h", wrong));
+    await refused(Err.INVALID_ARGUMENT, table.incr("h", "s", 2n ** 63n));
+    await refused(Err.INVALID_ARGUMENT, table.multiSet("h", []));
+    await refused(Err.INVALID_ARGUMENT, table.multiDel("h", []));
+    await refused(Err.INVALID_ARGUMENT, table.multiDelRange(""));
+    await refused(Err.INVALID_ARGUMENT, table.multiGet("", ["a"]));
+    await refused(Err.INVALID_ARGUMENT, table.multiGetSortKeys(""));
+    await refused(Err.INVALID_ARGUMENT, table.sortKeyCount(""));
+    await refused(Err.INVALID_ARGUMENT, table.checkAndSet("h", check, { value: wrong }));
+    await refused(Err.INVALID_ARGUMENT, table.checkAndMutate("h", check, []));
+    await refused(Err.INVALID_ARGUMENT, table.compareExchange("h", "s", "a", wrong));
+    await refused(Err.INVALID_ARGUMENT, table.batchGet([{ hashKey: "h", sortKey: wrong }]));
+    assert.equal(fake.calls.length, 0);
+  },
+);
 
-Deno.test("Table applies a write once although its answer was lost twice", async () => {
+virtualTest("Table applies a write once although its answer was lost twice", async () => {
   const { table, fake } = open();
   await table.incr("h", "n");
   let losses = 2;
@@ -128,7 +132,7 @@ Deno.test("Table applies a write once although its answer was lost twice", async
   assert.deepEqual(sent.map((sequence) => sequence - sent[0]!), [0, 1, 1, 1, 2]);
 });
 
-Deno.test("Table without exactly-once reports a lost answer as unknown", async () => {
+virtualTest("Table without exactly-once reports a lost answer as unknown", async () => {
   const { table, fake } = open({ exactlyOnce: false });
   fake.fault = ({ name }) => name === "put" ? { after: Err.CONNECTION_LOST } : undefined;
   const error = await failure(table.set("h", "s", "v"));
@@ -138,25 +142,28 @@ Deno.test("Table without exactly-once reports a lost answer as unknown", async (
   assert.equal(fake.calls.filter((c) => c.name === "open_session").length, 0);
 });
 
-Deno.test("Table opens a new session when the old one is forgotten, unless the fate is unknown", async () => {
-  const { table, fake } = open();
-  await table.incr("h", "n");
-  for (const p of fake.tables[0]!.partitions) p.sessions.clear();
-  assert.equal(await table.incr("h", "n"), 2n);
-  let isLost = true;
-  fake.fault = ({ name }) => {
-    if (name !== "incr" || !isLost) return undefined;
-    isLost = false;
-    queueMicrotask(() => fake.tables[0]!.partitions.forEach((p) => p.sessions.clear()));
-    return { after: Err.TIMEOUT };
-  };
-  const error = await failure(table.incr("h", "n"));
-  assert.equal(error.code, Err.SESSION_EXPIRED);
-  assert.equal(error.outcome, "unknown");
-  assert.equal(await table.incr("h", "n"), 4n);
-});
+virtualTest(
+  "Table opens a new session when the old one is forgotten, unless the fate is unknown",
+  async () => {
+    const { table, fake } = open();
+    await table.incr("h", "n");
+    for (const p of fake.tables[0]!.partitions) p.sessions.clear();
+    assert.equal(await table.incr("h", "n"), 2n);
+    let isLost = true;
+    fake.fault = ({ name }) => {
+      if (name !== "incr" || !isLost) return undefined;
+      isLost = false;
+      queueMicrotask(() => fake.tables[0]!.partitions.forEach((p) => p.sessions.clear()));
+      return { after: Err.TIMEOUT };
+    };
+    const error = await failure(table.incr("h", "n"));
+    assert.equal(error.code, Err.SESSION_EXPIRED);
+    assert.equal(error.outcome, "unknown");
+    assert.equal(await table.incr("h", "n"), 4n);
+  },
+);
 
-Deno.test("Table tells the partition which results it may forget", async () => {
+virtualTest("Table tells the partition which results it may forget", async () => {
   const { table, fake } = open();
   await Promise.all([1, 2, 3, 4, 5].map(() => table.incr("h", "n")));
   await table.incr("h", "n");
@@ -165,7 +172,7 @@ Deno.test("Table tells the partition which results it may forget", async () => {
   assert.deepEqual([last.sequence - first, last.answeredBelow - first], [5, 5]);
 });
 
-Deno.test("Table follows a moved primary", async () => {
+virtualTest("Table follows a moved primary", async () => {
   const { table, fake } = open();
   await table.set("h", "s", "v");
   for (const p of fake.tables[0]!.partitions) {
@@ -178,7 +185,7 @@ Deno.test("Table follows a moved primary", async () => {
   assert.equal(fake.calls.at(-1)!.address, "n2:1");
 });
 
-Deno.test("Table waits for a primary until the deadline", async () => {
+virtualTest("Table waits for a primary until the deadline", async () => {
   const { table, fake } = open({ timeoutMs: 150 });
   for (const p of fake.tables[0]!.partitions) p.primary = "";
   const error = await failure(table.set("h", "s", "v"));
@@ -192,7 +199,7 @@ Deno.test("Table waits for a primary until the deadline", async () => {
   assert.equal(await waiting, undefined);
 });
 
-Deno.test("Table follows a re-created table and refuses a missing one", async () => {
+virtualTest("Table follows a re-created table and refuses a missing one", async () => {
   const { table, fake } = open();
   await table.set("h", "s", "v");
   fake.tables[0]!.status = "dropped";
@@ -206,7 +213,7 @@ Deno.test("Table follows a re-created table and refuses a missing one", async ()
   assert.equal(text(await table.get("h", "s")), "v2");
 });
 
-Deno.test("Table shares one route query among all that wait", async () => {
+virtualTest("Table shares one route query among all that wait", async () => {
   const { table, fake } = open();
   await Promise.all(Array.from({ length: 50 }, (_, i) => table.set(`h${i}`, "s", "v")));
   const names = fake.takeNames();
@@ -219,7 +226,7 @@ Deno.test("Table shares one route query among all that wait", async () => {
   assert.equal(fake.takeNames().length, 4);
 });
 
-Deno.test("Table multiGet goes on where a server stopped without a row", async () => {
+virtualTest("Table multiGet goes on where a server stopped without a row", async () => {
   for (const reverse of [false, true]) {
     const { table, fake } = open();
     await table.multiSet("h", [..."abcdef"].map((sortKey) => ({ sortKey, value: "v" })));
@@ -235,48 +242,54 @@ Deno.test("Table multiGet goes on where a server stopped without a row", async (
   }
 });
 
-Deno.test("Table multiGet that finds no row in time fails instead of looking finished", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t", 1);
-  let mono = 1000;
-  const cluster = new Cluster(fake, { meta: ["m1:1"] }, { now: () => ({ mono, wall: 1e12 }) });
-  fake.fault = ({ name }) => {
-    if (name !== "multi_get") return undefined;
-    mono += 400;
-    return { answer: { rows: new RowBlock(), complete: false, stoppedAt: utf8("s") } };
-  };
-  const error = await failure(cluster.table("t").multiGet("h", {}, { timeoutMs: 1000 }));
-  assert.equal(error.code, Err.TIMEOUT);
-  assert.deepEqual(
-    fake.calls.filter(({ name }) => name === "multi_get").map(({ timeoutMs }) => timeoutMs),
-    [1000, 600, 200],
-  );
-});
+virtualTest(
+  "Table multiGet that finds no row in time fails instead of looking finished",
+  async () => {
+    const fake = new FakeCluster();
+    fake.addTable("t", 1);
+    let mono = 1000;
+    const cluster = new Cluster(fake, { meta: ["m1:1"] }, { now: () => ({ mono, wall: 1e12 }) });
+    fake.fault = ({ name }) => {
+      if (name !== "multi_get") return undefined;
+      mono += 400;
+      return { answer: { rows: new RowBlock(), complete: false, stoppedAt: utf8("s") } };
+    };
+    const error = await failure(cluster.table("t").multiGet("h", {}, { timeoutMs: 1000 }));
+    assert.equal(error.code, Err.TIMEOUT);
+    assert.deepEqual(
+      fake.calls.filter(({ name }) => name === "multi_get").map(({ timeoutMs }) => timeoutMs),
+      [1000, 600, 200],
+    );
+  },
+);
 
-Deno.test("Table batchSet stores rows of many hash keys with few requests, each with its own end", async () => {
-  const { table, fake } = open();
-  const rows = Array.from({ length: 3000 }, (_, i) => {
-    const expireTs = i % 3 === 0 ? 0 : EXPIRE_TS_MAX - i;
-    return { hashKey: `h${i % 1000}`, sortKey: `s${i % 3}`, value: `v${i}`, expireTs };
-  });
-  await table.batchSet([...rows, { hashKey: "h0", sortKey: "s0", value: "newest" }]);
-  const names = fake.takeNames().filter((name) => name === "batch_put");
-  assert.equal(names.length, 4);
-  const found = new Map<string, string>();
-  for await (const row of table.fullScan({ returnExpireTs: true })) {
-    found.set(`${text(row.hashKey)} ${text(row.sortKey)}`, `${text(row.value)} ${row.expireTs}`);
-  }
-  const expected = new Map(
-    rows.map((r) => [`${r.hashKey} ${r.sortKey}`, `${r.value} ${r.expireTs}`]),
-  );
-  expected.set("h0 s0", "newest 0");
-  assert.deepEqual(new Map([...found].sort()), new Map([...expected].sort()));
-  const large = { hashKey: "h", sortKey: "s", value: new Uint8Array(2 ** 20) };
-  assert.equal((await failure(table.batchSet([large]))).code, Err.INVALID_DATA);
-  assert.equal((await failure(table.batchSet([]))).code, Err.INVALID_ARGUMENT);
-});
+virtualTest(
+  "Table batchSet stores rows of many hash keys with few requests, each with its own end",
+  async () => {
+    const { table, fake } = open();
+    const rows = Array.from({ length: 3000 }, (_, i) => {
+      const expireTs = i % 3 === 0 ? 0 : EXPIRE_TS_MAX - i;
+      return { hashKey: `h${i % 1000}`, sortKey: `s${i % 3}`, value: `v${i}`, expireTs };
+    });
+    await table.batchSet([...rows, { hashKey: "h0", sortKey: "s0", value: "newest" }]);
+    const names = fake.takeNames().filter((name) => name === "batch_put");
+    assert.equal(names.length, 4);
+    const found = new Map<string, string>();
+    for await (const row of table.fullScan({ returnExpireTs: true })) {
+      found.set(`${text(row.hashKey)} ${text(row.sortKey)}`, `${text(row.value)} ${row.expireTs}`);
+    }
+    const expected = new Map(
+      rows.map((r) => [`${r.hashKey} ${r.sortKey}`, `${r.value} ${r.expireTs}`]),
+    );
+    expected.set("h0 s0", "newest 0");
+    assert.deepEqual(new Map([...found].sort()), new Map([...expected].sort()));
+    const large = { hashKey: "h", sortKey: "s", value: new Uint8Array(2 ** 20) };
+    assert.equal((await failure(table.batchSet([large]))).code, Err.INVALID_DATA);
+    assert.equal((await failure(table.batchSet([]))).code, Err.INVALID_ARGUMENT);
+  },
+);
 
-Deno.test("Table batchGet asks again for what a limit cut off", async () => {
+virtualTest("Table batchGet asks again for what a limit cut off", async () => {
   const { table, fake } = open();
   const keys = [...Array(40).keys()].map((i) => ({ hashKey: `h${i}`, sortKey: "s" }));
   for (const k of keys) await table.set(k.hashKey, k.sortKey, k.hashKey);
@@ -285,22 +298,25 @@ Deno.test("Table batchGet asks again for what a limit cut off", async () => {
   assert.deepEqual(rows.map((r) => text(r.value)).sort(), keys.map((k) => k.hashKey).sort());
 });
 
-Deno.test("Table batchGet has a row as often as its key was given, wherever an answer is cut", async () => {
-  for (const scanBatch of [1, 2, 3, 4, 1000]) {
-    const fake = new FakeCluster();
-    fake.addTable("t", 1);
-    const table = new Cluster(fake, { meta: ["m1:1"] }).table("t");
-    for (const sortKey of ["a", "b", "c"]) await table.set("h", sortKey, sortKey);
-    fake.scanBatch = scanBatch;
-    for (const asked of ["aba", "aab", "abcabc", "axbxa", "ccc"]) {
-      const rows = await table.batchGet([...asked].map((sortKey) => ({ hashKey: "h", sortKey })));
-      const found = rows.map((row) => text(row.value)).join("");
-      assert.equal(found, asked.replaceAll("x", ""), `${asked}, ${scanBatch} rows at a time`);
+virtualTest(
+  "Table batchGet has a row as often as its key was given, wherever an answer is cut",
+  async () => {
+    for (const scanBatch of [1, 2, 3, 4, 1000]) {
+      const fake = new FakeCluster();
+      fake.addTable("t", 1);
+      const table = new Cluster(fake, { meta: ["m1:1"] }).table("t");
+      for (const sortKey of ["a", "b", "c"]) await table.set("h", sortKey, sortKey);
+      fake.scanBatch = scanBatch;
+      for (const asked of ["aba", "aab", "abcabc", "axbxa", "ccc"]) {
+        const rows = await table.batchGet([...asked].map((sortKey) => ({ hashKey: "h", sortKey })));
+        const found = rows.map((row) => text(row.value)).join("");
+        assert.equal(found, asked.replaceAll("x", ""), `${asked}, ${scanBatch} rows at a time`);
+      }
     }
-  }
-});
+  },
+);
 
-Deno.test("Cluster finds the meta leader from a standby and after a change", async () => {
+virtualTest("Cluster finds the meta leader from a standby and after a change", async () => {
   const { fake } = open();
   fake.leader = "m2:1";
   const cluster = new Cluster(fake, { meta: ["m1:1"] });
@@ -311,7 +327,7 @@ Deno.test("Cluster finds the meta leader from a standby and after a change", asy
   assert.equal(cluster.admin.leader, "m1:1");
 });
 
-Deno.test("Cluster admin does not repeat a change whose fate is unknown", async () => {
+virtualTest("Cluster admin does not repeat a change whose fate is unknown", async () => {
   const { fake, cluster } = open();
   fake.fault = ({ name }) => name === "rename_table" ? { after: Err.TIMEOUT } : undefined;
   const error = await failure(cluster.admin.renameTable("t", "u"));
@@ -319,7 +335,7 @@ Deno.test("Cluster admin does not repeat a change whose fate is unknown", async 
   assert.equal(fake.calls.filter((c) => c.name === "rename_table").length, 1);
 });
 
-Deno.test("Cluster admin does not ask again what a meta leader has refused", async () => {
+virtualTest("Cluster admin does not ask again what a meta leader has refused", async () => {
   const { fake, cluster } = open();
   for (const code of [Err.OBJECT_NOT_FOUND, Err.INVALID_STATE]) {
     fake.calls.length = 0;
@@ -331,7 +347,7 @@ Deno.test("Cluster admin does not ask again what a meta leader has refused", asy
   }
 });
 
-Deno.test("Cluster admin creates a table and reports progress", async () => {
+virtualTest("Cluster admin creates a table and reports progress", async () => {
   const { fake, cluster } = open();
   const seen: string[] = [];
   fake.fault = ({ name }) => {
@@ -351,7 +367,7 @@ Deno.test("Cluster admin creates a table and reports progress", async () => {
   assert.equal(again.code, Err.APP_EXIST);
 });
 
-Deno.test("Cluster close ends what waits and says whether it may have been done", async () => {
+virtualTest("Cluster close ends what waits and says whether it may have been done", async () => {
   const { fake, cluster, table } = open();
   await table.set("h", "s", "v");
   fake.fault = ({ name }) => name === "put" ? { after: Err.TIMEOUT } : { before: Err.BUSY };
@@ -364,7 +380,7 @@ Deno.test("Cluster close ends what waits and says whether it may have been done"
   assert.equal((await failure(table.get("h", "s"))).code, Err.CLOSED);
 });
 
-Deno.test("Cluster does not depend on its log: operations end although it throws", async () => {
+virtualTest("Cluster does not depend on its log: operations end although it throws", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 4);
   let lines = 0;

@@ -5,8 +5,9 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import { toRawRow } from "../../../src/client/batch_set.ts";
 import { EXPIRE_TS_MAX, secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { virtualTest } from "../../support/virtual_time.ts";
 
-Deno.test("A row with a TTL lives at least so long, and less than a second longer", async () => {
+virtualTest("A row with a TTL lives at least so long, and less than a second longer", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 1);
   const second = 1_800_000_000_000;
@@ -33,23 +34,28 @@ Deno.test("A row with a TTL lives at least so long, and less than a second longe
   await cluster.close();
 });
 
-Deno.test("A row that lives for ever can say so, whatever the table gives to others", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t", 1);
-  const cluster = new Cluster(fake, { meta: ["m1:1"] });
-  for (const [ttl, expireTs] of [[0, 0], [Infinity, EXPIRE_TS_MAX]] as const) {
-    await cluster.table("t").set("h", "s", "v", { ttl });
-    assert.equal(fake.calls.at(-1)!.request.expireTs, expireTs);
-  }
-  await cluster.close();
-  // As a scan reported it: 0 is a row without an end, and a restored table may give ends.
-  for (const [end, expireTs] of [[{}, 0], [{ expireTs: 7 }, 7], [{ expireTs: 0 }, EXPIRE_TS_MAX]]) {
-    const row = { hashKey: "h", sortKey: "s", value: "v", ...end as { expireTs?: number } };
-    assert.equal(toRawRow(row, Date.now()).expireTs, expireTs);
-  }
-});
+virtualTest(
+  "A row that lives for ever can say so, whatever the table gives to others",
+  async () => {
+    const fake = new FakeCluster();
+    fake.addTable("t", 1);
+    const cluster = new Cluster(fake, { meta: ["m1:1"] });
+    for (const [ttl, expireTs] of [[0, 0], [Infinity, EXPIRE_TS_MAX]] as const) {
+      await cluster.table("t").set("h", "s", "v", { ttl });
+      assert.equal(fake.calls.at(-1)!.request.expireTs, expireTs);
+    }
+    await cluster.close();
+    // As a scan reported it: 0 is a row without an end, and a restored table may give ends.
+    for (
+      const [end, expireTs] of [[{}, 0], [{ expireTs: 7 }, 7], [{ expireTs: 0 }, EXPIRE_TS_MAX]]
+    ) {
+      const row = { hashKey: "h", sortKey: "s", value: "v", ...end as { expireTs?: number } };
+      assert.equal(toRawRow(row, Date.now()).expireTs, expireTs);
+    }
+  },
+);
 
-Deno.test("ttl of a living row is never 0, which would mean for ever in a write", async () => {
+virtualTest("ttl of a living row is never 0, which would mean for ever in a write", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 1);
   const cluster = new Cluster(fake, { meta: ["m1:1"] });

@@ -7,6 +7,7 @@ import { createServer, type Socket } from "node:net";
 import { ZkConnection } from "../../../src/coordination/zookeeper_connection.ts";
 import { ZkMembers } from "../../../src/coordination/zookeeper_members.ts";
 import { waitFor } from "../../support/wait.ts";
+import { replace } from "../../sim/ambient.ts";
 
 /** A handshake response that grants session 1 for 3 s. */
 const GRANTED = Buffer.alloc(40);
@@ -65,20 +66,39 @@ Deno.test("ZkMembers tries every address of a name before it repeats one, and fo
   assert.deepEqual(await take(3), ["d", round[0], "d"]);
 });
 
+/** Records the connection's timers. Attempts time out only when the test calls `expire`, and pauses pass at once. */
+function controlledTimers() {
+  const [timeouts, pauses] = [[], []];
+  const real = setTimeout;
+  let onTimeout;
+  const restore = replace(globalThis, "setTimeout", (run, ms) => {
+    if (!new Error().stack.includes("zookeeper_connection.ts")) return real(run, ms);
+    if (ms < 500) return pauses.push(ms), real(run, 0);
+    timeouts.push(ms);
+    onTimeout = run;
+  });
+  return { timeouts, pauses, expire: () => onTimeout(), [Symbol.dispose]: restore };
+}
+
 Deno.test("ZkConnection reports an attempt that times out, and gives a slow server longer afterwards", async () => {
-  let attempts = 0;
+  using timers = controlledTimers();
+  const allowed = [];
   await using client = await connectTo((socket) => {
-    if (attempts++ > 0) setTimeout(() => socket.write(GRANTED), 700);
+    if (allowed.push(timers.timeouts.at(-1)) === 1) timers.expire();
+    else socket.write(GRANTED);
   });
   await waitFor("the connection", () => client.connectedAt.length > 0);
   assert.match(client.failures[0]!, new RegExp(`^127.0.0.1:${client.port}: .* 500 ms`));
+  assert.deepEqual(allowed, [500, 1000]);
 });
 
 Deno.test("ZkConnection keeps its short timeout for a server that hangs after refusing connections", async () => {
+  using timers = controlledTimers();
   let attempts = 0;
   await using client = await connectTo((socket) => {
     if (++attempts <= 2) socket.destroy();
-    else if (attempts > 3) socket.write(GRANTED);
+    else if (attempts === 3) timers.expire();
+    else socket.write(GRANTED);
   });
   await waitFor("the connection", () => client.connectedAt.length > 0);
   assert.match(client.failures[2]!, / 500 ms/);
@@ -102,7 +122,9 @@ Deno.test("ZkConnection reports a server that speaks another protocol", async ()
 });
 
 Deno.test("ZkConnection backs off from a server that drops every connection after the handshake", async () => {
+  using timers = controlledTimers();
   await using client = await connectTo((socket) => socket.end(GRANTED));
   await waitFor("four connections", () => client.connectedAt.length >= 4);
-  assert.ok(client.connectedAt[3]! - client.connectedAt[0]! >= 150);
+  const [first, , third] = timers.pauses.filter((ms) => ms > 0);
+  assert.ok(third >= 2 * first, String(timers.pauses));
 });

@@ -72,7 +72,7 @@ for (const kind of ["TCP", "TLS", "Deno's own TCP"]) {
     // Before anybody has opened it.
     const first = await flood(peer, (from) => numbered(from, 65536));
     let arrived = 0;
-    const wire = wires[0]!;
+    const wire = await waitFor("the connection", () => wires[0]);
     wire.open({
       onData: (chunk) => {
         const expected = numbered(arrived, chunk.length);

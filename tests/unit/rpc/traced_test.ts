@@ -8,7 +8,7 @@ import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { encode } from "../../../src/schema/codec/codec.ts";
 import { str, struct, u16 } from "../../../src/schema/codec/field.ts";
 import { TRACE_BYTES } from "../../../src/observe/trace/trace_context.ts";
-import { CLIENT, Echo, optionsOf, SERVER } from "./fixture.ts";
+import { CLIENT, Echo, ManualTimers, optionsOf, SERVER } from "./fixture.ts";
 
 const CONTEXT = new Uint8Array(TRACE_BYTES).map((_, i) => i + 1);
 const BODY = { body: new Uint8Array([7, 8, 9]) };
@@ -59,12 +59,14 @@ Deno.test("Other flags, traces of what is no request, and traces cut short are r
 });
 
 Deno.test("The handler sees the trace, and the caller when it left and how long it was served", async () => {
-  const server = new TcpRpcServer(optionsOf(SERVER));
+  const timers = new ManualTimers();
+  const server = new TcpRpcServer(optionsOf(SERVER, {}, timers));
   const client = new TcpRpcClient(optionsOf(CLIENT));
   const seen: (Uint8Array | undefined)[] = [];
   server.handle(Echo, (request, call) => {
     seen.push(call.trace?.slice());
-    setTimeout(() => call.reply(request), 20);
+    timers.advance(20);
+    call.reply(request);
   });
   try {
     const address = await server.listen("127.0.0.1:0");
@@ -73,8 +75,7 @@ Deno.test("The handler sees the trace, and the caller when it left and how long 
     assert.deepEqual([await echo(client, address, trace), await echo(client, address)], [0, 0]);
     assert.deepEqual(seen, [CONTEXT, undefined]);
     assert(trace.sentAt >= before);
-    // A timer may be early by a part of a millisecond.
-    assert(trace.servedUs >= 19_000, `${trace.servedUs} us`);
+    assert.equal(trace.servedUs, 20_000);
   } finally {
     await client.close();
     await server.close(0);

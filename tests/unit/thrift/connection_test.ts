@@ -132,10 +132,14 @@ Deno.test("Thrift: silence is allowed where our own protocol is closed for it", 
     const [silent, half, ours] = [await dial(), await dial(), await Stranger.dial(to)];
     await half.send(utf8("TH"));
     await ours.write(new Uint8Array([0x50, 0x47, 0x53, 0x31]));
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    timers.advance(60_000);
-    assert.equal((await ours.readAll()).at(-1)?.kind, FrameKind.BYE);
-    assert.equal(await half.answer(), undefined, "Half a beginning is no silence");
+    let ends;
+    void Promise.all([ours.readAll(), half.answer()]).then((both) => ends = both);
+    const [frames, response] = await waitFor("both connections to be closed", () => {
+      timers.advance(60_000);
+      return ends;
+    });
+    assert.equal(frames.at(-1)?.kind, FrameKind.BYE);
+    assert.equal(response, undefined, "Half a beginning is no silence");
     await silent.send(get(1));
     assert.deepEqual(await silent.answer(), ["ERR_OK", GOT, 1]);
     ours.close();

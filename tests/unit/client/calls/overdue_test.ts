@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { Attempts } from "../../../../src/client/calls/attempts.ts";
 import { FakeCluster } from "../fake_cluster.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 /** A cluster whose first server can be silenced, and whose time moves by hand. */
 function open(options: { exactlyOnce?: boolean } = {}) {
@@ -25,7 +26,7 @@ function open(options: { exactlyOnce?: boolean } = {}) {
   return { fake, cluster, table: cluster.table("t"), partition: partitions[0]!, pass, silence };
 }
 
-Deno.test("A hanging write goes to the new primary and happens once", async () => {
+virtualTest("A hanging write goes to the new primary and happens once", async () => {
   const { fake, table, partition, pass, silence } = open();
   await table.incr("h", "n");
   silence();
@@ -43,7 +44,7 @@ Deno.test("A hanging write goes to the new primary and happens once", async () =
   await fake.close();
 });
 
-Deno.test("A hanging write that must not be repeated ends with an unknown outcome", async () => {
+virtualTest("A hanging write that must not be repeated ends with an unknown outcome", async () => {
   const { table, partition, pass, silence } = open({ exactlyOnce: false });
   await table.set("h", "s", "v");
   silence();
@@ -57,7 +58,7 @@ Deno.test("A hanging write that must not be repeated ends with an unknown outcom
   assert.deepEqual([error.code, error.outcome], [Err.OUTCOME_UNKNOWN, "unknown"]);
 });
 
-Deno.test("A hanging read of any replica goes to another one", async () => {
+virtualTest("A hanging read of any replica goes to another one", async () => {
   const { fake, table, pass } = open();
   await table.set("h", "s", "v");
   fake.fault = (call) => call.name === "get" && call.address !== "n1:1" ? { silent: true } : {};
@@ -67,7 +68,7 @@ Deno.test("A hanging read of any replica goes to another one", async () => {
   assert.equal(fromUtf8((await read)!), "v");
 });
 
-Deno.test("A slow read of any replica gets twice as long with every attempt", async () => {
+virtualTest("A slow read of any replica gets twice as long with every attempt", async () => {
   const { fake, table, pass } = open();
   await table.set("h", "s", "v");
   const answers: (() => void)[] = [];
@@ -85,7 +86,7 @@ Deno.test("A slow read of any replica gets twice as long with every attempt", as
   assert.equal(await count, 1);
 });
 
-Deno.test("A table does not flood meta while many attempts hang", async () => {
+virtualTest("A table does not flood meta while many attempts hang", async () => {
   const { fake, table, pass, silence } = open();
   await table.get("h", "s");
   silence();
@@ -98,7 +99,7 @@ Deno.test("A table does not flood meta while many attempts hang", async () => {
   void reads;
 });
 
-Deno.test("Attempts tells the overdue ones in their order", () => {
+virtualTest("Attempts tells the overdue ones in their order", () => {
   const attempts = new Attempts<{ sentAt: number; sentBefore: undefined; sentAfter: undefined }>();
   const all = [1, 2, 3, 4].map(() => ({ sentAt: 0, sentBefore: undefined, sentAfter: undefined }));
   for (const [i, attempt] of all.entries()) attempts.add(attempt, i);

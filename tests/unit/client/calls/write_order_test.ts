@@ -8,6 +8,7 @@ import { Prng } from "../../../../src/base/prng.ts";
 import { type OrderedWrite, WriteOrder } from "../../../../src/client/calls/write_order.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { FakeCluster } from "../fake_cluster.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 const SESSION = {};
 
@@ -27,35 +28,38 @@ function write(order: WriteOrder<OrderedWrite>, hashKey: string, sequence: numbe
   return one;
 }
 
-Deno.test("writes to one hash key follow each other, and wait while the one before is not out", () => {
-  const order = new WriteOrder<OrderedWrite>();
-  const [a, other, b, c] = [
-    ...[write(order, "h", 1), write(order, "x", 2), write(order, "h", 3), write(order, "h", 4)],
-  ];
-  assert.equal(order.mayLeave(c!), false);
-  assert.equal(order.mayLeave(b!), false);
-  assert.equal(order.mayLeave(other!), true);
-  assert.equal(order.mayLeave(a!), true);
-  assert.equal(order.left(a!), b);
-  assert.equal(order.sequenceBefore(b!), 1);
-  assert.equal(order.left(b!), c);
-  assert.equal(order.left(c!), undefined);
-  // The first is refused and goes again, alone; the second one came too early for it.
-  order.ended(a!);
-  order.ended(b!);
-  assert.equal(order.wasEarly(a!, Err.BUSY), false);
-  assert.equal(order.wasEarly(b!, Err.BUSY), true);
-  assert.equal(order.mayLeave(b!), false);
-  assert.equal(order.mayLeave(a!), true);
-  assert.equal(order.left(a!), undefined);
-  assert.equal(order.over(a!), b);
-  assert.equal(order.left(b!), undefined, "the third one is on its way");
-  assert.equal(order.sequenceBefore(b!), 0);
-  assert.equal(order.over(b!), undefined);
-  assert.equal(order.sequenceBefore(c!), 0);
-});
+virtualTest(
+  "writes to one hash key follow each other, and wait while the one before is not out",
+  () => {
+    const order = new WriteOrder<OrderedWrite>();
+    const [a, other, b, c] = [
+      ...[write(order, "h", 1), write(order, "x", 2), write(order, "h", 3), write(order, "h", 4)],
+    ];
+    assert.equal(order.mayLeave(c!), false);
+    assert.equal(order.mayLeave(b!), false);
+    assert.equal(order.mayLeave(other!), true);
+    assert.equal(order.mayLeave(a!), true);
+    assert.equal(order.left(a!), b);
+    assert.equal(order.sequenceBefore(b!), 1);
+    assert.equal(order.left(b!), c);
+    assert.equal(order.left(c!), undefined);
+    // The first is refused and goes again, alone; the second one came too early for it.
+    order.ended(a!);
+    order.ended(b!);
+    assert.equal(order.wasEarly(a!, Err.BUSY), false);
+    assert.equal(order.wasEarly(b!, Err.BUSY), true);
+    assert.equal(order.mayLeave(b!), false);
+    assert.equal(order.mayLeave(a!), true);
+    assert.equal(order.left(a!), undefined);
+    assert.equal(order.over(a!), b);
+    assert.equal(order.left(b!), undefined, "the third one is on its way");
+    assert.equal(order.sequenceBefore(b!), 0);
+    assert.equal(order.over(b!), undefined);
+    assert.equal(order.sequenceBefore(c!), 0);
+  },
+);
 
-Deno.test("a write of another session waits until the one before it is over", () => {
+virtualTest("a write of another session waits until the one before it is over", () => {
   const order = new WriteOrder<OrderedWrite>();
   const [first, second] = [write(order, "h", 1), write(order, "h", 2)];
   Object.assign(second, { session: undefined });
@@ -82,7 +86,7 @@ function open(fate: (name: string) => number | undefined, exactlyOnce = true) {
   return { fake, cluster, table: cluster.table("t") };
 }
 
-Deno.test("the last call wins, whatever was refused or lost on the way", async () => {
+virtualTest("the last call wins, whatever was refused or lost on the way", async () => {
   for (const exactlyOnce of [true, false]) {
     const chance = new Prng(7);
     const refusals = [Err.BUSY, Err.INVALID_STATE, Err.NOT_ENOUGH_MEMBER, Err.CONNECT_FAILED];
@@ -105,7 +109,7 @@ Deno.test("the last call wins, whatever was refused or lost on the way", async (
   }
 });
 
-Deno.test("nothing waits while nothing is refused, and other hash keys never do", async () => {
+virtualTest("nothing waits while nothing is refused, and other hash keys never do", async () => {
   let isOpen = true;
   const { fake, cluster, table } = open(() => isOpen ? undefined : Err.BUSY);
   await table.set("a", "s", "0");
@@ -129,7 +133,7 @@ Deno.test("nothing waits while nothing is refused, and other hash keys never do"
   await cluster.close();
 });
 
-Deno.test("thousands of writes that wait for one leave behind it", async () => {
+virtualTest("thousands of writes that wait for one leave behind it", async () => {
   let refused = 0;
   const { cluster, table, fake } = open((name) =>
     name === "put" && refused++ < 4 ? Err.BUSY : undefined
@@ -140,7 +144,7 @@ Deno.test("thousands of writes that wait for one leave behind it", async () => {
   await cluster.close();
 });
 
-Deno.test("writes that wait when the client closes are never sent", async () => {
+virtualTest("writes that wait when the client closes are never sent", async () => {
   const { fake, cluster, table } = open((name) => name === "put" ? Err.BUSY : undefined);
   const writes = Array.from({ length: 10 }, (_, i) => table.set("a", "s", `${i}`));
   const all = Promise.allSettled(writes);

@@ -7,6 +7,7 @@ import { Cluster } from "../../../../src/client/cluster.ts";
 import { type WaveMember, WriteWaves } from "../../../../src/client/calls/write_waves.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { waitFor } from "../../../support/wait.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 interface Write extends WaveMember {
   readonly name: number;
@@ -53,7 +54,7 @@ Deno.test("few writes never wait", async () => {
   }
 });
 
-Deno.test("what is issued while a wave is on its way leaves together, in its order", async () => {
+virtualTest("what is issued while a wave is on its way leaves together, in its order", async () => {
   const { add, answer, names } = setUp();
   add(20);
   assert.deepEqual(names(), [0, 1, 2, 3]);
@@ -70,7 +71,7 @@ Deno.test("what is issued while a wave is on its way leaves together, in its ord
   assert.deepEqual(names(), Array.from({ length: 20 }, (_, i) => i + 18));
 });
 
-Deno.test("callers beyond a socket come back one by one and leave together", async () => {
+virtualTest("callers beyond a socket come back one by one and leave together", async () => {
   const { add, answer, names } = setUp();
   add(20);
   answer(4);
@@ -85,7 +86,7 @@ Deno.test("callers beyond a socket come back one by one and leave together", asy
   assert.equal(names().length, 12, "the last four are not waited for");
 });
 
-Deno.test("who does not come back is waited for in vain, and not often", async () => {
+virtualTest("who does not come back is waited for in vain, and not often", async () => {
   const { add, answer, names, pass, soon } = setUp();
   add(20);
   answer(4);
@@ -114,27 +115,30 @@ Deno.test("who does not come back is waited for in vain, and not often", async (
   assert(waits.filter((isWaiting) => isWaiting).length <= 8, String(waits));
 });
 
-Deno.test("a wave is over when an eighth of it is unanswered, and that eighth counts no more", async () => {
-  const { waves, sent, add, answer, names } = setUp();
-  add(68);
-  answer(4);
-  await endOfTurn();
-  assert.equal(sent.length, 64);
-  answer(55);
-  add(52);
-  await endOfTurn();
-  assert.equal(sent.length, 9);
-  answer(1);
-  await endOfTurn();
-  assert.equal(sent.length, 60);
-  const slow = sent.splice(0, 8);
-  add(1);
-  for (const { wave } of slow) waves.answered(wave);
-  await endOfTurn();
-  assert.equal(names().length, 52, "late answers end no other wave");
-});
+virtualTest(
+  "a wave is over when an eighth of it is unanswered, and that eighth counts no more",
+  async () => {
+    const { waves, sent, add, answer, names } = setUp();
+    add(68);
+    answer(4);
+    await endOfTurn();
+    assert.equal(sent.length, 64);
+    answer(55);
+    add(52);
+    await endOfTurn();
+    assert.equal(sent.length, 9);
+    answer(1);
+    await endOfTurn();
+    assert.equal(sent.length, 60);
+    const slow = sent.splice(0, 8);
+    add(1);
+    for (const { wave } of slow) waves.answered(wave);
+    await endOfTurn();
+    assert.equal(names().length, 52, "late answers end no other wave");
+  },
+);
 
-Deno.test("writes behind a server that hangs leave all the same", async () => {
+virtualTest("writes behind a server that hangs leave all the same", async () => {
   const { waves, sent, add, pass, soon } = setUp();
   add(10);
   await endOfTurn();
@@ -147,7 +151,7 @@ Deno.test("writes behind a server that hangs leave all the same", async () => {
   assert.deepEqual(waves.drain(), []);
 });
 
-Deno.test("while waves take long writes wait as long, unless many callers are new", async () => {
+virtualTest("while waves take long writes wait as long, unless many callers are new", async () => {
   for (const { took, held } of [{ took: 10, held: 20 }, { took: 100, held: 32 }]) {
     const { sent, add, answer, pass, soon } = setUp();
     add(20);
@@ -172,7 +176,7 @@ Deno.test("while waves take long writes wait as long, unless many callers are ne
   }
 });
 
-Deno.test("what has not left can be taken back", async () => {
+virtualTest("what has not left can be taken back", async () => {
   const { waves, sent, add, answer } = setUp();
   add(10);
   assert.deepEqual(waves.drain().map((write) => write.name), [4, 5, 6, 7, 8, 9]);
@@ -181,7 +185,7 @@ Deno.test("what has not left can be taken back", async () => {
   assert.equal(sent.length, 0);
 });
 
-Deno.test("a client that closes knows which writes never left", async () => {
+virtualTest("a client that closes knows which writes never left", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 1);
   const cluster = new Cluster(fake, { meta: ["m1:1"], exactlyOnce: false });

@@ -22,6 +22,7 @@ import { NOT_BEGUN } from "../../../../src/schema/log_hold.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { waitFor } from "../../../support/wait.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 type Asked = RequestOf<typeof Changes>["places"][number];
 
@@ -139,70 +140,82 @@ async function* heard(
   }
 }
 
-Deno.test("changes() misses nothing that is written while some servers have not said where they are", async () => {
-  const logs = new Logs();
-  logs.mute = "n2:1";
-  const feed = heard(logs, "now");
-  const first = feed.next();
-  const isAsked = () => logs.waiting.size > 0;
-  await waitFor(isAsked);
-  // The server of partition 0 has answered; what it may be asked next has an answer soon.
-  await new Promise((next) => setTimeout(next, 20));
-  logs.write(ZERO);
-  await new Promise((next) => setTimeout(next, 20));
-  logs.mute = "";
-  logs.wake();
-  logs.write(ZERO);
-  const { value } = await first;
-  assert.equal(value!.kind, "put");
-  assert.equal(fromUtf8((value as { hashKey: Uint8Array }).hashKey), ZERO);
-  await feed.return(undefined);
-});
+virtualTest(
+  "changes() misses nothing that is written while some servers have not said where they are",
+  async () => {
+    const logs = new Logs();
+    logs.mute = "n2:1";
+    const feed = heard(logs, "now");
+    const first = feed.next();
+    const isAsked = () => logs.waiting.size > 0;
+    await waitFor(isAsked);
+    // The server of partition 0 has answered; what it may be asked next has an answer soon.
+    await new Promise((next) => setTimeout(next, 20));
+    logs.write(ZERO);
+    await new Promise((next) => setTimeout(next, 20));
+    logs.mute = "";
+    logs.wake();
+    logs.write(ZERO);
+    const { value } = await first;
+    assert.equal(value!.kind, "put");
+    assert.equal(fromUtf8((value as { hashKey: Uint8Array }).hashKey), ZERO);
+    await feed.return(undefined);
+  },
+);
 
-Deno.test("changes() from all rows tells each change once, with a position of all partitions", async () => {
-  const logs = new Logs();
-  const feed = heard(logs, "rows");
-  assert.equal((await feed.next()).value!.kind, "ready");
-  const names: string[] = [];
-  for (const name of [ZERO, ONE, ZERO, ONE]) {
-    const next = feed.next();
-    logs.write(name);
-    const change = (await next).value!;
-    names.push(fromUtf8((change as { hashKey: Uint8Array }).hashKey));
-    const { places } = decodePosition(change.position);
-    assert.deepEqual(places.map(({ index }) => index).sort(), [0, 1]);
-  }
-  assert.deepEqual(names, [ZERO, ONE, ZERO, ONE]);
-  await feed.return(undefined);
-});
+virtualTest(
+  "changes() from all rows tells each change once, with a position of all partitions",
+  async () => {
+    const logs = new Logs();
+    const feed = heard(logs, "rows");
+    assert.equal((await feed.next()).value!.kind, "ready");
+    const names: string[] = [];
+    for (const name of [ZERO, ONE, ZERO, ONE]) {
+      const next = feed.next();
+      logs.write(name);
+      const change = (await next).value!;
+      names.push(fromUtf8((change as { hashKey: Uint8Array }).hashKey));
+      const { places } = decodePosition(change.position);
+      assert.deepEqual(places.map(({ index }) => index).sort(), [0, 1]);
+    }
+    assert.deepEqual(names, [ZERO, ONE, ZERO, ONE]);
+    await feed.return(undefined);
+  },
+);
 
-Deno.test("changes() from all rows is ready when it has told what changed while they were read", async () => {
-  const logs = new Logs();
-  const key = encodeKey(utf8(ZERO), utf8("s"));
-  logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
-  const feed = heard(logs, "rows");
-  const kinds = [(await feed.next()).value!.kind];
-  logs.write(ZERO);
-  logs.write(ONE);
-  for (let i = 0; i < 3; i++) kinds.push((await feed.next()).value!.kind);
-  assert.deepEqual(kinds, ["row", "put", "put", "ready"]);
-  await feed.return(undefined);
-});
+virtualTest(
+  "changes() from all rows is ready when it has told what changed while they were read",
+  async () => {
+    const logs = new Logs();
+    const key = encodeKey(utf8(ZERO), utf8("s"));
+    logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
+    const feed = heard(logs, "rows");
+    const kinds = [(await feed.next()).value!.kind];
+    logs.write(ZERO);
+    logs.write(ONE);
+    for (let i = 0; i < 3; i++) kinds.push((await feed.next()).value!.kind);
+    assert.deepEqual(kinds, ["row", "put", "put", "ready"]);
+    await feed.return(undefined);
+  },
+);
 
-Deno.test("changes() from all rows keeps no place under its name before all have come", async () => {
-  const logs = new Logs();
-  const key = encodeKey(utf8(ZERO), utf8("s"));
-  logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
-  const feed = heard(logs, "rows", "index");
-  assert.equal((await feed.next()).value!.kind, "row");
-  // Who ends here begins anew.
-  assert.deepEqual([...logs.kept], [`index${NOT_BEGUN}`]);
-  assert.equal((await feed.next()).value!.kind, "ready");
-  assert(logs.kept.has("index"));
-  await feed.return(undefined);
-});
+virtualTest(
+  "changes() from all rows keeps no place under its name before all have come",
+  async () => {
+    const logs = new Logs();
+    const key = encodeKey(utf8(ZERO), utf8("s"));
+    logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
+    const feed = heard(logs, "rows", "index");
+    assert.equal((await feed.next()).value!.kind, "row");
+    // Who ends here begins anew.
+    assert.deepEqual([...logs.kept], [`index${NOT_BEGUN}`]);
+    assert.equal((await feed.next()).value!.kind, "ready");
+    assert(logs.kept.has("index"));
+    await feed.return(undefined);
+  },
+);
 
-Deno.test("changes() ends by its signal, whatever it waits for", async () => {
+virtualTest("changes() ends by its signal, whatever it waits for", async () => {
   const logs = new Logs();
   const cluster = new Cluster(logs, { meta: ["m1:1"] });
   try {
@@ -230,22 +243,25 @@ Deno.test("changes() ends by its signal, whatever it waits for", async () => {
   }
 });
 
-Deno.test("changes() of a subscription leaves the keys of a half to that half, also where its parent has forgotten how far it was", async () => {
-  const logs = new Logs();
-  const key = encodeKey(utf8(ONE), utf8("s"));
-  const value = encodeValue(utf8("old"), 0, 1000, 0);
-  // From before the split: the half has told a newer value, and its place is behind that.
-  logs.logs[0]!.push({
-    decree: 1,
-    timestampUs: 1000,
-    changes: [{ at: 0, key, value, old: undefined }],
-  });
-  logs.write(ONE);
-  logs.stands = [0, 1];
-  const feed = heard(logs, "now", "index");
-  const first = feed.next();
-  logs.write(ZERO);
-  const change = (await first).value!;
-  assert.equal(fromUtf8((change as { hashKey: Uint8Array }).hashKey), ZERO);
-  await feed.return(undefined);
-});
+virtualTest(
+  "changes() of a subscription leaves the keys of a half to that half, also where its parent has forgotten how far it was",
+  async () => {
+    const logs = new Logs();
+    const key = encodeKey(utf8(ONE), utf8("s"));
+    const value = encodeValue(utf8("old"), 0, 1000, 0);
+    // From before the split: the half has told a newer value, and its place is behind that.
+    logs.logs[0]!.push({
+      decree: 1,
+      timestampUs: 1000,
+      changes: [{ at: 0, key, value, old: undefined }],
+    });
+    logs.write(ONE);
+    logs.stands = [0, 1];
+    const feed = heard(logs, "now", "index");
+    const first = feed.next();
+    logs.write(ZERO);
+    const change = (await first).value!;
+    assert.equal(fromUtf8((change as { hashKey: Uint8Array }).hashKey), ZERO);
+    await feed.return(undefined);
+  },
+);

@@ -13,6 +13,7 @@ import { NOT_BEGUN } from "../../../../src/schema/log_hold.ts";
 import { Changes, Subscription } from "../../../../src/schema/messages/changes_rpc.ts";
 import type { Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { FakeCluster, FakePartition } from "../fake_cluster.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 const COUNT = 16;
 
@@ -40,7 +41,7 @@ function toldBy(places: readonly FeedPlace[]) {
   });
 }
 
-Deno.test("placesOf() finds the partitions that were followed, whatever became of them", () => {
+virtualTest("placesOf() finds the partitions that were followed, whatever became of them", () => {
   const chance = new Prng("places");
   for (let i = 0; i < 500; i++) {
     const places = somePlaces(chance);
@@ -49,12 +50,12 @@ Deno.test("placesOf() finds the partitions that were followed, whatever became o
   }
 });
 
-Deno.test("placesOf() takes what one of the old partitions has forgotten for a loss", () => {
+virtualTest("placesOf() takes what one of the old partitions has forgotten for a loss", () => {
   const two = [0, 1].map((index) => ({ index, count: 2, decree: 5, timestampUs: 5, taken: 0 }));
   assert.equal(placesOf(toldBy(two.slice(1)), COUNT), undefined);
 });
 
-Deno.test("placesOf() finds halves that are born while the partitions are asked", () => {
+virtualTest("placesOf() finds halves that are born while the partitions are asked", () => {
   const after = { decree: 5, timestampUs: 5 };
   const places = (
     states: readonly ("here" | "unknown" | "unborn")[],
@@ -109,7 +110,7 @@ class Splitting extends FakeCluster {
   }
 }
 
-Deno.test("forget() reaches a half that is born meanwhile", async () => {
+virtualTest("forget() reaches a half that is born meanwhile", async () => {
   const servers = new Splitting();
   servers.addTable("t", 2);
   const cluster = new Cluster(servers, { meta: ["m1:1"] });
@@ -178,19 +179,22 @@ class ChangedAt extends FakeCluster {
 }
 
 for (const step of ["look", "end"]) {
-  Deno.test(`forget() ends a subscription everywhere when a split meets its "${step}"`, async () => {
-    const servers = new ChangedAt(step);
-    const cluster = new Cluster(servers, { meta: ["m1:1"] });
-    try {
-      await cluster.table("t").changes({ name: "index" }).forget();
-      assert.deepEqual(servers.names.map((names) => [...names]), [[], [], [], []]);
-    } finally {
-      await cluster.close();
-    }
-  });
+  virtualTest(
+    `forget() ends a subscription everywhere when a split meets its "${step}"`,
+    async () => {
+      const servers = new ChangedAt(step);
+      const cluster = new Cluster(servers, { meta: ["m1:1"] });
+      try {
+        await cluster.table("t").changes({ name: "index" }).forget();
+        assert.deepEqual(servers.names.map((names) => [...names]), [[], [], [], []]);
+      } finally {
+        await cluster.close();
+      }
+    },
+  );
 }
 
-Deno.test("A subscription comes back while its table is split", async () => {
+virtualTest("A subscription comes back while its table is split", async () => {
   const servers = new ChangedAt("look");
   const cluster = new Cluster(servers, { meta: ["m1:1"] });
   const end = new AbortController();
@@ -204,17 +208,20 @@ Deno.test("A subscription comes back while its table is split", async () => {
   }
 });
 
-Deno.test("forget() does not say that nothing was done when one partition has ended the subscription", async () => {
-  const servers = new ChangedAt("end", true);
-  const cluster = new Cluster(servers, { meta: ["m1:1"] });
-  try {
-    const ended = cluster.table("t").changes({ name: "index" }).forget();
-    await assert.rejects(ended, { code: Err.OUTCOME_UNKNOWN, outcome: "unknown" });
-    assert.deepEqual(servers.names.map((names) => [...names]), [[], ["index"]]);
-  } finally {
-    await cluster.close();
-  }
-});
+virtualTest(
+  "forget() does not say that nothing was done when one partition has ended the subscription",
+  async () => {
+    const servers = new ChangedAt("end", true);
+    const cluster = new Cluster(servers, { meta: ["m1:1"] });
+    try {
+      const ended = cluster.table("t").changes({ name: "index" }).forget();
+      await assert.rejects(ended, { code: Err.OUTCOME_UNKNOWN, outcome: "unknown" });
+      assert.deepEqual(servers.names.map((names) => [...names]), [[], ["index"]]);
+    } finally {
+      await cluster.close();
+    }
+  },
+);
 
 /** Says where a subscription stands in each of two partitions, microseconds, and of which generation it is. */
 class Standing extends FakeCluster {
@@ -247,40 +254,45 @@ class Standing extends FakeCluster {
   }
 }
 
-Deno.test("A subscription has lost its place where another table had the name since", async () => {
-  const servers = new Standing();
-  const table = servers.addTable("t", 2);
-  const cluster = new Cluster(servers, { meta: ["m1:1"] });
-  const follow = async (from = "now") => {
-    const end = new AbortController();
-    servers.onFollowed = () => end.abort();
-    for await (const _ of cluster.table("t").changes({ name: "index", from, signal: end.signal }));
-  };
-  try {
-    servers.id = 7;
-    servers.placesUs.fill(1_000_000);
-    await follow();
-    table.otherNamedAt = 2000;
-    await assert.rejects(follow(), { code: Err.POSITION_LOST });
-    // It went on under the table's other name.
-    servers.placesUs[1] = 3_000_000;
-    await follow();
-    // One that begins now stands behind a last change from before, if nothing has been written since.
-    servers.id = 0;
-    const places = [0, 1].map((index) => ({
-      index,
-      count: 2,
-      decree: 5,
-      timestampUs: 1,
-      taken: 0,
-    }));
-    await follow(encodePosition({ store: 0, tableId: table.tableId, places }));
-    assert.deepEqual(servers.placesUs, [1, 1]);
-    await follow();
-  } finally {
-    await cluster.close();
-  }
-});
+virtualTest(
+  "A subscription has lost its place where another table had the name since",
+  async () => {
+    const servers = new Standing();
+    const table = servers.addTable("t", 2);
+    const cluster = new Cluster(servers, { meta: ["m1:1"] });
+    const follow = async (from = "now") => {
+      const end = new AbortController();
+      servers.onFollowed = () => end.abort();
+      for await (
+        const _ of cluster.table("t").changes({ name: "index", from, signal: end.signal })
+      );
+    };
+    try {
+      servers.id = 7;
+      servers.placesUs.fill(1_000_000);
+      await follow();
+      table.otherNamedAt = 2000;
+      await assert.rejects(follow(), { code: Err.POSITION_LOST });
+      // It went on under the table's other name.
+      servers.placesUs[1] = 3_000_000;
+      await follow();
+      // One that begins now stands behind a last change from before, if nothing has been written since.
+      servers.id = 0;
+      const places = [0, 1].map((index) => ({
+        index,
+        count: 2,
+        decree: 5,
+        timestampUs: 1,
+        taken: 0,
+      }));
+      await follow(encodePosition({ store: 0, tableId: table.tableId, places }));
+      assert.deepEqual(servers.placesUs, [1, 1]);
+      await follow();
+    } finally {
+      await cluster.close();
+    }
+  },
+);
 
 /** Partition 1 hears of a decision a moment later than meta tells it. */
 class HearingLate extends Standing {
@@ -307,16 +319,19 @@ class HearingLate extends Standing {
   }
 }
 
-Deno.test("A follower waits for partitions that have not heard yet which cluster takes the writes", async () => {
-  const servers = new HearingLate();
-  servers.addTable("t", 2).term = 129;
-  const cluster = new Cluster(servers, { meta: ["m1:1"] });
-  const end = new AbortController();
-  servers.onFollowed = () => end.abort();
-  try {
-    for await (const _ of cluster.table("t").changes({ name: "index", signal: end.signal }));
-    assert.deepEqual(servers.terms, [129, 129, 129]);
-  } finally {
-    await cluster.close();
-  }
-});
+virtualTest(
+  "A follower waits for partitions that have not heard yet which cluster takes the writes",
+  async () => {
+    const servers = new HearingLate();
+    servers.addTable("t", 2).term = 129;
+    const cluster = new Cluster(servers, { meta: ["m1:1"] });
+    const end = new AbortController();
+    servers.onFollowed = () => end.abort();
+    try {
+      for await (const _ of cluster.table("t").changes({ name: "index", signal: end.signal }));
+      assert.deepEqual(servers.terms, [129, 129, 129]);
+    } finally {
+      await cluster.close();
+    }
+  },
+);

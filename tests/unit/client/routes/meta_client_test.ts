@@ -7,8 +7,9 @@ import { MetaClient } from "../../../../src/client/routes/meta_client.ts";
 import type { CallDone, RpcClient } from "../../../../src/rpc/contract.ts";
 import { ListTables, QueryConfig, RenameTable } from "../../../../src/schema/messages/meta_rpc.ts";
 import { NO_TABLE } from "../../../../src/schema/messages/rpc.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
-Deno.test("an answer may take longer than finding the server that gives it", async () => {
+virtualTest("an answer may take longer than finding the server that gives it", async () => {
   const world = { now: 0, code: Err.OK as number, tookMs: 30_000, asked: 0 };
   const start = (
     _to: string,
@@ -31,7 +32,7 @@ Deno.test("an answer may take longer than finding the server that gives it", asy
   assert.equal(world.asked, 3);
 });
 
-Deno.test("a refusal that answers the question is not waited out", async () => {
+virtualTest("a refusal that answers the question is not waited out", async () => {
   let asked = 0;
   const start = (
     _to: string,
@@ -56,26 +57,35 @@ Deno.test("a refusal that answers the question is not waited out", async () => {
   assert.equal(asked, 3);
 });
 
-Deno.test("what an operator forbids is refused at once, and a frozen cluster is waited for", async () => {
-  let now = 0;
-  let asked = 0;
-  let detail = "The function level is freezed; set_meta_level steady lifts this restriction";
-  const start = (_to: string, _rpc: unknown, _q: unknown, _ms: number, done: CallDone<unknown>) => {
-    asked++;
-    now += 100;
-    done(Err.STATE_FREEZED, undefined, detail);
-  };
-  const clock = { now: () => ({ mono: now, wall: 0 }) };
-  const meta = new MetaClient({ start } as unknown as RpcClient, ["m:1"], clock, () => {});
-  const ask = () => meta.call(ListTables, {} as never, { timeoutMs: 300 });
-  await assert.rejects(ask(), { message: `STATE_FREEZED: ${detail}` });
-  assert.equal(asked, 1);
-  detail = `${CLUSTER_FROZEN}: 1 of 3 known replica servers are alive`;
-  await assert.rejects(ask(), { codeName: "STATE_FREEZED" });
-  assert.equal(asked, 4);
-});
+virtualTest(
+  "what an operator forbids is refused at once, and a frozen cluster is waited for",
+  async () => {
+    let now = 0;
+    let asked = 0;
+    let detail = "The function level is freezed; set_meta_level steady lifts this restriction";
+    const start = (
+      _to: string,
+      _rpc: unknown,
+      _q: unknown,
+      _ms: number,
+      done: CallDone<unknown>,
+    ) => {
+      asked++;
+      now += 100;
+      done(Err.STATE_FREEZED, undefined, detail);
+    };
+    const clock = { now: () => ({ mono: now, wall: 0 }) };
+    const meta = new MetaClient({ start } as unknown as RpcClient, ["m:1"], clock, () => {});
+    const ask = () => meta.call(ListTables, {} as never, { timeoutMs: 300 });
+    await assert.rejects(ask(), { message: `STATE_FREEZED: ${detail}` });
+    assert.equal(asked, 1);
+    detail = `${CLUSTER_FROZEN}: 1 of 3 known replica servers are alive`;
+    await assert.rejects(ask(), { codeName: "STATE_FREEZED" });
+    assert.equal(asked, 4);
+  },
+);
 
-Deno.test("a change of a table says which one it means, or that it knows none", async () => {
+virtualTest("a change of a table says which one it means, or that it knows none", async () => {
   const asked: unknown[] = [];
   let code: number = Err.OK;
   const start = (_to: string, rpc: unknown, q: unknown, _ms: number, done: CallDone<unknown>) => {
@@ -93,25 +103,28 @@ Deno.test("a change of a table says which one it means, or that it knows none", 
   assert.deepEqual(asked, [{ ...rename, meant: 7, revision: 3 }, unknown, unknown]);
 });
 
-Deno.test("a change that another one came before is asked for again, but of no other table", async () => {
-  const asked: unknown[] = [];
-  let revision = 3;
-  const start = (
-    _to: string,
-    rpc: unknown,
-    request: { readonly revision: number },
-    _ms: number,
-    done: CallDone<unknown>,
-  ) => {
-    if (rpc === QueryConfig) return done(Err.OK, { tableId: 7 + revision, revision }, "");
-    asked.push(request);
-    // Others change the table twice meanwhile.
-    if (revision < 5) revision++;
-    done(request.revision === revision ? Err.OK : Err.CONFLICT, {}, "");
-  };
-  const clock = { now: () => ({ mono: 0, wall: 0 }) };
-  const meta = new MetaClient({ start } as unknown as RpcClient, ["m:1"], clock, () => {});
-  const rename = { oldName: "a", newName: "b" };
-  await meta.call(RenameTable, rename, { timeoutMs: 300 });
-  assert.deepEqual(asked, [3, 4, 5].map((seen) => ({ ...rename, meant: 10, revision: seen })));
-});
+virtualTest(
+  "a change that another one came before is asked for again, but of no other table",
+  async () => {
+    const asked: unknown[] = [];
+    let revision = 3;
+    const start = (
+      _to: string,
+      rpc: unknown,
+      request: { readonly revision: number },
+      _ms: number,
+      done: CallDone<unknown>,
+    ) => {
+      if (rpc === QueryConfig) return done(Err.OK, { tableId: 7 + revision, revision }, "");
+      asked.push(request);
+      // Others change the table twice meanwhile.
+      if (revision < 5) revision++;
+      done(request.revision === revision ? Err.OK : Err.CONFLICT, {}, "");
+    };
+    const clock = { now: () => ({ mono: 0, wall: 0 }) };
+    const meta = new MetaClient({ start } as unknown as RpcClient, ["m:1"], clock, () => {});
+    const rename = { oldName: "a", newName: "b" };
+    await meta.call(RenameTable, rename, { timeoutMs: 300 });
+    assert.deepEqual(asked, [3, 4, 5].map((seen) => ({ ...rename, meant: 10, revision: seen })));
+  },
+);

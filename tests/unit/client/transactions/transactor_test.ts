@@ -12,6 +12,7 @@ import type {
   TransactionPart,
   TransactionResult,
 } from "../../../../src/schema/messages/transaction_records.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 interface Request {
   readonly part?: TransactionPart;
@@ -81,14 +82,17 @@ const parts = [{ table: "b", hashKey: "y", changes }, { table: "a", hashKey: "x"
 const stepsOf = (sent: readonly string[]) => sent.filter((one) => !one.startsWith("read"));
 const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-Deno.test("A first try locks all hash keys in one round, and the home knows the place of each lock", async () => {
-  const { sent, home } = stage(() => undefined);
-  await write(home, parts);
-  await turn();
-  assert.deepEqual(sent, ["stage x + y 2", "stage y", "confirm x"]);
-});
+virtualTest(
+  "A first try locks all hash keys in one round, and the home knows the place of each lock",
+  async () => {
+    const { sent, home } = stage(() => undefined);
+    await write(home, parts);
+    await turn();
+    assert.deepEqual(sent, ["stage x + y 2", "stage y", "confirm x"]);
+  },
+);
 
-Deno.test("After a refusal nothing stays locked, and the next try takes two rounds", async () => {
+virtualTest("After a refusal nothing stays locked, and the next try takes two rounds", async () => {
   let isRefused = false;
   const { sent, home } = stage((what) => {
     if (what !== "stage y" || isRefused) return undefined;
@@ -100,38 +104,50 @@ Deno.test("After a refusal nothing stays locked, and the next try takes two roun
   assert.deepEqual(stepsOf(sent.slice(3)), ["prepare y", "commit x"]);
 });
 
-Deno.test("A part without an answer leaves the outcome open, and nothing is released", async () => {
-  const { sent, home } = stage((what) =>
-    what === "stage y" ? new StoreError(Err.TIMEOUT, "late") : undefined
-  );
-  const error = await write(home, parts).then(() => undefined, (error) => error);
-  assert.equal(error.outcome, "unknown");
-  await turn();
-  assert.deepEqual(sent, ["stage x + y 2", "stage y"]);
-});
+virtualTest(
+  "A part without an answer leaves the outcome open, and nothing is released",
+  async () => {
+    const { sent, home } = stage((what) =>
+      what === "stage y" ? new StoreError(Err.TIMEOUT, "late") : undefined
+    );
+    const error = await write(home, parts).then(() => undefined, (error) => error);
+    assert.equal(error.outcome, "unknown");
+    await turn();
+    assert.deepEqual(sent, ["stage x + y 2", "stage y"]);
+  },
+);
 
-Deno.test("A server without transactions refuses one as not done, and no lock stays", async () => {
-  const { sent, home } = stage((what) =>
-    what === "stage x" ? new StoreError(Err.HANDLER_NOT_FOUND) : undefined
-  );
-  await assert.rejects(write(home, parts), { code: Err.OPERATION_DISABLED, outcome: "not done" });
-  assert.deepEqual(sent, ["stage x + y 2", "stage y", "release y"]);
-});
+virtualTest(
+  "A server without transactions refuses one as not done, and no lock stays",
+  async () => {
+    const { sent, home } = stage((what) =>
+      what === "stage x" ? new StoreError(Err.HANDLER_NOT_FOUND) : undefined
+    );
+    await assert.rejects(write(home, parts), { code: Err.OPERATION_DISABLED, outcome: "not done" });
+    assert.deepEqual(sent, ["stage x + y 2", "stage y", "release y"]);
+  },
+);
 
-Deno.test("Hash keys are locked in the order of all clients, and a busy one is not locked", async () => {
-  const { sent, home } = stage(() => undefined);
-  await write(home, [parts[1]!, { ...parts[0]!, busy: true }]);
-  assert.deepEqual(stepsOf(sent), ["prepare x", "commit y"]);
-});
+virtualTest(
+  "Hash keys are locked in the order of all clients, and a busy one is not locked",
+  async () => {
+    const { sent, home } = stage(() => undefined);
+    await write(home, [parts[1]!, { ...parts[0]!, busy: true }]);
+    assert.deepEqual(stepsOf(sent), ["prepare x", "commit y"]);
+  },
+);
 
-Deno.test("Only without a cluster version is the coordinator asked, once, whether it supports transactions", async () => {
-  const busy = [parts[1]!, { ...parts[0]!, busy: true }];
-  for (const [version, reads] of [[undefined, 1], [0, 1], [1, 0]]) {
-    const { sent, home } = stage(() => undefined, version);
-    for (let i = 0; i < 2; i++) await write(home, busy);
-    assert.equal(sent.length - stepsOf(sent).length, reads);
-  }
-  const { sent, home } = stage(() => new StoreError(Err.HANDLER_NOT_FOUND));
-  await assert.rejects(write(home, busy), { code: Err.OPERATION_DISABLED, outcome: "not done" });
-  assert.deepEqual(sent, ["read y"]);
-});
+virtualTest(
+  "Only without a cluster version is the coordinator asked, once, whether it supports transactions",
+  async () => {
+    const busy = [parts[1]!, { ...parts[0]!, busy: true }];
+    for (const [version, reads] of [[undefined, 1], [0, 1], [1, 0]]) {
+      const { sent, home } = stage(() => undefined, version);
+      for (let i = 0; i < 2; i++) await write(home, busy);
+      assert.equal(sent.length - stepsOf(sent).length, reads);
+    }
+    const { sent, home } = stage(() => new StoreError(Err.HANDLER_NOT_FOUND));
+    await assert.rejects(write(home, busy), { code: Err.OPERATION_DISABLED, outcome: "not done" });
+    assert.deepEqual(sent, ["read y"]);
+  },
+);

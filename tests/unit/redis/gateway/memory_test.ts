@@ -14,6 +14,8 @@ import { waitFor } from "../../../support/wait.ts";
 import { ManualTimers } from "../../rpc/fixture.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { RawClient } from "./raw_client.ts";
+import { sleep, withTimeout } from "../../../../src/base/async.ts";
+import { inVirtualTime } from "../../../support/virtual_time.ts";
 
 const KIB = 1024;
 const SHARE_BYTES = 256 * KIB;
@@ -202,15 +204,16 @@ Deno.test("large replies are gathered a few at a time, and small ones do not wai
   }));
 
 Deno.test("a pause separates slow commands whose replies fill the share", () =>
-  withSmallShares(async () => {
-    const reserve = () => replyMemory.reserve("slow", 1, false);
-    replyMemory.finish(await reserve(), SHARE_BYTES, 100);
-    const [first, second] = [await reserve(), reserve()];
-    const finishedAt = performance.now();
-    replyMemory.finish(first, SHARE_BYTES, 100);
-    replyMemory.finish(await second, 0, 0);
-    assert.ok(performance.now() - finishedAt >= 20);
-  }));
+  withSmallShares(() =>
+    inVirtualTime(async () => {
+      const reserve = () => replyMemory.reserve("slow", 1, false);
+      replyMemory.finish(await reserve(), SHARE_BYTES, 100);
+      const [first, second] = [await reserve(), reserve()];
+      replyMemory.finish(first, SHARE_BYTES, 100);
+      assert.equal(await withTimeout(second, 20), undefined);
+      replyMemory.finish(await second, 0, 0);
+    })
+  ));
 
 Deno.test("many small members count with the memory of their objects", () =>
   withSmallShares(async ({ host, connect }) => {
@@ -410,7 +413,7 @@ async function stalledBurst({ host, connect }: Gateway, name: string, keys: stri
     /** Advances the time by half seconds, and returns the number of reads that have started. */
     async step(count: number) {
       for (let i = 0; i < count; i++) replyMemory.tick(steppedAt += 500);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await inVirtualTime(() => sleep(20));
       return reads.running;
     },
     finish: () => (gate.resolve(), Promise.all(read)),

@@ -6,8 +6,9 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { MESSAGES } from "../../../../src/redis/gateway/kept/hidden_keys.ts";
 import { Messages } from "../../../../src/redis/gateway/messages.ts";
 import { Talk } from "./talk.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
-Deno.test("messages: messages reach all who listen, in their order, and no others", async () => {
+virtualTest("messages: messages reach all who listen, in their order, and no others", async () => {
   const talk = new Talk();
   const [one, other] = [new Talk(talk.host), new Talk(talk.host)];
   assertEquals(await talk.say("PUBLISH news early"), ":0");
@@ -40,7 +41,7 @@ Deno.test("messages: messages reach all who listen, in their order, and no other
   assertEquals(await other.say("RESET", "PING"), "+RESET +PONG");
 });
 
-Deno.test("messages: a message of a transaction is sent when all of it was done", async () => {
+virtualTest("messages: a message of a transaction is sent when all of it was done", async () => {
   const talk = new Talk();
   const listener = new Talk(talk.host);
   await listener.say("SUBSCRIBE done");
@@ -53,28 +54,33 @@ Deno.test("messages: a message of a transaction is sent when all of it was done"
   await listener.say("RESET");
 });
 
-Deno.test("messages: what a script publishes is sent when it is done, or not at all", async () => {
-  const talk = new Talk();
-  const listener = new Talk(talk.host);
-  await listener.say("SUBSCRIBE n");
-  const script = "redis.call('publish','n',ARGV[1])return(redis.call('incr',KEYS[1]))";
-  // Another table than that of the messages.
-  await talk.say("SELECT 1");
-  assertEquals(await talk.say(`EVAL ${script} 1 k a`, "SET k x"), ":1 +OK");
-  assertMatch(await talk.say(`EVAL ${script} 1 k never`), /^-ERR value is not an integer/);
-  assertMatch(await talk.say(`EVAL_RO ${script} 1 k never`), /^-ERR Write commands are not/);
-  const [first] = talk.host.tables;
-  first!.failure = new StoreError(Err.ACL_DENY, "no");
-  assertMatch(await talk.say("DEL k", `EVAL ${script} 1 k b`), /^:1 -UNKNOWN the script ran/);
-  first!.failure = undefined;
-  const twice = "redis.call('publish','n','d')return{redis.call('publish','n','e')}";
-  const said = await talk.say("MULTI", `EVAL ${script} 1 k c`, `EVAL ${twice} 1 k`, "EXEC");
-  assertEquals(said, "+OK +QUEUED +QUEUED *2 :2 *1 :0");
-  await listener.heard(["a", "c", "d", "e"].map((one) => `*3 $7 message $1 n $1 ${one}`).join(" "));
-  await listener.say("RESET");
-});
+virtualTest(
+  "messages: what a script publishes is sent when it is done, or not at all",
+  async () => {
+    const talk = new Talk();
+    const listener = new Talk(talk.host);
+    await listener.say("SUBSCRIBE n");
+    const script = "redis.call('publish','n',ARGV[1])return(redis.call('incr',KEYS[1]))";
+    // Another table than that of the messages.
+    await talk.say("SELECT 1");
+    assertEquals(await talk.say(`EVAL ${script} 1 k a`, "SET k x"), ":1 +OK");
+    assertMatch(await talk.say(`EVAL ${script} 1 k never`), /^-ERR value is not an integer/);
+    assertMatch(await talk.say(`EVAL_RO ${script} 1 k never`), /^-ERR Write commands are not/);
+    const [first] = talk.host.tables;
+    first!.failure = new StoreError(Err.ACL_DENY, "no");
+    assertMatch(await talk.say("DEL k", `EVAL ${script} 1 k b`), /^:1 -UNKNOWN the script ran/);
+    first!.failure = undefined;
+    const twice = "redis.call('publish','n','d')return{redis.call('publish','n','e')}";
+    const said = await talk.say("MULTI", `EVAL ${script} 1 k c`, `EVAL ${twice} 1 k`, "EXEC");
+    assertEquals(said, "+OK +QUEUED +QUEUED *2 :2 *1 :0");
+    await listener.heard(
+      ["a", "c", "d", "e"].map((one) => `*3 $7 message $1 n $1 ${one}`).join(" "),
+    );
+    await listener.say("RESET");
+  },
+);
 
-Deno.test("messages: who has missed messages, or may not hear them, is cut off", async () => {
+virtualTest("messages: who has missed messages, or may not hear them, is cut off", async () => {
   const talk = new Talk();
   const listener = new Talk(talk.host);
   let cut = 0;
@@ -110,67 +116,76 @@ Deno.test("messages: who has missed messages, or may not hear them, is cut off",
   await cutOff(2);
 });
 
-Deno.test("messages: a message behind a SUBSCRIBE that is not answered yet is heard", async () => {
-  const talk = new Talk();
-  const listener = new Talk(talk.host);
-  const table = talk.host.tables[0]!;
-  const run = table.run.bind(table);
-  table.run = async (...request) => {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-    return await run(...request);
-  };
-  const begun = listener.say("SUBSCRIBE a", "SUBSCRIBE b", "SUBSCRIBE c");
-  await Promise.all([begun, talk.say("PUBLISH c x")]);
-  await listener.heard("*3 $7 message $1 c $1 x");
-  const more = listener.say("SUBSCRIBE d");
-  await Promise.all([more, talk.say("PUBLISH d y")]);
-  await listener.heard("*3 $7 message $1 d $1 y");
-  await listener.say("RESET");
-});
+virtualTest(
+  "messages: a message behind a SUBSCRIBE that is not answered yet is heard",
+  async () => {
+    const talk = new Talk();
+    const listener = new Talk(talk.host);
+    const table = talk.host.tables[0]!;
+    const run = table.run.bind(table);
+    table.run = async (...request) => {
+      await new Promise((resolve) => setTimeout(resolve, 10));
+      return await run(...request);
+    };
+    const begun = listener.say("SUBSCRIBE a", "SUBSCRIBE b", "SUBSCRIBE c");
+    await Promise.all([begun, talk.say("PUBLISH c x")]);
+    await listener.heard("*3 $7 message $1 c $1 x");
+    const more = listener.say("SUBSCRIBE d");
+    await Promise.all([more, talk.say("PUBLISH d y")]);
+    await listener.heard("*3 $7 message $1 d $1 y");
+    await listener.say("RESET");
+  },
+);
 
-Deno.test("messages: what was published before an UNSUBSCRIBE is heard before its answer", async () => {
-  const talk = new Talk();
-  const listener = new Talk(talk.host);
-  const table = talk.host.tables[0]!;
-  const waitFor = table.waitFor.bind(table);
-  table.waitFor = async (...request) => {
-    await waitFor(...request);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  };
-  for (const [word, kind] of [["SUBSCRIBE", "message"], ["SSUBSCRIBE", "smessage"]]) {
-    await listener.say(`${word} a`);
-    await talk.say(kind === "message" ? "PUBLISH a x" : "SPUBLISH a x");
-    const [left, ...names] = [word!.replace("SUB", "UNSUB").toLowerCase(), "a"];
-    const expected = `*3 $${
-      kind!.length
-    } ${kind} $1 a $1 x *3 $${left.length} ${left} $1 ${names} :0`;
-    assertEquals(await listener.say(`${left} a`), expected);
-  }
-  // Servers that do not answer keep no client.
-  await listener.say("SUBSCRIBE a");
-  table.failure = new StoreError(Err.TIMEOUT, "gone");
-  assertEquals(await listener.say("UNSUBSCRIBE"), "*3 $11 unsubscribe $1 a :0");
-  table.failure = undefined;
-});
+virtualTest(
+  "messages: what was published before an UNSUBSCRIBE is heard before its answer",
+  async () => {
+    const talk = new Talk();
+    const listener = new Talk(talk.host);
+    const table = talk.host.tables[0]!;
+    const waitFor = table.waitFor.bind(table);
+    table.waitFor = async (...request) => {
+      await waitFor(...request);
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    };
+    for (const [word, kind] of [["SUBSCRIBE", "message"], ["SSUBSCRIBE", "smessage"]]) {
+      await listener.say(`${word} a`);
+      await talk.say(kind === "message" ? "PUBLISH a x" : "SPUBLISH a x");
+      const [left, ...names] = [word!.replace("SUB", "UNSUB").toLowerCase(), "a"];
+      const expected = `*3 $${
+        kind!.length
+      } ${kind} $1 a $1 x *3 $${left.length} ${left} $1 ${names} :0`;
+      assertEquals(await listener.say(`${left} a`), expected);
+    }
+    // Servers that do not answer keep no client.
+    await listener.say("SUBSCRIBE a");
+    table.failure = new StoreError(Err.TIMEOUT, "gone");
+    assertEquals(await listener.say("UNSUBSCRIBE"), "*3 $11 unsubscribe $1 a :0");
+    table.failure = undefined;
+  },
+);
 
-Deno.test("messages: messages in a row travel together, behind what was said before", async () => {
-  const talk = new Talk();
-  const listener = new Talk(talk.host);
-  await listener.say("SUBSCRIBE n");
-  const { requests } = talk.host.tables[0]!;
-  // The first one makes certain that the stream lasts.
-  assertEquals(await talk.say("PUBLISH n 0"), ":1");
-  await listener.heard("*3 $7 message $1 n $1 0");
-  requests.length = 0;
-  const said = await talk.say("SET k v", "PUBLISH n 1", "PUBLISH n 2", "GET k", "PUBLISH n 3");
-  assertEquals(said, "+OK :1 :1 $1 v :1");
-  await listener.heard("*3 $7 message $1 n $1 1 *3 $7 message $1 n $1 2 *3 $7 message $1 n $1 3");
-  const written = requests.filter(([name]) => name !== "xread");
-  assertEquals(written, [["set"], ["xadd", "xadd", "get"], ["xadd"]]);
-  await listener.say("RESET");
-});
+virtualTest(
+  "messages: messages in a row travel together, behind what was said before",
+  async () => {
+    const talk = new Talk();
+    const listener = new Talk(talk.host);
+    await listener.say("SUBSCRIBE n");
+    const { requests } = talk.host.tables[0]!;
+    // The first one makes certain that the stream lasts.
+    assertEquals(await talk.say("PUBLISH n 0"), ":1");
+    await listener.heard("*3 $7 message $1 n $1 0");
+    requests.length = 0;
+    const said = await talk.say("SET k v", "PUBLISH n 1", "PUBLISH n 2", "GET k", "PUBLISH n 3");
+    assertEquals(said, "+OK :1 :1 $1 v :1");
+    await listener.heard("*3 $7 message $1 n $1 1 *3 $7 message $1 n $1 2 *3 $7 message $1 n $1 3");
+    const written = requests.filter(([name]) => name !== "xread");
+    assertEquals(written, [["set"], ["xadd", "xadd", "get"], ["xadd"]]);
+    await listener.say("RESET");
+  },
+);
 
-Deno.test("messages: channels of SSUBSCRIBE are others than those of SUBSCRIBE", async () => {
+virtualTest("messages: channels of SSUBSCRIBE are others than those of SUBSCRIBE", async () => {
   const talk = new Talk();
   const [one, other] = [new Talk(talk.host), new Talk(talk.host)];
   assertEquals(

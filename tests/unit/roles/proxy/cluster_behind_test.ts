@@ -12,6 +12,7 @@ import { SILENT } from "../../../../src/observe/logger.ts";
 import { ENV_OF_RIGHT, NO_USERS, Rank, roleKey } from "../../../../src/schema/access.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 function routes(ballots: Record<number, number>, change: number, store = "s"): RouteAnswer {
   const partitions = Object.entries(ballots).map(([index, ballot]) => ({
@@ -47,7 +48,7 @@ function routes(ballots: Record<number, number>, change: number, store = "s"): R
 
 const ballotsOf = ({ partitions }: RouteAnswer) => partitions.map(({ ballot }) => ballot);
 
-Deno.test("merge() puts changes into what is known, also if they overtook each other", () => {
+virtualTest("merge() puts changes into what is known, also if they overtook each other", () => {
   const first = routes({ 0: 1, 1: 1 }, 5);
   const second = merge(first, routes({ 1: 3 }, 9));
   assert.deepEqual([ballotsOf(second), second.asOf?.change], [[1, 3], 9]);
@@ -70,33 +71,40 @@ async function open(fake: FakeCluster) {
   return proxy;
 }
 
-Deno.test("A proxy asks for what has changed, and answers with what is known while a cluster is away", async () => {
-  const fake = new FakeCluster();
-  const proxy = await open(fake);
-  try {
-    const ask = { table: "t", indices: [], known: undefined };
-    const missing = await proxy.routes(ask).catch((error: StoreError) => error.code);
-    assert.equal(missing, Err.APP_NOT_EXIST);
-    fake.addTable("t", 4).writesGoTo.push("east");
-    await new Promise((resolve) => setTimeout(resolve, 150));
-    const found = await proxy.routes(ask);
-    assert.deepEqual([found.partitions.length, found.store], [4, "store1"], "it was made just now");
-    assert.deepEqual(found.writesGoTo, [], "its clients wait until they are led there");
-    fake.fault = () => ({ before: Err.CONNECT_FAILED });
-    assert.equal((await proxy.routes(ask)).partitions.length, 4);
-    assert.equal((await proxy.routes({ ...ask, indices: [2] })).partitions.length, 1);
-    fake.fault = () => ({ before: Err.APP_NOT_EXIST });
-    await assert.rejects(
-      proxy.routes(ask),
-      { codeName: "APP_NOT_EXIST" },
-      "a refusal is an answer",
-    );
-  } finally {
-    proxy.close();
-  }
-});
+virtualTest(
+  "A proxy asks for what has changed, and answers with what is known while a cluster is away",
+  async () => {
+    const fake = new FakeCluster();
+    const proxy = await open(fake);
+    try {
+      const ask = { table: "t", indices: [], known: undefined };
+      const missing = await proxy.routes(ask).catch((error: StoreError) => error.code);
+      assert.equal(missing, Err.APP_NOT_EXIST);
+      fake.addTable("t", 4).writesGoTo.push("east");
+      await new Promise((resolve) => setTimeout(resolve, 150));
+      const found = await proxy.routes(ask);
+      assert.deepEqual(
+        [found.partitions.length, found.store],
+        [4, "store1"],
+        "it was made just now",
+      );
+      assert.deepEqual(found.writesGoTo, [], "its clients wait until they are led there");
+      fake.fault = () => ({ before: Err.CONNECT_FAILED });
+      assert.equal((await proxy.routes(ask)).partitions.length, 4);
+      assert.equal((await proxy.routes({ ...ask, indices: [2] })).partitions.length, 1);
+      fake.fault = () => ({ before: Err.APP_NOT_EXIST });
+      await assert.rejects(
+        proxy.routes(ask),
+        { codeName: "APP_NOT_EXIST" },
+        "a refusal is an answer",
+      );
+    } finally {
+      proxy.close();
+    }
+  },
+);
 
-Deno.test("usersOf() knows everybody of all clusters, and no administrator", () => {
+virtualTest("usersOf() knows everybody of all clusters, and no administrator", () => {
   const user = (name: string, admin: boolean) => ({
     name,
     admin,
@@ -110,27 +118,30 @@ Deno.test("usersOf() knows everybody of all clusters, and no administrator", () 
   assert.deepEqual(found.map(({ name, admin }) => [name, admin]), [["ada", false], ["app", false]]);
 });
 
-Deno.test("Who administers a cluster may know where its tables are, and so may who has a role there", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t").envs.set(ENV_OF_RIGHT.read, roleKey("readers"));
-  const proxy = await open(fake);
-  try {
-    const user = { verifier: undefined, createdAt: 1, admin: false, roles: [] };
-    const users = [
-      { ...user, name: "root", admin: true },
-      { ...user, name: "ada", roles: [roleKey("readers")] },
-      { ...user, name: "bob" },
-    ];
-    proxy.clusters[0]!.access = { ...NO_USERS, users };
-    const server: Pick<RpcServer, "handle" | "judge"> = { handle: () => {} };
-    const facts = { address: () => "p:1", version: "1", startedAt: 1, httpPort: 0 };
-    serveProxy(server as RpcServer, proxy, facts);
-    // The proxy has let them in as users of its own.
-    const refused = users.filter(({ name }) => {
-      return server.judge!({ table: "t", right: "any" }, { name, rank: Rank.USER }) !== undefined;
-    });
-    assert.deepEqual(refused.map(({ name }) => name), ["bob"]);
-  } finally {
-    proxy.close();
-  }
-});
+virtualTest(
+  "Who administers a cluster may know where its tables are, and so may who has a role there",
+  async () => {
+    const fake = new FakeCluster();
+    fake.addTable("t").envs.set(ENV_OF_RIGHT.read, roleKey("readers"));
+    const proxy = await open(fake);
+    try {
+      const user = { verifier: undefined, createdAt: 1, admin: false, roles: [] };
+      const users = [
+        { ...user, name: "root", admin: true },
+        { ...user, name: "ada", roles: [roleKey("readers")] },
+        { ...user, name: "bob" },
+      ];
+      proxy.clusters[0]!.access = { ...NO_USERS, users };
+      const server: Pick<RpcServer, "handle" | "judge"> = { handle: () => {} };
+      const facts = { address: () => "p:1", version: "1", startedAt: 1, httpPort: 0 };
+      serveProxy(server as RpcServer, proxy, facts);
+      // The proxy has let them in as users of its own.
+      const refused = users.filter(({ name }) => {
+        return server.judge!({ table: "t", right: "any" }, { name, rank: Rank.USER }) !== undefined;
+      });
+      assert.deepEqual(refused.map(({ name }) => name), ["bob"]);
+    } finally {
+      proxy.close();
+    }
+  },
+);

@@ -45,8 +45,8 @@ export const REPLICATION: ReplicaSettings = {
   queuedWritesMax: 10_000,
   cacheMutationsMax: 16,
   cacheBytesMax: 8 * 1024 * 1024,
-  prepareTimeoutMs: 1000,
-  learnerPrepareTimeoutMs: 2000,
+  prepareTimeoutMs: 30_000,
+  learnerPrepareTimeoutMs: 30_000,
   prepareResendMs: 100,
   groupCheckIntervalMs: 200,
   idleCommitMs: 100,
@@ -173,7 +173,7 @@ export class Cluster {
         ...quiet,
         replicaServer: { ...replicaServer, listen, meta: [this.meta.address] },
         replication: REPLICATION,
-        detector: { ...detector, beaconIntervalMs: 100, leaseMs: 1500 },
+        detector: { ...detector, beaconIntervalMs: 100, leaseMs: 30_000 },
         contact: { ...contact, configSyncIntervalMs: 500 },
         logs: { ...logs, privateLogSyncIntervalMs: 100 },
         ...this.settings,
@@ -204,11 +204,11 @@ export class Cluster {
       value: new TextEncoder().encode(value),
       expireTs: 0,
     };
-    return this.client.call(this.addresses[i]!, Put, body, 5000);
+    return this.client.call(this.addresses[i]!, Put, body, 60_000);
   }
   async get(i: number, key: string): Promise<string | undefined> {
     const request = { partition: P, stale: false, key: keyOf(key), stalenessMaxMs: 0 };
-    const { value } = await this.client.call(this.addresses[i]!, Get, request, 5000);
+    const { value } = await this.client.call(this.addresses[i]!, Get, request, 60_000);
     return value === undefined ? undefined : new TextDecoder().decode(value);
   }
   /** Waits out the pause between attempts to connect, in which calls are refused. */

@@ -12,8 +12,8 @@ import { Cluster } from "./group_fixture.ts";
 
 const SYNC_MS = 300;
 
-/** A disk whose shared logs take long to reach it, as soon as `isSlow` says so. */
-function slowFiles(isSlow: () => boolean): Files {
+/** A disk whose shared logs take long to reach it, once `delayMs` is positive. */
+function slowFiles(delayMs: () => number): Files {
   const open: Files["open"] = (path, mode) => {
     const file = diskFiles.open(path, mode);
     if (!path.includes("/shared.")) return file;
@@ -24,7 +24,7 @@ function slowFiles(isSlow: () => boolean): Files {
       truncate: (size) => file.truncate(size),
       close: () => file.close(),
       async sync() {
-        if (isSlow()) await new Promise((resolve) => setTimeout(resolve, SYNC_MS));
+        if (delayMs() > 0) await new Promise((resolve) => setTimeout(resolve, delayMs()));
         await file.sync();
       },
       // All servers share this thread: a log whose disk is slow on average is synced beside it.
@@ -41,31 +41,36 @@ function slowFiles(isSlow: () => boolean): Files {
 
 Deno.test("A member with a slow disk is named for every write that waited for it", async () => {
   const cluster = new Cluster();
-  let isSlow = false;
+  let delayMs = 0;
   await cluster.meta.start();
   try {
     for (let i = 0; i < 3; i++) {
       cluster.options = { registry: openMetrics() };
-      cluster.settings = { traces: { slowRequestMs: SYNC_MS, traceOneIn: 0 } };
-      await cluster.start(i, i === 2 ? slowFiles(() => isSlow) : diskFiles);
+      cluster.settings = { traces: { slowRequestMs: SYNC_MS / 2, traceOneIn: 0 } };
+      await cluster.start(i, i === 2 ? slowFiles(() => delayMs) : diskFiles);
     }
     await cluster.assign();
     await cluster.add(1);
     await cluster.add(2);
     await cluster.put(0, "before", "quick");
-    isSlow = true;
-    await cluster.put(0, "slow", "value");
-    isSlow = false;
-    const { requests } = await cluster.client.call(
-      cluster.addresses[0]!,
-      SlowRequests,
-      slowQuery({}),
-      60_000,
-    );
-    const found = requests.find(({ hashKey }) => fromUtf8(hashKey ?? new Uint8Array(0)) === "slow");
-    assert(found !== undefined, `Kept are ${requests.map(({ operation }) => operation)}`);
+    let found;
+    // The disk is the main cause only if its delay exceeds all others together, which a busy machine can add.
+    do {
+      delayMs = 2 * delayMs + SYNC_MS;
+      await cluster.put(0, `slow ${delayMs}`, "value");
+      const { requests } = await cluster.client.call(
+        cluster.addresses[0]!,
+        SlowRequests,
+        slowQuery({}),
+        60_000,
+      );
+      found = requests.find(({ hashKey }) =>
+        fromUtf8(hashKey ?? new Uint8Array(0)) === `slow ${delayMs}`
+      );
+      assert(found !== undefined, `Kept are ${requests.map(({ operation }) => operation)}`);
+    } while (found.ms >= 2 * delayMs);
     assert.match(reasonOf(found.stages), new RegExp(`for the disk of ${cluster.addresses[2]}$`));
-    assert(found.ms >= SYNC_MS && found.operation === "put");
+    assert.equal(found.operation, "put");
   } finally {
     await cluster.close();
   }

@@ -1,6 +1,7 @@
 // CSV files as people, spreadsheets and other programs save them: the same rows, or a message that names the cause.
 
 import assert from "node:assert/strict";
+import { cpuUsage } from "node:process";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { openRows } from "../../../../roles/rows/read_rows.ts";
 import { latin1, pieces, readAll, utf16 } from "./row_files.ts";
@@ -223,10 +224,11 @@ Deno.test("a quote inside of a field costs its own line and no other", async () 
 
 Deno.test("what a file is is found in time that grows with its length", async () => {
   for (const filler of ["\n", "[\n", '"\n', "{ ", ",", "sep=;\n"]) {
-    const startedAt = performance.now();
+    const before = cpuUsage();
     const said = await readAll(filler.repeat(60_000).slice(0, 60_000)).catch(() => []);
     assert.ok(said.length <= 60_000);
-    assert.ok(performance.now() - startedAt < 20_000, JSON.stringify(filler));
+    // CPU time does not depend on other processes. A quadratic search would take minutes.
+    assert.ok(cpuUsage(before).user < 20e6, JSON.stringify(filler));
   }
 });
 

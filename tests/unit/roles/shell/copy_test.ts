@@ -10,6 +10,7 @@ import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { WRITE_BYTES_MAX } from "../../../../src/schema/messages/write_size.ts";
 import { FakeCluster, type FakeTable } from "../../client/fake_cluster.ts";
 import { memoryIo, runOn } from "./fake_shell.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 /** Runs commands on table "t" of one cluster; returns status and output of each call. */
 function openShell(
@@ -32,7 +33,7 @@ function putRow(table: FakeTable, hashKey: string, sortKey: string, value: strin
 
 const FILL = "set h1 s1 v1; set h1 s2 v2 1000; set h2 s1 v3";
 
-Deno.test("copy_data copies rows with their life, and refuses the same table", async () => {
+virtualTest("copy_data copies rows with their life, and refuses the same table", async () => {
   const run = openShell();
   await run(FILL);
   assert.deepEqual(await run("copy_data u"), [0, "3 rows copied\n"]);
@@ -45,7 +46,7 @@ Deno.test("copy_data copies rows with their life, and refuses the same table", a
   assert.match(problem, /cannot be copied to itself/);
 });
 
-Deno.test("copy_data that fails on its way says what it has done", async () => {
+virtualTest("copy_data that fails on its way says what it has done", async () => {
   const fake = new FakeCluster();
   const run = openShell(fake);
   await run(FILL);
@@ -59,7 +60,7 @@ Deno.test("copy_data that fails on its way says what it has done", async () => {
   assert.match(said, /^Failed after at least 2 rows had been copied\n.*renamed/);
 });
 
-Deno.test("copy_data says that rows of a closed table become those of every user", async () => {
+virtualTest("copy_data says that rows of a closed table become those of every user", async () => {
   const fake = new FakeCluster();
   const run = openShell(fake);
   await run(FILL);
@@ -70,7 +71,7 @@ Deno.test("copy_data says that rows of a closed table become those of every user
   assert.deepEqual(await run("copy_data u"), [0, "3 rows copied\n"]);
 });
 
-Deno.test("copy_data finds out whether the cluster that is named is the same one", async () => {
+virtualTest("copy_data finds out whether the cluster that is named is the same one", async () => {
   const [here, there] = [new FakeCluster(), new FakeCluster()];
   there.store = "store2";
   putRow(here.addTable("t", 1), "h", "s", "v");
@@ -109,7 +110,7 @@ Deno.test("copy_data finds out whether the cluster that is named is the same one
   );
 });
 
-Deno.test("copy_data -n leaves rows alone that exist, with and without a hash key", async () => {
+virtualTest("copy_data -n leaves rows alone that exist, with and without a hash key", async () => {
   const run = openShell();
   await run(`${FILL}; set '' s1 v4; set '' s2 v5 1000`);
   await run("set h1 s1 old --table u; set '' s1 old --table u");
@@ -120,7 +121,7 @@ Deno.test("copy_data -n leaves rows alone that exist, with and without a hash ke
   assert.match(found[1], /^"old"\n"old"\n"v5"\n(1000|999)\n$/);
 });
 
-Deno.test("copy_data -n copies rows as large as a write may be", async () => {
+virtualTest("copy_data -n copies rows as large as a write may be", async () => {
   const fake = new FakeCluster();
   const table = fake.addTable("one", 1);
   const run = openShell(fake);
@@ -130,7 +131,7 @@ Deno.test("copy_data -n copies rows as large as a write may be", async () => {
   assert.deepEqual(await run(copy), [0, "0 rows copied, 1 existed\n"]);
 });
 
-Deno.test("copy_data copies a Redis value above the limit of a write, with its TTL", async () => {
+virtualTest("copy_data copies a Redis value above the limit of a write, with its TTL", async () => {
   for (const flag of ["", "-n", "-u"]) {
     const fake = new FakeCluster();
     const table = fake.addTable("one", 1);
@@ -144,7 +145,7 @@ Deno.test("copy_data copies a Redis value above the limit of a write, with its T
   }
 });
 
-Deno.test("clear_data removes what passes the filters, and only with -f", async () => {
+virtualTest("clear_data removes what passes the filters, and only with -f", async () => {
   const run = openShell();
   await run(FILL);
   const [status, said] = await run("clear_data");
@@ -157,7 +158,7 @@ Deno.test("clear_data removes what passes the filters, and only with -f", async 
   assert.deepEqual(await run("clear_data -f; count_data"), [0, "OK, 1 row removed\n0 rows\n"]);
 });
 
-Deno.test("clear_data leaves rows alone that no longer pass the filter on values", async () => {
+virtualTest("clear_data leaves rows alone that no longer pass the filter on values", async () => {
   const fake = new FakeCluster();
   const table = fake.addTable("one", 1);
   const { rows } = table.partitions[0]!;
@@ -187,7 +188,7 @@ Deno.test("clear_data leaves rows alone that no longer pass the filter on values
   }
 });
 
-Deno.test("count_data estimates, and says so; any option counts", async () => {
+virtualTest("count_data estimates, and says so; any option counts", async () => {
   const run = openShell();
   await run(FILL);
   assert.deepEqual(await run("count_data"), [0, "3 rows\n"]);
@@ -201,7 +202,7 @@ Deno.test("count_data estimates, and says so; any option counts", async () => {
   assert.deepEqual(await run("count_data -x h1 -h exact -j"), [0, '{"rows":3,"exact":true}\n']);
 });
 
-Deno.test("copy_data -u stores the rows of a hash key together, each with its life", async () => {
+virtualTest("copy_data -u stores the rows of a hash key together, each with its life", async () => {
   const fake = new FakeCluster();
   fake.addTable("t", 4);
   fake.addTable("u", 2);
@@ -222,7 +223,7 @@ Deno.test("copy_data -u stores the rows of a hash key together, each with its li
   assert.match(String(problem), /cannot be combined with --no_overwrite/);
 });
 
-Deno.test("neighbours are of one hash key and one life, and fit into one write", () => {
+virtualTest("neighbours are of one hash key and one life, and fit into one write", () => {
   const row = (hashKey: string, expireTs: number, bytes = 1) => ({
     ...{ hashKey: utf8(hashKey), sortKey: utf8("s"), value: new Uint8Array(bytes), expireTs },
   });
@@ -238,7 +239,7 @@ Deno.test("neighbours are of one hash key and one life, and fit into one write",
   assert.deepEqual(sizes(row("a", 0, half), row("a", 0, half), row("a", 0)), [1, 2]);
 });
 
-Deno.test("copy_data -u copies many small rows of a long hash key", async () => {
+virtualTest("copy_data -u copies many small rows of a long hash key", async () => {
   const run = openShell();
   const hashKey = "h".repeat(5000);
   await run(Array.from({ length: 300 }, (_, i) => `set ${hashKey} s${i} v`).join(";"));

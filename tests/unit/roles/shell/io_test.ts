@@ -16,15 +16,11 @@ const press = async () => {
   const came = new Promise((resolve) => wake = resolve);
   Deno.kill(Deno.pid, "SIGINT");
   await came;
-  return performance.now();
 };
-// Where the machine was too slow for one press it was two.
-for (;;) {
-  heard = 0;
-  const first = await press();
-  if (await press() - first < 50) break;
-  await new Promise((resolve) => setTimeout(resolve, 200));
-}
+// The clock stands still, so both signals arrive at the same time on any machine.
+performance.now = () => 1000;
+await press();
+await press();
 console.log(heard);
 Deno.exit(0);
 `;

@@ -8,6 +8,7 @@ import { Connections } from "../../../../roles/shell/connections.ts";
 import { Runner } from "../../../../roles/shell/runner.ts";
 import { memoryIo } from "./fake_shell.ts";
 import { waitFor } from "../../../support/wait.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 /** A user at a screen of 5 rows and 20 columns. */
 class Reader {
@@ -41,7 +42,7 @@ class Reader {
 const numbers = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, i) => `${from + i}\n`).join("");
 
-Deno.test("A pager shows a screen, and more for every key", async () => {
+virtualTest("A pager shows a screen, and more for every key", async () => {
   const reader = new Reader();
   const pager = new Pager(reader.io, reader.screen, new AbortController().signal, () => {});
   pager.io.out(numbers(1, 4));
@@ -61,49 +62,52 @@ Deno.test("A pager shows a screen, and more for every key", async () => {
   assert.equal(reader.take, undefined);
 });
 
-Deno.test("A long line counts as the rows it takes", () => {
+virtualTest("A long line counts as the rows it takes", () => {
   const reader = new Reader();
   const pager = new Pager(reader.io, reader.screen, new AbortController().signal, () => {});
   pager.io.out(`${"x".repeat(60)}\n\x1b[31mred\x1b[39m\n${numbers(1, 3)}`);
   assert.equal(reader.shown(), `${"x".repeat(60)}\n\x1b[31mred\x1b[39m\n`);
 });
 
-Deno.test("A command that prints rows waits for its reader, and ends when no more is wanted", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t", 4);
-  const reader = new Reader();
-  const connections = new Connections(() => new Cluster(fake, { meta: ["m1:1"] }), ["m1:1"], []);
-  const runner = new Runner(reader.io, connections, {
-    tableName: "t",
-    timeoutMs: 1000,
-    escapeAll: false,
-    json: false,
-    yes: false,
-    stopAtMissing: false,
-    isLeaving: false,
-  });
-  const words = Array.from({ length: 50 }, (_, i) => `s${String(i).padStart(2, "0")} v`);
-  assert.equal(await runner.run(`multi_set h ${words.join(" ")}`, false), 0);
-  reader.shown();
-  runner.screen = reader.screen;
-  const asked = async () => {
-    await waitFor(() => reader.take !== undefined);
-  };
-  const rows = (text: string) => text.split("\n").filter((line) => line.includes("=>")).length;
-  let run = runner.run("hash_scan h; version", false);
-  await asked();
-  assert.equal(rows(reader.shown()), 4);
-  reader.press("q");
-  assert.equal(await run, 0);
-  assert.match(reader.shown(), /^\d+\.\d+\.\d+.*\n$/, "what follows is run");
-  run = runner.run("hash_scan h; version", false);
-  await asked();
-  reader.press("\x03");
-  await run;
-  assert.match(reader.shown(), /interrupted\n1 command after "hash_scan" was not run/);
-  for (const line of ["hash_scan h --json", "pager off; hash_scan h"]) {
-    await runner.run(line, false);
-    assert.match(reader.shown(), /s49/, line);
-  }
-  await connections.close();
-});
+virtualTest(
+  "A command that prints rows waits for its reader, and ends when no more is wanted",
+  async () => {
+    const fake = new FakeCluster();
+    fake.addTable("t", 4);
+    const reader = new Reader();
+    const connections = new Connections(() => new Cluster(fake, { meta: ["m1:1"] }), ["m1:1"], []);
+    const runner = new Runner(reader.io, connections, {
+      tableName: "t",
+      timeoutMs: 1000,
+      escapeAll: false,
+      json: false,
+      yes: false,
+      stopAtMissing: false,
+      isLeaving: false,
+    });
+    const words = Array.from({ length: 50 }, (_, i) => `s${String(i).padStart(2, "0")} v`);
+    assert.equal(await runner.run(`multi_set h ${words.join(" ")}`, false), 0);
+    reader.shown();
+    runner.screen = reader.screen;
+    const asked = async () => {
+      await waitFor(() => reader.take !== undefined);
+    };
+    const rows = (text: string) => text.split("\n").filter((line) => line.includes("=>")).length;
+    let run = runner.run("hash_scan h; version", false);
+    await asked();
+    assert.equal(rows(reader.shown()), 4);
+    reader.press("q");
+    assert.equal(await run, 0);
+    assert.match(reader.shown(), /^\d+\.\d+\.\d+.*\n$/, "what follows is run");
+    run = runner.run("hash_scan h; version", false);
+    await asked();
+    reader.press("\x03");
+    await run;
+    assert.match(reader.shown(), /interrupted\n1 command after "hash_scan" was not run/);
+    for (const line of ["hash_scan h --json", "pager off; hash_scan h"]) {
+      await runner.run(line, false);
+      assert.match(reader.shown(), /s49/, line);
+    }
+    await connections.close();
+  },
+);

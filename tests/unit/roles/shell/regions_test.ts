@@ -5,6 +5,7 @@ import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { FakeCluster, type Fate } from "../../client/fake_cluster.ts";
 import { runOn } from "./fake_shell.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 const STREAM = {
   ...{ partition: partitionId(1, 0), dup: 1, state: "following", detail: "", confirmed: 5 },
@@ -21,7 +22,7 @@ const STATUS = {
   streams: [STREAM, { ...STREAM, partition: partitionId(1, 1), lagMs: 20 }],
 };
 
-Deno.test("query_dup and dups tell people and programs how far a copy is", async () => {
+virtualTest("query_dup and dups tell people and programs how far a copy is", async () => {
   const run = async (text: string, status: unknown = STATUS) => {
     const fake = new FakeCluster();
     fake.addTable("t", 2);
@@ -47,24 +48,27 @@ Deno.test("query_dup and dups tell people and programs how far a copy is", async
   assert.match(told, /4 rows of east conflicted with a newer version here, the last one \d+ s ago/);
 });
 
-Deno.test("add_dup that waits says why the copy does not come along, and ends when it does", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t", 2);
-  const refused = { ...STREAM, state: "refused", detail: "no right there" };
-  const startedAt = performance.now();
-  fake.fault = ({ name }) => {
-    const there = { users: [], remotePartitions: 0, remoteReplicas: 0 };
-    if (name === "add_dup") return { answer: { dup: 1, isOld: false, ...there } };
-    const isThrough = performance.now() - startedAt > 5000;
-    const streams = isThrough ? STATUS.streams : [refused, STREAM];
-    return name === "query_dup" ? { answer: { dups: [{ ...STATUS, streams }] } } : undefined;
-  };
-  const [code, out, err] = await runOn(fake, "-e", "add_dup t east --wait");
-  assert.deepEqual([code, out], [0, "OK, duplication 1 to east has caught up\n"]);
-  assert.equal(err, "Waits: partition 0 (refused): no right there\n");
-});
+virtualTest(
+  "add_dup that waits says why the copy does not come along, and ends when it does",
+  async () => {
+    const fake = new FakeCluster();
+    fake.addTable("t", 2);
+    const refused = { ...STREAM, state: "refused", detail: "no right there" };
+    const startedAt = performance.now();
+    fake.fault = ({ name }) => {
+      const there = { users: [], remotePartitions: 0, remoteReplicas: 0 };
+      if (name === "add_dup") return { answer: { dup: 1, isOld: false, ...there } };
+      const isThrough = performance.now() - startedAt > 5000;
+      const streams = isThrough ? STATUS.streams : [refused, STREAM];
+      return name === "query_dup" ? { answer: { dups: [{ ...STATUS, streams }] } } : undefined;
+    };
+    const [code, out, err] = await runOn(fake, "-e", "add_dup t east --wait");
+    assert.deepEqual([code, out], [0, "OK, duplication 1 to east has caught up\n"]);
+    assert.equal(err, "Waits: partition 0 (refused): no right there\n");
+  },
+);
 
-Deno.test("a duplication is named by its number, or by the other cluster", async () => {
+virtualTest("a duplication is named by its number, or by the other cluster", async () => {
   const north = { ...STATUS, dup: 2, cluster: "north" };
   const asked: unknown[] = [];
   const run = async (text: string) => {
@@ -93,93 +97,106 @@ Deno.test("a duplication is named by its number, or by the other cluster", async
   );
 });
 
-Deno.test("A cluster that takes writes and gets none from here is named, with what links it and what ends the wait", async () => {
-  const unlinked = [{ id: 3, name: "north" }];
-  const masters = ["west", "east", "north"];
-  const asked: unknown[] = [];
-  const run = async (text: string) => {
-    const fake = new FakeCluster();
-    fake.addTable("t", 2);
-    fake.fault = ({ name, request }) => {
-      if (name === "query_dup") return { answer: { dups: [{ ...STATUS, masters, unlinked }] } };
-      if (name !== "control_dup") return undefined;
-      const { dup, action } = request as { dup: number; action: string };
-      asked.push([dup, action]);
-      return { answer: { detail: "" } };
+virtualTest(
+  "A cluster that takes writes and gets none from here is named, with what links it and what ends the wait",
+  async () => {
+    const unlinked = [{ id: 3, name: "north" }];
+    const masters = ["west", "east", "north"];
+    const asked: unknown[] = [];
+    const run = async (text: string) => {
+      const fake = new FakeCluster();
+      fake.addTable("t", 2);
+      fake.fault = ({ name, request }) => {
+        if (name === "query_dup") return { answer: { dups: [{ ...STATUS, masters, unlinked }] } };
+        if (name !== "control_dup") return undefined;
+        const { dup, action } = request as { dup: number; action: string };
+        asked.push([dup, action]);
+        return { answer: { detail: "" } };
+      };
+      return (await runOn(fake, "-e", text)).join("\n");
     };
-    return (await runOn(fake, "-e", text)).join("\n");
-  };
-  assert.match(await run("query_dup t"), /add_dup t north --peer, or, .*remove_dup t north/);
-  assert.match(await run("remove_dup t north"), /^0\nOK/);
-  assert.deepEqual(asked, [[3, "dismiss"]]);
-});
+    assert.match(await run("query_dup t"), /add_dup t north --peer, or, .*remove_dup t north/);
+    assert.match(await run("remove_dup t north"), /^0\nOK/);
+    assert.deepEqual(asked, [[3, "dismiss"]]);
+  },
+);
 
-Deno.test("remove_dup tells what the other cluster lacks, and that one of Apache Pegasus may ship on", async () => {
-  // It says nothing.
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const silence = (async () => {
-    for await (const connection of listener) connection.close();
-  })();
-  const meta = `127.0.0.1:${(listener.addr as Deno.NetAddr).port}`;
-  const run = async (status: object) => {
-    const fake = new FakeCluster();
-    fake.addTable("t", 2);
-    const clusters = [
-      { name: "west", id: 1, metas: [], self: true },
-      { name: "east", id: 2, metas: [meta], self: false },
-    ];
+virtualTest(
+  "remove_dup tells what the other cluster lacks, and that one of Apache Pegasus may ship on",
+  async () => {
+    // It says nothing.
+    const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const silence = (async () => {
+      for await (const connection of listener) connection.close();
+    })();
+    const meta = `127.0.0.1:${(listener.addr as Deno.NetAddr).port}`;
+    const run = async (status: object) => {
+      const fake = new FakeCluster();
+      fake.addTable("t", 2);
+      const clusters = [
+        { name: "west", id: 1, metas: [], self: true },
+        { name: "east", id: 2, metas: [meta], self: false },
+      ];
+      const answers: Readonly<Record<string, unknown>> = {
+        query_dup: { dups: [{ ...STATUS, dup: 1, ...status }] },
+        control_dup: { detail: "" },
+        clusters: { clusters },
+      };
+      fake.fault = ({ name }) => (name in answers ? { answer: answers[name] } : undefined);
+      return (await runOn(fake, "-e", "remove_dup t east")).join("\n");
+    };
+    const behind = [{ ...STREAM, lagBytes: 2048 }];
+    assert.match(await run({ streams: behind }), /^0\nOK.*east lacks the last 2.0 KiB of writes/s);
+    const quiet = [{ ...STREAM, lagBytes: 0 }];
+    assert.doesNotMatch(await run({ streams: quiet }), /lacks|ship/);
+    const original = await run({ streams: quiet, thrift: "in" });
+    assert.match(original, /east may still ship .*keeps its log indefinitely.*the dup_id to west/s);
+    listener.close();
+    await silence;
+  },
+);
+
+virtualTest(
+  "What is not there, or was given in another's place, is told with what to do",
+  async () => {
+    const users = [{ name: "app", there: "unknown" }, { name: "etl", there: "barred" }];
     const answers: Readonly<Record<string, unknown>> = {
-      query_dup: { dups: [{ ...STATUS, dup: 1, ...status }] },
-      control_dup: { detail: "" },
-      clusters: { clusters },
+      query_dup: { dups: [] },
+      clusters: { clusters: [{ name: "west", id: 1, metas: [], self: true }] },
+      add_dup: { dup: 1, isOld: false, users, remotePartitions: 4, remoteReplicas: 3 },
     };
-    fake.fault = ({ name }) => (name in answers ? { answer: answers[name] } : undefined);
-    return (await runOn(fake, "-e", "remove_dup t east")).join("\n");
-  };
-  const behind = [{ ...STREAM, lagBytes: 2048 }];
-  assert.match(await run({ streams: behind }), /^0\nOK.*east lacks the last 2.0 KiB of writes/s);
-  const quiet = [{ ...STREAM, lagBytes: 0 }];
-  assert.doesNotMatch(await run({ streams: quiet }), /lacks|ship/);
-  const original = await run({ streams: quiet, thrift: "in" });
-  assert.match(original, /east may still ship .*keeps its log indefinitely.*the dup_id to west/s);
-  listener.close();
-  await silence;
-});
-
-Deno.test("What is not there, or was given in another's place, is told with what to do", async () => {
-  const users = [{ name: "app", there: "unknown" }, { name: "etl", there: "barred" }];
-  const answers: Readonly<Record<string, unknown>> = {
-    query_dup: { dups: [] },
-    clusters: { clusters: [{ name: "west", id: 1, metas: [], self: true }] },
-    add_dup: { dup: 1, isOld: false, users, remotePartitions: 4, remoteReplicas: 3 },
-  };
-  const run = async (text: string, refusal?: Fate) => {
-    const fake = new FakeCluster();
-    fake.addTable("t", 2);
-    fake.addTable("left", 2).writesGoTo.push("east");
-    fake.fault = ({ name }) => refusal ?? (name in answers ? { answer: answers[name] } : undefined);
-    return (await runOn(fake, "-e", text)).join("\n");
-  };
-  assert.match(await run("query_dup t"), /Table "t" exists in this cluster only/);
-  assert.match(
-    await run("query_dup left"),
-    /accepts no writes: switch_dup left west --force makes/,
-  );
-  assert.match(await run("pause_dup t east"), /^2\n.*no duplication .*"east".*not duplicated/s);
-  assert.match(await run("compare_dup t"), /<dup_id> is missing: query_dup shows it/);
-  const added = await run("add_dup t east -a u");
-  assert.match(added, /^0\n.*east does not know: app\..*create_user NAME/s);
-  assert.match(added, /in east: etl\..*grant NAME read,write u/);
-  assert.match(
-    await run("add_dup t east -p 8 -r 3"),
-    /t was in east already, and keeps its 4 part/,
-  );
-  assert.doesNotMatch(await run("add_dup t east -p 4"), /already/);
-  assert.match(await run("add_dup t east --json"), /"users":\[\{"name":"app","there":"unknown"\}/);
-  const detail = "A proxy only routes tables; send this request to a cluster: west at w1:1";
-  const refusal = { before: Err.HANDLER_NOT_FOUND, detail };
-  assert.match(
-    await run("query_dup t", refusal),
-    /HANDLER_NOT_FOUND: A proxy only routes .* west at w1:1/,
-  );
-});
+    const run = async (text: string, refusal?: Fate) => {
+      const fake = new FakeCluster();
+      fake.addTable("t", 2);
+      fake.addTable("left", 2).writesGoTo.push("east");
+      fake.fault = ({ name }) =>
+        refusal ?? (name in answers ? { answer: answers[name] } : undefined);
+      return (await runOn(fake, "-e", text)).join("\n");
+    };
+    assert.match(await run("query_dup t"), /Table "t" exists in this cluster only/);
+    assert.match(
+      await run("query_dup left"),
+      /accepts no writes: switch_dup left west --force makes/,
+    );
+    assert.match(await run("pause_dup t east"), /^2\n.*no duplication .*"east".*not duplicated/s);
+    assert.match(await run("compare_dup t"), /<dup_id> is missing: query_dup shows it/);
+    const added = await run("add_dup t east -a u");
+    assert.match(added, /^0\n.*east does not know: app\..*create_user NAME/s);
+    assert.match(added, /in east: etl\..*grant NAME read,write u/);
+    assert.match(
+      await run("add_dup t east -p 8 -r 3"),
+      /t was in east already, and keeps its 4 part/,
+    );
+    assert.doesNotMatch(await run("add_dup t east -p 4"), /already/);
+    assert.match(
+      await run("add_dup t east --json"),
+      /"users":\[\{"name":"app","there":"unknown"\}/,
+    );
+    const detail = "A proxy only routes tables; send this request to a cluster: west at w1:1";
+    const refusal = { before: Err.HANDLER_NOT_FOUND, detail };
+    assert.match(
+      await run("query_dup t", refusal),
+      /HANDLER_NOT_FOUND: A proxy only routes .* west at w1:1/,
+    );
+  },
+);

@@ -9,6 +9,7 @@ import { HistorySearch } from "../../../../roles/shell/history_search.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { Runner } from "../../../../roles/shell/runner.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 /** A prompt in memory: a runner, what it printed, what it is answered, and what it reads from files. */
 function openPrompt(answer: string | undefined, file?: string) {
@@ -64,7 +65,7 @@ function openPrompt(answer: string | undefined, file?: string) {
   return { runner, printed, files, fakes, connections };
 }
 
-Deno.test("a command that destroys something asks, and scripts have to say --yes", async () => {
+virtualTest("a command that destroys something asks, and scripts have to say --yes", async () => {
   const agreed = openPrompt("y");
   assert.equal(await agreed.runner.run("drop 'of m1:1'", false), 0);
   assert.equal(agreed.printed.asked, 'Drop table "of m1:1"? [y/N] ');
@@ -81,20 +82,23 @@ Deno.test("a command that destroys something asks, and scripts have to say --yes
   assert.equal(await harmless.runner.run("multi_del_range h a b; clear_app_envs -p x", false), 0);
 });
 
-Deno.test("multi_del_range asks whenever it would remove all rows, however that is said", async () => {
-  for (const range of ["", "'' ''", "-y ''", "'' '' -s prefix -y ''"]) {
-    const { runner, printed } = openPrompt("");
-    assert.equal(await runner.run(`multi_del_range h ${range}`, false), 1, range);
-    assert.equal(printed.asked, 'Remove all rows of hash key "h"? [y/N] ');
-  }
-  for (const range of ["a", "'' b", "-y a", "-s exact -y ''"]) {
-    const { runner, printed } = openPrompt("");
-    assert.equal(await runner.run(`multi_del_range h ${range}`, false), 0, range);
-    assert.equal(printed.asked, "");
-  }
-});
+virtualTest(
+  "multi_del_range asks whenever it would remove all rows, however that is said",
+  async () => {
+    for (const range of ["", "'' ''", "-y ''", "'' '' -s prefix -y ''"]) {
+      const { runner, printed } = openPrompt("");
+      assert.equal(await runner.run(`multi_del_range h ${range}`, false), 1, range);
+      assert.equal(printed.asked, 'Remove all rows of hash key "h"? [y/N] ');
+    }
+    for (const range of ["a", "'' b", "-y a", "-s exact -y ''"]) {
+      const { runner, printed } = openPrompt("");
+      assert.equal(await runner.run(`multi_del_range h ${range}`, false), 0, range);
+      assert.equal(printed.asked, "");
+    }
+  },
+);
 
-Deno.test("--output and --json belong to every command", async () => {
+virtualTest("--output and --json belong to every command", async () => {
   const { runner, printed, files } = openPrompt(undefined);
   await runner.run("set h s v; get h s -j; get h s -o one.txt; full_scan -j -o all.json", false);
   assert.equal(printed.out, 'OK\n"v"\n{"file":"all.json"}\n');
@@ -117,26 +121,29 @@ function failFromSecondBatch(): FakeCluster["fault"] {
   };
 }
 
-Deno.test("a failure is told on standard output if the rows before it are in a file", async () => {
-  const { runner, printed, files, fakes } = openPrompt(undefined);
-  const fake = fakes.get("m1:1")!;
-  fake.scanBatch = 1;
-  await runner.run("multi_set h a 1 b 2 c 3; full_scan -j -o all.json", false);
-  const before = files.get("all.json");
-  fake.fault = failFromSecondBatch();
-  printed.out = "";
-  assert.equal(await runner.run("full_scan -j -o all.json", false), 1);
-  assert.equal(JSON.parse(printed.out).error.code, "INVALID_ARGUMENT");
-  assert.equal(printed.err, "");
-  assert.equal(files.get("all.json"), before, "the file is as it was");
-  printed.out = "";
-  fake.fault = failFromSecondBatch();
-  assert.equal(await runner.run("full_scan -j", false), 1);
-  assert.match(printed.out, /^\[\{.*\]\n$/, "rows that are out keep the place");
-  assert.match(printed.err, /"INVALID_ARGUMENT"/);
-});
+virtualTest(
+  "a failure is told on standard output if the rows before it are in a file",
+  async () => {
+    const { runner, printed, files, fakes } = openPrompt(undefined);
+    const fake = fakes.get("m1:1")!;
+    fake.scanBatch = 1;
+    await runner.run("multi_set h a 1 b 2 c 3; full_scan -j -o all.json", false);
+    const before = files.get("all.json");
+    fake.fault = failFromSecondBatch();
+    printed.out = "";
+    assert.equal(await runner.run("full_scan -j -o all.json", false), 1);
+    assert.equal(JSON.parse(printed.out).error.code, "INVALID_ARGUMENT");
+    assert.equal(printed.err, "");
+    assert.equal(files.get("all.json"), before, "the file is as it was");
+    printed.out = "";
+    fake.fault = failFromSecondBatch();
+    assert.equal(await runner.run("full_scan -j", false), 1);
+    assert.match(printed.out, /^\[\{.*\]\n$/, "rows that are out keep the place");
+    assert.match(printed.err, /"INVALID_ARGUMENT"/);
+  },
+);
 
-Deno.test("--watch runs again until Ctrl-C, and goes on after a failure", async () => {
+virtualTest("--watch runs again until Ctrl-C, and goes on after a failure", async () => {
   const { runner, printed, fakes } = openPrompt(undefined);
   const fake = fakes.get("m1:1")!;
   let rounds = 0;
@@ -159,7 +166,7 @@ Deno.test("--watch runs again until Ctrl-C, and goes on after a failure", async 
   assert.equal(await runner.run("set h s v --watch 1", false), 2, "changes are not repeated");
 });
 
-Deno.test("Ctrl-C leaves a command behind that does not end, and it stays silent", async () => {
+virtualTest("Ctrl-C leaves a command behind that does not end, and it stays silent", async () => {
   const { runner, printed, fakes } = openPrompt(undefined);
   const fake = fakes.get("m1:1")!;
   let release = () => {};
@@ -181,7 +188,7 @@ Deno.test("Ctrl-C leaves a command behind that does not end, and it stays silent
   assert.equal(printed.out, "");
 });
 
-Deno.test("cc changes to a cluster by name or address", async () => {
+virtualTest("cc changes to a cluster by name or address", async () => {
   const { runner, printed, fakes, connections } = openPrompt(undefined);
   assert.equal(await runner.run("cc", false), 0);
   assert.match(printed.out, /\* +m1:1\n +east +e1:1,e2:1\n/);
@@ -210,31 +217,34 @@ Deno.test("cc changes to a cluster by name or address", async () => {
   ]);
 });
 
-Deno.test("a long command ends what it has begun after Ctrl-C, and at once after the second", async () => {
-  const { runner, printed, fakes } = openPrompt(undefined);
-  const fake = fakes.get("m1:1")!;
-  await runner.run("set h s v; create copy -p 1", false);
-  fake.fault = ({ name }) => {
-    if (name === "put") runner.interrupt();
-    return undefined;
-  };
-  assert.equal(await runner.run("copy_data copy", false), 1);
-  assert.match(printed.err, /ERROR: Interrupted after 1 row\n/);
-  printed.err = "";
-  fake.fault = ({ name }) => {
-    if (name !== "put") return undefined;
-    runner.interrupt();
-    setTimeout(() => runner.interrupt(), 1);
-    return { silent: true };
-  };
-  assert.equal(await runner.run("copy_data copy", false), 1);
-  assert.match(
-    printed.err,
-    /^ERROR: Interrupted\nThe outcome is unknown: the command may have taken effect\n/,
-  );
-});
+virtualTest(
+  "a long command ends what it has begun after Ctrl-C, and at once after the second",
+  async () => {
+    const { runner, printed, fakes } = openPrompt(undefined);
+    const fake = fakes.get("m1:1")!;
+    await runner.run("set h s v; create copy -p 1", false);
+    fake.fault = ({ name }) => {
+      if (name === "put") runner.interrupt();
+      return undefined;
+    };
+    assert.equal(await runner.run("copy_data copy", false), 1);
+    assert.match(printed.err, /ERROR: Interrupted after 1 row\n/);
+    printed.err = "";
+    fake.fault = ({ name }) => {
+      if (name !== "put") return undefined;
+      runner.interrupt();
+      setTimeout(() => runner.interrupt(), 1);
+      return { silent: true };
+    };
+    assert.equal(await runner.run("copy_data copy", false), 1);
+    assert.match(
+      printed.err,
+      /^ERROR: Interrupted\nThe outcome is unknown: the command may have taken effect\n/,
+    );
+  },
+);
 
-Deno.test("an import that is left behind says that it is not known what it stored", async () => {
+virtualTest("an import that is left behind says that it is not known what it stored", async () => {
   const { runner, printed, fakes } = openPrompt(undefined, '{"hash_key":"h","value":"v"}\n');
   fakes.get("m1:1")!.fault = ({ name }) => {
     if (name !== "put") return undefined;
@@ -246,7 +256,7 @@ Deno.test("an import that is left behind says that it is not known what it store
   assert.equal(JSON.parse(printed.out).error.outcome, "unknown");
 });
 
-Deno.test("check_and_mutate asks for changes line by line, as the original does", async () => {
+virtualTest("check_and_mutate asks for changes line by line, as the original does", async () => {
   const { runner, printed } = openPrompt(undefined);
   const typed = (...lines: string[]) => runner.ask = () => Promise.resolve(lines.shift());
   typed("set a 1", "nonsense", "set b 2 1000 x", "set b 'two words' 1000", "del c", "", "ok");
@@ -264,7 +274,7 @@ Deno.test("check_and_mutate asks for changes line by line, as the original does"
   assert.equal(await runner.run("check_and_mutate h -c a -t exist", false), 2);
 });
 
-Deno.test("HistorySearch walks back through the history while its needle is typed", () => {
+virtualTest("HistorySearch walks back through the history while its needle is typed", () => {
   const lines = ["get a b", "use temp", "get a c", "ls"];
   const search = new HistorySearch(lines, "");
   search.type("g");
@@ -283,7 +293,7 @@ Deno.test("HistorySearch walks back through the history while its needle is type
   assert.equal(new HistorySearch([], "temp").found, "temp");
 });
 
-Deno.test("a misspelt table gets a suggestion", async () => {
+virtualTest("a misspelt table gets a suggestion", async () => {
   const { runner, printed } = openPrompt(undefined);
   assert.equal(await runner.run("use 'of m1:2'", false), 1);
   assert.match(printed.err, /did you mean "of m1:1"\?/);

@@ -9,6 +9,7 @@ import { Cluster } from "../../../../src/client/cluster.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { memoryIo } from "./fake_shell.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 function openRunner(json = false) {
   const fake = new FakeCluster();
@@ -39,7 +40,7 @@ function interruptedBalancer(json = false) {
   return opened;
 }
 
-Deno.test("a balance that is interrupted does not say that shares are equal", async () => {
+virtualTest("a balance that is interrupted does not say that shares are equal", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("balance", false), 1);
   assert.match(
@@ -53,19 +54,19 @@ Deno.test("a balance that is interrupted does not say that shares are equal", as
   assert.deepEqual([moves, done], [1, false]);
 });
 
-Deno.test("a move that is interrupted does not say that it is made", async () => {
+virtualTest("a move that is interrupted does not say that it is made", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("balance -g 1.3 -p move_pri -f n1:1 -t n2:1", false), 1);
   assert.equal(printed.out, "Interrupted; 1.3 is still moving; app -d shows where it is\n");
 });
 
-Deno.test("a drain that is interrupted does not say that it cannot go on", async () => {
+virtualTest("a drain that is interrupted does not say that it cannot go on", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("drain n1:1", false), 1);
   assert.match(printed.out, /^n1:1 still has .*: interrupted, but the drain continues\n$/);
 });
 
-Deno.test("a compaction on a server that stops answering is not done", async () => {
+virtualTest("a compaction on a server that stops answering is not done", async () => {
   for (const query of ["", " --query"]) {
     const { fake, runner, printed } = openRunner(true);
     fake.fault = ({ address, name, request }) => {
@@ -84,7 +85,7 @@ Deno.test("a compaction on a server that stops answering is not done", async () 
   }
 });
 
-Deno.test("a cause that lasts is told once, and again when another one has come between", () => {
+virtualTest("a cause that lasts is told once, and again when another one has come between", () => {
   const told: string[] = [];
   let now = 0;
   const progress = new Progress(undefined, 1, () => now, (text) => told.push(text));
@@ -98,7 +99,7 @@ Deno.test("a cause that lasts is told once, and again when another one has come 
   assert.deepEqual(told, ["Waits: the level", "Waits: a line", "Waits: the level"]);
 });
 
-Deno.test("commands that wait say for what", async () => {
+virtualTest("commands that wait say for what", async () => {
   const info = {
     ...{ backup: 1, policy: "", store: "local", state: "running", cut: "all", detail: "the level" },
     ...{ startedAt: 1, cutAt: 0, tables: [], bytesAll: 0, bytesNew: 0 },
@@ -135,30 +136,33 @@ Deno.test("commands that wait say for what", async () => {
   );
 });
 
-Deno.test("a meta server that is away for a while ends no waiting, and a table that is gone does", async () => {
-  await Promise.all([false, true].map(async (gone) => {
-    const { fake, runner, printed } = openRunner();
-    const split = { partitionCount: 4, splitTo: 8, done: 0, next: "", waitsFor: "", waitsMs: 0 };
-    const state = { ...split, paused: false, uncleaned: 0, held: [] };
-    // Longer than the client itself looks for a leader.
-    const backAt = performance.now() + 6000;
-    fake.fault = ({ name, request }) => {
-      if (name !== "split_table") return undefined;
-      if (request.action === "start") return { answer: state };
-      if (performance.now() < backAt) {
-        return { before: Err.CONNECT_FAILED, detail: "No server is listening at this address" };
-      }
-      if (gone) return { before: Err.APP_NOT_EXIST, detail: "It was dropped" };
-      return { answer: { ...state, partitionCount: 8, splitTo: 0 } };
-    };
-    assert.equal(await runner.run("partition_split start t --wait", false), gone ? 1 : 0);
-    assert.match(
-      printed.err,
-      /^Waiting for a meta server; the operation continues\. .*No server is listening/,
-    );
-    assert.match(
-      gone ? printed.err : printed.out,
-      gone ? /It was dropped/ : /"t" has 8 partitions/,
-    );
-  }));
-});
+virtualTest(
+  "a meta server that is away for a while ends no waiting, and a table that is gone does",
+  async () => {
+    await Promise.all([false, true].map(async (gone) => {
+      const { fake, runner, printed } = openRunner();
+      const split = { partitionCount: 4, splitTo: 8, done: 0, next: "", waitsFor: "", waitsMs: 0 };
+      const state = { ...split, paused: false, uncleaned: 0, held: [] };
+      // Longer than the client itself looks for a leader.
+      const backAt = performance.now() + 6000;
+      fake.fault = ({ name, request }) => {
+        if (name !== "split_table") return undefined;
+        if (request.action === "start") return { answer: state };
+        if (performance.now() < backAt) {
+          return { before: Err.CONNECT_FAILED, detail: "No server is listening at this address" };
+        }
+        if (gone) return { before: Err.APP_NOT_EXIST, detail: "It was dropped" };
+        return { answer: { ...state, partitionCount: 8, splitTo: 0 } };
+      };
+      assert.equal(await runner.run("partition_split start t --wait", false), gone ? 1 : 0);
+      assert.match(
+        printed.err,
+        /^Waiting for a meta server; the operation continues\. .*No server is listening/,
+      );
+      assert.match(
+        gone ? printed.err : printed.out,
+        gone ? /It was dropped/ : /"t" has 8 partitions/,
+      );
+    }));
+  },
+);

@@ -13,6 +13,7 @@ import { SILENT } from "../../../../../src/observe/logger.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
 import type { CallDone, RpcClient } from "../../../../../src/rpc/contract.ts";
 import { waitFor } from "../../../../support/wait.ts";
+import { virtualTest } from "../../../../support/virtual_time.ts";
 
 const GET = OPERATIONS.indexOf("get");
 
@@ -68,41 +69,47 @@ class FakeServers {
   }
 }
 
-Deno.test("Collector finds the hot partition, starts a search, and forgets when it does not lead", async () => {
-  const servers = new FakeServers();
-  const collector = new Collector({
-    ask: servers.ask,
-    client: servers.client,
-    logger: SILENT,
-    settings: {
-      ...{ loadIntervalMs: 5, hotkeyAuto: true },
-      ...{ hotspotScore: 3, hotspotRateMin: 100, hotspotLooks: 2 },
-    },
-  });
-  try {
-    await waitFor(() => Promise.resolve(collector.hotPartitions.length > 0));
-    const [hot] = collector.hotPartitions;
-    assert.deepEqual([hot!.partition, hot!.kind, hot!.rate, hot!.address], [
-      ...[partitionId(1, 3), "read", 2000, "a:2"],
-    ]);
-    await waitFor(() => Promise.resolve(servers.searches.length > 0));
-    assert.deepEqual(servers.searches, [{
-      address: "a:2",
-      request: { partition: partitionId(1, 3), kind: "read", action: "start" },
-    }]);
-    assert.equal(collector.points.at(-1)!.total.readsPerSecond, 3000);
-    assert.equal(collector.numbersOf("a:1")!.memoryBytes, 5);
-    assert.equal(collector.numbersOf("b:1")!.engineBytes, 20, "of the shard that answers");
-    assert.equal(collector.numbersOf("dead:1"), undefined);
-    servers.leads = false;
-    await waitFor(() => Promise.resolve(collector.points.length === 0));
-    assert.deepEqual([collector.hotPartitions.length, [...collector.rates.tables].length], [0, 0]);
-  } finally {
-    collector.close();
-  }
-});
+virtualTest(
+  "Collector finds the hot partition, starts a search, and forgets when it does not lead",
+  async () => {
+    const servers = new FakeServers();
+    const collector = new Collector({
+      ask: servers.ask,
+      client: servers.client,
+      logger: SILENT,
+      settings: {
+        ...{ loadIntervalMs: 5, hotkeyAuto: true },
+        ...{ hotspotScore: 3, hotspotRateMin: 100, hotspotLooks: 2 },
+      },
+    });
+    try {
+      await waitFor(() => Promise.resolve(collector.hotPartitions.length > 0));
+      const [hot] = collector.hotPartitions;
+      assert.deepEqual([hot!.partition, hot!.kind, hot!.rate, hot!.address], [
+        ...[partitionId(1, 3), "read", 2000, "a:2"],
+      ]);
+      await waitFor(() => Promise.resolve(servers.searches.length > 0));
+      assert.deepEqual(servers.searches, [{
+        address: "a:2",
+        request: { partition: partitionId(1, 3), kind: "read", action: "start" },
+      }]);
+      assert.equal(collector.points.at(-1)!.total.readsPerSecond, 3000);
+      assert.equal(collector.numbersOf("a:1")!.memoryBytes, 5);
+      assert.equal(collector.numbersOf("b:1")!.engineBytes, 20, "of the shard that answers");
+      assert.equal(collector.numbersOf("dead:1"), undefined);
+      servers.leads = false;
+      await waitFor(() => Promise.resolve(collector.points.length === 0));
+      assert.deepEqual([collector.hotPartitions.length, [...collector.rates.tables].length], [
+        0,
+        0,
+      ]);
+    } finally {
+      collector.close();
+    }
+  },
+);
 
-Deno.test("Prober tells what it saw while it leads, and nothing of it afterwards", async () => {
+virtualTest("Prober tells what it saw while it leads, and nothing of it afterwards", async () => {
   let leads = true;
   const ask = (() => {
     if (!leads) return Promise.resolve({ error: Err.FORWARD_TO_OTHERS, detail: "b:1" });
