@@ -7,19 +7,19 @@ import { type AnySetting, choice, path, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
-import { chooseBackup, entryOf, mayHold } from "../../src/backup/restore_plan.ts";
+import { mayHold } from "../../src/backup/restore_plan.ts";
 import type { BackupManifest, BackupTable } from "../../src/schema/backup_records.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../src/schema/value_format.ts";
 import { ArchiveReader } from "../../storage/objects/archive_reader.ts";
-import { type ObjectStore, StoreProblem } from "../../storage/objects/object_store.ts";
+import type { ObjectStore } from "../../storage/objects/object_store.ts";
 import { type PartRow, rebuildPart } from "../../storage/objects/part_reader.ts";
-import { readRecord } from "../../storage/objects/record_text.ts";
 import { openStore } from "../process/backup_stores.ts";
 import { absolutePath } from "../process/paths.ts";
 import { doPart, type PartOrder } from "../replica/services/restore/part_work.ts";
 import { ParquetFolder } from "../rows/parquet_folder.ts";
 import { writeRow } from "../rows/write_rows.ts";
+import { manifestsOf, pick, type Shelf } from "./backup_shelf.ts";
 
 /** The flags of `pegasus backup`. */
 export const FLAGS = {
@@ -137,22 +137,6 @@ async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-type Shelf = ReadonlyMap<string, BackupManifest>;
-
-/** By object. What is damaged is named, and is no backup. */
-async function manifestsOf(store: ObjectStore): Promise<Shelf> {
-  const shelf = new Map<string, BackupManifest>();
-  for await (const { name } of store.list("backups/")) {
-    try {
-      shelf.set(name, readRecord<BackupManifest>(await store.get(name), name));
-    } catch (error) {
-      if (!(error instanceof StoreProblem) || error.kind !== "wrong") throw error;
-      console.error(error.message);
-    }
-  }
-  return shelf;
-}
-
 function list(shelf: Shelf, { table }: Values): number {
   const newest = new Map([...shelf.values()].map((manifest) => [manifest.backup, manifest]));
   const rows = [...newest.values()].sort((a, b) => b.backup - a.backup)
@@ -164,14 +148,6 @@ function list(shelf: Shelf, { table }: Values): number {
   }
   if (rows.length === 0) console.error("There is no backup");
   return rows.length === 0 ? 1 : 0;
-}
-
-function pick(shelf: Shelf, { backup, table, store }: Values): BackupManifest {
-  const entries = [...shelf].map(([object, manifest]) => entryOf(object, manifest));
-  const wanted = { backup: Number(backup), untilMs: 0, table, store };
-  const chosen = chooseBackup(entries, wanted, (ms) => new Date(ms).toISOString());
-  if (typeof chosen === "string") throw new Error(chosen);
-  return shelf.get(chosen.object)!;
 }
 
 class BackupReader {

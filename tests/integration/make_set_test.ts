@@ -240,3 +240,25 @@ Deno.test("files of a job count when it has ended", () =>
     assert.equal(inputFiles([`${dir}/in`, `${dir}/in/day=1`], false).length, 1);
     assert.throws(() => inputFiles([`${dir}/none`], false), /Cannot read ".*none": No such file/);
   }));
+
+Deno.test("only a tie of the newest versions is an error, and discarded rows are not counted", () =>
+  inFolder(async (dir) => {
+    await Deno.mkdir(`${dir}/in`);
+    const newest = {
+      duplicates: "newest",
+      read: { isVersioned: true },
+      partitions: 1,
+      threads: 1,
+    } as const;
+    const rows = "hash_key,value,version,ttl\nx,a,1,0\nx,b,1,0\nx,new,2,60\ny,c,1,0\n";
+    for (
+      const [tie, lines] of [["x,d,2,0", /line 4 and .*line 6/], ["y,d,1,0", /line 5 and .*line 6/]]
+    ) {
+      await Deno.writeTextFile(`${dir}/in/a.csv`, rows + tie);
+      await assert.rejects(make(dir, newest), lines);
+    }
+    await Deno.writeTextFile(`${dir}/in/a.csv`, rows);
+    const set = await make(dir, newest);
+    assert.deepEqual([set.rows, set.endless, set.ends], [2, 1, [[set.lastEnd, 1]]]);
+    assert.equal((await rowsOf(dir, 0)).get(toHex(encodeKey(utf8("x"), utf8(""))))?.text, "new");
+  }));

@@ -1,11 +1,10 @@
 // The program of a thread that makes a set.
 
-import type { BulkPartRef } from "../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { partFile } from "../../../storage/objects/bulk_set.ts";
 import { type CallContext, serveThread } from "../../process/thread.ts";
 import { type InputShare, Intake, type RowPlan, type TakenFile } from "./intake.ts";
-import { makePart, type PartPlan } from "./part_maker.ts";
+import { type MadePart, makePart, type PartPlan } from "./part_maker.ts";
 import { sendFiles, type StoreFolder } from "./places.ts";
 import { type SpillPart, SpillWriter } from "./spill.ts";
 
@@ -34,7 +33,7 @@ export interface BulkProgram {
     part: PartPlan,
     to: StoreFolder | undefined,
     context: CallContext<BulkProgress>,
-  ): Promise<BulkPartRef>;
+  ): Promise<MadePart>;
 }
 
 serveThread(({ rows: plan, spill: path, blockBytes, stop }: BulkPlan): BulkProgram => {

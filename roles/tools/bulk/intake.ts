@@ -10,10 +10,9 @@ import {
 import type { FileRecord, FileRow, PlacedFile } from "../../rows/fields.ts";
 import { placedFile } from "../../rows/input_files.ts";
 import { openRows, type ReadOptions } from "../../rows/read_rows.ts";
-import { type RowEnd, RowEnds } from "./row_ends.ts";
 import { openSource } from "./places.ts";
 import { linesIn, type Share } from "./shares.ts";
-import type { SpillWriter } from "./spill.ts";
+import type { RowSink, SpillWriter } from "./spill.ts";
 
 /** A share with its number in the set's making. */
 export interface InputShare extends Share {
@@ -37,11 +36,6 @@ export interface TakenFile {
   readonly notes: readonly string[];
   /** The first bad records; then the rest of the file was not read. */
   readonly problems: readonly { readonly line: number; readonly problem: string }[];
-  readonly endless: number;
-  readonly ends: readonly RowEnd[];
-  /** Unix seconds; 0 = no row ends. */
-  readonly firstEnd: number;
-  readonly lastEnd: number;
 }
 
 /** So many bad records tell enough about a file. */
@@ -53,12 +47,10 @@ const REPORT_ROWS = 8192;
 export class Intake {
   readonly #plan: RowPlan;
   readonly #spill: SpillWriter;
-  readonly #now: number;
 
   constructor(plan: RowPlan, spill: SpillWriter) {
     this.#plan = plan;
     this.#spill = spill;
-    this.#now = nextSecondSince2016(plan.madeAtUs / 1000);
   }
 
   /** @throws {Error} If the file cannot be read to its end */
@@ -88,13 +80,11 @@ export class Intake {
       file,
     );
     const problems: { line: number; problem: string }[] = [];
-    const bounds = { firstEnd: 0, lastEnd: 0 };
-    const ends = new RowEnds();
     let rows = 0;
     const take = (record: FileRecord) => {
       let { problem } = record;
       for (const row of record.rows) {
-        problem ||= this.#takeRow(row, input.number, record.line, ends, bounds);
+        problem ||= addRow(this.#spill, this.#plan, row, input.number, record.line);
         if (++rows % REPORT_ROWS === 0) onProgress(position, REPORT_ROWS);
       }
       if (problem !== "") problems.push({ line: record.line, problem });
@@ -108,39 +98,33 @@ export class Intake {
     // As an export that failed leaves it. Jobs write such files, too, and then it is no matter.
     const isEmpty = rows === 0 && problems.length === 0 && input.count === 1;
     const told = isEmpty ? [...notes, "The file has no rows"] : notes;
-    return { rows, unit, notes: told, problems, endless: ends.endless, ends: ends.list, ...bounds };
+    return { rows, unit, notes: told, problems };
   }
+}
 
-  /** @returns What is wrong with it; "" = nothing */
-  #takeRow(
-    { hashKey, sortKey, value, ttl, expiresAt, version = 0 }: FileRow,
-    file: number,
-    row: number,
-    ends: RowEnds,
-    bounds: { firstEnd: number; lastEnd: number },
-  ): string {
-    if (hashKey.length > HASH_KEY_BYTES_MAX) {
-      return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`;
-    }
-    const problem = sizeProblem(hashKey.length + sortKey.length + value.length);
-    if (problem !== undefined) return problem;
-    const life = ttl > 0 ? ttl : this.#plan.ttl;
-    // What ended before 2016 has ended.
-    const expireTs = expiresAt > 0
-      ? Math.max(1, expiresAt - EPOCH_2016_SECONDS)
-      : life > 0
-      ? Math.min(EXPIRE_TS_MAX, this.#now + life)
-      : 0;
-    const end = expireTs === 0 ? 0 : expireTs + EPOCH_2016_SECONDS;
-    ends.add(end);
-    if (end > 0) {
-      bounds.firstEnd = bounds.firstEnd === 0 ? end : Math.min(bounds.firstEnd, end);
-      bounds.lastEnd = Math.max(bounds.lastEnd, end);
-    }
-    const partition = partitionIndexOf(hashKey, sortKey, this.#plan.partitions);
-    const timestampUs = this.#plan.madeAtUs;
-    const stored = { hashKey, sortKey, value, expireTs, timestampUs, file, row, version };
-    this.#spill.add(partition, stored);
-    return "";
+/** Checks a row, determines its expiry time and passes it to its partition. @returns What is wrong with it, or "" */
+export function addRow(
+  sink: RowSink,
+  plan: Omit<RowPlan, "read">,
+  { hashKey, sortKey, value, ttl, expiresAt, version = 0 }: FileRow,
+  file: number,
+  row: number,
+): string {
+  if (hashKey.length > HASH_KEY_BYTES_MAX) {
+    return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`;
   }
+  const problem = sizeProblem(hashKey.length + sortKey.length + value.length);
+  if (problem !== undefined) return problem;
+  const life = ttl > 0 ? ttl : plan.ttl;
+  // What ended before 2016 has ended.
+  const expireTs = expiresAt > 0
+    ? Math.max(1, expiresAt - EPOCH_2016_SECONDS)
+    : life > 0
+    ? Math.min(EXPIRE_TS_MAX, nextSecondSince2016(plan.madeAtUs / 1000) + life)
+    : 0;
+  const partition = partitionIndexOf(hashKey, sortKey, plan.partitions);
+  const timestampUs = plan.madeAtUs;
+  const stored = { hashKey, sortKey, value, expireTs, timestampUs, file, row, version };
+  sink.add(partition, stored);
+  return "";
 }

@@ -2,17 +2,22 @@
 // tables. Invariants: nothing stands at the output's name before the set is whole; memory is bounded, whatever the files
 // are. docs/develop/bulk-load.md, "Building a dataset".
 
-import type { BulkPartRef, BulkSet } from "../../../src/schema/bulk_records.ts";
+import type { BulkSet } from "../../../src/schema/bulk_records.ts";
 import { toHex } from "../../../src/base/bytes.ts";
 import { FilesError } from "../../../src/base/files.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
-import { bulkSetText, readBulkSet, SET_FILE } from "../../../storage/objects/bulk_set.ts";
+import { readBulkSet, SET_FILE } from "../../../storage/objects/bulk_set.ts";
 import { Thread } from "../../process/thread.ts";
-import { VERSION } from "../../process/version.ts";
 import type { ReadOptions } from "../../rows/read_rows.ts";
 import type { BulkPlan, BulkProgram, BulkProgress } from "./bulk_worker.ts";
 import type { RowPlan, TakenFile } from "./intake.ts";
-import { type Duplicates, type NamedShare, placeOf } from "./part_maker.ts";
+import {
+  type Duplicates,
+  type MadePart,
+  type NamedShare,
+  placeOf,
+  setManifest,
+} from "./part_maker.ts";
 import {
   mustBeFreeIn,
   removeFrom,
@@ -20,7 +25,6 @@ import {
   type SourceFile,
   type StoreFolder,
 } from "./places.ts";
-import { boundsOf, RowEnds } from "./row_ends.ts";
 import { type Share, sharesOf } from "./shares.ts";
 import type { SpillPart } from "./spill.ts";
 
@@ -175,21 +179,10 @@ class SetMaker {
     if (rows === 0) throw new Error("The input has no rows");
     const shares = taken.map(({ unit }, i) => ({ ...this.#shares[i]!, unit }));
     const parts = await this.#makeParts(spilled, shares, rows);
-    const ends = new RowEnds();
-    for (const file of taken) ends.addAll(file.endless, file.ends);
-    const sequence = this.#madeAt * 1000;
-    const text = bulkSetText({
-      id: this.#id,
-      madeAt: this.#madeAt,
-      writer: VERSION,
+    const text = setManifest(
+      { id: this.#id, madeAt: this.#madeAt, table: this.#plan.table },
       parts,
-      firstSequence: sequence + 1,
-      lastSequence: sequence + Math.max(...parts.map((part) => part.rows)),
-      endless: ends.endless,
-      ...boundsOf(taken),
-      table: this.#plan.table,
-      ends: ends.list,
-    });
+    );
     await diskFiles.writeFileAtomic(`${this.#work}/set/${SET_FILE}`, text);
     return await readBulkSet(() => Promise.resolve(text));
   }
@@ -240,10 +233,10 @@ class SetMaker {
     spilled: readonly (readonly SpillPart[])[],
     shares: readonly NamedShare[],
     rows: number,
-  ): Promise<BulkPartRef[]> {
+  ): Promise<MadePart[]> {
     const indices = Array.from({ length: this.#plan.partitions }, (_, index) => index);
     const sizes = indices.map((index) => spilled.reduce((sum, by) => sum + by[index]!.bytes, 0));
-    const parts: BulkPartRef[] = [];
+    const parts: MadePart[] = [];
     const { signal } = this.#watch;
     let done = 0;
     const progress = ({ rows: count }: BulkProgress) => {

@@ -1,11 +1,16 @@
 // When the rows of a set end: how many of them until when, in a list that stays short whatever the moments are. Invariant:
 // no end is told before the real one, so a row that counts as expired has expired.
 
+import type { BulkSet } from "../../../src/schema/bulk_records.ts";
+
 /** Rows that have ended after a moment in Unix seconds. */
-export type RowEnd = readonly [end: number, rows: number];
+type RowEnd = readonly [end: number, rows: number];
 
 /** Moments that are told apart; with more of them, neighbours become one. */
 const MOMENTS_MAX = 64;
+
+/** The expiry times of some rows, as a dataset records them. */
+export type ExpirySummary = Required<Pick<BulkSet, "endless" | "firstEnd" | "lastEnd" | "ends">>;
 
 /** Counts rows by their ends. */
 export class RowEnds {
@@ -14,6 +19,8 @@ export class RowEnds {
   /** Rows by the number of a span of `#span` seconds. */
   #rows = new Map<number, number>();
   #span = 1;
+  #first = 0;
+  #last = 0;
 
   /** @param end Unix seconds; 0 = never. */
   add(end: number, rows = 1): void {
@@ -21,14 +28,29 @@ export class RowEnds {
       this.endless += rows;
       return;
     }
+    this.#include(end, end);
+    this.#count(end, rows);
+  }
+
+  #include(first: number, last: number): void {
+    this.#first = Math.min(this.#first || first, first);
+    this.#last = Math.max(this.#last, last);
+  }
+
+  #count(end: number, rows: number): void {
     const place = Math.floor(end / this.#span);
     this.#rows.set(place, (this.#rows.get(place) ?? 0) + rows);
     if (this.#rows.size > MOMENTS_MAX) this.#widen();
   }
 
-  addAll(endless: number, ends: readonly RowEnd[]): void {
+  addAll({ endless, firstEnd, lastEnd, ends }: ExpirySummary): void {
     this.endless += endless;
-    for (const [end, rows] of ends) this.add(end, rows);
+    if (lastEnd > 0) this.#include(firstEnd, lastEnd);
+    for (const [end, rows] of ends) this.#count(end, rows);
+  }
+
+  get summary(): ExpirySummary {
+    return { endless: this.endless, firstEnd: this.#first, lastEnd: this.#last, ends: this.list };
   }
 
   /** In the order of time. */
@@ -49,15 +71,4 @@ export class RowEnds {
       }
     }
   }
-}
-
-/** The first and the last moment of real ends; 0 = no row ends. */
-export function boundsOf(
-  files: readonly { readonly firstEnd: number; readonly lastEnd: number }[],
-): { readonly firstEnd: number; readonly lastEnd: number } {
-  const ending = files.filter(({ lastEnd }) => lastEnd > 0);
-  return {
-    firstEnd: ending.length === 0 ? 0 : Math.min(...ending.map(({ firstEnd }) => firstEnd)),
-    lastEnd: Math.max(0, ...ending.map(({ lastEnd }) => lastEnd)),
-  };
 }

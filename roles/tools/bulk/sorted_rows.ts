@@ -8,6 +8,8 @@ import { HEAD_BYTES, readBlocks, type SpillBlock } from "./spill.ts";
 
 /** Bytes of a sorted file that are read at a time. */
 const WINDOW_BYTES = 1024 * 1024;
+/** The number of files that are merged at a time, which bounds memory and file descriptors. */
+const FAN_IN = 64;
 
 /** Rows one after the other. What `bytes` was stays as it is. */
 export interface RowStream {
@@ -19,7 +21,7 @@ export interface RowStream {
 }
 
 /** Bytes of a row, with its head. */
-function rowLength(bytes: Uint8Array, start: number): number {
+export function rowLength(bytes: Uint8Array, start: number): number {
   return HEAD_BYTES + u32(bytes, start) + u32(bytes, start + 4);
 }
 
@@ -42,37 +44,37 @@ class Piece implements RowStream {
   next(): boolean {
     return ++this.#at < this.starts.length;
   }
+}
 
-  /** The same in a file. */
-  writeTo(path: string): void {
-    const file = diskFiles.open(path, "create");
-    try {
-      const window = new Uint8Array(WINDOW_BYTES);
-      let [used, end] = [0, 0];
-      const flush = () => {
-        file.write(window.subarray(0, used), end);
-        end += used;
-        used = 0;
-      };
-      for (const start of this.starts) {
-        const row = this.bytes.subarray(start, start + rowLength(this.bytes, start));
-        if (used + row.length > window.length) flush();
-        if (row.length > window.length) {
-          file.write(row, end);
-          end += row.length;
-        } else {
-          window.set(row, used);
-          used += row.length;
-        }
+function writeRows(rows: RowStream, path: string): void {
+  const file = diskFiles.open(path, "create");
+  try {
+    const window = new Uint8Array(WINDOW_BYTES);
+    let [used, end] = [0, 0];
+    const flush = (): void => {
+      file.write(window.subarray(0, used), end);
+      end += used;
+      used = 0;
+    };
+    while (rows.next()) {
+      const { bytes, start } = rows;
+      const row = bytes.subarray(start, start + rowLength(bytes, start));
+      if (used + row.length > window.length) flush();
+      if (row.length > window.length) {
+        file.write(row, end);
+        end += row.length;
+      } else {
+        window.set(row, used);
+        used += row.length;
       }
-      flush();
-    } finally {
-      file.close();
     }
+    flush();
+  } finally {
+    file.close();
   }
 }
 
-/** Rows of a file that {@link Piece} wrote. */
+/** Rows of a file that {@link writeRows} wrote. */
 class SortedFile implements RowStream {
   bytes: Uint8Array = new Uint8Array();
   start = 0;
@@ -161,15 +163,35 @@ export async function withSortedRows<T>(
 ): Promise<T> {
   const pieces = piecesOf(blocks, pieceBytes);
   if (pieces.length === 1) return await use(new Piece(readBlocks(pieces[0]!)));
-  const paths = pieces.map((_, i) => `${dir}/piece.${i}`);
+  const paths: string[] = [];
+  let count = 0;
+  const save = (rows: RowStream): void => {
+    paths.push(`${dir}/piece.${count++}`);
+    writeRows(rows, paths.at(-1)!);
+  };
+  try {
+    for (const piece of pieces) save(new Piece(readBlocks(piece)));
+    while (paths.length > FAN_IN) {
+      await withMerged(paths.splice(0, Math.min(FAN_IN, paths.length - FAN_IN + 1)), save);
+    }
+    return await withMerged(paths.splice(0), use);
+  } finally {
+    for (const path of paths) diskFiles.remove(path);
+  }
+}
+
+/** Merges sorted files, and removes them. */
+async function withMerged<T>(
+  paths: readonly string[],
+  use: (rows: RowStream) => T | Promise<T>,
+): Promise<T> {
   const files: FileHandle[] = [];
   try {
-    for (const [i, piece] of pieces.entries()) new Piece(readBlocks(piece)).writeTo(paths[i]!);
     for (const path of paths) files.push(diskFiles.open(path, "read"));
     return await use(new Merge(files.map((file) => new SortedFile(file))));
   } finally {
     for (const file of files) file.close();
-    for (const path of paths) if (diskFiles.exists(path)) diskFiles.remove(path);
+    for (const path of paths) diskFiles.remove(path);
   }
 }
 

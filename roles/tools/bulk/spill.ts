@@ -3,7 +3,7 @@
 //
 //   u32 key length | u32 value length | u32 file | u32 row | f64 version | key | value
 //
-// in the order of this machine, for no other program reads it.
+// in little-endian byte order. Blocks also pass through the shuffle of a Spark job.
 
 import type { FileHandle } from "../../../src/base/files.ts";
 import { putKey } from "../../../src/schema/key_format.ts";
@@ -37,14 +37,6 @@ export interface RowOrigin {
   readonly version: number;
 }
 
-interface Buffer {
-  bytes: Uint8Array;
-  used: number;
-  readonly blocks: SpillBlock[];
-  rows: number;
-  size: number;
-}
-
 /** A row as it comes in, with the place it came from. */
 export interface SpilledRow extends RowOrigin {
   readonly hashKey: Uint8Array;
@@ -68,61 +60,87 @@ function putRow(bytes: Uint8Array, at: number, row: SpilledRow): number {
   return end;
 }
 
-/** See the file comment. */
-export class SpillWriter {
-  readonly #path: string;
-  readonly #file: FileHandle;
-  readonly #blockBytes: number;
-  readonly #buffers: (Buffer | undefined)[];
-  #end = 0;
+/** Takes rows together with their partition. */
+export interface RowSink {
+  add(partition: number, row: SpilledRow): void;
+}
 
-  constructor(path: string, partitions: number, blockBytes: number) {
-    this.#path = path;
-    this.#file = diskFiles.open(path, "create");
+/** Takes a block. Its bytes are reused after the call. */
+type OnBlock = (partition: number, bytes: Uint8Array, rows: number) => void;
+
+/** Collects rows into blocks of one partition each. A row that is larger than a block gets one of its own. */
+export class BlockBuilder implements RowSink {
+  readonly #blockBytes: number;
+  readonly #onBlock: OnBlock;
+  readonly #buffers: ({ readonly bytes: Uint8Array; used: number; rows: number } | undefined)[];
+
+  constructor(partitions: number, blockBytes: number, onBlock: OnBlock) {
     this.#blockBytes = blockBytes;
-    this.#buffers = new Array<Buffer | undefined>(partitions).fill(undefined);
+    this.#onBlock = onBlock;
+    this.#buffers = Array.from({ length: partitions }, () => undefined);
   }
 
   add(partition: number, row: SpilledRow): void {
     const { hashKey, sortKey, value } = row;
     const length = HEAD_BYTES + KEY_HEAD_BYTES + hashKey.length + sortKey.length +
       VALUE_HEADER_BYTES + value.length;
+    if (length > this.#blockBytes) {
+      const alone = new Uint8Array(length);
+      putRow(alone, 0, row);
+      return this.#onBlock(partition, alone, 1);
+    }
     const buffer = this.#buffers[partition] ??= {
       bytes: new Uint8Array(this.#blockBytes),
       used: 0,
-      blocks: [],
       rows: 0,
-      size: 0,
     };
-    if (buffer.used + length > buffer.bytes.length) this.#write(buffer);
+    if (buffer.used + length > this.#blockBytes) this.#emit(partition);
+    buffer.used = putRow(buffer.bytes, buffer.used, row);
     buffer.rows++;
-    buffer.size += length;
-    if (length <= buffer.bytes.length) {
-      buffer.used = putRow(buffer.bytes, buffer.used, row);
-      return;
-    }
-    const alone = { ...buffer, bytes: new Uint8Array(length), used: length };
-    putRow(alone.bytes, 0, row);
-    this.#write(alone);
+  }
+
+  /** Emits the blocks that are not full. */
+  flush(): void {
+    for (const partition of this.#buffers.keys()) this.#emit(partition);
+  }
+
+  #emit(partition: number): void {
+    const buffer = this.#buffers[partition];
+    if (buffer === undefined || buffer.used === 0) return;
+    this.#onBlock(partition, buffer.bytes.subarray(0, buffer.used), buffer.rows);
+    buffer.used = buffer.rows = 0;
+  }
+}
+
+/** Writes the blocks of all partitions to one file. */
+export class SpillWriter implements RowSink {
+  readonly #file: FileHandle;
+  readonly #builder: BlockBuilder;
+  readonly #parts: { readonly blocks: SpillBlock[]; rows: number; bytes: number }[];
+  #end = 0;
+
+  constructor(path: string, partitions: number, blockBytes: number) {
+    this.#file = diskFiles.open(path, "create");
+    this.#parts = Array.from({ length: partitions }, () => ({ blocks: [], rows: 0, bytes: 0 }));
+    this.#builder = new BlockBuilder(partitions, blockBytes, (partition, bytes, rows) => {
+      const part = this.#parts[partition]!;
+      this.#file.write(bytes, this.#end);
+      part.blocks.push({ path, offset: this.#end, length: bytes.length });
+      part.rows += rows;
+      part.bytes += bytes.length;
+      this.#end += bytes.length;
+    });
+  }
+
+  add(partition: number, row: SpilledRow): void {
+    this.#builder.add(partition, row);
   }
 
   /** Writes what is left. @returns What there is, by partition */
   end(): SpillPart[] {
-    const parts = this.#buffers.map((buffer) => {
-      if (buffer === undefined) return { blocks: [], rows: 0, bytes: 0 };
-      this.#write(buffer);
-      return { blocks: buffer.blocks, rows: buffer.rows, bytes: buffer.size };
-    });
+    this.#builder.flush();
     this.#file.close();
-    return parts;
-  }
-
-  #write(buffer: Buffer): void {
-    if (buffer.used === 0) return;
-    this.#file.write(buffer.bytes.subarray(0, buffer.used), this.#end);
-    buffer.blocks.push({ path: this.#path, offset: this.#end, length: buffer.used });
-    this.#end += buffer.used;
-    buffer.used = 0;
+    return this.#parts;
   }
 }
 

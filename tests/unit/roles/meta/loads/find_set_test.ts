@@ -38,7 +38,7 @@ Deno.test("ends of any number of rows stay a short list that tells none too earl
   const moments = Array.from({ length: 5000 }, (_, i) => 1_700_000_000 + i * 77);
   for (const moment of moments) one.add(moment);
   one.add(0);
-  all.addAll(one.endless, one.list);
+  all.addAll(one.summary);
   assert.equal(all.endless, 1);
   assert.ok(all.list.length <= 64 && all.list.length > 16);
   for (const now of [moments[0]!, moments[2500]!, moments.at(-1)! + 100_000]) {

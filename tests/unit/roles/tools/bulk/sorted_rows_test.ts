@@ -38,6 +38,7 @@ async function sorted(
   ];
   assert.equal(even.rows + odd.rows, keys.length);
   return await withSortedRows(dir, [...even.blocks, ...odd.blocks], pieceBytes, (rows) => {
+    assert.ok([...Deno.readDirSync(dir)].filter(({ name }) => name !== "spill").length <= 64);
     const found: string[] = [];
     while (rows.next()) {
       const { bytes, start } = rows;
@@ -80,6 +81,17 @@ Deno.test("rows larger than a block or a read of a sorted file stay whole", asyn
     });
     const expected = keys.map(rawOf).sort(compareBytes).map(textOf);
     assert.deepEqual(await sorted(dir, keys, 4096, 150_000), expected);
+  } finally {
+    await Deno.remove(dir, { recursive: true });
+  }
+});
+
+Deno.test("hundreds of pieces are merged with at most 64 files at a time", async () => {
+  const dir = await Deno.makeTempDir();
+  try {
+    const keys = Array.from({ length: 200 }, (_, i) => Uint8Array.of(i * 77, i));
+    assert.deepEqual(await sorted(dir, keys, 1, 1), keys.map(rawOf).sort(compareBytes).map(textOf));
+    assert.deepEqual([...Deno.readDirSync(dir)].map(({ name }) => name), ["spill"]);
   } finally {
     await Deno.remove(dir, { recursive: true });
   }
