@@ -33,6 +33,12 @@ const ZSTD: Format = {
 const FORMATS: readonly Format[] = [
   GZIP,
   ZSTD,
+  {
+    magic: [0x78, 0x9c],
+    name: "deflate",
+    program: "pigz -dc",
+    open: (chunks) => through(chunks, zlib.createInflate()),
+  },
   { magic: [0xfd, 0x37, 0x7a, 0x58, 0x5a], name: "xz", program: "xzcat" },
   { magic: [0x42, 0x5a, 0x68, 0x39, 0x31, 0x41, 0x59], name: "bzip2", program: "bzcat" },
   { magic: [0x04, 0x22, 0x4d, 0x18], name: "lz4", program: "lz4cat" },

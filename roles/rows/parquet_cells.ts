@@ -56,8 +56,10 @@ export function cellReader(element: ParquetColumn): ReadCell | string {
   const { type, converted_type: converted, logical_type: logical } = element;
   const whole = (read: (raw: never) => Cell): ReadCell => (raw) =>
     raw === undefined || raw === null ? undefined : read(raw as never);
-  if (type === undefined) return "made of fields";
-  if (element.repetition_type === "REPEATED") return "made of lists";
+  if (type === undefined || element.repetition_type === "REPEATED") {
+    return "nested (an array, map or struct): serialize it as text or bytes first, for example " +
+      "with to_json in Spark or DuckDB";
+  }
   const moments = momentsOf(element);
   if (moments !== undefined) return whole((raw: bigint) => momentText(raw, moments));
   if (converted === "DECIMAL" || logical?.type === "DECIMAL") {

@@ -9,6 +9,7 @@ import {
   parquetScan,
   type SchemaElement,
 } from "hyparquet";
+import { decompressLz4, decompressLz4Raw } from "hyparquet-compressors";
 import { messageOf } from "../../src/base/errors.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import {
@@ -46,7 +47,11 @@ const MAGIC_ENCRYPTED = "PARE";
 const STEP_BYTES = 32 * 1024 * 1024;
 const STEP_ROWS_MAX = 65_536;
 
-const { decompressors } = parquetCodecs();
+const decompressors = {
+  ...parquetCodecs().decompressors,
+  LZ4: decompressLz4,
+  LZ4_RAW: decompressLz4Raw,
+};
 const CODECS: ReadonlySet<string> = new Set([
   "SNAPPY",
   "UNCOMPRESSED",
@@ -227,6 +232,9 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
     const field = key === undefined && named === END_TOO ? END : named;
     if (key === undefined && !fields.includes(field)) {
       return void useless.push({ name, what: `not among the row fields (${fields.join(", ")})` });
+    }
+    if (typeof read === "string" && key === undefined && /^(hash_key|value)$/.test(field)) {
+      throw new Error(`Column "${name}" is ${read}`);
     }
     if (typeof read === "string") return void useless.push({ name, what: read });
     if (!isGiven) {

@@ -3,6 +3,7 @@
 // a bad one costs no other.
 
 import { concatBytes, utf8 } from "../../src/base/bytes.ts";
+import { refuseBinaryFormat } from "./binary_formats.ts";
 import { opener } from "./compressed_text.ts";
 import { savedAs } from "../process/saved_text.ts";
 
@@ -31,17 +32,6 @@ export interface TextLine {
   readonly problem: string;
 }
 
-const WORKBOOK = "The file is a spreadsheet workbook or another archive: save it as CSV";
-/** Files of rows that are no text, by their first bytes, and what to do with them. */
-const NO_TEXT: readonly (readonly [magic: readonly number[], problem: string])[] = [
-  [[0x50, 0x4b, 0x03, 0x04], WORKBOOK],
-  [[0xd0, 0xcf, 0x11, 0xe0], WORKBOOK],
-  [
-    [0x50, 0x41, 0x52, 0x31],
-    "The input is Parquet, which cannot be read from a pipe: name the file instead",
-  ],
-];
-
 /**
  * Begins to read a text.
  *
@@ -66,8 +56,7 @@ export async function openText(
   const begin = joined(first);
   const open = opener(begin);
   if (open !== undefined) return await openText(open(following(begin, iterator)), encoding);
-  const other = NO_TEXT.find(([magic]) => magic.every((byte, i) => begin[i] === byte));
-  if (other !== undefined) throw new Error(other[1]);
+  refuseBinaryFormat(begin);
   const seen = savedAs(begin);
   const saved = seen.markBytes > 0 ? seen.encoding : said ?? seen.encoding;
   const text = begin.subarray(seen.markBytes);
