@@ -85,6 +85,10 @@ const ROLES: Readonly<Record<string, Role>> = {
     brief: "Build a bulk-load dataset from JSON Lines, CSV or Parquet files",
     load: async () => (await import("./tools/bulk/main_bulk.ts")).runBulk,
   },
+  spark: {
+    brief: "Print the data source module for Apache Spark",
+    load: async () => (await import("./tools/spark/main_spark.ts")).runSpark,
+  },
   migrate: {
     brief: "Move data from a running Redis or Valkey server, or from an RDB file",
     load: async () => (await import("./tools/migrate/main_migrate.ts")).runMigrate,

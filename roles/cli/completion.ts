@@ -99,6 +99,7 @@ function commandsOf(described: readonly Described[]): Command[] {
   const words: Readonly<Record<string, readonly string[]>> = {
     onebox: Object.keys(ONEBOX_COMMANDS),
     cert: Object.keys(CERT_COMMANDS),
+    spark: ["adapter"],
     completion: Object.keys(SHELLS),
     help: described.map(([name]) => name),
   };

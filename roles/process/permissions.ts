@@ -22,6 +22,7 @@ const KEPT: Readonly<Record<string, readonly Optional[]>> = {
   backup: ["ffi"],
   bench: ["ffi", "sys", "run"],
   bulk: ["ffi"],
+  spark: ["ffi"],
   init: ["run"],
   completion: ["ffi"],
 };

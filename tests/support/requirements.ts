@@ -62,6 +62,11 @@ export const PROGRAMS = {
   "redis-py": { files: [`${PYTHON_PACKAGES}/redis/cluster.py`], apt: "python3-redis" },
   "ruby-applications": { files: ["ruby", "sidekiq"], apt: "ruby-sidekiq ruby-activesupport" },
   "sasl": { files: ["sasl-sample-client"], apt: "sasl2-bin libsasl2-modules-gssapi-mit" },
+  "spark": inOwnPrefix(
+    "python=3.12 pyspark=4.1 pyarrow openjdk=17 ruff=0.16 mypy=1.20",
+    "spark-submit",
+    "spark",
+  ),
   "strace": { files: ["strace"], apt: "strace" },
   "swift": {
     files: [`${PYTHON_PACKAGES}/swift/common/wsgi.py`, "/usr/bin/memcached", "/usr/bin/setpriv"],

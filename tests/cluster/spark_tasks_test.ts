@@ -1,0 +1,116 @@
+// The steps of the Spark data source against a real cluster, without Spark.
+
+import assert from "node:assert/strict";
+import { openCluster } from "../../src/client/mod.ts";
+import { writeLive } from "../../roles/tools/spark/live_writer.ts";
+import { readOptions } from "../../roles/tools/spark/options.ts";
+import { WebHdfsStandIn } from "../conformance/webhdfs_stand_in.ts";
+import { backUp, makeStore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
+import { batchOf, readSlices, schemaOf, step } from "../support/spark_task.ts";
+import { waitFor } from "../support/wait.ts";
+
+const schema = schemaOf("hash_key string, sort_key string, value string, expires_at bigint");
+const EXPIRY = 4_000_000_000;
+const ROWS = Array.from(
+  { length: 300 },
+  (_, i) => [i < 30 ? "" : `h${i % 50}`, `s${i}`, "v".repeat(i % 3), i % 2 ? EXPIRY : null],
+).sort();
+
+const plan = async (options) => (await step("plan_read", options)).result;
+const asWritten = (rows) =>
+  rows.map(([hash, sort, value, us]) => [hash, sort, value, us && us / 1e6]);
+
+async function write(options, rows) {
+  const { result: job } = await step("plan_write", options, { schema });
+  await step("write", options, { job }, [batchOf(schema, rows)]);
+}
+
+async function checkFilters(source, partitions) {
+  for (const [keys, tasks] of [[["h7", "h7"], 1], [["", "h7", "h8"], partitions], [[], 0]]) {
+    const options = { ...source, hash_keys: JSON.stringify(keys) };
+    const slices = await plan(options);
+    assert.equal(slices.length, tasks);
+    assert.deepEqual(
+      asWritten(await readSlices(options, slices)),
+      ROWS.filter(([hash]) => keys.includes(hash)),
+    );
+  }
+}
+
+async function checkRateLimit(client, live) {
+  const options = { ...live, task_rows_per_second: "100" };
+  const { result: job } = await step("plan_write", options, { schema });
+  const rows = Array.from({ length: 30 }, (_, i) => ["paced", `${i}`, "v"]);
+  const progress = [];
+  let now = 0;
+  await writeLive(readOptions("write", { options, filesDir: "/" }), job, [
+    batchOf(schema, rows),
+  ], {
+    now: () => now,
+    sleep: async (ms) => progress.push([now += ms, await client.table("t").scan("paced").count()]),
+  });
+  assert.deepEqual(progress, [[100, 0], [200, 10], [300, 20]]);
+}
+
+Deno.test("Spark tasks write and read a table and its backups", async (t) => {
+  const { dir, settings } = makeStore();
+  const stores = `${dir}/stores.toml`;
+  await using hdfs = new WebHdfsStandIn({ isHttpFs: false, token: "token" });
+  Deno.writeTextFileSync(`${dir}/token`, "token");
+  Deno.writeTextFileSync(
+    stores,
+    `[here]\nurl = "${hdfs.endpoint.replace("http", "webhdfs")}/b"\ntoken-file = "${dir}/token"\n`,
+  );
+  const backup = { stores, store: "here", cluster: "test", table: "t" };
+  let stored, firstBackup;
+  await withCluster({ replicas: 1, settings }, async (cluster) => {
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+    const live = { meta: cluster.metas.join(), table: "t" };
+    const create = (name, envs = {}) =>
+      client.admin.createTable(name, { partitionCount: 2, replicaCount: 1, envs });
+    await create("t", { default_ttl: "1000" });
+    const slices = await plan(live);
+
+    await t.step("rows keep their expiry times, and expired rows are absent", async () => {
+      await write(live, [["gone", "", "old"], ...ROWS, ["gone", "", "v", 5]]);
+      stored = await readSlices(live, slices);
+      assert.deepEqual(asWritten(stored), ROWS);
+      await checkFilters(live, 2);
+    });
+    await t.step("tasks that were planned before a split read every row once", async () => {
+      await client.admin.splitTable("t", "start", 4);
+      await waitFor("the split", async () => (await plan(live)).length === 4, {
+        timeoutMs: 120_000,
+      });
+      await cluster.waitForTable("t", 1);
+      assert.deepEqual(await readSlices(live, slices), stored);
+      await backUp(cluster, ["t"]);
+      firstBackup = await plan(backup);
+    });
+    await t.step("a rate limit spreads the rows over time", async () => {
+      await checkRateLimit(client, live);
+      await backUp(cluster, ["t"]);
+    });
+    await t.step("a missing or replaced table is an error", async () => {
+      await client.admin.dropTable("t");
+      await assert.rejects(plan(live), /"t"/);
+      await create("t");
+      await assert.rejects(readSlices(live, slices), /has been replaced/);
+    });
+    await t.step("values are compressed on request", async () => {
+      const zstd = { ...live, compression: "zstd" };
+      const rows = [["h", "s", "v".repeat(1000), null]];
+      await write(zstd, rows);
+      assert.ok((await client.table("t").get("h", "s")).length < 100);
+      assert.deepEqual(asWritten(await readSlices(zstd, await plan(zstd))), rows);
+    });
+  });
+  await t.step("backups are read without the cluster, and a plan keeps its backup", async () => {
+    assert.deepEqual(await readSlices(backup, firstBackup), stored);
+    assert.equal((await readSlices(backup, await plan(backup))).length, ROWS.length + 30);
+    await checkFilters(backup, 4);
+    await assert.rejects(plan({ ...backup, table: "other" }), /"other"/);
+  });
+  Deno.removeSync(dir, { recursive: true });
+});
