@@ -41,7 +41,7 @@ function itemParts(item: Uint8Array | number | bigint): Uint8Array[] {
 }
 
 /** How many bytes repeat the length of a listpack item, for reading backwards. The limits are those of Redis, off by one as there. */
-export function backLengthSize(length: number): number {
+function backLengthSize(length: number): number {
   return 1 + [127, 16_382, 2_097_150, 268_435_454].filter((limit) => length > limit).length;
 }
 

@@ -4,7 +4,6 @@
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { DumpReader, fewElements } from "./dump_reader.ts";
-import { backLengthSize } from "./dump_writer.ts";
 
 const END = 0xff;
 
@@ -43,7 +42,10 @@ export function readListpack(packed: Uint8Array): Uint8Array[] {
   return untilEnd(reader, (first) => {
     const start = reader.at - 1;
     const item = listpackItem(reader, first);
-    reader.skip(backLengthSize(reader.at - start));
+    // For lengths of 2^14 - 1 and 2^21 - 1, versions before Redis 8.8 and Valkey 9.1 write a leading zero, and later ones do not.
+    const length = reader.at - start;
+    const padding = packed[reader.at] === 0 ? 1 : 0;
+    reader.skip(padding + Math.ceil((32 - Math.clz32(length)) / 7));
     return item;
   });
 }
