@@ -4,6 +4,7 @@
 
 import { suggestion } from "../src/config/suggest.ts";
 import "./process/boot_id.ts";
+import { ignoreTerminalStops } from "./process/job_control.ts";
 import { relaunchAs } from "./process/launcher.ts";
 import { narrowPermissions } from "./process/permissions.ts";
 import { COMMIT } from "./process/commit.ts";
@@ -90,7 +91,7 @@ const ROLES: Readonly<Record<string, Role>> = {
     load: async () => (await import("./tools/spark/main_spark.ts")).runSpark,
   },
   migrate: {
-    brief: "Move data from a running Redis or Valkey server, or from an RDB file",
+    brief: "Move data from a running Redis or Valkey server, or from its RDB or AOF files",
     load: async () => (await import("./tools/migrate/main_migrate.ts")).runMigrate,
   },
   health: {
@@ -172,6 +173,7 @@ if (import.meta.main) {
   const code = await main(Deno.args, (role) => {
     relaunchAs(role);
     if (isServerRole(role)) probeMemoryLimit();
+    if (role === "migrate") ignoreTerminalStops();
     narrowPermissions(role);
   });
   if (code !== undefined) Deno.exit(code);

@@ -10,10 +10,17 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
+/** Hides the credentials of an argument that may be a URL, however it is mistyped. */
+function withoutPassword(argument: string): string {
+  return argument.replace(/^(\w+:\/\/)?.*@/s, "$1***@").replace(/(password=).*/is, "$1***");
+}
+
 /** @throws {UsageError} If there are arguments other than flags. */
 export function refuseWords(words: readonly string[]): void {
   if (words.length === 0) return;
-  throw new UsageError(words.map((word) => `Unexpected argument "${word}"; see --help`).join("\n"));
+  throw new UsageError(
+    words.map((word) => `Unexpected argument "${withoutPassword(word)}"; see --help`).join("\n"),
+  );
 }
 
 /**
@@ -43,7 +50,7 @@ export async function runCommand<Flags extends Readonly<Record<string, AnySettin
       const parsed = field.parse(text);
       if (parsed.ok) return [name, parsed.value];
       throw new UsageError(
-        `Invalid value for --${name}: got "${text}", expected ${parsed.expected}`,
+        `Invalid value for --${name}: got "${withoutPassword(text)}", expected ${parsed.expected}`,
       );
     });
     await act(Object.fromEntries(values), words);

@@ -16,8 +16,10 @@ export async function startRedis(
     args: ["--bind", "127.0.0.1", "--port", `${port}`, "--dir", dir, "--save", "", ...flags],
     stdout: "null",
   }).spawn();
+  let isRunning = true;
+  void server.status.then(() => isRunning = false);
   const stop = async () => {
-    server.kill("SIGKILL");
+    if (isRunning) server.kill("SIGKILL");
     await server.status;
     Deno.removeSync(dir, { recursive: true });
   };

@@ -52,7 +52,9 @@ const FIRST_KEY = words(
     "sunionstore sinterstore sdiffstore zunionstore zinterstore zdiffstore zrangestore",
 );
 /** Commands that change no key. XCFGSET and XIDMPRECORD concern idempotent producers, whose state is not moved. */
-const IGNORED = words("ping replconf multi exec publish spublish script xcfgset xidmprecord");
+export const IGNORED = words(
+  "ping replconf multi exec publish spublish script xcfgset xidmprecord",
+);
 /** The commands with which a source also removes expired data. */
 const REMOVALS = words("del unlink hdel");
 
@@ -80,7 +82,7 @@ const OPTION_ARGUMENTS: Readonly<Record<string, number>> = {
  * @returns `undefined` for a duplicate from an idempotent producer. The source replicates it only to update a counter, and has not
  * replaced its `*` with an ID, because it added no entry.
  */
-function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] | undefined {
+export function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] | undefined {
   const kept = command.slice(0, 2);
   let at = 2;
   for (let word; Object.hasOwn(OPTION_ARGUMENTS, word = wordOf(command[at]));) {
@@ -108,6 +110,8 @@ export class ChangeSet {
   flushes = 0;
   /** While it is set, it collects the IDs of the keys that change. */
   touched: Set<string> | undefined;
+  /** Streams whose groups may have outdated read counters in the target, because Redis 7.0 does not replicate them. */
+  readonly readStreams = new Map<string, KeyName>();
   #changes = new Map<string, Change>();
   readonly #tracked = new RecentMap<string, TrackedKey>(TRACKED_BYTES_MAX);
 
@@ -124,6 +128,14 @@ export class ChangeSet {
 
   track(name: KeyName, state: TrackedKey): void {
     this.#tracked.set(idOf(name), state, name.key.length);
+  }
+
+  noteRead({ db, key }: KeyName): void {
+    this.readStreams.set(idOf({ db, key }), { db, key: key.slice() });
+  }
+
+  untrack(name: KeyName): void {
+    this.#tracked.delete(idOf(name));
   }
 
   /** Forgets what is known about databases that are emptied. @param db `undefined` = all */
@@ -200,6 +212,7 @@ export class ChangeSet {
     this.touched?.add(id);
     if (offset <= (this.#tracked.get(id)?.offset ?? -1)) return;
     this.#tracked.delete(id);
+    this.readStreams.delete(id);
     this.#changes.set(id, { ...name, commands, validUntilMs: Infinity });
   }
 
@@ -214,6 +227,7 @@ export class ChangeSet {
       this.#changes.set(id, change = { ...key, commands: [], validUntilMs: Infinity });
     }
     change.commands!.push(request);
+    if (name === "XCLAIM") this.noteRead(key);
     change.validUntilMs = Math.min(change.validUntilMs, noteExpiry(tracked, name, request));
   }
 }

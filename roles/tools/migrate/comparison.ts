@@ -8,6 +8,7 @@ import type { Report } from "./report.ts";
 import { ErrorReply, type Response } from "./resp.ts";
 import type { Target } from "./target.ts";
 import { pagedParts } from "./target_pages.ts";
+import { keyExpiry } from "./value_commands.ts";
 
 /** Hash fields that expire within this time are not compared. */
 const HORIZON_MS = 60_000;
@@ -101,7 +102,7 @@ async function differenceOf(
   const expireMs = Math.max(0, expiry as number);
   if (expected.digest.type === "none" && expiresSoon(expireMs)) return undefined;
   const text = (ms: number) => ms === 0 ? "none" : ms;
-  const isSame = actual.type === "none" || expireMs === expected.expireMs;
+  const isSame = actual.type === "none" || keyExpiry(expireMs) === keyExpiry(expected.expireMs);
   return expected.digest.differenceOf(actual) ??
     (isSame
       ? undefined

@@ -11,6 +11,7 @@ import {
   textOf,
   TransientError,
 } from "./resp.ts";
+import { connectTcp, connectTls, type TlsOptions, type Transport } from "./transport.ts";
 
 export interface Endpoint {
   /** For messages, such as "the source 10.0.0.1:6379". It has no password. */
@@ -18,7 +19,7 @@ export interface Endpoint {
   readonly hostname: string;
   readonly port: number;
   /** `undefined` = no TLS. */
-  readonly tls: { readonly caCerts: string[] } | undefined;
+  readonly tls: TlsOptions | undefined;
   readonly user: string;
   readonly password: string;
 }
@@ -28,16 +29,21 @@ const CONNECT_MS = 10_000;
 const SILENCE_MS = 120_000;
 /** An idle connection is replaced after this time, because the server's `timeout` may have closed it. */
 const IDLE_MS = 5000;
-const READ_BYTES = 64 * 1024;
 
 /** Errors of a server that is starting, busy, full or failing over. */
 export const RETRYABLE =
-  /^(TRYAGAIN|UNKNOWN|LOADING|BUSY|MASTERDOWN|NOMASTERLINK|CLUSTERDOWN|OOM) /;
+  /^(TRYAGAIN|UNKNOWN|LOADING|BUSY|MASTERDOWN|NOMASTERLINK|CLUSTERDOWN|OOM) |^ERR max number of clients/;
+
+/** What to do if the source cannot be followed. */
+export const FILE_ROUTE =
+  "stop the writers, export an RDB file (with BGSAVE, or as a backup of a managed service), and import it with --from FILE";
 
 /** Returns a response unless it is an error. @throws {Error} */
 export function checked({ name }: Endpoint, command: Request, response: Response): Response {
   if (!(response instanceof ErrorReply)) return response;
-  const text = `${command[0]} failed at ${name}: ${response.text}`;
+  // The reply to an unknown command repeats its arguments, which for AUTH include the password.
+  const reason = response.text.replace(/, with args beginning with.*/s, "");
+  const text = `${command[0]} failed at ${name}: ${reason}`;
   throw RETRYABLE.test(response.text) ? new TransientError(text) : new Error(text);
 }
 
@@ -45,11 +51,10 @@ export function checked({ name }: Endpoint, command: Request, response: Response
 export class Socket implements Disposable {
   readonly reader: RespReader;
   readonly #endpoint: Endpoint;
-  readonly #conn: Deno.Conn;
-  readonly #buffer = new Uint8Array(READ_BYTES);
+  readonly #conn: Transport;
   #isClosed = false;
 
-  private constructor(endpoint: Endpoint, conn: Deno.Conn) {
+  private constructor(endpoint: Endpoint, conn: Transport) {
     this.#endpoint = endpoint;
     this.#conn = conn;
     this.reader = new RespReader(endpoint.name, () => this.#read());
@@ -58,15 +63,11 @@ export class Socket implements Disposable {
   /** Connects and logs in. */
   static async open(endpoint: Endpoint): Promise<Socket> {
     const { name, hostname, port, tls, user, password } = endpoint;
-    const connect = async (): Promise<Deno.Conn> => {
-      const tcp = await Deno.connect({ hostname, port });
-      tcp.setNoDelay(true);
-      if (tls === undefined) return tcp;
-      const conn = await Deno.startTls(tcp, { hostname, ...tls });
-      await conn.handshake();
-      return conn;
-    };
-    const conn = await withTimeout(connect(), CONNECT_MS).catch(messageOf) ?? "timeout";
+    const signal = AbortSignal.timeout(CONNECT_MS);
+    const connecting = tls
+      ? connectTls(hostname, port, tls, signal)
+      : connectTcp(hostname, port, signal);
+    const conn = await connecting.catch((error) => signal.aborted ? "timeout" : messageOf(error));
     if (typeof conn === "string") throw new TransientError(`Cannot connect to ${name}: ${conn}`);
     const socket = new Socket(endpoint, conn);
     if (password !== "") await socket.must(["AUTH", ...user === "" ? [] : [user], password]);
@@ -74,20 +75,26 @@ export class Socket implements Disposable {
   }
 
   async #read(): Promise<Uint8Array> {
-    const count = await withTimeout(this.#conn.read(this.#buffer), SILENCE_MS).catch(messageOf);
-    if (typeof count === "number") return this.#buffer.slice(0, count);
-    throw this.#lost(count === null ? "it was closed" : count ?? "timeout");
+    const bytes = await withTimeout(this.#conn.read(), SILENCE_MS).catch(messageOf);
+    if (bytes instanceof Uint8Array) return bytes;
+    throw this.#lost(bytes === null ? "it was closed" : bytes ?? "timeout");
   }
 
   #lost(why: string): Error {
     this[Symbol.dispose]();
-    return new TransientError(`Lost the connection to ${this.#endpoint.name}: ${why}`);
+    const { name, tls } = this.#endpoint;
+    const hint = tls
+      ? "it requires a client certificate, use --tls-cert and --tls-key"
+      : "it requires TLS, use rediss://";
+    return new TransientError(
+      `Lost the connection to ${name}: ${why}${this.reader.consumed === 0 ? `; if ${hint}` : ""}`,
+    );
   }
 
   async write(requests: readonly Request[]): Promise<void> {
     const bytes = encodeRequests(requests);
     try {
-      for (let at = 0; at < bytes.length;) at += await this.#conn.write(bytes.subarray(at));
+      await this.#conn.write(bytes);
     } catch (error) {
       throw this.#lost(messageOf(error));
     }
@@ -130,6 +137,9 @@ export class NoDatabase extends Error {
 export class Server implements Disposable {
   readonly #sockets = new Map<number, { readonly socket: Socket; usedAt: number }>();
 
+  /** Sent on each new socket. Their replies are ignored. */
+  protected readonly setup: Request[] = [];
+
   constructor(readonly endpoint: Endpoint) {}
 
   /** @throws {NoDatabase} */
@@ -163,6 +173,7 @@ export class Server implements Disposable {
 
   async #open(db: number): Promise<Socket> {
     const socket = await Socket.open(this.endpoint);
+    if (this.setup.length > 0) await socket.ask(this.setup);
     if (db === 0) return socket;
     await socket.must(["SELECT", db]).catch((error) => {
       if (error instanceof TransientError) throw error;

@@ -4,6 +4,7 @@
 import { EMPTY, hashBytes, utf8 } from "../../../src/base/bytes.ts";
 import { scoreBytes } from "../../../src/redis/evaluator/heads.ts";
 import type { Part } from "./rdb_file.ts";
+import { fieldExpiry } from "./value_commands.ts";
 
 const SEEDS = [0x811c9dc5 | 0, 0x2545f491] as const;
 
@@ -19,6 +20,7 @@ export class Digest {
   type = "none";
   count = 0;
   bytes = 0;
+  hasGroups = false;
   readonly #sums = [0, 0];
   readonly #horizonMs: number;
 
@@ -43,7 +45,7 @@ export class Digest {
         );
       case "hash":
         for (let i = 0; i < part.items.length; i += 2) {
-          const ms = part.expiries?.[i / 2] ?? 0;
+          const ms = fieldExpiry(part.expiries?.[i / 2] ?? 0);
           if (ms !== 0 && ms < this.#horizonMs) continue;
           this.#element("hash", [part.items[i]!, part.items[i + 1]!, ms ? utf8(`${ms}`) : EMPTY]);
         }
@@ -53,6 +55,7 @@ export class Digest {
           this.#element("stream", [utf8(`${one.name}`), ...one.fields])
         );
       case "stream":
+        this.hasGroups = part.groups.length > 0;
         // Redis does not replicate every change of delivery counts, idle times and read counters, so they are left out.
         this.#element("stream", [utf8(`${part.last} ${part.added}`)]);
         for (const { name, last, pending } of part.groups) {

@@ -5,11 +5,14 @@ import { wordOf } from "../../../src/redis/evaluator/command.ts";
 import { ChangeSet, idOf, type KeyName } from "./change_set.ts";
 import { RETRYABLE } from "./connection.ts";
 import { KeyWriter } from "./key_writer.ts";
+import { moveLibraries } from "./libraries.ts";
 import type { ReplicationLink, StreamCommand } from "./replication.ts";
 import type { Report } from "./report.ts";
-import { ErrorReply, textOf, TransientError } from "./resp.ts";
-import type { Source } from "./source.ts";
+import { ErrorReply, textOf, TransientError, type Word } from "./resp.ts";
+import { reshardingError } from "./slots.ts";
+import { owns, type Source } from "./source.ts";
 import type { Target } from "./target.ts";
+import { fieldOf } from "./target_pages.ts";
 
 /** The most that one round reads. A key that changes many times in a round is copied once. */
 const ROUND_COMMANDS = 20_000;
@@ -65,6 +68,29 @@ export class Follower {
     this.#retriedAt = performance.now();
   }
 
+  /** Copies the read counters of consumer groups, from which their lag is computed. The writers must have stopped. */
+  async copyReadCounters(): Promise<void> {
+    const streams = Map.groupBy(this.changes.readStreams.values(), ({ db }) => db);
+    this.changes.readStreams.clear();
+    for (const [db, names] of streams) {
+      const infos = await this.#source.ask(db, names.map(({ key }) => ["XINFO", "GROUPS", key]));
+      for (const [i, name] of names.entries()) {
+        const groups = infos[i];
+        if (!Array.isArray(groups)) this.changes.copy(name);
+        else if (!this.#report.hasFailed(name)) {
+          const commands = groups.map((group) => {
+            const [id, last, read] = ["name", "last-delivered-id", "entries-read"].map((field) =>
+              fieldOf(group, field) as Word | null
+            );
+            return ["XGROUP", "SETID", name.key, id!, last!, "ENTRIESREAD", read ?? -1];
+          });
+          await this.writer.replay(name, commands, Infinity);
+        }
+      }
+    }
+    await this.writer.flush();
+  }
+
   async #saveCheckpoint(): Promise<void> {
     this.#savedAt = performance.now();
     const checkpoint = this.#target.checkpoint!;
@@ -98,14 +124,16 @@ export class Follower {
     }
     await this.#findKeys(unknown);
     if (hasFunctions) {
-      const payload = await this.#source.must(0, ["FUNCTION", "DUMP"]) as Uint8Array;
-      await this.writer.replaceLibraries(payload);
+      await moveLibraries(this.#target, await this.#source.libraries(), this.#report);
     }
     while (changes.size > 0) await this.#send(false);
     if (performance.now() - this.#retriedAt >= FAILED_RETRY_MS) await this.retryFailed();
     link.markApplied();
     this.#applied = { offset: link.offset, db: changes.db };
-    if (performance.now() - this.#savedAt >= CHECKPOINT_MS) await this.#saveCheckpoint();
+    if (performance.now() - this.#savedAt >= CHECKPOINT_MS) {
+      await this.#saveCheckpoint();
+      if ((await this.#source.check()).isStopping) await link.acknowledgeAll();
+    }
     await this.#report.pause();
   }
 
@@ -146,6 +174,7 @@ export class Follower {
       const copied: KeyName[] = [];
       for (const change of changes) {
         const { db, key, commands, validUntilMs } = change;
+        if (!owns(this.#source.scope, key)) throw reshardingError(this.#source.endpoint.name);
         if (commands !== undefined) await this.writer.replay(change, commands, validUntilMs);
         else if (includesFailed || !this.#report.hasFailed(change)) copied.push(change);
         else this.#postponed.set(idOf(change), { db, key: key.slice() });

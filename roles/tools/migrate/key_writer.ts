@@ -1,14 +1,13 @@
 // Writes keys to the target in pipelines of bounded size, and finds out for each key whether that has worked.
 
-import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
 import { type KeyName, showsLoss, type TrackedKey } from "./change_set.ts";
 import { NoDatabase, RETRYABLE } from "./connection.ts";
-import type { KeyValue, Library } from "./rdb_file.ts";
+import type { KeyValue } from "./rdb_file.ts";
 import type { Report } from "./report.ts";
 import { ErrorReply, type Request, type Response } from "./resp.ts";
 import type { Target } from "./target.ts";
-import { bytesOf, commandsFor, weightOf } from "./value_commands.ts";
+import { bytesOf, commandsFor, keyExpiry, weightOf } from "./value_commands.ts";
 
 const PIPELINE_COMMANDS = 2000;
 const PIPELINE_BYTES = 1024 * 1024;
@@ -18,8 +17,6 @@ const WORD_BYTES = 32;
 const TRACKED_BYTES_MIN = 2048;
 /** How far the target's clock may be ahead. */
 const CLOCK_SKEW_MS = 1000;
-
-const LIBRARIES = "function libraries";
 
 /** Errors that would be the same for every key. */
 const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
@@ -71,7 +68,12 @@ export class KeyWriter {
         continue;
       }
       if (part.type === "string") {
-        await this.#add(job, ["SET", key, part.value, ...expireMs === 0 ? [] : ["PXAT", expireMs]]);
+        await this.#add(job, [
+          "SET",
+          key,
+          part.value,
+          ...expireMs === 0 ? [] : ["PXAT", keyExpiry(expireMs)],
+        ]);
       } else {
         if (type === "none") await this.#add(job, ["DEL", key]);
         for (const request of commandsFor(key, part)) await this.#add(job, request);
@@ -87,7 +89,7 @@ export class KeyWriter {
     }
     if (type === "none") await this.#add(job, ["DEL", key]);
     else if (type !== "string" && expireMs !== 0) {
-      await this.#add(job, ["PEXPIREAT", key, expireMs]);
+      await this.#add(job, ["PEXPIREAT", key, keyExpiry(expireMs)]);
     }
     if (weight >= TRACKED_BYTES_MIN) {
       job.tracked = { offset, keyExpireMs: expireMs || Infinity, fieldExpireMs };
@@ -106,24 +108,12 @@ export class KeyWriter {
     this.#complete.push(job);
   }
 
-  async loadLibrary({ code }: Library): Promise<void> {
-    const name = /name=(\w+)/.exec(fromUtf8(code.subarray(0, 1024)))?.[1];
-    await this.#onFunctions(["FUNCTION", "LOAD", "REPLACE", code], `${LIBRARIES} (${name})`);
-  }
-
-  /** @param payload Of FUNCTION DUMP. */
-  async replaceLibraries(payload: Uint8Array): Promise<void> {
-    const { others } = this.#report;
-    for (const what of others.keys()) if (what.startsWith(LIBRARIES)) others.delete(what);
-    await this.#onFunctions(["FUNCTION", "RESTORE", payload, "FLUSH"], LIBRARIES);
-  }
-
-  /** Sends a FUNCTION command that can be repeated. @param what Names the libraries in the report */
-  async #onFunctions(request: Request, what: string): Promise<void> {
+  /** Reports a key as not moved, and deletes it, because neither an old value nor a part of the new one may stay. */
+  async reject(name: KeyName, reason: string): Promise<void> {
+    this.#report.fail(name, reason);
     for (;;) {
-      const [response] = await this.#target.ask(0, [request]);
-      if (!(response instanceof ErrorReply)) return;
-      if (!RETRYABLE.test(response.text)) return this.#report.failOther(what, response.text);
+      const [response] = await this.#send(name.db, [["DEL", name.key]]);
+      if (!(response instanceof ErrorReply) || !RETRYABLE.test(response.text)) return;
       await this.#report.waitFor(response.text);
     }
   }
@@ -178,11 +168,8 @@ export class KeyWriter {
     const isLate = (validUntilMs ?? Infinity) < Date.now() + CLOCK_SKEW_MS;
     if (job.isRetryable || isLate || (validUntilMs !== undefined && failure !== undefined)) {
       this.#outcomes.copy({ db, key });
-    } else if (failure !== undefined) {
-      this.#report.fail(job, failure);
-      // Neither an old value nor a part of the new one may stay.
-      await this.#send(db, [["DEL", key]]);
-    } else {
+    } else if (failure !== undefined) await this.reject(job, failure);
+    else {
       this.#report.succeed(job);
       if (tracked !== undefined) this.#outcomes.track(job, tracked);
     }

@@ -2,12 +2,13 @@
 
 import { idOf, type KeyName } from "./change_set.ts";
 import { type Difference, differences, expectedOf } from "./comparison.ts";
-import { NoDatabase } from "./connection.ts";
 import { Follower } from "./follower.ts";
+import { checkLibraries, moveLibraries } from "./libraries.ts";
 import { RdbFile } from "./rdb_file.ts";
 import { ReplicationLink } from "./replication.ts";
 import type { Report } from "./report.ts";
-import { loadSnapshot, verifyChecksum } from "./snapshot.ts";
+import { loadSnapshot, noteModules, verifyChecksum } from "./snapshot.ts";
+import { reshardingError } from "./slots.ts";
 import type { Source } from "./source.ts";
 import { Spool } from "./spool.ts";
 import type { Target } from "./target.ts";
@@ -22,8 +23,10 @@ export interface LiveOptions {
   readonly replaces: boolean;
   /** Whether the user has asked for the finish. */
   readonly shouldFinish: () => boolean;
-  /** Called when the comparison has ended. It returns the instructions for asking. */
-  readonly onReady: () => string;
+  /** The instructions for asking. */
+  readonly finishHint: string;
+  /** Called when the source has been asked for a snapshot. */
+  readonly onSnapshot: () => void;
 }
 
 /** Runs until the target equals a source that is no longer written to. */
@@ -33,20 +36,39 @@ export async function migrateLive(
   report: Report,
   options: LiveOptions,
 ): Promise<void> {
-  const { checkpoint } = target;
   // The source is spared a snapshot that could not be used.
-  for (const db of (await source.sizes()).keys()) {
-    await target.check(db).catch((error) => {
-      if (!(error instanceof NoDatabase)) throw error;
-    });
+  await checkTopology(source, target, options.replaces);
+  await target.checkAll((await source.sizes()).keys());
+  if (target.checkpoint?.applied === undefined) {
+    await checkLibraries(target, await source.libraries());
   }
+  new Spool()[Symbol.dispose]();
+  const { checkpoint } = target;
   const after = checkpoint?.applied &&
     { replicationId: checkpoint.origin, offset: checkpoint.applied.offset };
   using link = await ReplicationLink.open(source.endpoint, after);
+  source.replicationId = link.replicationId;
+  if (link.isFull) options.onSnapshot();
   const migration = new LiveMigration(source, target, link, report);
   if (link.isFull) await migration.copySnapshot(options.replaces);
   else migration.resume();
   await migration.run(options);
+}
+
+/** Compares the source's slots and role with those in the checkpoint. @throws {Error} If the operator has to decide */
+async function checkTopology(source: Source, target: Target, replaces: boolean): Promise<void> {
+  const [{ checkpoint }, { isReplica, scope: { slots }, endpoint: { name } }] = [target, source];
+  if (checkpoint === undefined) return;
+  const isResharded = String(checkpoint.slots ?? slots) !== String(slots);
+  if (isResharded && !replaces) throw reshardingError(name);
+  await target.save({ ...checkpoint, slots, isReplica, ...isResharded && { applied: undefined } });
+  // In a cluster the slots show that the application has followed a promotion.
+  if (checkpoint.isReplica === true && !isReplica && slots === undefined && !replaces) {
+    throw new Error(
+      `The role of ${name} has changed from replica to primary. If the application writes to it, run the same command ` +
+        "again to resume. Otherwise follow the server that the application uses",
+    );
+  }
 }
 
 class LiveMigration {
@@ -84,7 +106,7 @@ class LiveMigration {
       this.#report,
       this.#source,
     ];
-    const { origin = "", databases = [], applied } = target.checkpoint ?? {};
+    const { origin = "", databases = [], libraries = [], applied } = target.checkpoint ?? {};
     // A source that has restarted may be empty, and then the target has the only copy.
     if (databases.length > 0 && origin !== link.replicationId && !replaces) {
       throw new Error(
@@ -105,19 +127,22 @@ class LiveMigration {
     link.follow();
     const rdb = new RdbFile(file, "the snapshot");
     await verifyChecksum(rdb, report);
-    await target.save({ origin: link.replicationId, databases });
+    const { isReplica, scope: { slots } } = this.#source;
+    await target.save({ origin: link.replicationId, databases, libraries, slots, isReplica });
     report.counts.copied = 0;
     report.forget();
     report.others.clear();
     report.enter("copy", `Copying the snapshot to ${target.endpoint.name}`, rdb.size);
     for (const db of databases) await target.clear(db);
     await loadSnapshot(rdb, this.#follower.writer, report, link.offset);
+    noteModules(rdb, report);
     this.#follower.changes.db = rdb.streamDb;
   }
 
-  async run({ shouldFinish, onReady }: LiveOptions): Promise<void> {
+  async run({ shouldFinish, finishHint }: LiveOptions): Promise<void> {
     const [follower, report] = [this.#follower, this.#report];
     report.enter("follow", "Applying the writes since the snapshot");
+    await moveLibraries(this.#target, await this.#source.libraries(), report);
     await this.#catchUp();
     await this.#compareAll();
     await this.#catchUp();
@@ -125,7 +150,7 @@ class LiveMigration {
     if (!shouldFinish()) {
       report.enter(
         "ready",
-        `Ready to switch: the target matches the source${failures}. ${onReady()}`,
+        `Ready to switch: the target matches the source${failures}. ${finishHint}`,
       );
     }
     while (!shouldFinish()) await follower.step(IDLE_MS);
@@ -134,28 +159,37 @@ class LiveMigration {
   }
 
   async #catchUp(): Promise<void> {
-    await this.#follower.advanceTo(await this.#source.offset());
+    await this.#follower.advanceTo((await this.#source.check()).offset);
   }
 
   async #finish(): Promise<void> {
-    const { changes } = this.#follower;
-    let [writes, quietSince, notedAt] = [-1, 0, performance.now()];
+    const [{ changes }, { isReplica }] = [this.#follower, this.#source];
+    // A replica reports its link as up for a minute after it was cut off, so only data from its primary proves that it is current.
+    if (isReplica) {
+      this.#report.note(
+        "Waiting for a heartbeat from the source's primary, which sends one every 10 s by default",
+      );
+    }
+    let [writes, quietSince, quietOffset, notedAt] = [-1, 0, 0, performance.now()];
     for (let isCompared = false;;) {
       await this.#follower.step(IDLE_MS);
       const checkedAt = performance.now();
       await this.#catchUp();
       if (changes.writes !== writes) {
         [writes, quietSince, isCompared] = [changes.writes, performance.now(), false];
+        quietOffset = this.#link.offset;
         if (quietSince - notedAt < STILL_WRITING_MS) continue;
         notedAt = quietSince;
         this.#report.note("The source is still receiving writes; stop its writers");
       } else if (!isCompared) {
+        await this.#follower.copyReadCounters();
         await this.#follower.retryFailed();
         const deferred = Map.groupBy(this.#deferred.values(), ({ db }) => db);
         this.#deferred.clear();
         for (const names of deferred.values()) await this.#verify(names);
-        isCompared = true;
-      } else if (checkedAt - quietSince >= QUIET_MS) return;
+        isCompared = this.#deferred.size === 0;
+      } else if (isReplica && this.#link.offset === quietOffset) quietSince = performance.now();
+      else if (checkedAt - quietSince >= QUIET_MS) return;
     }
   }
 
@@ -186,7 +220,10 @@ class LiveMigration {
     if (found.length === 0) return;
     for (const one of found) this.#follower.changes.copy(one);
     await this.#catchUp();
-    for (const one of await this.#compare(found)) report.fail(one, one.reason);
+    for (const one of await this.#compare(found)) {
+      this.#follower.changes.untrack(one);
+      await this.#follower.writer.reject(one, one.reason);
+    }
     for (const one of found.filter((one) => !report.hasFailed(one))) {
       report.counts.repaired++;
       report.warn(one, `copied again, because ${one.reason}`);
@@ -200,6 +237,10 @@ class LiveMigration {
     for await (const group of this.#source.dump(names.filter((name) => !report.hasFailed(name)))) {
       const expected = [];
       for (const dumped of group) expected.push(await expectedOf(dumped, report));
+      // An earlier process may have replayed reads of these streams.
+      for (const one of expected) {
+        if (one.digest.hasGroups && !this.#link.isFull) changes.noteRead(one);
+      }
       const touched = changes.touched = new Set();
       const { flushes } = changes;
       await this.#follower.advanceTo(group.at(-1)!.offset);

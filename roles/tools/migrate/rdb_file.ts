@@ -1,10 +1,10 @@
 // Reads an RDB file, or a DUMP payload, key by key and part by part. The values are decoded by the code of RESTORE.
 
-import { concatBytes, EMPTY, latin, toHex } from "../../../src/base/bytes.ts";
+import { concatBytes, EMPTY, latin } from "../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../src/base/crc.ts";
 import { Refusal } from "../../../src/redis/evaluator/command.ts";
 import { DumpReader, expandLzf } from "../../../src/redis/evaluator/dump/dump_reader.ts";
-import { FOOTER_BYTES } from "../../../src/redis/evaluator/dump/payload.ts";
+import { decodeLibraries, FOOTER_BYTES } from "../../../src/redis/evaluator/dump/payload.ts";
 import {
   MODULE_TYPE,
   readValue,
@@ -174,16 +174,24 @@ export function* payloadParts(payload: Uint8Array | ByteFile): Generator<Part> {
   }
 }
 
-/** A library of functions. */
-export interface Library {
-  readonly code: Uint8Array;
+/** The code of the libraries in a reply to FUNCTION DUMP. */
+export function librariesIn(payload: Uint8Array): Uint8Array[] {
+  return payload.length === FOOTER_BYTES ? [] : decodeLibraries(payload);
 }
 
+/** Its public fields are complete once {@link RdbFile.entries} has been read to the end. */
 export class RdbFile {
   /** The modules that have stored data outside of keys, such as the definitions of search indexes. */
   readonly modules = new Set<string>();
   /** The database that the command stream after this snapshot starts in. */
   streamDb = 0;
+  /** It was written as the base of an append-only directory. */
+  isAofBase = false;
+  readonly databases = new Set<number>();
+  /** The code of each function library. */
+  libraries: Uint8Array[] = [];
+  /** Up to the end of the checksum, after which an append-only file has commands. */
+  size: number;
   readonly #file: ByteFile;
   readonly #name: string;
   readonly #version: number;
@@ -194,22 +202,12 @@ export class RdbFile {
     const [, redis, valkey] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(header) ?? [];
     if (redis === undefined && valkey === undefined) {
       const hint = header.startsWith("\x1f\x8b") ? "; decompress it with gunzip" : "";
-      throw new Error(`Cannot read ${name}: it is not in the RDB format${hint}`);
+      throw new Error(`Cannot read ${name}: it is not in the RDB or AOF format${hint}`);
     }
     this.#file = file;
+    this.size = file.size;
     this.#name = name;
     this.#version = Number(redis ?? valkey);
-  }
-
-  get size(): number {
-    return this.#file.size;
-  }
-
-  /** Distinguishes this file from others by its size and checksum. */
-  get identity(): string {
-    return `file ${this.size} ${
-      toHex(this.#file.read(this.size - CHECKSUM_BYTES, CHECKSUM_BYTES))
-    }`;
   }
 
   /** Verifies the checksum. It yields the number of bytes that it has read. @throws {Error} */
@@ -232,24 +230,28 @@ export class RdbFile {
   }
 
   /** @param onProgress Gets the number of bytes that have been read. */
-  *entries(onProgress: (bytes: number) => void): Generator<KeyValue | Library> {
+  *entries(onProgress: (bytes: number) => void): Generator<KeyValue> {
     const reader = new FileReader(this.#file);
     let [db, expireMs] = [0, 0];
+    this.libraries = [];
     try {
       reader.skip(HEADER_BYTES);
       for (let type = reader.byte(); type !== OPCODE.end; type = reader.byte()) {
         if (type === OPCODE.select) db = reader.count();
         else if (type === OPCODE.expireMs) expireMs = Math.max(1, Number(reader.int(8)));
         else if (type === OPCODE.expireSeconds) expireMs = Math.max(1, 1000 * reader.uint(4));
-        else if (type === OPCODE.library) yield { code: reader.string() };
+        else if (type === OPCODE.library) this.libraries.push(reader.string());
         else if (!this.#skipRecord(reader, type)) {
           const key = reader.string();
+          this.databases.add(db);
           yield { db, key, expireMs, parts: this.#parts(reader, type, key, onProgress) };
           expireMs = 0;
           continue;
         }
         reader.skippedBytes = 0;
       }
+      if (this.#version >= CHECKSUM_VERSION_MIN) reader.skip(CHECKSUM_BYTES);
+      this.size = reader.position;
     } catch (error) {
       throw this.#problem(error, `at byte ${reader.position}`);
     }
@@ -275,7 +277,9 @@ export class RdbFile {
   #problem(error: unknown, place: string): unknown {
     if (!(error instanceof Refusal)) return error;
     const why = error.message.replace("ERR ", "");
-    return new Error(`Cannot read ${this.#name} (RDB version ${this.#version}) ${place}: ${why}`);
+    return new Error(
+      `Cannot read ${this.#name} (RDB version ${this.#version}) ${place}: ${why}. It is truncated, corrupt, or from a newer version`,
+    );
   }
 
   /** Skips a record that holds no data. @returns False if the byte is the type of a value */
@@ -286,6 +290,7 @@ export class RdbFile {
     else if (opcode === OPCODE.moduleData) this.modules.add(skipModule(reader));
     else if (opcode === OPCODE.property) {
       const [name, value] = [reader.string(), reader.string()];
+      if (latin(name) === "aof-base") this.isAofBase = latin(value) === "1";
       if (latin(name) === "repl-stream-db") this.streamDb = Math.max(0, Number(latin(value)));
     } else if (opcode >= OPCODE_MIN) {
       throw new Refusal(`a record of type ${opcode} is not supported`);

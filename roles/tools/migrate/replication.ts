@@ -3,8 +3,9 @@
 
 import { withTimeout } from "../../../src/base/async.ts";
 import { latin } from "../../../src/base/bytes.ts";
-import { checked, type Endpoint, Socket } from "./connection.ts";
-import { ErrorReply, RespReader } from "./resp.ts";
+import { messageOf } from "../../../src/base/errors.ts";
+import { checked, type Endpoint, FILE_ROUTE, Socket } from "./connection.ts";
+import { ErrorReply, type Request, RespReader, TransientError } from "./resp.ts";
 import { type Spool, SpoolQueue } from "./spool.ts";
 
 /** A place in a source's command stream. */
@@ -21,6 +22,39 @@ const ARGUMENT_BYTES_MAX = 1024 * 1024;
 const ACK_MS = 1000;
 /** The resolution of the lag. */
 const ARRIVAL_MS = 100;
+
+/**
+ * An acknowledgement that keeps the link alive and never equals the source's offset, since no command is that short. With the true
+ * offset, FAILOVER could choose the migration as the new primary, and WAIT would count it as a replica that can take over.
+ */
+function keepAlive(start: number): Request {
+  return ["REPLCONF", "ACK", start === 1 ? 2 : 1];
+}
+
+/** @returns The reply to PSYNC */
+async function handshake(
+  source: Endpoint,
+  socket: Socket,
+  after: Position | undefined,
+): Promise<string> {
+  try {
+    await socket.must(["REPLCONF", "capa", "eof", "capa", "psync2"]);
+    // Valkey 9 refuses to send hash field TTLs to a replica that does not announce a version. Redis rejects the option.
+    await socket.ask([["REPLCONF", "version", "9.0.0"]]);
+    const request = ["PSYNC", after?.replicationId ?? "?", after ? after.offset + 1 : -1];
+    // Until its first acknowledgement a replica is at offset 0, and so is a source that has never had one.
+    await socket.write([request, keepAlive(0)]);
+    return String(checked(source, request, await socket.reader.response()));
+  } catch (error) {
+    socket[Symbol.dispose]();
+    if (error instanceof TransientError) throw error;
+    throw new Error(
+      `${
+        messageOf(error)
+      }. A live migration needs PSYNC and REPLCONF. If they cannot be permitted, ${FILE_ROUTE}`,
+    );
+  }
+}
 
 export class ReplicationLink implements Disposable {
   readonly replicationId: string;
@@ -56,11 +90,7 @@ export class ReplicationLink implements Disposable {
   /** Asks the source to continue after a position, if one is given. */
   static async open(source: Endpoint, after: Position | undefined): Promise<ReplicationLink> {
     const socket = await Socket.open(source);
-    await socket.must(["REPLCONF", "capa", "eof", "capa", "psync2"]);
-    // Valkey 9 refuses to send hash field TTLs to a replica that does not announce a version. Redis rejects the option.
-    await socket.ask([["REPLCONF", "version", "9.0.0"]]);
-    const request = ["PSYNC", after?.replicationId ?? "?", after ? after.offset + 1 : -1];
-    const [word, id, offset] = String(await socket.must(request)).split(" ");
+    const [word, id, offset] = (await handshake(source, socket, after)).split(" ");
     const isFull = word === "FULLRESYNC";
     const start = isFull
       ? { replicationId: id!, offset: Number(offset) }
@@ -97,12 +127,19 @@ export class ReplicationLink implements Disposable {
   follow(): void {
     const fail = (error: unknown): void => {
       this.#failure ??= error;
+      // If the disk is full, the source must not go on buffering for a replica that no longer reads.
+      this.#socket[Symbol.dispose]();
       this.#wake();
     };
-    const acknowledge = () => this.#socket.write([["REPLCONF", "ACK", this.#applied]]).catch(fail);
+    const acknowledge = () => this.#socket.write([keepAlive(this.#start)]).catch(fail);
     acknowledge();
     this.#timer = setInterval(acknowledge, ACK_MS);
     this.#receive().catch(fail);
+  }
+
+  /** Lets a source shut down without waiting for `shutdown-timeout`. */
+  async acknowledgeAll(): Promise<void> {
+    await this.#socket.write([["REPLCONF", "ACK", this.received]]);
   }
 
   async #receive(): Promise<void> {

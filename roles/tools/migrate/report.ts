@@ -2,11 +2,20 @@
 
 import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
-import { toHex, utf8 } from "../../../src/base/bytes.ts";
+import { toHex } from "../../../src/base/bytes.ts";
 import { formatBytes, progressText } from "../../shell/render.ts";
 import { idOf, type KeyName } from "./change_set.ts";
+import { Output } from "./terminal.ts";
 
-export type Phase = "connect" | "download" | "copy" | "follow" | "compare" | "ready" | "finish";
+export type Phase =
+  | "connect"
+  | "read"
+  | "download"
+  | "copy"
+  | "follow"
+  | "compare"
+  | "ready"
+  | "finish";
 
 /** With more keys that cannot be moved, the migration stops, because it keeps their names. */
 const FAILED_MAX = 100_000;
@@ -44,7 +53,9 @@ export class Report implements Disposable {
   /** The reasons of failures that concern no key, by their subjects. */
   readonly others = new Map<string, string>();
   #phase: Phase = "connect";
+  #message = "";
   readonly #output: keyof typeof PROGRESS_MS;
+  readonly #streams = new Output();
   readonly #signal: AbortSignal;
   readonly #timer: ReturnType<typeof setInterval>;
   readonly #failed = new Map<string, KeyName>();
@@ -56,6 +67,15 @@ export class Report implements Disposable {
     this.#output = isJson ? "json" : Deno.stderr.isTerminal() ? "terminal" : "log";
     this.#signal = signal;
     this.#timer = setInterval(() => this.#showProgress(), PROGRESS_MS[this.#output]);
+  }
+
+  get phase(): Phase {
+    return this.#phase;
+  }
+
+  /** Resolves when all output has been written. */
+  drained(): Promise<void> {
+    return this.#streams.drained();
   }
 
   /** Long work calls this between its steps. @throws The reason of an interruption */
@@ -77,8 +97,17 @@ export class Report implements Disposable {
     this.#signal.throwIfAborted();
   }
 
+  /** Waits before a reconnection. A cause is printed once, however long it lasts. */
+  async reconnect(cause: string, ms: number): Promise<void> {
+    const message = `${cause}. Reconnecting${ms > 1000 ? ` in ${ms / 1000} s` : ""}`;
+    this.lag = () => undefined;
+    if (message !== this.#message) this.enter("connect", message);
+    await sleep(ms, this.#signal);
+    this.#signal.throwIfAborted();
+  }
+
   enter(phase: Phase, message: string, total = 0): void {
-    [this.#phase, this.done, this.total] = [phase, 0, total];
+    [this.#phase, this.#message, this.done, this.total] = [phase, message, 0, total];
     this.#print({ event: "phase", phase, message }, message);
   }
 
@@ -143,12 +172,14 @@ export class Report implements Disposable {
   }
 
   #showProgress(): void {
+    if (this.#streams.isBusy) return;
     const [phase, lag, { done, total, counts }] = [this.#phase, this.lag(), this];
     if (this.#output === "json") {
       const fields = { phase, done, total, ...counts, lagBytes: lag?.bytes, lagMs: lag?.ms };
-      return console.log(JSON.stringify({ event: "progress", ...fields, failed: this.failures }));
+      return this.#print({ event: "progress", ...fields, failed: this.failures }, "");
     }
     const amount = {
+      read: formatBytes(done),
       download: formatBytes(done),
       copy: counted(counts.copied, "key"),
       compare: counted(counts.compared, "key"),
@@ -162,17 +193,17 @@ export class Report implements Disposable {
         : [`lag ${(lag.ms / 1000).toFixed(1)} s (${formatBytes(lag.bytes)})`],
       ...this.failures === 0 ? [] : [`${this.failures} not moved`],
     ].join(", ");
-    if (this.#output === "log") console.error(line);
+    if (this.#output === "log") this.#streams.write(Deno.stderr, `${line}\n`);
     else this.#draw(line);
   }
 
   #draw(line: string): void {
-    if (this.#output === "terminal") Deno.stderr.writeSync(utf8(progressText(line)));
+    if (this.#output === "terminal") this.#streams.write(Deno.stderr, progressText(line));
   }
 
   #print(event: object, text: string): void {
     this.#draw("");
-    console.log(this.#output === "json" ? JSON.stringify(event) : text);
+    this.#streams.write(Deno.stdout, `${this.#output === "json" ? JSON.stringify(event) : text}\n`);
   }
 
   [Symbol.dispose](): void {

@@ -1,14 +1,25 @@
-// Loads an RDB snapshot into the target: the first step of a live migration, and the whole import of a file.
+// Loads a snapshot into the target: the first step of a live migration, and the whole import of a file.
 
 import { idOf, type KeyName } from "./change_set.ts";
 import { differences, type Expected, expectedOf } from "./comparison.ts";
 import { KeyWriter } from "./key_writer.ts";
-import type { RdbFile } from "./rdb_file.ts";
+import { moveLibraries } from "./libraries.ts";
+import type { KeyValue, RdbFile } from "./rdb_file.ts";
 import type { Report } from "./report.ts";
 import type { Target } from "./target.ts";
 
 const COMPARED_KEYS = 500;
 const COMPARED_BYTES = 4 * 1024 * 1024;
+
+/** The contents of an RDB file, or of append-only files. */
+export interface Dataset {
+  /** The progress at the end of {@link entries}. */
+  readonly size: number;
+  readonly databases: ReadonlySet<number>;
+  readonly libraries: readonly Uint8Array[];
+  /** Each call yields the same keys. */
+  entries(onProgress: (bytes: number) => void): Iterable<KeyValue> | AsyncIterable<KeyValue>;
+}
 
 /** @throws {Error} If the file is corrupt */
 export async function verifyChecksum(rdb: RdbFile, report: Report): Promise<void> {
@@ -17,21 +28,23 @@ export async function verifyChecksum(rdb: RdbFile, report: Report): Promise<void
 
 /** @param offset Of the command stream that follows the snapshot. @param only The IDs of the keys to copy, if not all. */
 export async function loadSnapshot(
-  rdb: RdbFile,
+  data: Dataset,
   writer: KeyWriter,
   report: Report,
   offset: number,
   only?: ReadonlySet<string>,
 ): Promise<void> {
-  for (const entry of rdb.entries((bytes) => report.done = bytes)) {
-    if ("code" in entry) await writer.loadLibrary(entry);
-    else if (only === undefined || only.has(idOf(entry))) {
+  for await (const entry of data.entries((bytes) => report.done = bytes)) {
+    if (only === undefined || only.has(idOf(entry))) {
       await writer.copy(entry, offset);
       if (only === undefined) report.counts.copied++;
     } else for (const _ of entry.parts) await report.pause();
   }
   await writer.flush();
-  if (only === undefined && rdb.modules.size > 0) {
+}
+
+export function noteModules(rdb: RdbFile, report: Report): void {
+  if (rdb.modules.size > 0) {
     report.note(
       `Module data outside of keys, such as search indexes, is not moved: ${
         [...rdb.modules].join(", ")
@@ -41,27 +54,29 @@ export async function loadSnapshot(
 }
 
 /** Copies the keys of a file, and then compares them. */
-export async function importFile(rdb: RdbFile, target: Target, report: Report): Promise<void> {
+export async function importFile(data: Dataset, target: Target, report: Report): Promise<void> {
+  await moveLibraries(target, data.libraries, report);
   let uncertain = new Set<string>();
   const outcomes = { track: () => {}, copy: (name: KeyName) => void uncertain.add(idOf(name)) };
   const writer = new KeyWriter(target, outcomes, report);
   report.counts.copied = report.counts.compared = 0;
-  report.enter("copy", "Copying the keys", rdb.size);
-  await loadSnapshot(rdb, writer, report, 0);
+  report.enter("copy", "Copying the keys", data.size);
+  await loadSnapshot(data, writer, report, 0);
   while (uncertain.size > 0) {
     const only = uncertain;
     uncertain = new Set();
-    await loadSnapshot(rdb, writer, report, 0, only);
+    await loadSnapshot(data, writer, report, 0, only);
   }
-  report.enter("compare", "Comparing the keys", rdb.size);
+  report.enter("compare", "Comparing the keys", data.size);
   let [group, bytes] = [[] as Expected[], 0];
   const compare = async (): Promise<void> => {
-    for (const one of await differences(target, group, report)) report.fail(one, one.reason);
+    for (const one of await differences(target, group, report)) {
+      await writer.reject(one, one.reason);
+    }
     report.counts.compared += group.length;
     [group, bytes] = [[], 0];
   };
-  for (const entry of rdb.entries((bytes) => report.done = bytes)) {
-    if ("code" in entry) continue;
+  for await (const entry of data.entries((bytes) => report.done = bytes)) {
     if (group[0]?.db !== entry.db || group.length >= COMPARED_KEYS || bytes >= COMPARED_BYTES) {
       await compare();
     }

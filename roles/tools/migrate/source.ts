@@ -1,10 +1,19 @@
 // The commands that are sent to the source besides replication. They only read.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { slotOf } from "../../../src/schema/key_slots.ts";
 import type { KeyName } from "./change_set.ts";
-import { checked, type Endpoint, Server } from "./connection.ts";
-import { type KeyValue, payloadParts } from "./rdb_file.ts";
-import { infoField, type Request, type Response, textOf } from "./resp.ts";
+import { checked, type Endpoint, FILE_ROUTE, Server } from "./connection.ts";
+import { type KeyValue, librariesIn, payloadParts } from "./rdb_file.ts";
+import {
+  ErrorReply,
+  infoField,
+  type Request,
+  type Response,
+  textOf,
+  TransientError,
+} from "./resp.ts";
+import { reshardingError, type Slots, slotsIn } from "./slots.ts";
 import { Spool } from "./spool.ts";
 
 /** One transaction dumps at most this many keys and bytes, unless it has only one key, so that it delays other clients little. */
@@ -21,13 +30,47 @@ export interface DumpedKey extends KeyValue {
 export interface Scope {
   /** Distinguishes the migrations of the primaries of one Redis Cluster. */
   readonly name: string;
-  readonly owns: (key: Uint8Array) => boolean;
+  /** Absent if the source is not in a cluster. */
+  readonly slots?: Slots["ranges"];
 }
 
-export const WHOLE_SCOPE: Scope = { name: "all", owns: () => true };
+export function hasSlot({ slots }: Scope, slot: number): boolean {
+  return slots?.some(([first, last]) => slot >= first && slot <= last) ?? true;
+}
+
+export function owns(scope: Scope, key: Uint8Array): boolean {
+  return scope.slots === undefined || hasSlot(scope, slotOf(key));
+}
+
+/** The source is a replica that is not receiving its primary's writes. */
+export class StaleSource extends TransientError {}
+
+const PROBE_KEY = "pegasus:migrate:probe";
+/** A harmless use of each command that is needed after the snapshot, by its name in an ACL. */
+const PROBES: Readonly<Record<string, Request>> = {
+  dump: ["DUMP", PROBE_KEY],
+  pexpiretime: ["PEXPIRETIME", PROBE_KEY],
+  exists: ["EXISTS", PROBE_KEY],
+  "memory|usage": ["MEMORY", "USAGE", PROBE_KEY],
+  scan: ["SCAN", 0, "COUNT", 1],
+  "command|getkeys": ["COMMAND", "GETKEYS", "EXISTS", PROBE_KEY],
+  "function|dump": ["FUNCTION", "DUMP"],
+  multi: ["MULTI"],
+  exec: ["EXEC"],
+};
+/** Keeps reads from changing the idle times and counters by which the source evicts keys. It needs Redis 7.2. */
+const NO_TOUCH = ["CLIENT", "NO-TOUCH", "ON"];
+const REDIRECTION = /^(MOVED|ASK) /;
+
+export const WHOLE_SCOPE: Scope = { name: "all" };
 
 export class Source extends Server {
   scope = WHOLE_SCOPE;
+  isReplica = false;
+  /** What the operator should know before the copy starts. */
+  readonly notes: string[] = [];
+  /** That of the stream that is being followed. Replies from another history are refused. */
+  replicationId: string | undefined;
 
   static async open(endpoint: Endpoint): Promise<Source> {
     const source = new Source(endpoint);
@@ -48,6 +91,15 @@ export class Source extends Server {
         `Cannot follow ${name}: it is a pegasus gateway; are --from and --to swapped?`,
       );
     }
+    if (infoField(info, "sentinel_masters") !== undefined) {
+      const primaries = [...textOf(info).matchAll(/^master\d+:name=([^,]*),.*address=([^,]*)/gm)];
+      const list = primaries.map(([, group, address]) => `${address} (${group})`).join(", ");
+      throw new Error(
+        `Cannot follow ${name}: it is a Sentinel. Use the address of a primary${
+          list && `: ${list}`
+        }`,
+      );
+    }
     const version = infoField(info, "redis_version") ?? "unknown";
     if (!(parseInt(version) >= VERSION_MIN)) {
       throw new Error(
@@ -55,29 +107,127 @@ export class Source extends Server {
           "Follow a newer replica of it, or import its RDB file",
       );
     }
-    if (infoField(info, "cluster_enabled") === "1") this.scope = await this.#slots();
+    this.isReplica = infoField(info, "role") !== "master";
+    this.#offsetIn(info);
+    const isCluster = infoField(info, "cluster_enabled") === "1";
+    await this.#probe({
+      ...isCluster && { "cluster|nodes": ["CLUSTER", "NODES"] },
+      ...isCluster && this.isReplica && { readonly: ["READONLY"] },
+      .../^db[1-9]/m.test(textOf(info)) && { select: ["SELECT", 0] },
+      ...PROBES,
+    });
+    if (isCluster) await this.#findScope();
+    await this.#limitEffects(info);
   }
 
-  async #slots(): Promise<Scope> {
-    const own = textOf(await this.must(0, ["CLUSTER", "NODES"])).split("\n")
-      .map((line) => line.trim().split(" ")).find((fields) => fields[2]?.includes("myself"));
-    const ranges = (own ?? []).slice(8).filter((range) => /^\d/.test(range))
-      .map((range) => range.split("-").map(Number));
-    if (ranges.length === 0) {
-      throw new Error(
-        `Cannot follow ${this.endpoint.name}: it is not a cluster primary with slots`,
+  /** @throws {Error} If a command is disabled or forbidden */
+  async #probe(probes: Readonly<Record<string, Request>>): Promise<void> {
+    const responses = await this.ask(0, Object.values(probes));
+    const refused = Object.keys(probes).flatMap((name, i) => {
+      const response = responses[i]!;
+      try {
+        if (response instanceof ErrorReply && !REDIRECTION.test(response.text)) {
+          checked(this.endpoint, probes[name]!, response);
+        }
+        return [];
+      } catch (error) {
+        if (error instanceof TransientError) throw error;
+        return [{ name, error }];
+      }
+    });
+    if (refused.length === 0) return;
+    const rules = refused.map(({ name }) => `+${name}`).join(" ");
+    throw new Error(
+      `${
+        messageOf(refused[0]!.error)
+      }. Enable and permit these commands for all keys (~* ${rules}), or ${FILE_ROUTE}`,
+    );
+  }
+
+  async #limitEffects(info: Response): Promise<void> {
+    const evicts = infoField(info, "maxmemory") !== "0" &&
+      /lru|lfu/.test(infoField(info, "maxmemory_policy") ?? "");
+    if ((await this.ask(0, [NO_TOUCH]))[0] === "OK") this.setup.push(NO_TOUCH);
+    else if (evicts && !this.isReplica) {
+      this.notes.push(
+        "The source refuses CLIENT NO-TOUCH, so the comparison counts as a use of every key and affects which keys it " +
+          "evicts. To avoid this, follow one of its replicas",
       );
     }
-    const owns = (key: Uint8Array): boolean => {
-      const slot = slotOf(key);
-      return ranges.some((range) => slot >= range[0]! && slot <= range.at(-1)!);
-    };
-    return { name: `slot-${ranges[0]![0]}`, owns };
+    if (infoField(info, "min_slaves_good_slaves") !== undefined && !this.isReplica) {
+      this.notes.push("The source counts this migration toward min-replicas-to-write");
+    }
   }
 
-  /** The offset after the last write. */
-  async offset(): Promise<number> {
-    return offsetIn(await this.must(0, ["INFO", "replication"]));
+  async #findScope(): Promise<void> {
+    const { ranges, others } = await this.#slots();
+    if (ranges.length === 0) {
+      throw new Error(`Cannot follow ${this.endpoint.name}: it is a cluster node without slots`);
+    }
+    this.scope = { name: `slot-${ranges[0]![0]}`, slots: ranges };
+    if (this.isReplica) this.setup.push(["READONLY"]);
+    if (others.length === 0) return;
+    this.notes.push(
+      `The source has only a part of the cluster's keys. Also run a migration for each of: ${
+        others.join(", ")
+      }`,
+    );
+  }
+
+  async #slots(): Promise<Slots> {
+    const slots = slotsIn(textOf(await this.must(0, ["CLUSTER", "NODES"])));
+    if (slots.isResharding) throw reshardingError(this.endpoint.name);
+    return slots;
+  }
+
+  /** Checks that the source can still be followed. @returns The offset after its last write, and whether it waits to shut down */
+  async check(): Promise<{ readonly offset: number; readonly isStopping: boolean }> {
+    const info = await this.must(0, ["INFO", "server", "replication"]);
+    const offset = this.#offsetIn(info);
+    const { slots } = this.scope;
+    if (slots !== undefined && String((await this.#slots()).ranges) !== String(slots)) {
+      throw reshardingError(this.endpoint.name);
+    }
+    return { offset, isStopping: infoField(info, "shutdown_in_milliseconds") !== undefined };
+  }
+
+  /** Every read passes through here, because a new socket may reach a server that has restarted without its data. */
+  #offsetIn(info: Response): number {
+    const { name } = this.endpoint;
+    if (infoField(info, "master_link_status") === "down") {
+      throw new StaleSource(
+        `The link from ${name} to its primary is down, so it lacks the latest writes`,
+      );
+    }
+    if (infoField(info, "slave_read_only") === "0") {
+      throw new Error(
+        `Cannot follow ${name}: it is a writable replica, which does not replicate its own writes. ` +
+          "Set replica-read-only to yes, or follow its primary",
+      );
+    }
+    const id = infoField(info, "master_replid");
+    if (
+      id !== (this.replicationId ?? id) || this.isReplica !== (infoField(info, "role") !== "master")
+    ) {
+      throw new TransientError(`The role or replication ID of ${name} has changed`);
+    }
+    return Number(infoField(info, "master_repl_offset"));
+  }
+
+  /** The code of each function library. */
+  async libraries(): Promise<Uint8Array[]> {
+    const payload = await this.must(0, ["FUNCTION", "DUMP"]) as Uint8Array;
+    await this.check();
+    return librariesIn(payload);
+  }
+
+  /** Like `checked`. A redirection means a failover or resharding. */
+  async #checkAll(requests: readonly Request[], responses: Response[]): Promise<Response[]> {
+    if (responses.some((one) => one instanceof ErrorReply && REDIRECTION.test(one.text))) {
+      await this.check();
+      throw reshardingError(this.endpoint.name);
+    }
+    return responses.map((response, i) => checked(this.endpoint, requests[i]!, response));
   }
 
   /** The number of keys in each database that has some. */
@@ -92,8 +242,7 @@ export class Source extends Server {
   async *dump(names: readonly KeyName[]): AsyncGenerator<readonly DumpedKey[]> {
     const db = names[0]?.db ?? 0;
     const requests = names.map(({ key }) => ["MEMORY", "USAGE", key]);
-    const sizes = (await this.ask(db, requests))
-      .map((size) => Number(checked(this.endpoint, ["MEMORY USAGE"], size)));
+    const sizes = (await this.#checkAll(requests, await this.ask(db, requests))).map(Number);
     for (let from = 0, to = 0; from < names.length; from = to) {
       let bytes = sizes[to++]!;
       while (to < names.length && to - from < GROUP_KEYS && (bytes += sizes[to]!) <= GROUP_BYTES) {
@@ -121,12 +270,11 @@ export class Source extends Server {
       ["INFO", "replication"],
       ["EXEC"],
     ]);
-    const results = (await this.ask(db, requests, GROUP_BYTES))
-      .map((response, i) => checked(this.endpoint, requests[i]!, response))
+    const results = (await this.#checkAll(requests, await this.ask(db, requests, GROUP_BYTES)))
       .filter((response) => Array.isArray(response));
     return transactions.flatMap((some, t) => {
       const result = results[t]!.map((one) => checked(this.endpoint, ["DUMP"], one));
-      const offset = offsetIn(result.at(-1)!);
+      const offset = this.#offsetIn(result.at(-1)!);
       return some.map((name, i) => {
         const payload = result[2 * i + 1] as Uint8Array | Spool | null;
         if (payload instanceof Spool) spools.push(payload);
@@ -135,8 +283,4 @@ export class Source extends Server {
       });
     });
   }
-}
-
-function offsetIn(info: Response): number {
-  return Number(infoField(info, "master_repl_offset"));
 }

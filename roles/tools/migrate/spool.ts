@@ -30,7 +30,7 @@ export function openByteFile(path: string): ByteFile & Disposable {
     const read = (position: number, length: number) => readAt(file, position, length);
     return { size, read, [Symbol.dispose]: () => file.close() };
   } catch (error) {
-    throw fileProblem("read", `the RDB file "${path}"`, error);
+    throw fileProblem("read", `"${path}"`, error);
   }
 }
 

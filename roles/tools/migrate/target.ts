@@ -5,7 +5,7 @@ import { latin } from "../../../src/base/bytes.ts";
 import { type Endpoint, NoDatabase, Server } from "./connection.ts";
 import type { Report } from "./report.ts";
 import { infoField, textOf, TransientError } from "./resp.ts";
-import type { Scope } from "./source.ts";
+import { hasSlot, owns, type Scope } from "./source.ts";
 
 const OWN_PREFIX = "pegasus:migrate:";
 /** The lock of a process that was killed lasts this long, so its last writes have ended before another one starts. */
@@ -21,6 +21,11 @@ export interface Checkpoint {
   readonly applied?: { readonly offset: number; readonly db: number } | undefined;
   /** The databases that the migration has written to. */
   readonly databases: readonly number[];
+  /** The names of the function libraries that it has loaded. */
+  readonly libraries?: readonly string[];
+  /** The slots and the role of the source. */
+  readonly slots?: Scope["slots"];
+  readonly isReplica?: boolean;
   /** Failures that concern no key, which a comparison would not find again: subjects and reasons. */
   readonly failures?: readonly (readonly [string, string])[];
 }
@@ -29,14 +34,14 @@ export interface Checkpoint {
 export type ExistingKeys = "refuse" | "replace" | "merge";
 
 export class Target extends Server implements AsyncDisposable {
-  /** The one that is stored. */
+  /** The one that is stored, or that replaces it with the first write. */
   checkpoint: Checkpoint | undefined;
+  readonly existing: ExistingKeys;
   /** The lock and the checkpoint have their own connection, because the lock is renewed at any time. */
   readonly #locker: Server;
   readonly #scope: Scope;
-  readonly #existing: ExistingKeys;
   readonly #report: Report;
-  readonly #owner = crypto.randomUUID();
+  readonly #owner = `${crypto.randomUUID()} ${Deno.pid}`;
   readonly #released = new AbortController();
   #renewing: Promise<void> | undefined;
   #failure: unknown;
@@ -47,11 +52,11 @@ export class Target extends Server implements AsyncDisposable {
     super(endpoint);
     this.#locker = new Server(endpoint);
     this.#scope = scope;
-    this.#existing = existing;
+    this.existing = existing;
     this.#report = report;
   }
 
-  #key(what: "lock" | "checkpoint"): string {
+  #key(what: "lock" | "checkpoint" | "probe"): string {
     return `${OWN_PREFIX}${this.#scope.name}:${what}`;
   }
 
@@ -62,7 +67,12 @@ export class Target extends Server implements AsyncDisposable {
       throw new Error(`Cannot write to ${name}: it is not a pegasus gateway`);
     }
     for (const deadline = performance.now() + 2 * LOCK_MS; !await this.#lock(["NX"]);) {
-      if (performance.now() > deadline) throw new Error(`Another migration is writing to ${name}`);
+      if (performance.now() > deadline) {
+        const [, pid] = textOf(await this.must(0, ["GET", this.#key("lock")])).split(" ");
+        throw new Error(
+          `Another migration is writing to ${name}${pid ? `; its process ID is ${pid}` : ""}`,
+        );
+      }
       await sleep(POLL_MS);
       await this.#report.pause();
     }
@@ -128,14 +138,33 @@ export class Target extends Server implements AsyncDisposable {
   async claim(db: number): Promise<void> {
     const checkpoint = this.checkpoint!;
     if (checkpoint.databases.includes(db)) return;
-    if (this.#existing === "replace") await this.clear(db);
-    else await this.check(db);
+    await this.#check(db);
+    if (this.existing === "replace") await this.clear(db);
     await this.save({ ...checkpoint, databases: [...checkpoint.databases, db] });
   }
 
-  /** @throws {NoDatabase} @throws {Error} If {@link claim} would refuse the database */
-  async check(db: number): Promise<void> {
-    if (this.#existing !== "refuse" || this.checkpoint?.databases.includes(db)) return;
+  /** Checks the databases of a source before anything is copied or deleted. @throws {Error} If {@link claim} would refuse one */
+  async checkAll(databases: Iterable<number>): Promise<void> {
+    for (const db of databases) {
+      await this.#check(db).catch((error) => {
+        if (!(error instanceof NoDatabase)) throw error;
+        this.#report.note(`Some keys will not be moved, because ${error.message}`);
+      });
+    }
+  }
+
+  async #check(db: number): Promise<void> {
+    const probe = this.#key("probe");
+    await this.must(db, ["SET", probe, ""]);
+    const ttl = await this.must(db, ["PTTL", probe]);
+    await this.must(db, ["DEL", probe]);
+    if (ttl !== -1) {
+      throw new Error(
+        `The table of database ${db} of ${this.endpoint.name} has a default_ttl, so keys without a TTL would expire. ` +
+          'Remove it with "del_app_envs default_ttl" in the shell, and set it again after the migration',
+      );
+    }
+    if (this.existing !== "refuse" || this.checkpoint?.databases.includes(db)) return;
     for await (const keys of this.keys(db)) {
       if (keys.length === 0) continue;
       throw new Error(
@@ -146,18 +175,32 @@ export class Target extends Server implements AsyncDisposable {
 
   /** The keys of a database that belong to the source, page by page. */
   async *keys(db: number): AsyncGenerator<Uint8Array[]> {
-    const isOwn = (key: Uint8Array) =>
-      db === 0 && latin(key.subarray(0, OWN_PREFIX.length)) === OWN_PREFIX;
     for await (const keys of this.scan(db)) {
       await this.#report.pause();
-      yield keys.filter((key) => !isOwn(key) && this.#scope.owns(key));
+      yield keys.filter((key) => this.#isData(key));
     }
   }
 
   async clear(db: number): Promise<void> {
-    for await (const keys of this.keys(db)) {
+    for await (const page of this.scan(db)) {
+      await this.#report.pause();
+      const keys = page.filter((key) => this.#isData(key) || this.#isSuperseded(key));
       if (keys.length > 0) await this.must(db, ["DEL", ...keys]);
     }
+  }
+
+  #isData(key: Uint8Array): boolean {
+    return latin(key.subarray(0, OWN_PREFIX.length)) !== OWN_PREFIX && owns(this.#scope, key);
+  }
+
+  /** Whether a key is the checkpoint of a migration whose first slot has moved to this source. */
+  #isSuperseded(key: Uint8Array): boolean {
+    const name = latin(key);
+    const slot = name.startsWith(OWN_PREFIX)
+      ? /:slot-(\d+):checkpoint$/.exec(name)?.[1]
+      : undefined;
+    return slot !== undefined && name !== this.#key("checkpoint") &&
+      hasSlot(this.#scope, Number(slot));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

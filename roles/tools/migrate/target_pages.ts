@@ -14,7 +14,7 @@ const PAGE = 2000;
 type Strings = Uint8Array[];
 
 /** A field of a reply of XINFO. */
-function fieldOf(info: Response, name: string): Response {
+export function fieldOf(info: Response, name: string): Response {
   const items = info as Response[];
   return items[items.findIndex((item, i) => i % 2 === 0 && textOf(item) === name) + 1]!;
 }
@@ -115,7 +115,8 @@ class Pages {
     for (const info of await this.#must("XINFO", "GROUPS", key)) {
       groups.push(await this.#group(info));
     }
-    const info = await this.#must("XINFO", "STREAM", key);
+    // Without FULL the reply has two entries, which together may exceed its size limit.
+    const info = await this.#must("XINFO", "STREAM", key, "FULL", "COUNT", 1);
     yield {
       type: "stream",
       length: fieldOf(info, "length") as number,

@@ -10,6 +10,16 @@ import type { Request, Word } from "./resp.ts";
 const COMMAND_BYTES = 256 * 1024;
 const ROW_BYTES = 32;
 
+/** A key's expiry time as the target gets it. As a `number`, the latest ones of Redis round up to 2^63, which is out of range. */
+export function keyExpiry(ms: number): number {
+  return Math.min(ms, 2 ** 63 - 1024);
+}
+
+/** The same for a hash field. Valkey accepts later times than the year 4199, where Redis and the gateway stop. */
+export function fieldExpiry(ms: number): number {
+  return Math.min(ms, 2 ** 46 - 1);
+}
+
 export function bytesOf(words: readonly Word[]): number {
   let bytes = 0;
   for (const word of words) bytes += typeof word === "object" ? word.length : 8;
@@ -38,7 +48,16 @@ function* hashCommands(
   for (const chunk of chunks(key, lasting, 2)) yield ["HSET", key, ...chunk];
   for (const [i, expireMs] of expiries?.entries() ?? []) {
     if (expireMs === 0) continue;
-    yield ["HSETEX", key, "PXAT", expireMs, "FIELDS", 1, items[2 * i]!, items[2 * i + 1]!];
+    yield [
+      "HSETEX",
+      key,
+      "PXAT",
+      fieldExpiry(expireMs),
+      "FIELDS",
+      1,
+      items[2 * i]!,
+      items[2 * i + 1]!,
+    ];
   }
 }
 

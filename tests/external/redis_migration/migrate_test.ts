@@ -2,36 +2,14 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/async.ts";
-import { startRedis } from "../../support/redis_server.ts";
 import { needs } from "../../support/requirements.ts";
+import { SEED } from "../../support/seed.ts";
 import { IS_SOAK } from "../../support/soak.ts";
 import { waitFor } from "../../support/wait.ts";
-import { Gateway } from "../../unit/roles/redis/gateway.ts";
-import { assertSameData, Client, Migration } from "./support.ts";
+import { assertSameData, type Migration, setUp } from "./support.ts";
 import { fill, startWriter } from "./workload.ts";
 
-const DISKLESS = ["--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb"];
 const LIBRARY = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)";
-
-async function setUp(program, flags: readonly string[] = []) {
-  const resources = [];
-  const use = (resource) => (resources.unshift(resource), resource);
-  const close = async () => {
-    for (const resource of resources) {
-      await using _ = resource;
-    }
-  };
-  const redis = use(await startRedis(program, [...DISKLESS, ...flags]));
-  const gateway = use(await Gateway.start());
-  await gateway.connect();
-  const source = use(await Client.open(redis.address));
-  const target = use(await Client.open(gateway.address));
-  await target.one("AUTH", "admin", "admin password");
-  const to = ["--to", `redis://admin:admin%20password@${gateway.address}`];
-  const migrate = (from = `redis://${redis.address}`, ...more: string[]) =>
-    use(new Migration("--from", from, ...to, ...more));
-  return { redis, source, target, migrate, [Symbol.asyncDispose]: close };
-}
 
 /** Waits until the migration has applied more commands. */
 async function following(migration: Migration): Promise<void> {
@@ -56,9 +34,7 @@ for (const [program, signal, flags] of IS_SOAK ? SOURCES : SOURCES.slice(0, 1)) 
       const { redis, source, target, migrate } = test;
       await fill(source, 11_000, IS_SOAK ? 3000 : 1200, program !== "redis");
       await source.one("FUNCTION", "LOAD", LIBRARY);
-      const seed = Date.now();
-      console.log(`seed ${seed}`);
-      await using writer = await startWriter(redis.address, program, seed);
+      await using writer = await startWriter(redis.address, program, SEED);
       const first = migrate();
       await first.reach("ready");
       await following(first);

@@ -2,8 +2,10 @@
 
 import assert from "node:assert/strict";
 import { MAIN } from "../../support/program.ts";
+import { startRedis } from "../../support/redis_server.ts";
 import { IS_SOAK } from "../../support/soak.ts";
 import { waitFor } from "../../support/wait.ts";
+import { Gateway } from "../../unit/roles/redis/gateway.ts";
 import { Connection, type Reply } from "../redis_differential/connection.ts";
 
 /** The databases that the tests use among those without a table of their own. Each costs a login and scans of the table. */
@@ -31,6 +33,14 @@ export class Client implements Disposable {
 
   async one(...words: unknown[]) {
     return (await this.all([words]))[0];
+  }
+
+  /** Waits until the reply to a command matches a pattern. */
+  async until(command: string, pattern: RegExp): Promise<void> {
+    await waitFor(
+      `${command} to match ${pattern}`,
+      async () => pattern.test(String(await this.all([command]).catch(String))),
+    );
   }
 
   async scan(...command: string[]): Promise<string[]> {
@@ -167,4 +177,39 @@ export class Migration implements AsyncDisposable {
     if (this.#result === undefined) this.#child.kill("SIGKILL");
     await this.#ended;
   }
+}
+
+const DISKLESS = ["--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb"];
+
+/** A source and a gateway. `start` adds another server, and `migrate` starts a migration. */
+export async function setUp(program, flags: readonly string[] = []) {
+  const resources = [];
+  const use = (resource) => (resources.unshift(resource), resource);
+  const close = async () => {
+    for (const resource of resources) {
+      await using _ = resource;
+    }
+  };
+  const start = async (flags: readonly string[] = [], kind = program) => {
+    const server = use(await startRedis(kind, [...DISKLESS, ...flags]));
+    return { ...server, client: use(await Client.open(server.address)) };
+  };
+  const redis = await start(flags);
+  const gateway = use(await Gateway.start());
+  await gateway.connect();
+  const target = use(await Client.open(gateway.address));
+  await target.one("AUTH", "admin", "admin password");
+  const to = ["--to", `redis://admin:admin%20password@${gateway.address}`];
+  const migrate = (from = `redis://${redis.address}`, ...more: string[]) =>
+    use(new Migration("--from", from, ...to, ...more));
+  return {
+    redis,
+    source: redis.client,
+    gateway,
+    target,
+    to,
+    start,
+    migrate,
+    [Symbol.asyncDispose]: close,
+  };
 }

@@ -109,9 +109,8 @@ const REDIS_8_COMMANDS = [
   ],
 ];
 
-/** Writes until the returned function is called. In a command, # is one of a few numbers and % one of many. */
-export async function startWriter(address: string, program: string, seed: number) {
-  const client = await Client.open(address);
+/** Returns a function that draws commands. In a command, # is one of a few numbers and % one of many. */
+export function randomWrites(program: string, seed: number) {
   const commands = [
     ...COMMANDS,
     ...program === "redis" ? [] : FIELD_TTL_COMMANDS,
@@ -119,14 +118,22 @@ export async function startWriter(address: string, program: string, seed: number
   ];
   const prng = new Prng(seed);
   const pick = (count: number) => Math.floor(prng.float() * count);
+  return (length: number): string[] =>
+    Array.from({ length }, () => commands[pick(commands.length)])
+      .flatMap((line) =>
+        line.replaceAll("#", `${pick(20)}`).replaceAll("%", `${pick(3000)}`).split(";")
+      );
+}
+
+/** Writes until it is stopped. */
+export async function startWriter(address: string, program: string, seed: number) {
+  const client = await Client.open(address);
+  const draw = randomWrites(program, seed);
   let isStopped = false;
   const writing = (async () => {
     using _ = client;
     while (!isStopped) {
-      const lines = Array.from({ length: 10 }, () => commands[pick(commands.length)]).flatMap((
-        line,
-      ) => line.replaceAll("#", `${pick(20)}`).replaceAll("%", `${pick(3000)}`).split(";"));
-      await client.all(lines);
+      await client.all(draw(10));
       await sleep(IS_SOAK ? 40 : 250);
     }
   })();

@@ -1,0 +1,37 @@
+// The slots of a Redis Cluster node, from its reply to CLUSTER NODES.
+
+/** What a primary serves. A replica reports that of its primary. */
+export interface Slots {
+  /** The first and last slot of each range, in ascending order. */
+  readonly ranges: readonly (readonly [number, number])[];
+  /** A slot is being imported or migrated. */
+  readonly isResharding: boolean;
+  /** The addresses of the other primaries that have slots. */
+  readonly others: readonly string[];
+}
+
+export function slotsIn(clusterNodes: string): Slots {
+  const nodes = clusterNodes.trim().split("\n").map((line) => {
+    const [id, address = "", flags = "", primary, , , , , ...slots] = line.trim().split(" ");
+    return { id, address: address.split("@")[0]!, flags: flags.split(","), primary, slots };
+  });
+  const self = nodes.find(({ flags }) => flags.includes("myself"));
+  const owner = nodes.find(({ id }) => id === self?.primary) ?? self;
+  return {
+    ranges: (owner?.slots ?? []).filter((range) => /^\d/.test(range)).map((range) => {
+      const [first, last = first] = range.split("-").map(Number);
+      return [first!, last!] as const;
+    }),
+    isResharding: self?.slots.some((range) => range.startsWith("[")) ?? false,
+    others: nodes.filter((node) => node !== owner && node.slots.length > 0).map(({ address }) =>
+      address
+    ),
+  };
+}
+
+export function reshardingError(source: string): Error {
+  return new Error(
+    `The slots of ${source} have changed or are changing, so the target may lack keys. Stop the migrations of all ` +
+      "primaries, wait until resharding has finished, and run all of them again with --replace",
+  );
+}

@@ -1,0 +1,84 @@
+// Imports of the append-only files that real servers write.
+
+import assert from "node:assert/strict";
+import { needs } from "../../support/requirements.ts";
+import { SEED } from "../../support/seed.ts";
+import { assertSameData, setUp } from "./support.ts";
+import { fill, randomWrites } from "./workload.ts";
+
+const AOF = ["--appendonly", "yes", "--appendfsync", "no", "--aof-timestamp-enabled", "yes"];
+
+for (
+  const [program, flags] of [["redis", ["--aof-use-rdb-preamble", "no"]], ["redis8", []], [
+    "valkey",
+    ["--appendfilename", "my é.aof"],
+  ]]
+) {
+  Deno.test(`migrate: imports an append-only directory of ${program}`, needs(program), async () => {
+    await using test = await setUp(program, [...AOF, ...flags]);
+    const { redis, source, target, migrate } = test;
+    await fill(source, 1100, 300, program !== "redis");
+    // A base of commands cannot hold pending entries that have been deleted.
+    if (program === "redis") await source.all(["XACK big:stream g 1-1 2-1 3-1 4-1 5-1 9-1"]);
+    await source.all(["BGREWRITEAOF"]);
+    await source.until("INFO", /aof_rewrite_in_progress:0/);
+    await source.all([
+      ...["MULTI", "SET renewed 1 PX 50", "INCR renewed", "PERSIST renewed", "EXEC"],
+      ...randomWrites(program, SEED)(600),
+      ["RESTORE", "restored", 9_000_000, await source.one("DUMP", "big:zset")],
+      [
+        "FUNCTION",
+        "LOAD",
+        "#!lua name=lib\nredis.register_function('answer', function() return 42 end)",
+      ],
+      // The gateway has no BITOP DIFF.
+      ...[
+        "DEL bits",
+        "SWAPDB 1 15",
+        "SELECT 2",
+        "FLUSHDB",
+        "SET after 1",
+        "SELECT 0",
+        "SET clock 1 PX 50",
+      ],
+    ]);
+    // Redis logs each expiry, and the files must not change during the import.
+    await source.until("EXISTS clock", /0/);
+    await source.one("CONFIG", "SET", "appendonly", "no");
+    await migrate(`${redis.dir}/appendonlydir`).exit(0);
+    await assertSameData(source, target, program !== "redis");
+    assert.equal(await target.one("FCALL", "answer", 0), "42");
+  });
+}
+
+Deno.test(
+  "migrate: a base file never passes for all data, and redis-cli's snapshot is read",
+  needs("redis"),
+  async () => {
+    await using test = await setUp("redis", AOF);
+    const { redis, source, target, migrate } = test;
+    await source.all(["SET balance 1", "BGREWRITEAOF"]);
+    await source.until("INFO", /aof_rewrite_in_progress:0/);
+    await source.one("INCR", "balance");
+    const [base, incr] = ["base.rdb", "incr.aof"].map((name) =>
+      `${redis.dir}/appendonlydir/appendonly.aof.2.${name}`
+    );
+    const imported = async (path: string, code: number) => {
+      await migrate(path, "--replace").exit(code);
+      return await target.one("GET", "balance");
+    };
+    assert.equal(await imported(base, 0), "2");
+    const copy = `${redis.dir}/copy`;
+    Deno.copyFileSync(base, copy);
+    assert.equal(await imported(copy, 3), "1");
+    // Redis 6 has both parts in one file.
+    Deno.writeFileSync(copy, Deno.readFileSync(incr), { append: true });
+    assert.equal(await imported(copy, 0), "2");
+    await source.one("INCR", "balance");
+    const { stdout } = await new Deno.Command("redis-cli", {
+      args: ["-p", `${redis.port}`, "--rdb", "-"],
+    }).output();
+    Deno.writeFileSync(copy, stdout);
+    assert.equal(await imported(copy, 0), "3");
+  },
+);
