@@ -23,11 +23,12 @@ import type {
 import { NEEDS_TRANSACTION, versionFrom } from "../../src/client/redis/structures.ts";
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis/modules.ts";
-import type { RouteMap } from "../../src/client/routes/route_map.ts";
+import { readyCount, type RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
+import { isSamePolicy, LEGACY_POLICY } from "../../src/schema/redis_policy.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal } from "../../src/redis/evaluator/command.ts";
 import { COMMANDS, keysOfCall } from "../../src/redis/evaluator/command_table.ts";
@@ -116,7 +117,8 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
 /** Whether the same keys share a partition under both routes, and the servers accept the same requests. */
 function isSameLayout(a: RouteMap, b: RouteMap): boolean {
   return a.partitionCount === b.partitionCount && a.isSlotted === b.isSlotted &&
-    a.tableId === b.tableId && a.clusterVersion === b.clusterVersion;
+    a.tableId === b.tableId && a.clusterVersion === b.clusterVersion &&
+    isSamePolicy(a.redisPolicy, b.redisPolicy);
 }
 
 /** See the file comment. */
@@ -187,6 +189,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     this.#partsRoutes = routes;
     return this.#parts = {
       takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
+      policy: routes.redisPolicy ?? LEGACY_POLICY,
       of: indexOf,
       isOutdated: () => !isSameLayout(routes, this.rows.routes ?? this.known!),
       run: (calls, isPipeline) => {
@@ -271,12 +274,24 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return replies;
   }
 
+  async tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined> {
+    const routes = await this.routes();
+    const { hasTransactions, limitsRequests } = routes.redisPolicy ?? LEGACY_POLICY;
+    // A partition without a primary would keep the keys of the other partitions locked.
+    if (!hasTransactions || limitsRequests || readyCount(routes) < routes.partitionCount) {
+      return undefined;
+    }
+    const replies = await this.rows.structuresApart(calls, [], undefined, true);
+    if (this.#shard !== undefined) this.#wroteKeys(routes, calls.flatMap(keysOfCall));
+    return replies;
+  }
+
   #wroteKeys(routes: RouteMap, keys: readonly Uint8Array[]): void {
     if (this.#shard === undefined) return;
     for (const key of keys) this.#wrote(partitionOf(routes, hashKeyFor(key, routes.isSlotted)));
   }
 
-  /** Stores strings in one transaction that reads nothing, so that it needs only the `write` permission. */
+  /** Stores strings in one transaction that reads nothing. Servers of earlier builds refuse every read of a write-only user. */
   async #setAll({ isSlotted }: RouteMap, calls: readonly CommandCall[]): Promise<readonly Reply[]> {
     const words = calls.flatMap(({ args }) => args);
     const writes = words.filter((_, i) => i % 2 === 0).map((key, i) => {

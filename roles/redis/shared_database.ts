@@ -48,7 +48,7 @@ export class SharedDatabase implements Keyspace {
     return storedName(this.number, key);
   }
 
-  /** MSET keeps its name, so that a user who may only write can run it across partitions. */
+  /** MSET keeps its name, so that a user who may only write can run it across the partitions of older servers. */
   #call(call: CommandCall): CommandCall {
     if (call.name !== "mset") return callIn(this.number, call);
     return {
@@ -67,11 +67,16 @@ export class SharedDatabase implements Keyspace {
 
   readonly #partsOf = memoize((parts: Parts): Parts => ({
     takesPipelines: parts.takesPipelines,
+    policy: parts.policy,
     of: (key) => parts.of(this.#name(key)),
     isOutdated: () => parts.isOutdated(),
     run: (calls, isPipeline) =>
       parts.run(
-        calls.map((call) => ({ ...this.#call(call), key: this.#name(call.key) })),
+        calls.map((call) => ({
+          ...this.#call(call),
+          key: this.#name(call.key),
+          wantsAge: call.wantsAge,
+        })),
         isPipeline,
       ),
   }));
@@ -87,6 +92,10 @@ export class SharedDatabase implements Keyspace {
 
   transact(calls: readonly CommandCall[], watched?: readonly WatchedKey[]): Replies {
     return this.base.transact(this.#calls(calls), this.#watched(watched));
+  }
+
+  tryTransact(calls: readonly CommandCall[]): Replies {
+    return this.base.tryTransact(this.#calls(calls));
   }
 
   transactAcross(calls: readonly DatabaseCall[], watched?: readonly DatabaseWatch[]): Replies {

@@ -577,6 +577,7 @@ export class Table extends StructureTable {
    *
    * @param watched Keys of Redis that must be as {@link watchStructure} saw them.
    * @param options `timeoutMs` is the deadline of all tries.
+   * @param triesOnce The first conflict fails the commands with CONFLICT.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError} INVALID_DATA if it is more than a transaction may be, as not done
    * @internal
@@ -585,6 +586,7 @@ export class Table extends StructureTable {
     calls: readonly TableCall<Table>[],
     watched: readonly TableWatch<Table>[] = [],
     options?: Pick<CallOptions, "timeoutMs">,
+    triesOnce = false,
   ): Promise<readonly Reply[] | undefined> {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
@@ -595,7 +597,9 @@ export class Table extends StructureTable {
       return { name, args, table: stateOf(table), transfer: target, adds, databases: others };
     });
     const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
-    return await withRedis((redis) => this.#apart(redis).run(this.#state, placed, seen, deadline));
+    return await withRedis((redis) =>
+      this.#apart(redis).run(this.#state, placed, seen, deadline, triesOnce)
+    );
   }
 
   /**

@@ -6,6 +6,7 @@ import { formatPartition, NO_NODE, type NodeId, partitionId } from "../base/ids.
 import { listNames } from "../base/name_list.ts";
 import { nameOfCluster, tableDups, takesWrites } from "../schema/dup_records.ts";
 import { minMembers } from "../schema/partition_config.ts";
+import { redisPolicyOf, visibleEnvs } from "../schema/redis_policy.ts";
 import { isSlotted } from "../schema/table_envs.ts";
 import type { PartitionConfig, ReplicaReport } from "../schema/types.ts";
 import type { PartitionState, TableState } from "./state/cluster_state.ts";
@@ -103,6 +104,7 @@ export function onQueryConfig(
     asOf,
     store: reign.identity.store,
     isSlotted: isSlotted(table.info.envs),
+    redisPolicy: redisPolicyOf(table.info.envs),
     writesGoTo: othersThatWrite(reign, table),
     otherNamedAt: otherNamedAt(reign.cluster, table),
     term: tableDups(table.info.envs).role?.term ?? 0,
@@ -182,7 +184,7 @@ function tellTables(
 ): void {
   const chosen = tablesOf(reign, request);
   reply<"listTables">(s, token, {
-    tables: chosen.map(({ info }) => info),
+    tables: chosen.map(({ info }) => ({ ...info, envs: visibleEnvs(info.envs) })),
     health: chosen.map(healthOf),
   });
 }

@@ -50,6 +50,9 @@ export const SLOTS_ENV = "redis.slots";
 /** Name of the variable with the flags of Redis's `notify-keyspace-events` (docs/develop/redis.md). */
 export const KEYSPACE_EVENTS_ENV = "redis.notify_keyspace_events";
 
+/** Name of the variable that says whether the commands of a Redis pipeline take effect in order (redis_policy.ts). */
+export const PIPELINES_ENV = "redis.pipelines";
+
 const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expected: string }>> = {
   [ARCHIVE_ENV]: { pattern: /^[0-9A-Za-z_-]{1,64}$/, expected: "the name of a backup repository" },
   "business.info": TEXT,
@@ -74,6 +77,7 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
     pattern: /^[KEAg$lshzxetdn]{1,32}$/,
     expected: "flags of keyspace notifications, such as Ex or KEA",
   },
+  [PIPELINES_ENV]: { pattern: /^(ordered|concurrent)$/, expected: "ordered or concurrent" },
   "redis.plain_expiry": BOOL,
   [SLOTS_ENV]: BOOL,
   "redis.types": { pattern: /^(all|strings)$/, expected: "all or strings" },

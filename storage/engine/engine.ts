@@ -102,6 +102,8 @@ export interface WantedRows {
 
 /** Ranges in memory, as reads see them now. */
 export interface RowMemory {
+  /** Is notified of every change at the time when reads can see it. */
+  observer?: RowObserver | undefined;
   /** What is here of the rows that are wanted. */
   find(wanted: WantedRows): KnownRows;
   /**
@@ -122,6 +124,13 @@ export interface RowMemory {
   begin(from: Uint8Array): void;
   /** Operations from a place on are on their way. */
   announce(ops: readonly PhysicalOp[], from: number): void;
+}
+
+/** See {@link RowMemory.observer}. */
+export interface RowObserver {
+  applied(ops: Iterable<BatchOp>): void;
+  /** Any row may have changed. */
+  replaced(): void;
 }
 
 /** What can be read from the files of a database without opening it. */

@@ -19,6 +19,7 @@ import type {
   LoadedRows,
   RangeOptions,
   RowMemory,
+  RowObserver,
   WantedRows,
 } from "./engine.ts";
 import { batchOpAt, PackedOps } from "./packed_ops.ts";
@@ -92,6 +93,7 @@ let keptBytes = 0;
 
 /** See the file comment. One per database. */
 export class KeptRanges implements RowMemory {
+  observer: RowObserver | undefined;
   readonly #range: (options: RangeOptions) => EngineIterator;
   /** By the hash of their hash keys. */
   readonly #groups = new Map<number, Set<Span>>();
@@ -260,6 +262,7 @@ export class KeptRanges implements RowMemory {
 
   /** These operations are visible from now on. */
   note(ops: Iterable<BatchOp>): void {
+    this.observer?.applied(ops);
     if (this.#groups.size === 0 && this.#watchers.size === 0 && !this.#hasCopies) return;
     const told = ops instanceof PackedOps ? this.#notePacked(ops) : this.#notePlain(ops);
     for (const [span, changes] of this.#noted) changeRows(span, changes);
@@ -334,6 +337,7 @@ export class KeptRanges implements RowMemory {
 
   /** A row with this key may be another from now on, or none. */
   forgetKey(key: Uint8Array): void {
+    this.observer?.replaced();
     const group = hashOfGroup(key);
     this.#forget(group);
     for (const span of this.#groups.get(group) ?? []) this.#drop(span);
@@ -342,6 +346,7 @@ export class KeptRanges implements RowMemory {
 
   /** Any row may be another from now on. */
   clear(): void {
+    this.observer?.replaced();
     this.forget();
     const watchers = [...this.#watchers.values()].flatMap((group) => [...group]);
     for (const { changed } of watchers) changed();

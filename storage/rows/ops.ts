@@ -15,6 +15,8 @@ import {
   evaluateSweep,
 } from "./evaluate.ts";
 import * as fingerprints from "./fingerprint.ts";
+import type { TransactionPart } from "../../src/schema/messages/transaction_records.ts";
+import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { onlyRemoves } from "../../src/redis/evaluator/removing_commands.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./structure_write.ts";
@@ -144,7 +146,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: none,
     creates: ({ step }) => createdBy(step),
     isUserWrite: ({ step }) => step.kind === "lock" || step.kind === "commit",
-    freesSpace: ({ step }) => createdBy(step).length === 0,
+    freesSpace: ({ step }) => !("parts" in step) || step.parts.every(onlyDeletes),
     // A commit and the step that aborts it are one operation: the later one gets the response of the first.
     fingerprint: ({ step }) => "name" in step ? step.name.mark : 0,
     evaluate: ({ step }, context) => takeStep(step, context.state.locks, context),
@@ -250,6 +252,15 @@ export const WRITE_TRAITS: OpTraits<WriteOp> = {
 function isKeyed(raw: Uint8Array | undefined): boolean {
   return raw !== undefined && (raw[0] !== 0 || raw[1] !== 0);
 }
+
+/** The small row that records the keyspace event of a delete is accepted together with it. */
+function onlyDeletes({ changes }: TransactionPart): boolean {
+  const stored = changes.filter(({ kind }) => kind !== "remove");
+  return 2 * stored.length <= changes.length &&
+    stored.every(({ sortKey, value }) => isEventRow(sortKey) && value.length <= EVENT_BYTES_MAX);
+}
+
+const EVENT_BYTES_MAX = 64;
 
 function createdBy(step: TransactionStep): Keys {
   const parts = "parts" in step ? step.parts : [];

@@ -28,7 +28,8 @@ import {
   type UserThere,
 } from "../../../src/schema/messages/regions_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../../../src/schema/messages/rpc.ts";
-import { isSlotted, SLOTS_ENV } from "../../../src/schema/table_envs.ts";
+import { PIPELINES_DEFAULT_ENV } from "../../../src/schema/redis_policy.ts";
+import { isSlotted, PIPELINES_ENV, SLOTS_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import { refuse, type TaskHost } from "../leader_tasks.ts";
 import type { OwnServers } from "./own_servers.ts";
@@ -50,6 +51,7 @@ type Response = ResponseOf<typeof AddDup>;
 
 /** Variables that a copy has, too. Throttles are for the clients of a cluster, and so are rules for compactions. */
 const SHARED_ENVS = [
+  ...[PIPELINES_ENV, PIPELINES_DEFAULT_ENV],
   ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV],
   ...Object.keys(RIGHT_ENVS),
 ];
@@ -330,14 +332,21 @@ async function makeTable(
   envs.set(ROLE_ENV, JSON.stringify({ ...role, self: peer.id }));
   const command = `create ${name} -p ${partitionCount} -r ${maxReplicaCount}; ` +
     `grant dup_${self.name} duplicate ${name}`;
-  await byAdministrator(peer, command, () =>
+  const create = () =>
     peers.call(peer, self.name, CreateTable, {
       name,
       partitionCount,
       maxReplicaCount,
       envs,
       successIfExists: true,
-    }, 20_000));
+    }, 20_000);
+  await byAdministrator(peer, command, () =>
+    create().catch((error) => {
+      // A cluster of an earlier build refuses the default, which the operator cannot remove.
+      const isRefused = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
+      if (!isRefused || !envs.delete(PIPELINES_DEFAULT_ENV)) throw error;
+      return create();
+    }));
   return true;
 }
 

@@ -26,6 +26,7 @@ import { LockWaits } from "./lock_waits.ts";
 import { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
 import { reportReadFailure } from "./read_failure.ts";
+import { ReadHolds } from "./read_holds.ts";
 import { RangeQueue } from "./range_queue.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
@@ -111,6 +112,7 @@ export class Admission {
   /** Names of clusters by their ids, as far as they are known. */
   clusters: ReadonlyMap<number, string> = new Map();
   readonly longEvaluations: LongEvaluations;
+  readonly readHolds: ReadHolds = new ReadHolds();
   readonly #host: AdmissionHost;
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
@@ -413,9 +415,11 @@ export class Admission {
         return this.#hold(verdict, call, now, partition, pending.retry);
       }
     }
-    if (request.bytes >= YIELDING_BYTES && !pending.hasYielded) {
+    const heldMs = this.readHolds.delayOf(partition, request.op, now.mono);
+    // A write yields only once, so readers cannot starve it.
+    if ((heldMs > 0 || request.bytes >= YIELDING_BYTES) && !pending.hasYielded) {
       pending.hasYielded = true;
-      if (this.#line.add(YIELD_MS, pending.retry)) return;
+      if (this.#line.add(heldMs || YIELD_MS, pending.retry)) return;
     }
     if (this.#shedsWrite(driver, request, pending, now.mono)) return;
     const { engine, versions } = driver;

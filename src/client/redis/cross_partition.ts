@@ -26,7 +26,8 @@ import { isWriteCall } from "../../redis/evaluator/command_table.ts";
 import type { Reply } from "../../redis/evaluator/reply.ts";
 import type { TableState } from "../calls/call.ts";
 import { headKey, versionFrom } from "./structures.ts";
-import { fetchRows } from "./row_fetch.ts";
+import { fetchRows, type RowQuery } from "./row_fetch.ts";
+import { accessOf, type TableAccess } from "./table_access.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraTimeoutMs } from "../transactions/groups.ts";
 import { forbidsLocks } from "../transactions/snapshot.ts";
@@ -43,6 +44,8 @@ interface Facts {
   readonly nowMs: number;
   /** Monotonic ms. */
   readonly at: number;
+  /** Whether the request needed the permission to read. */
+  readonly mayRead: boolean;
 }
 
 /** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
@@ -51,9 +54,13 @@ const TRACKED_KEYS_MAX = 1000;
 /** An evaluation over so many bytes of rows waits for a turn. */
 const LONG_READ_BYTES = 2 * 1024 * 1024;
 
+/** The first read hold, in ms. It doubles with each further conflict. */
+const HOLD_MS_MIN = 10;
+const HOLD_MS_MAX = 250;
+
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
-/** The user may only read, and so cannot lock the keys. */
+/** The user cannot lock the keys of a table that the commands only read. */
 const FORBIDDEN = Symbol("forbidden");
 
 /** Hash keys that the calls name. @throws {BeyondTransaction} */
@@ -111,6 +118,7 @@ interface Try extends Timing {
   /** Hash keys that they name. */
   readonly named: readonly Uint8Array[];
   readonly watched: readonly TableWatch[];
+  readonly access: ReadonlyMap<TableState, TableAccess>;
   readonly rows: FetchedRows;
   readonly seed: string;
   readonly tries: number;
@@ -120,6 +128,10 @@ interface Try extends Timing {
   readonly readAhead: { isOn: boolean };
   /** The keys are locked for these commands: what they read does not wait for that. */
   readonly isHeld: boolean;
+  /** Whether keys are locked also in the tables that are only read. Otherwise they are read again while the others are locked. */
+  readonly locksReads: boolean;
+  /** For how long the next read asks the servers to delay writes to keys that cannot be locked. */
+  holdMs: number | undefined;
   /** Without it, two reads cannot show that a key was absent in between, and only a commit can validate the keys. */
   readonly tracksAbsence: boolean;
 }
@@ -127,11 +139,40 @@ interface Try extends Timing {
 /** The fields that {@link ApartCommands} sets for each try. */
 type TryState = Pick<
   Try,
-  "seed" | "readAhead" | "rows" | "tries" | "isHeld" | "tracksAbsence" | "reads"
+  | "seed"
+  | "readAhead"
+  | "rows"
+  | "tries"
+  | "isHeld"
+  | "locksReads"
+  | "holdMs"
+  | "tracksAbsence"
+  | "reads"
 >;
 
 function isWrite({ calls }: Pick<Try, "calls">): boolean {
   return calls.some(isWriteCall);
+}
+
+function mayLock({ locksReads, access }: Try, table: TableState): boolean {
+  return locksReads || access.get(table)!.isWritten;
+}
+
+/** A stale read does not wait for the transaction's own lock. If it is too old, the check of the version finds out. */
+function readModeOf(own: Try, table: TableState): RowQuery["mode"] {
+  const stale = own.isHeld && mayLock(own, table);
+  return {
+    stale,
+    existenceOnly: own.access.get(table)!.existenceOnly,
+    holdMs: stale ? undefined : own.holdMs,
+  };
+}
+
+/** Whether a write may have been refused because it locks keys of a table that it only reads. */
+function forbidsReadLocks({ locksReads, access }: Try, error: unknown): boolean {
+  return locksReads && access.size > 1 && error instanceof StoreError &&
+    error.code === Err.ACL_DENY &&
+    [...access.values()].some(({ isWritten }) => !isWritten);
 }
 
 /** Any hash key of a table, preferably one that the commands need anyway. A script may name none. */
@@ -169,6 +210,7 @@ export class ApartCommands {
    *
    * @param watched Keys that must be as they were seen.
    * @param usualDeadline Monotonic ms. Large commands get more time.
+   * @param triesOnce The first conflict fails the commands with CONFLICT.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError}
    */
@@ -177,6 +219,7 @@ export class ApartCommands {
     calls: readonly TableCall[],
     watched: readonly TableWatch[],
     usualDeadline: number,
+    triesOnce = false,
   ): Promise<readonly Reply[] | undefined> {
     const startedAt = this.#transactor.now();
     const tables = await TableSet.load(table, [...calls, ...watched], usualDeadline);
@@ -186,8 +229,16 @@ export class ApartCommands {
       const all = [...named, ...seen];
       const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
       const extraMs = extraTimeoutMs(isLarge ? all.length : 0, argumentBytes(calls));
-      const timing = { startedAt, deadline: usualDeadline + extraMs };
-      const same = { tables, calls, named, watched, ...timing };
+      const timing = { startedAt, deadline: usualDeadline + extraMs, triesOnce };
+      const same = {
+        tables,
+        calls,
+        named,
+        watched,
+        access: accessOf(tables, calls, watched),
+        ...timing,
+      };
+      if (triesOnce) return await this.#retry(same);
       return await this.#inTurn(tables, all, () => this.#retry(same));
     } catch (error) {
       if (!(error instanceof BeyondTransaction)) throw error;
@@ -199,10 +250,11 @@ export class ApartCommands {
   async #retry(same: Omit<Try, keyof TryState>): Promise<readonly Reply[] | undefined> {
     const seed = toHex(crypto.getRandomValues(new Uint8Array(16)));
     const readAhead = { isOn: true };
-    const isTracked = same.named.length <= TRACKED_KEYS_MAX || !isWrite(same);
+    const isTracked = (same.named.length <= TRACKED_KEYS_MAX && !same.triesOnce) || !isWrite(same);
     let touched: readonly FetchedKey[] = [];
     let workMs = 0;
-    let mayLock = true;
+    let locksReads = true;
+    let holdMs: number | undefined;
     for (let tries = 1;; tries++) {
       const rows = new FetchedRows(readAhead.isOn);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
@@ -210,14 +262,37 @@ export class ApartCommands {
         ? 1
         : OPTIMISTIC_ATTEMPTS_MAX;
       // What reads nothing meets no other conflicts than those that the transactor sits out.
-      const isHeld = mayLock && tries > optimisticMax &&
+      const isContended = tries > optimisticMax &&
         touched.some(({ version }) => version !== undefined);
+      const isHeld: boolean = locksReads ? isContended : isWrite(same);
+      if (isContended && !locksReads) {
+        holdMs = Math.min(HOLD_MS_MAX, holdMs === undefined ? HOLD_MS_MIN : 2 * holdMs);
+      }
       const tracksAbsence = isTracked && !isHeld;
-      const own = { ...same, seed, readAhead, rows, tries, isHeld, tracksAbsence, reads: 0 };
+      const own: Try = {
+        ...same,
+        seed,
+        readAhead,
+        rows,
+        tries,
+        isHeld,
+        locksReads,
+        holdMs,
+        tracksAbsence,
+        reads: 0,
+      };
       const before = this.#transactor.now();
-      const replies = await (isHeld ? this.#tryHeld(own, touched, workMs) : this.#try(own));
-      if (replies === FORBIDDEN) mayLock = false;
+      const replies = await (isHeld ? this.#tryHeld(own, touched, workMs) : this.#try(own)).catch(
+        (error): typeof FORBIDDEN => {
+          if (forbidsReadLocks(own, error)) return FORBIDDEN;
+          throw error;
+        },
+      );
+      if (replies === FORBIDDEN) locksReads = false;
       else if (replies !== CONFLICT) return replies;
+      if (same.triesOnce) {
+        throw new StoreError(Err.CONFLICT, "The commands conflicted with another write");
+      }
       if (rows.keys.length > 0) touched = rows.keys;
       if (rows.isLarge) workMs = Math.max(workMs, this.#transactor.now() - before);
       await this.#transactor.rest(tries, same.deadline);
@@ -263,16 +338,29 @@ export class ApartCommands {
   ): Promise<readonly Reply[] | undefined | typeof CONFLICT | typeof FORBIDDEN> {
     const { tables, rows, seed, tries } = own;
     let done: Evaluated | undefined | typeof CONFLICT = CONFLICT;
+    const isLocked = (key: FetchedKey): boolean => mayLock(own, tables.placeOf(key.hashKey).table);
+    let unlocked: readonly FetchedKey[] = [];
+    const validate = (): Promise<boolean> =>
+      this.#read(own, new Map(unlocked.map((key) => [key, NOTHING])));
     const make = async () => {
       done = await this.#evaluate(own);
       if (done === undefined || done === CONFLICT) return undefined;
       const { changed } = done;
-      return rows.keys.map((key) => partOf(own, key, changed.get(key)));
+      unlocked = rows.keys.filter((key) => !isLocked(key) && !changed.has(key));
+      return rows.keys.filter((key) => isLocked(key) || changed.has(key)).map((key) =>
+        partOf(own, key, changed.get(key))
+      );
     };
-    const home = partOf(own, new FetchedKey(tables.idOf(utf8(`${seed}${tries}`))));
-    const keys = touched.map(({ hashKey }) => partOf(own, new FetchedKey(hashKey)));
+    const written = tables.all.find((table) => own.access.get(table)!.isWritten);
+    const home = partOf(own, new FetchedKey(tables.idOf(utf8(`${seed}${tries}`), written)));
+    const keys = touched.filter(isLocked).map(({ hashKey }) =>
+      partOf(own, new FetchedKey(hashKey))
+    );
     try {
-      const { state } = await this.#transactor.commitHeld(home, keys, make, own, tries, { workMs });
+      const { state } = await this.#transactor.commitHeld(home, keys, make, own, tries, {
+        workMs,
+        validate,
+      });
       const end = done as Evaluated | undefined | typeof CONFLICT;
       if (end === undefined || end === CONFLICT) return end;
       return state === "done" ? end.replies : CONFLICT;
@@ -290,7 +378,7 @@ export class ApartCommands {
     const first = new Map(seen.map((key) => [key, NOTHING]));
     for (const table of tables.all) {
       const isRead = seen.some(({ hashKey }) => tables.placeOf(hashKey).table === table);
-      if (isRead || this.#factsOf(table) !== undefined) continue;
+      if (isRead || this.#hasFacts(own, table)) continue;
       first.set(rows.key(anyKeyOf(own, table)), NOTHING);
     }
     if (!await this.#read(own, first)) return CONFLICT;
@@ -345,11 +433,15 @@ export class ApartCommands {
 
   /** @returns False: a key has changed since it was read before. */
   async #read(own: Try, wanted: ReadonlyMap<FetchedKey, WantedRows>): Promise<boolean> {
-    const { rows, deadline, isHeld } = own;
+    const { rows, deadline } = own;
+    const modes = new Map(own.tables.all.map((table) => [table, readModeOf(own, table)]));
+    if (wanted.size >= own.named.length && wanted.size > 0) own.holdMs = undefined;
     const queries = Array.from(wanted, ([key, some]) => {
-      const tracksAbsence = own.tracksAbsence || key.isWatched;
+      const place = own.tables.placeOf(key.hashKey);
+      const tracksAbsence = !mayLock(own, place.table) || own.tracksAbsence || key.isWatched;
       return {
-        ...own.tables.placeOf(key.hashKey),
+        ...place,
+        mode: modes.get(place.table)!,
         key,
         wanted: some,
         others: key.versioned(some),
@@ -357,31 +449,32 @@ export class ApartCommands {
       };
     });
     let isSame = true;
-    // A stale read waits for no lock. If it is too old, the check of the version finds out.
     own.reads += await fetchRows(
       this.#transactor,
       queries,
-      { stale: isHeld, deadline },
+      deadline,
       (query, found, versions) => {
         const { key, table } = query;
         if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
         rows.take(key, query.wanted, found);
         if (
-          this.#facts.get(table)?.nowMs === found.nowMs && this.#factsOf(table) !== undefined
+          this.#facts.get(table)?.nowMs === found.nowMs && this.#hasFacts(own, table)
         ) return;
         this.#facts.set(table, {
           rules: found.rules,
           nowMs: found.nowMs,
           at: this.#transactor.now(),
+          mayRead: query.mode.existenceOnly !== "write",
         });
       },
     );
     return isSame;
   }
 
-  #factsOf(table: TableState): Facts | undefined {
+  #hasFacts({ access }: Try, table: TableState): boolean {
     const facts = this.#facts.get(table);
-    return facts !== undefined && this.#transactor.now() - facts.at < FACTS_MS ? facts : undefined;
+    return facts !== undefined && this.#transactor.now() - facts.at < FACTS_MS &&
+      (facts.mayRead || access.get(table)!.existenceOnly === "write");
   }
 
   /** @returns False: something has changed meanwhile, and nothing was done. */

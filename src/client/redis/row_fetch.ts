@@ -14,7 +14,8 @@ import {
 } from "../../redis/evaluator/cross_partition/stored_rows.ts";
 import { decodeReply } from "../../redis/evaluator/reply.ts";
 import { encodeKey, partitionIndexOf } from "../../schema/key_format.ts";
-import { StructureRead } from "../../schema/messages/structure_rpc.ts";
+import type { RequestOf } from "../../schema/messages/rpc.ts";
+import { PLAIN_READ, StructureRead } from "../../schema/messages/structure_rpc.ts";
 import { spec } from "../calls/call_specs.ts";
 import { BATCH_KEYS_MAX } from "../transactions/row_batches.ts";
 import { notCommitted } from "../transactions/scope.ts";
@@ -28,12 +29,8 @@ export interface RowQuery extends TableKey {
   /** Rows whose versions are reported after that of the head. */
   readonly others: readonly Uint8Array[];
   readonly tracksAbsence: boolean;
-}
-
-interface FetchOptions {
-  readonly stale: boolean;
-  /** Monotonic ms. */
-  readonly deadline: number;
+  /** The same for all queries of a table. */
+  readonly mode: Pick<RequestOf<typeof StructureRead>, "stale" | "existenceOnly" | "holdMs">;
 }
 
 /** Decoding the rows of a key waits for a turn from this size on. */
@@ -49,6 +46,7 @@ const READ = spec({
 });
 
 /**
+ * @param deadline Monotonic ms.
  * @param take Receives the rows of each query, and the versions of its head and its `others`.
  * @returns The number of responses. The rows of one response held together.
  * @throws {StoreError | Refusal} Always "not done", because all reads precede the commit
@@ -56,12 +54,12 @@ const READ = spec({
 export async function fetchRows<Q extends RowQuery>(
   transactor: Transactor,
   queries: readonly Q[],
-  { stale, deadline }: FetchOptions,
+  deadline: number,
   take: (query: Q, found: FoundRows, versions: readonly number[]) => void,
 ): Promise<number> {
   const send = async (partition: Partition, batch: readonly Q[]): Promise<number> => {
     const first = batch[0]!;
-    const request = requestFor(batch, stale);
+    const request = requestFor(batch);
     let response;
     try {
       response = batch.length === 1
@@ -125,14 +123,13 @@ async function partitionsOf<Q extends RowQuery>(
   return [...partitions.values()];
 }
 
-function requestFor(batch: readonly RowQuery[], stale: boolean) {
+function requestFor(batch: readonly RowQuery[]) {
   return {
+    ...PLAIN_READ,
     partition: 0,
-    stale,
+    ...batch[0]!.mode,
     stalenessMaxMs: 0,
     tracksAbsence: batch[0]!.tracksAbsence,
-    isPipeline: false,
-    mayLeave: false,
     keys: batch.flatMap(({ hashKey, others }) => [
       headKey(hashKey),
       ...others.map((sortKey) => encodeKey(hashKey, sortKey)),

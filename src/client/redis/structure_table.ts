@@ -11,7 +11,10 @@ import { withRedis } from "./loader.ts";
 import type { RedisSupport } from "./support.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 
-type KeyedCall = structures.CommandCall & { readonly key: Uint8Array };
+type KeyedCall = structures.CommandCall & {
+  readonly key: Uint8Array;
+  readonly wantsAge?: boolean | undefined;
+};
 type Placement = Pick<RouteMap, "partitionCount" | "isSlotted">;
 type ListArguments = [readonly KeyedCall[], Placement, boolean, (boolean | undefined)?];
 type SingleArguments = [Uint8Array, structures.CommandCall, Placement];
@@ -132,7 +135,7 @@ export abstract class StructureTable {
     { partitionCount, isSlotted }: Placement,
     isPipeline: boolean,
     mayLeave = false,
-  ): Promise<readonly structures.Reply[]> {
+  ): Promise<structures.AgedReplies> {
     return withRedis((redis) => {
       const keys = calls.map(({ key }) => redis.structures.headKeyFor(key, isSlotted));
       const { hashKey, sortKey, head } = requests.groupTarget(keys[0]!.subarray(2));
@@ -140,7 +143,8 @@ export abstract class StructureTable {
       const count = calls.length > 1 ? partitionCount : undefined;
       const body = redis.structures.structureBody(keys, calls, [], isPipeline);
       const target = { hashKey, sortKey, head, partitionCount: count };
-      return this.#send(redis, target, body, undefined, true, mayLeave) as Promise<
+      const wantsAges = calls.some(({ wantsAge }) => wantsAge);
+      return this.#send(redis, target, body, undefined, true, mayLeave, wantsAges) as Promise<
         structures.Reply[]
       >;
     });
@@ -153,6 +157,7 @@ export abstract class StructureTable {
     options: CallOptions | undefined,
     mayPublish: boolean,
     mayLeave: boolean,
+    wantsAges = false,
   ): Promise<readonly structures.Reply[] | undefined> {
     const { length } = commands;
     if (isWrite) {
@@ -174,6 +179,9 @@ export abstract class StructureTable {
           tracksAbsence,
           isPipeline,
           mayLeave,
+          wantsAges,
+          existenceOnly: undefined,
+          holdMs: undefined,
         };
       },
       target,
@@ -202,9 +210,8 @@ export abstract class StructureTable {
           ...head,
           keys,
           commands: [],
+          ...structures.PLAIN_READ,
           tracksAbsence,
-          isPipeline: false,
-          mayLeave: false,
         }),
         requests.groupTarget(hashKey),
         options,

@@ -11,16 +11,22 @@ import {
   slottedHeadKey,
 } from "../../schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
-import { Structure, StructureRead, StructureWait } from "../../schema/messages/structure_rpc.ts";
+import {
+  PLAIN_READ,
+  Structure,
+  StructureRead,
+  StructureWait,
+} from "../../schema/messages/structure_rpc.ts";
 import { STRUCTURE_BYTES_MAX, structureBytes } from "../../schema/messages/write_size.ts";
 import type { CommandCall } from "../../redis/evaluator/command.ts";
 import { commandOf, keysNamedBy } from "../../redis/evaluator/command_table.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
-import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
+import { type AgedReplies, decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
 import type { RequestForm } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec } from "../calls/call.ts";
 
-export type { CommandCall, Reply };
+export { PLAIN_READ };
+export type { AgedReplies, CommandCall, Reply };
 
 /** A key as it was seen, for a write that depends on it. */
 export interface WatchedKey {
@@ -32,7 +38,7 @@ export interface WatchedKey {
 /** Stands for the replies if nothing was done because a command needs a key of another partition. Only with `mayLeave`. */
 export const NEEDS_TRANSACTION: readonly Reply[] = Object.freeze([]);
 
-type Replies = readonly Reply[] | undefined;
+type Replies = AgedReplies | undefined;
 
 /** Raw keys and replies, which live about as long as their request. */
 const slab = new ByteSlab();
@@ -70,7 +76,14 @@ type ReadSpec<T> = CallSpec<RequestOf<typeof StructureRead>, ResponseOf<typeof S
 
 /** Of so many commands that only read. */
 export function readSpec(count: number, isPipeline: boolean): ReadSpec<Replies> {
-  return { rpc: StructureRead, result: ({ replies }) => repliesOf(replies, count, isPipeline) };
+  return {
+    rpc: StructureRead,
+    result: ({ replies, agesUs }) => {
+      const decoded = repliesOf(replies, count, isPipeline);
+      if (decoded !== undefined && agesUs !== undefined) decoded.agesUs = agesUs;
+      return decoded;
+    },
+  };
 }
 
 /** What a key is now, as 8 bytes to compare; `undefined` = there is none. */

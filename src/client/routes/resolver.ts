@@ -8,6 +8,7 @@ import type { Clock, Now } from "../../base/clock.ts";
 import { ClusterTime, hasStepped, logClockEvents } from "../../base/cluster_time.ts";
 import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { NAME_LEASE_MS, QueryConfig, TIME_UNDECIDED } from "../../schema/messages/meta_rpc.ts";
+import { isSamePolicy } from "../../schema/redis_policy.ts";
 import type { MetaClient } from "./meta_client.ts";
 import type { ClientLog } from "../options.ts";
 import type { RequestOf } from "../../schema/messages/rpc.ts";
@@ -267,15 +268,19 @@ export class Resolver {
       this.#confirmedAt = -Infinity;
       return await this.#ask();
     }
-    if (answer !== undefined) {
-      this.#confirmedAt = askedAt;
-      this.#revision = answer.revision;
-    }
+    if (answer !== undefined) this.#renew(map, answer, askedAt);
     this.#isAsking = false;
     const listeners = this.#nameListeners;
     this.#nameListeners = [];
     for (const listener of listeners) listener(code, detail);
     if (this.#listeners.length > 0) void this.#ask();
+  }
+
+  /** Takes a response that confirms the table's name. Its settings may have changed. */
+  #renew(map: RouteMap, { revision, redisPolicy }: RouteAnswer, askedAt: number): void {
+    this.#confirmedAt = askedAt;
+    this.#revision = revision;
+    if (!isSamePolicy(map.redisPolicy, redisPolicy)) this.#map = { ...map, redisPolicy };
   }
 
   /** Looks for a leader that was away. No operation waits for this, and it runs beside other queries. */
@@ -284,11 +289,7 @@ export class Resolver {
     const { answer, askedAt } = await this.#query([0], QUERY_MS, true);
     this.#isProbing = false;
     if (answer === undefined || this.#map !== map) return;
-    if (isSameTable(map, answer)) {
-      this.#confirmedAt = askedAt;
-      this.#revision = answer.revision;
-      return;
-    }
+    if (isSameTable(map, answer)) return this.#renew(map, answer, askedAt);
     // The old routes must not be used any more.
     this.#isLost = true;
     this.#confirmedAt = -Infinity;

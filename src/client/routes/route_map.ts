@@ -7,6 +7,7 @@ import { type Ballot, indexOf, NO_NODE, type PartitionId } from "../../base/ids.
 import { partitionId, type TableId, tableOf } from "../../base/ids.ts";
 import type { QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import type { ResponseOf } from "../../schema/messages/rpc.ts";
+import type { RedisPolicy } from "../../schema/redis_policy.ts";
 import { shardAddress } from "../../schema/shard_address.ts";
 
 /** Where one partition is served. Addresses are "host:port" of the shard; empty primary = none. */
@@ -41,6 +42,8 @@ export interface RouteMap {
   readonly term?: number;
   /** The lowest version of the cluster's servers; absent if it is not reported. */
   readonly clusterVersion?: number | undefined;
+  /** Absent if it is not reported. */
+  readonly redisPolicy?: RedisPolicy | undefined;
   readonly routes: readonly Route[];
 }
 
@@ -80,9 +83,9 @@ export function updateRoutes(before: RouteMap | undefined, answer: RouteAnswer):
     };
   }
   const moves = (before?.moves ?? 0) + (hasMoved ? 1 : 0);
-  const { isSlotted, writesGoTo, otherNamedAt, term, clusterVersion } = answer;
+  const { isSlotted, writesGoTo, otherNamedAt, term, clusterVersion, redisPolicy } = answer;
   const table = { tableId, partitionCount, isSlotted, writesGoTo, otherNamedAt, term };
-  return { store, moves, clusterVersion, ...table, routes };
+  return { store, moves, clusterVersion, redisPolicy, ...table, routes };
 }
 
 /**

@@ -77,6 +77,8 @@ const ROLLBACK_MS = 10_000;
 export interface Timing {
   readonly startedAt: number;
   readonly deadline: number;
+  /** There will be no second attempt, so the first one waits for locks at the servers. */
+  readonly triesOnce?: boolean;
 }
 
 /** The locks that a transaction holds before its commit. */
@@ -221,7 +223,7 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    { startedAt, deadline }: Timing,
+    { startedAt, deadline, triesOnce = false }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
@@ -238,7 +240,7 @@ export class Transactor {
       if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes, false));
       const extraMs = Math.ceil(hooks.workMs ?? 0) + (isSmall ? 0 : attempt * sizeMsOf(plain));
       // Sending a large transaction again would cost more than waiting.
-      const serversWait = isWide && (!isSmall || attempt > OPTIMISTIC_ATTEMPTS_MAX);
+      const serversWait = isWide && (!isSmall || triesOnce || attempt > OPTIMISTIC_ATTEMPTS_MAX);
       const since = Math.max(0, Math.round(this.wall() - (this.now() - startedAt)));
       const wait = serversWait ? { since, waitMs: HOLD_MS + extraMs } : undefined;
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);

@@ -4,6 +4,7 @@
 
 import { Err } from "../../base/errors.ts";
 import { RIGHT_ENVS } from "../../schema/access.ts";
+import { PIPELINES_DEFAULT_ENV, visibleEnvs } from "../../schema/redis_policy.ts";
 import { fixedProblem } from "../../schema/table_envs.ts";
 import type { TableInfo } from "../../schema/types.ts";
 import type { TableState } from "../state/cluster_state.ts";
@@ -115,7 +116,9 @@ export function onRecallTable(
   }
   changeTable(s, reign, table, next, token, () => {
     reign.names.delete(name);
-    reply<"recallTable">(s, token, { table: table.info });
+    reply<"recallTable">(s, token, {
+      table: { ...table.info, envs: visibleEnvs(table.info.envs) },
+    });
   });
 }
 
@@ -161,7 +164,7 @@ export function onUpdateTableEnvs(
 ): void {
   const table = changeable(s, reign, request.table, token);
   if (table === undefined) return;
-  const envs = new Map(table.info.envs);
+  const envs = visibleEnvs(table.info.envs);
   switch (request.action) {
     case "set":
       for (const [key, value] of request.set) {
@@ -191,9 +194,17 @@ export function onUpdateTableEnvs(
       }
       break;
   }
-  changeTable(s, reign, table, { ...table.info, envs }, token, () => {
-    reply<"updateTableEnvs">(s, token, { envs });
-  });
+  const defaults = [...table.info.envs].filter(([key]) => key === PIPELINES_DEFAULT_ENV);
+  changeTable(
+    s,
+    reign,
+    table,
+    { ...table.info, envs: new Map([...envs, ...defaults]) },
+    token,
+    () => {
+      reply<"updateTableEnvs">(s, token, { envs });
+    },
+  );
 }
 
 /**

@@ -6,6 +6,7 @@
 import { Err } from "../../base/errors.ts";
 import { partitionId } from "../../base/ids.ts";
 import { ROLE_ENV, tableDups } from "../../schema/dup_records.ts";
+import { PIPELINES_DEFAULT_ENV } from "../../schema/redis_policy.ts";
 import { fixedProblem, isSlotted, SLOTS_ENV } from "../../schema/table_envs.ts";
 import type { PartitionConfig, TableInfo } from "../../schema/types.ts";
 import type { TableState } from "../state/cluster_state.ts";
@@ -53,7 +54,8 @@ export function replicaCountProblem(reign: Reign, count: number): string | undef
 function envsProblem(envs: ReadonlyMap<string, string>): string | undefined {
   for (const [key, value] of envs) {
     // The copy of another cluster's table is born as one.
-    if (key === ROLE_ENV && tableDups(envs).role !== undefined) continue;
+    const isInherited = key === ROLE_ENV || (key === PIPELINES_DEFAULT_ENV && value === "ordered");
+    if (isInherited && tableDups(envs).role !== undefined) continue;
     const problem = checkEnv(key, value);
     if (problem !== undefined) return problem;
   }
@@ -65,6 +67,11 @@ function slotsProblem(count: number, envs: ReadonlyMap<string, string>): string 
   if (!isSlotted(envs) || Number.isInteger(Math.log2(count))) return undefined;
   return `Partition count ${count}: with ${SLOTS_ENV} expected a power of two, so that each partition ` +
     "is one range of slots";
+}
+
+/** The copy of another cluster's table keeps the defaults of its source. */
+function withDefaults(envs: ReadonlyMap<string, string>): Map<string, string> {
+  return envs.has(ROLE_ENV) ? new Map(envs) : new Map(envs).set(PIPELINES_DEFAULT_ENV, "ordered");
 }
 
 /** Makes a table. */
@@ -104,7 +111,7 @@ export function onCreateTable(
     status: "creating",
     partitionCount,
     maxReplicaCount,
-    envs: new Map(envs),
+    envs: withDefaults(envs),
     createdAt: Math.floor(s.now.wall / 1000),
     droppedAt: 0,
     expiresAt: 0,

@@ -7,7 +7,11 @@ import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../base/integer
 import { ByteSlab } from "../../base/byte_slab.ts";
 import { concatBytes, EMPTY } from "../../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
-import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../../schema/value_format.ts";
+import {
+  EPOCH_2016_SECONDS,
+  EXPIRE_TS_MAX,
+  VALUE_HEADER_BYTES,
+} from "../../schema/value_format.ts";
 
 /** First byte of heads that are not a plain string, and of the sort keys of members. */
 const MARK = 0xff;
@@ -155,6 +159,12 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   }
   const [first, next] = [getBigU64BE(stored, 19), getBigU64BE(stored, 27)];
   return { type: "list", expireMs, generation, first, next };
+}
+
+/** Tests a stored head, including its value header, without decoding it. */
+export function hasFieldTtls(row: Uint8Array): boolean {
+  const at = VALUE_HEADER_BYTES;
+  return row[at] === MARK && row[at + 1] === LETTERS.hash && row[at + 2] === FIELD_TTL_VERSION;
 }
 
 function decodeHash(stored: Uint8Array): CollectionHead | string {

@@ -152,6 +152,12 @@ export function decodeReply(encoded: Uint8Array): Reply | undefined {
   }
 }
 
+/** The replies of one request. */
+export interface AgedReplies extends ReadonlyArray<Reply> {
+  /** For each reply, how long the keys that its command read had been unchanged; absent if that was not reported. */
+  agesUs?: readonly number[] | undefined;
+}
+
 function sizeOf(reply: Reply): number {
   switch (reply.kind) {
     case "nil":

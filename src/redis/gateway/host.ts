@@ -1,9 +1,10 @@
 // What the protocol needs of what it stands in front of: users, tables and facts. Everything here may take time and
 // fail; nothing of it knows sockets or bytes of the protocol.
 
+import type { RedisPolicy } from "../../schema/redis_policy.ts";
 import type { CommandCall } from "../evaluator/command.ts";
 import type { KeyTransfer } from "../evaluator/keys.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import type { AgedReplies, Reply } from "../evaluator/reply.ts";
 import type { Arrivals } from "./arrivals.ts";
 import type { Counts } from "./counts.ts";
 import type { Cursors, ScanPlace } from "./cursors.ts";
@@ -61,12 +62,15 @@ export interface Slots {
 export interface KeyedCall extends CommandCall {
   /** Any of its keys. */
   readonly key: Uint8Array;
+  /** Asks for {@link AgedReplies.agesUs}. */
+  readonly wantsAge?: boolean | undefined;
 }
 
 /** The partitions of a table. A keyspace returns the same object until the table is split or replaced. */
 export interface Parts {
   /** Whether all servers know `isPipeline`. The others execute all commands of a request, and wait for all their locks. */
   readonly takesPipelines: boolean;
+  readonly policy: RedisPolicy;
   /** The partition of a key. */
   of(key: Uint8Array): number;
   /** Whether the table is known to have other partitions now. */
@@ -79,7 +83,7 @@ export interface Parts {
    * @returns The replies of the commands that were executed.
    * @throws {StoreError} PARENT_PARTITION_MISUSED: the keys are in several partitions now, and nothing was done.
    */
-  run(calls: readonly KeyedCall[], isPipeline: boolean): Promise<readonly Reply[]>;
+  run(calls: readonly KeyedCall[], isPipeline: boolean): Promise<AgedReplies>;
 }
 
 /** A keyspace notification. */
@@ -134,6 +138,13 @@ export interface Keyspace {
     calls: readonly CommandCall[],
     watched?: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined>;
+  /**
+   * One attempt of {@link transact}, for commands that can also run without a transaction.
+   *
+   * @returns `undefined` if the table is not suited to that at present.
+   * @throws {StoreError} Also CONFLICT
+   */
+  tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined>;
   /** The same for commands in any databases of this user. @throws {StoreError} As {@link transact} does */
   transactAcross(
     calls: readonly DatabaseCall[],

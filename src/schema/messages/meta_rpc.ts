@@ -1,6 +1,7 @@
 // What clients, operators and replica servers ask meta, and what meta tells replica servers. Codes 300-399.
 // Standby metas answer FORWARD_TO_OTHERS; the frame's error detail then names the leader ("" = unknown).
 
+import { redisPolicy } from "../redis_policy.ts";
 import {
   bool,
   choice,
@@ -103,6 +104,8 @@ export const QueryConfig = defineRpc({
     clusterVersion: optional(u32),
     /** The cluster time in Unix ms, or {@link TIME_UNDECIDED}; absent if it is not established, or from an older meta server or proxy. */
     time: optional(u53),
+    /** Absent from an older meta server or proxy. */
+    redisPolicy: optional(redisPolicy),
   },
 });
 

@@ -5,6 +5,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { crc32 } from "../../base/crc.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { bool, f64, list, type Of, optional, str, struct, u32, u53 } from "../codec/field.ts";
+import { redisPolicy } from "../redis_policy.ts";
 import { nodeAddress, partitionConfig, tableInfo } from "../types.ts";
 import { defineMessage, defineRpc } from "./rpc.ts";
 
@@ -87,6 +88,8 @@ export const OutageRoutes = defineRpc({
     keyspaceEvents: str,
     /** The cluster time that the server keeps, in Unix ms. */
     time: u53,
+    /** Absent from an older server. */
+    redisPolicy: optional(redisPolicy),
   },
 });
 

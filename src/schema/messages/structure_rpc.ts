@@ -3,7 +3,18 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { DATA_RIGHTS } from "../access.ts";
-import { bool, bytes, list, optional, str, struct, u53, withDefault } from "../codec/field.ts";
+import {
+  bool,
+  bytes,
+  choice,
+  list,
+  optional,
+  str,
+  struct,
+  u32,
+  u53,
+  withDefault,
+} from "../codec/field.ts";
 import { LIST_MAX, readHead, readTail, writeHead, writeResponse, writeTail } from "./client_rpc.ts";
 import { defineRpc, type RequestOf } from "./rpc.ts";
 
@@ -143,11 +154,22 @@ export const StructureWait = defineRpc({
   },
 });
 
+/** The optional features of {@link StructureRead}, all turned off. */
+export const PLAIN_READ = {
+  tracksAbsence: false,
+  isPipeline: false,
+  mayLeave: false,
+  wantsAges: false,
+  existenceOnly: undefined,
+  holdMs: undefined,
+} as const;
+
 /** Commands that change nothing, all at one moment. */
 export const StructureRead = defineRpc({
   code: 128,
   name: "structure_read",
   access: "read",
+  also: "`write` is enough to learn whether a Redis key exists, and its version",
   request: {
     ...readHead,
     keys,
@@ -157,16 +179,28 @@ export const StructureRead = defineRpc({
     tracksAbsence: withDefault(bool, false),
     isPipeline,
     mayLeave,
+    /** Asks for `agesUs`. */
+    wantsAges: optional(bool),
+    /**
+     * The commands see every key that exists as an empty string, and the request needs this permission. Earlier servers ignore
+     * it, and require `read`.
+     */
+    existenceOnly: optional(choice("read", "write")),
+    /** Delays new writes to the keys for this long, so that the reader can validate them. Earlier servers ignore it. */
+    holdMs: optional(u32),
   },
   response: {
     replies: bytes,
     /** Of each key: when its head was written, microseconds; 0 = there is none. Empty for a pipeline. */
     versions: list(u53, LIST_MAX),
+    /** For each reply, how long the keys that its command read have been unchanged. Earlier servers send none. */
+    agesUs: optional(list(u32, LIST_MAX)),
   },
   operations,
   inProcess: {
     requestBytes,
-    responseBytes: ({ replies, versions }) => FIELDS_BYTES + replies.length + 8 * versions.length,
+    responseBytes: ({ replies, versions, agesUs }) =>
+      FIELDS_BYTES + replies.length + 8 * versions.length + 4 * (agesUs?.length ?? 0),
   },
   direct: { request: "generated", response: "generated" },
 });

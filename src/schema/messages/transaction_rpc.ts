@@ -11,16 +11,21 @@ import {
   transactionPart,
   transactionParty,
   transactionVoter,
+  WRITTEN_AT,
 } from "./transaction_records.ts";
 import { LIST_MAX, readHead, readTail, writeHead, writeResponse, writeTail } from "./client_rpc.ts";
 import { defineRpc } from "./rpc.ts";
 
 const BLIND = "A transaction that only sets and deletes rows needs only `write`";
 
-/** The permissions that a step needs. A step whose result reveals nothing of the stored rows needs only `write`. */
+/**
+ * The permissions that a step needs. A step whose result reveals no stored value needs only `write`. It may check the version of
+ * a Redis key, because DEL has to count the keys that exist.
+ */
 export function transactionRights(parts: readonly TransactionPart[]): number {
   const isBlind = parts.every(({ checks, reads, changes }) =>
-    checks.length + reads.length === 0 && changes.length > 0 &&
+    reads.length === 0 &&
+    checks.every(({ type, sortKey }) => type === WRITTEN_AT && sortKey.length === 0) &&
     changes.every(({ kind }) => kind !== "incr")
   );
   return isBlind && parts.length > 0 ? DATA_RIGHTS.write : TransactionCommit.rights;

@@ -9,7 +9,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     file: "src/redis/gateway/commands/blocking.ts",
     together: true,
     edits: [[
-      "const from = areOne ? open : [open.find(isFull)!];",
+      "const from = areOne ? open : open.slice(0, open.findIndex(isFull) + 1);",
       "const from = [open.findLast(isFull)!];",
     ]],
   },

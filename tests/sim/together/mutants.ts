@@ -127,7 +127,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "src/client/redis/cross_partition.ts",
     together: true,
     transactions: true,
-    edits: [["own.tracksAbsence || key.isWatched;", "false;"]],
+    edits: [["!mayLock(own, place.table) || own.tracksAbsence || key.isWatched;", "false;"]],
   },
   {
     name: "M272 a scan waits only for the locks that it finds on arrival",

@@ -5,15 +5,18 @@
 // docs/internals/redis-format.md.
 
 import { ByteSlab } from "../../../../src/base/byte_slab.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
 import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { StructureOp } from "../../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
+import { DATA_RIGHTS } from "../../../../src/schema/access.ts";
 import { isHeadKey, isUserKey } from "../../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import {
+  PLAIN_READ,
   Structure,
   StructureRead,
   structureRights,
@@ -25,6 +28,7 @@ import {
   structureBytes,
 } from "../../../../src/schema/messages/write_size.ts";
 import {
+  encodeValue,
   expireTsOf,
   isExpired,
   secondsSince2016,
@@ -56,6 +60,7 @@ import { writeRequestOf } from "../../requests/write_handlers.ts";
 import { MissingRows } from "../../requests/pending_request.ts";
 import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
+import { type KeyAges, ShardAges } from "./key_ages.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -77,13 +82,19 @@ type WaitRequest = RequestOf<typeof StructureWait>;
 type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
 const READ_NEEDS: ReadNeeds<
-  Omit<ReadRequest, "commands" | "tracksAbsence" | "mayLeave" | "isPipeline"> & ReadHead
+  Omit<ReadRequest, "commands" | keyof typeof PLAIN_READ> & ReadHead
 > = {
   rpc: StructureRead,
   followsKey: true,
   keys: ({ keys, pipelined }) => pipelined === undefined ? keys : keys.slice(0, pipelined),
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
+
+/** The same for a user who only needs to know which keys a write will find. */
+const WRITER_NEEDS: typeof READ_NEEDS = { ...READ_NEEDS, rpc: { rights: DATA_RIGHTS.write } };
+
+/** Higher ages are reported as this. */
+const AGE_MS_MAX = 600_000;
 
 /** While rows are on disk, a pipeline reads so many keys at most: they are fetched before their size is known. */
 const COLD_COMMANDS_MAX = 16;
@@ -163,7 +174,7 @@ function reading(
   const { deadline, peer, who } = call;
   const caller = { deadline, peer, ...who && { who }, fail: call.fail.bind(call) };
   const readNow = () =>
-    read({ ...request, tracksAbsence: false, isPipeline: false, mayLeave: false }, {
+    read({ ...request, ...PLAIN_READ }, {
       ...caller,
       reply: ({ replies }) => call.reply({ isThere: true, replies }),
     });
@@ -181,7 +192,13 @@ function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string 
   return isValid ? undefined : "Expected the raw keys of all heads";
 }
 
-function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): string | undefined {
+function readProblem(
+  { commands, keys, existenceOnly }: ReadRequest,
+  { isWriteCall }: Commands,
+): string | undefined {
+  if (existenceOnly !== undefined && !keys.every(isHeadKey)) {
+    return "Expected only the raw keys of heads";
+  }
   const write = commands.find(isWriteCall);
   return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }
@@ -189,10 +206,12 @@ function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): stri
 /** See the file comment. */
 class StructureDesk {
   readonly #host: StructureHost;
+  readonly #ages: ShardAges;
   #waiting = 0;
 
   constructor(host: StructureHost) {
     this.#host = host;
+    this.#ages = new ShardAges(host.clock);
   }
 
   read(
@@ -207,10 +226,16 @@ class StructureDesk {
     const { partition, stale, stalenessMaxMs, keys, commands } = request;
     const pipelined = this.#pipelined("read", request);
     const head = { partition, stale, stalenessMaxMs, keys, pipelined };
-    admission.read(head, refusable(call), READ_NEEDS, ({ engine, guard }, now, pending) => {
+    const needs = request.existenceOnly === "write" ? WRITER_NEEDS : READ_NEEDS;
+    // The hold starts before the read waits for locks, so that no new lock follows them.
+    if (request.holdMs !== undefined) {
+      if (admission.find(partition, refusable(call), needs.rpc.rights) === undefined) return;
+      admission.readHolds.add(partition, keys, request.holdMs, monoOf(clock));
+    }
+    admission.read(head, refusable(call), needs, ({ engine, guard }, now, pending) => {
       try {
-        const driver = stale ? HIDES_NOTHING : admission.driverOf(partition)!;
-        const context = new EvaluationContext(new ReadSource(engine, driver, now.wall, missing), {
+        const source = this.#sourceOf(request, engine, now, missing);
+        const context = new EvaluationContext(source, {
           rules: guard.envs,
           isWhole: guard.isWhole,
           mayPublish: false,
@@ -222,8 +247,8 @@ class StructureDesk {
           pacing: missing,
         });
         const evaluated = pipelined === undefined
-          ? context.run(commands, evaluate)
-          : context.runPipeline(commands, pipelined, evaluate);
+          ? context.run(commands, source.aging(evaluate))
+          : context.runPipeline(commands, pipelined, source.aging(evaluate));
         if (evaluated === undefined) return admission.load(partition, pending);
         const replies = encodeReply(array(evaluated), slab);
         const versions = pipelined !== undefined
@@ -231,7 +256,7 @@ class StructureDesk {
           : keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
         if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
         guard.readBytes.charge(replies.length);
-        call.reply({ replies, versions });
+        call.reply({ replies, versions, agesUs: source.agesUs });
         missing.release();
         if (traces?.isOn !== true) return;
         const startedAt = pending.loadedFrom ?? now.mono;
@@ -243,12 +268,29 @@ class StructureDesk {
         }
         if (error instanceof OtherPartition) {
           missing.release();
-          return call.reply({ replies: encodeReply(NIL), versions: [] });
+          return call.reply({ replies: encodeReply(NIL), versions: [], agesUs: undefined });
         }
         if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
         pending.fail(Err.INVALID_STATE, reportReadFailure(logger, StructureRead.name, error));
       }
     }, missing);
+  }
+
+  #sourceOf(
+    request: ReadRequest,
+    engine: Readable["engine"],
+    now: Now,
+    missing: MissingRows,
+  ): ReadSource {
+    const driver = this.#host.admission.driverOf(request.partition)!;
+    const locks = request.stale ? HIDES_NOTHING : driver;
+    if (request.existenceOnly !== undefined) {
+      return new ExistenceSource(engine, locks, now, missing);
+    }
+    const ages = request.wantsAges === true && !request.stale
+      ? this.#ages.of(engine.kept, driver.core.ballot)
+      : undefined;
+    return new ReadSource(engine, locks, now, missing, ages);
   }
 
   /** How many commands of a pipeline may be executed; `undefined` for other requests. */
@@ -371,15 +413,38 @@ class ReadSource implements RowSource {
   readonly ranges: RowSource["ranges"];
   readonly #engine: Readable["engine"];
   readonly #locks: RowLocks;
-  readonly #wallMs: number;
   readonly #missing: MissingRows;
+  readonly #ages: KeyAges | undefined;
+  /** The lowest age of the keys that the current command has read. */
+  #ageMs = 0;
+  /** The same for each command that has been evaluated, if ages were requested. */
+  agesUs: number[] | undefined;
 
-  constructor(engine: Readable["engine"], locks: RowLocks, wallMs: number, missing: MissingRows) {
+  constructor(
+    engine: Readable["engine"],
+    locks: RowLocks,
+    protected readonly now: Now,
+    missing: MissingRows,
+    ages?: KeyAges,
+  ) {
     this.#engine = engine;
     this.#locks = locks;
-    this.#wallMs = wallMs;
     this.#missing = missing;
+    this.#ages = ages;
     this.ranges = engine.kept;
+  }
+
+  /** Wraps an evaluator so that it fills {@link agesUs}. */
+  aging(evaluate: Evaluate): Evaluate {
+    if (this.#ages === undefined) return evaluate;
+    const agesUs: number[] = this.agesUs = [];
+    return (scene, call) => {
+      const at = agesUs.push(0) - 1;
+      this.#ageMs = AGE_MS_MAX;
+      const reply = evaluate(scene, call);
+      agesUs[at] = Math.max(0, Math.floor(1000 * this.#ageMs));
+      return reply;
+    };
   }
 
   /** Heads were fetched before the evaluation. */
@@ -389,8 +454,13 @@ class ReadSource implements RowSource {
 
   get(key: Uint8Array): Uint8Array | undefined {
     // Commands read the head of a key before its members.
-    if (isHeadKey(key) && this.#locks.hidesRow(key, this.#wallMs)) throw new KeyLocked(key.slice());
-    return this.#engine.get(key);
+    if (!isHeadKey(key)) return this.#engine.get(key);
+    if (this.#locks.hidesRow(key, this.now.wall)) throw new KeyLocked(key.slice());
+    const stored = this.#engine.get(key);
+    if (this.#ages !== undefined) {
+      this.#ageMs = Math.min(this.#ageMs, this.#ages.ageOf(key, stored, this.now));
+    }
+    return stored;
   }
 
   want(range: RowRange): void {
@@ -411,6 +481,18 @@ class ReadSource implements RowSource {
 
   remove(): never {
     return this.put();
+  }
+}
+
+const EMPTY_STRING = encodeValue(EMPTY, 0, 0);
+
+/** Shows every key that exists as an empty string, and nothing else. */
+class ExistenceSource extends ReadSource {
+  override readonly ranges = undefined;
+
+  override get(key: Uint8Array): Uint8Array | undefined {
+    const exists = isHeadKey(key) && versionOf(key, super.get(key), this.now.wall) !== 0;
+    return exists ? EMPTY_STRING : undefined;
   }
 }
 

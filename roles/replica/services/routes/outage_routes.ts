@@ -10,6 +10,7 @@ import { tableDups, takesWrites } from "../../../../src/schema/dup_records.ts";
 import { LocalRoutes, OutageRoutes } from "../../../../src/schema/messages/outage_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { shardAddresses } from "../../../../src/schema/shard_address.ts";
+import { redisPolicyOf } from "../../../../src/schema/redis_policy.ts";
 import { isSlotted, KEYSPACE_EVENTS_ENV } from "../../../../src/schema/table_envs.ts";
 import type { NodeAddress, PartitionConfig, TableInfo } from "../../../../src/schema/types.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
@@ -142,6 +143,7 @@ class OutageRouteService implements ShardService {
       partitions,
       nodes: [...this.#nodes.values()].filter(({ node }) => members.has(node)),
       isSlotted: isSlotted(envs),
+      redisPolicy: redisPolicyOf(envs),
       writesGoTo: follows ? role.masters.map((id) => clusters.get(id) ?? `cluster ${id}`) : [],
       term: role?.term ?? 0,
       clusterVersion: found.clusterVersion,

@@ -2,7 +2,7 @@
 // command that does not wait; so an element is given to one client, once. docs/develop/redis-compatibility.md, "Blocking commands".
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { StoreError } from "../../../base/errors.ts";
+import { Err, StoreError } from "../../../base/errors.ts";
 import { type Args, NO_KEYS } from "../../evaluator/command.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
@@ -148,14 +148,28 @@ async function takeFirst(
   const open = openKeys(wanted, sizes, (place) => arrivals.isFirst(waiter, place), hasWaited);
   if ("kind" in open) return open;
   if (open.length === 0) return undefined;
-  // Keys that live apart are each as of a moment of its own: only the one that had something is asked.
+  // The keys before the first one with elements must still be empty at the pop. The later ones need not join its transaction.
   const isFull = (key: Uint8Array) => {
     const size = sizes[wanted.keys.indexOf(key)]!;
     return size.kind === "integer" && size.value !== 0;
   };
-  const from = areOne ? open : [open.find(isFull)!];
-  const { shape, ...call } = wanted.take(from);
-  const reply = await runAtomically(keyspace, from[0]!, call);
+  const from = areOne ? open : open.slice(0, open.findIndex(isFull) + 1);
+  return await takeFrom(keyspace, wanted, from).catch((error) => {
+    if (areOne || from.length === 1 || !(error instanceof StoreError)) throw error;
+    if (error.code === Err.CONFLICT) return undefined;
+    if (error.code !== Err.OPERATION_DISABLED && error.code !== Err.DISK_INSUFFICIENT) throw error;
+    // No transaction is possible, and a full disk must not keep a queue from being drained.
+    return takeFrom(keyspace, wanted, from.slice(-1));
+  });
+}
+
+async function takeFrom(
+  keyspace: Keyspace,
+  wanted: Wanted,
+  keys: Args,
+): Promise<Reply | undefined> {
+  const { shape, ...call } = wanted.take(keys);
+  const reply = await runAtomically(keyspace, keys[0]!, call);
   if (reply.kind === "error") return reply;
   // Another client was quicker: all keys are looked at again.
   return isNothing(reply) ? undefined : shape?.(reply) ?? reply;

@@ -10,7 +10,7 @@ import { cursorReply } from "../../evaluator/members.ts";
 import { array, bytes, integer, OK, type Reply } from "../../evaluator/reply.ts";
 import type { Client, DataCommand, GatewayCommand, QueuedCommand } from "../client.ts";
 import type { Keyspace } from "../host.ts";
-import { mayComputeKeys } from "../execution/computed_keys.ts";
+import { mayComputeKeys } from "../execution/plan.ts";
 import { trackerOf } from "../tracking.ts";
 import { allDatabases, keys, page } from "./keyspace.ts";
 import { areFlushOptions } from "./own_command.ts";

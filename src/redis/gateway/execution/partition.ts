@@ -7,15 +7,15 @@ import { Semaphore } from "../../../base/async.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
 import type { Command } from "../../evaluator/command.ts";
 import { onlyRemoves } from "../../evaluator/removing_commands.ts";
-import { type Reply, replyBytesOf } from "../../evaluator/reply.ts";
+import { refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { completeListing, type PendingCommand, type Target } from "./plan.ts";
+import { completeListing, type PendingCommand, type Step, type Target } from "./plan.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
-const WINDOW_MAX = 8192;
+export const WINDOW_MAX = 8192;
 const ROUND_REQUESTS_MAX = 64;
 /** The size at which requests start again after a shared one was cut short. It doubles with each complete response. */
 const RESTART_COMMANDS = 4;
@@ -26,10 +26,24 @@ const LARGE_BYTES = 128 * 1024;
 /** Shared by the connections of a thread, so that large replies are gathered a few at a time. */
 const largeSlots = new Semaphore(4);
 
+/** The clocks of the gateway and a server are assumed to differ in rate by less than this factor. */
+const CLOCK_RATE_MAX = 1.01;
+
+const UNAVAILABLE = refusal(
+  "TRYAGAIN not executed, because the partition did not respond to an earlier command of this pipeline",
+);
+
+/**
+ * How the commands of different partitions relate: they run concurrently, one partition after another, or concurrently with a
+ * report of whether their keys have changed since the batch started.
+ */
+type Mode = "concurrent" | "sequential" | "snapshot";
+
 /** A command, or one key's part of a scattered command. */
 export class KeyedCommand implements KeyedCall {
   readonly name: string;
   reply: Reply | undefined = undefined;
+  wantsAge = false;
 
   /** @param key Any of its keys. @param whole The scattered command that it is a part of. */
   constructor(
@@ -46,8 +60,8 @@ export class KeyedCommand implements KeyedCall {
     return this.reply === undefined && this.whole?.hasFailed !== true;
   }
 
-  answer(reply: Reply): void {
-    this.onReply(this.reply = reply);
+  answer(reply: Reply, hasChanged = false): void {
+    this.onReply(this.reply = reply, hasChanged);
   }
 }
 
@@ -73,9 +87,20 @@ export class PartitionBatch {
   #isCheap = true;
   #receivedBytes = 0;
   #waitingBytes = 0;
+  readonly #mode: Mode;
+  /** The start of a snapshot, in monotonic and in Unix ms. */
+  readonly #start: { readonly mono: number; readonly wall: number } | undefined;
 
-  constructor(target: Target) {
+  constructor(target: Target, mode: Mode = "concurrent") {
     this.#target = target;
+    this.#mode = mode;
+    this.#start = mode === "snapshot" ? { mono: performance.now(), wall: Date.now() } : undefined;
+  }
+
+  /** Sends no further request. */
+  stop(): void {
+    this.#window = [];
+    this.#rest = undefined;
   }
 
   get isFull(): boolean {
@@ -84,6 +109,7 @@ export class PartitionBatch {
 
   add(command: KeyedCommand): void {
     this.#isCheap &&= isCheap(command.command);
+    command.wantsAge = this.#mode === "snapshot";
     this.#window.push(command);
   }
 
@@ -117,8 +143,8 @@ export class PartitionBatch {
 
   /** Drops the finished commands at the start of the window, and refills it. @returns Whether any are left. */
   #advance(): boolean {
+    for (const { whole } of this.#window) whole?.end();
     const window = this.#window;
-    for (const { whole } of window) whole?.end();
     const first = window.findIndex(({ isOpen }) => isOpen);
     if (first < 0 && this.#rest === undefined) return (this.#window = [], false);
     this.#limits ??= new Map();
@@ -149,6 +175,8 @@ export class PartitionBatch {
       const partition = parts.of(command.key);
       let request = requests.get(partition);
       if (request === undefined) {
+        // A split may have divided the commands of one partition.
+        if (this.#mode === "sequential" && requests.size > 0) break;
         if (requests.size === requestsMax) continue;
         request = { partition, commands: [], bytes: 0, isFull: false, isWrite: false };
         requests.set(partition, request);
@@ -179,6 +207,9 @@ export class PartitionBatch {
 
   async #send(request: Request, parts: Parts): Promise<void> {
     const { partition, commands, isWrite } = request;
+    if (this.#target.unavailable?.has(partition) === true) {
+      return commands.forEach((one) => one.answer(UNAVAILABLE));
+    }
     const isShared = this.#limits === undefined && this.#isCheap && parts.takesPipelines;
     // A single command that shares nothing is an ordinary request, which waits for locks.
     const isPipeline = commands.length > 1;
@@ -189,8 +220,9 @@ export class PartitionBatch {
       const published = completeListing(this.#target, commands, received) ??
         sendPublished(received, this.#target.messages);
       const replies = published instanceof Promise ? await published : published;
+      const elapsedUs = this.#elapsedUs();
       for (let i = 0; i < replies.length; i++) {
-        commands[i]!.answer(replies[i]!);
+        commands[i]!.answer(replies[i]!, (received.agesUs?.[i] ?? 0) <= elapsedUs);
       }
       if (replies.length < commands.length) {
         // A shared request may have stopped because of another connection.
@@ -203,6 +235,9 @@ export class PartitionBatch {
       if (code === Err.PARENT_PARTITION_MISUSED && parts.isOutdated()) return;
       if ((isShared || isPipeline) && maySucceedApart(code, isWrite)) {
         return this.#limit(partition, commands.length >> 1);
+      }
+      if (this.#mode !== "concurrent" && isOutage(code)) {
+        (this.#target.unavailable ??= new Set()).add(partition);
       }
       // A read need not fail with a write that certainly had no effect.
       const keepsReads = isWrite && code !== Err.OK && adviceOf(code) !== "unknownOutcome";
@@ -217,15 +252,38 @@ export class PartitionBatch {
     }
   }
 
+  /** An upper bound of the time since the start of the snapshot, as any server measures it. */
+  #elapsedUs(): number {
+    if (this.#start === undefined) return -Infinity;
+    // The monotonic clock does not count a suspend. The wall clock does, in whole milliseconds.
+    const ms = Math.max(performance.now() - this.#start.mono, Date.now() - this.#start.wall - 1);
+    return 1000 * ms * CLOCK_RATE_MAX;
+  }
+
   #limit(partition: number, commands: number): void {
     (this.#limits ??= new Map()).set(partition, Math.min(commands, REQUEST_COMMANDS_MAX));
   }
+}
+
+/** Executes commands whose plan is "partition". */
+export function runSteps(target: Target, steps: readonly Step[], mode: Mode): Promise<void> {
+  const batch = new PartitionBatch(target, mode);
+  for (const { command, args, onReply, plan } of steps) {
+    if (plan.kind === "partition") batch.add(new KeyedCommand(plan.key, command, args, onReply));
+  }
+  return batch.run();
 }
 
 /** Whether a command may share a request with those of other connections: it reads no ranges, and wakes no blocked client. */
 function isCheap({ name, group, flags }: Command): boolean {
   if (group === "string" || name === "del") return true;
   return (group === "generic" || group === "hash" || group === "set") && flags.includes("fast");
+}
+
+/** Whether the client library has retried a request until its timeout. */
+function isOutage(code: number): boolean {
+  return code === Err.TIMEOUT || code === Err.CANCELLED ||
+    (code !== Err.OK && adviceOf(code) === "refreshRoute");
 }
 
 /** Whether a request changed nothing, and may have failed because of one command, or because of their sum. */

@@ -1,20 +1,24 @@
-// The data commands that a connection sends in a row. Each is planned and handed to the executor of its plan. Invariant: one
-// batch runs at a time, and a command that does not fit into it waits for the next, so commands on a key keep their order.
+// The data commands that a connection sends in a row. They are planned and collected into a batch, which is either ordered or
+// concurrent. Invariant: one batch runs at a time, and a command that does not fit into it waits for the next.
 
 import type { Client } from "../client.ts";
 import { failureReply } from "../errors.ts";
-import { mayComputeKeys } from "./computed_keys.ts";
-import { KeyedCommand, PartitionBatch } from "./partition.ts";
+import type { Parts } from "../host.ts";
+import { OrderedBatch } from "./ordered.ts";
+import { runSteps, WINDOW_MAX } from "./partition.ts";
 import {
-  areColocated,
+  mayComputeKeys,
   type PendingCommand,
   type Placement,
   placementOf,
+  type Plan,
   planOf,
+  type Step,
   type Target,
 } from "./plan.ts";
-import { Scatter } from "./scatter.ts";
-import { TransactionBatch } from "./transaction.ts";
+
+/** In a table with concurrent pipelines, so many commands in a row that need no order get a batch of their own. */
+const CONCURRENT_MIN = 16;
 
 /** See the file comment. */
 export class Pipeline {
@@ -22,11 +26,14 @@ export class Pipeline {
   readonly #writeReplies: Target["writeReplies"];
   readonly #runListing: Target["runListing"];
   /** Collected and not sent yet. */
-  #batch: PartitionBatch | TransactionBatch | undefined;
+  #steps: Step[] = [];
+  /** How many of the last steps may run concurrently. */
+  #concurrent = 0;
   /** The same for all commands of a batch, even if the routes change. */
   #placement: Placement = "tag";
-  /** If the commands of the batch may use undeclared keys, a key of theirs. Only such commands with colocated keys join them. */
-  #computingKey: Uint8Array | undefined;
+  #isOrdered = true;
+  /** The plan of all commands until the next flush, if the routes could not be loaded. */
+  #failure: Plan | undefined;
 
   constructor(
     client: Pick<Client, "keyspace" | "account">,
@@ -38,8 +45,23 @@ export class Pipeline {
     this.#writeReplies = writeReplies;
   }
 
-  /** @returns A promise if the command has to wait for the batch before it. The next call must wait for that promise. */
+  /** @returns A promise if the command has to wait for the routes or the batch before it. The next call must wait for that promise. */
   add(pending: PendingCommand): Promise<void> | undefined {
+    if (this.#steps.length > 0 || this.#failure !== undefined) return this.#add(pending);
+    const begin = ({ policy }: Parts): Promise<void> | undefined => {
+      this.#placement = placementOf(this.#client.keyspace);
+      this.#isOrdered = policy.pipelines === "ordered";
+      return this.#add(pending);
+    };
+    const parts = this.#client.keyspace.parts();
+    if (!(parts instanceof Promise)) return begin(parts);
+    return parts.then(begin, (error) => {
+      this.#failure = { kind: "local", reply: failureReply(error, false) };
+      return this.#add(pending);
+    });
+  }
+
+  #add(pending: PendingCommand): Promise<void> | undefined {
     try {
       if (this.#tryAdd(pending)) return undefined;
     } catch (error) {
@@ -51,49 +73,41 @@ export class Pipeline {
 
   /** Sends the batch. @returns Resolves when all commands have their replies; `undefined` if they have them already. */
   flush(): Promise<unknown> | undefined {
-    const batch = this.#batch;
-    this.#batch = undefined;
-    return batch?.run();
+    const steps = this.#steps;
+    const isConcurrent = this.#concurrent === steps.length;
+    this.#failure = undefined;
+    if (steps.length === 0) return undefined;
+    this.#steps = [];
+    this.#concurrent = 0;
+    const needsOneRequest = steps.length === 1 && steps[0]!.plan.kind === "partition";
+    return isConcurrent || needsOneRequest
+      ? runSteps(this.#target(), steps, "concurrent")
+      : new OrderedBatch(this.#target(), steps).run();
   }
 
   /** Never false while there is no batch. */
   #tryAdd(pending: PendingCommand): boolean {
     const { command, args, onReply } = pending;
-    if (this.#batch === undefined) this.#placement = placementOf(this.#client.keyspace);
-    const plan = planOf(command, args, this.#placement);
-    switch (plan.kind) {
-      case "local":
-        onReply(plan.reply);
-        return true;
-      case "partition":
-      case "scatter": {
-        if (!this.#keepsOrder(pending, plan.kind === "partition" ? plan.key : undefined)) {
-          return false;
-        }
-        const batch = this.#batch ??= new PartitionBatch(this.#target());
-        if (!(batch instanceof PartitionBatch) || batch.isFull) return false;
-        if (plan.kind === "partition") {
-          batch.add(new KeyedCommand(plan.key, command, args, onReply));
-        } else batch.addAll(new Scatter(pending, plan.keys).parts());
-        return true;
-      }
-      case "transaction": {
-        const batch = this.#batch ??= new TransactionBatch(this.#target());
-        return batch instanceof TransactionBatch && batch.add(pending, plan.keys.length);
-      }
-    }
-  }
-
-  /** Whether a command may join the batch although partitions execute their commands concurrently. */
-  #keepsOrder({ command, args }: PendingCommand, key: Uint8Array | undefined): boolean {
-    const isComputing = key !== undefined && this.#placement !== "table" &&
-      mayComputeKeys(command, args) && this.#client.keyspace.slots?.movedTo === undefined;
-    if (this.#batch === undefined) {
-      this.#computingKey = isComputing ? key : undefined;
+    const plan: Plan = this.#failure ?? planOf(command, args, this.#placement);
+    if (plan.kind === "local") {
+      onReply(plan.reply);
       return true;
     }
-    if (this.#computingKey === undefined) return !isComputing;
-    return isComputing && areColocated([this.#computingKey, key], this.#placement);
+    const needsOrder = plan.kind !== "partition" || this.#needsOrder(pending);
+    const { length } = this.#steps;
+    const isMixed = needsOrder || this.#concurrent < length;
+    if (length >= WINDOW_MAX || (isMixed && this.#concurrent >= CONCURRENT_MIN)) return false;
+    this.#concurrent = needsOrder ? 0 : this.#concurrent + 1;
+    this.#steps.push({ command, args, onReply, plan });
+    return true;
+  }
+
+  /** Whether a command of one partition belongs into an ordered batch. */
+  #needsOrder({ command, args }: PendingCommand): boolean {
+    if (this.#isOrdered) return true;
+    // Even a concurrent pipeline keeps the order for each key, and this command may use any key of its neighbors.
+    return this.#placement !== "table" && mayComputeKeys(command, args) &&
+      this.#client.keyspace.slots?.movedTo === undefined;
   }
 
   #target(): Target {
@@ -103,6 +117,7 @@ export class Pipeline {
       keyspace,
       messages,
       connection: this,
+      unavailable: undefined,
       writeReplies: this.#writeReplies,
       runListing: this.#runListing,
     };

@@ -3,7 +3,8 @@
 import { EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { placingPart } from "../../../schema/key_format.ts";
 import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
-import { type Command, Refusal } from "../../evaluator/command.ts";
+import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
+import { type Command, Refusal, wordOf } from "../../evaluator/command.ts";
 import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
 import { hashKeyFor } from "../../evaluator/heads.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
@@ -19,7 +20,7 @@ export type Plan =
   | { readonly kind: "local"; readonly reply: Reply }
   /** One partition evaluates the command. `key` is any of its keys. */
   | { readonly kind: "partition"; readonly key: Uint8Array }
-  /** The command is split by key and its replies are combined, or it runs as a cross-partition transaction. */
+  /** A read is split by key and its replies are combined, or the command runs as a cross-partition transaction. */
   | { readonly kind: "scatter" | "transaction"; readonly keys: readonly Uint8Array[] };
 
 /** A command that waits for its reply. */
@@ -27,7 +28,13 @@ export interface PendingCommand {
   readonly command: Command;
   /** Without the name. Their number fits the arity. */
   readonly args: readonly Uint8Array[];
-  readonly onReply: (reply: Reply) => void;
+  /** @param hasChanged In a snapshot batch: a key of the command may have changed since the batch started. */
+  readonly onReply: (reply: Reply, hasChanged?: boolean) => void;
+}
+
+/** A command that needs a request. */
+export interface Step extends PendingCommand {
+  readonly plan: Exclude<Plan, { kind: "local" }>;
 }
 
 /** Where commands are executed. */
@@ -37,6 +44,8 @@ export interface Target {
   readonly messages: Keyspace;
   /** Identifies the connection. */
   readonly connection: object;
+  /** Partitions that have not responded to this batch. Their further commands fail at once, instead of each after a timeout. */
+  unavailable: Set<number> | undefined;
   /** Writes the replies that are complete so far. @returns A promise while the client has too much to read. */
   writeReplies(): Promise<void> | undefined;
   /** Runs a script again, and answers its calls of commands such as KEYS. */
@@ -65,7 +74,20 @@ export function planOf(command: Command, args: readonly Uint8Array[], placement:
   }
   // A script may declare no key.
   if (areColocated(keys, placement)) return { kind: "partition", key: keys[0] ?? EMPTY };
-  return { kind: joining === "sum" || joining === "concat" ? "scatter" : "transaction", keys };
+  // A scattered read must be able to fall back on a transaction.
+  const isScattered = joining !== "never" && command.access === "read" &&
+    keys.length <= TRANSACTION_KEYS_MAX;
+  return { kind: isScattered ? "scatter" : "transaction", keys };
+}
+
+export function keyCountOf(plan: Step["plan"]): number {
+  return plan.kind === "partition" ? 1 : plan.keys.length;
+}
+
+/** Whether a command may use keys that it does not name. */
+export function mayComputeKeys({ name, group }: Command, args: readonly Uint8Array[]): boolean {
+  return group === "scripting" ||
+    (name.startsWith("sort") && args.some((arg) => /^(BY|GET)$/.test(wordOf(arg))));
 }
 
 /** The keys of a command, or its error reply if the arguments that locate them are invalid. */

@@ -1,12 +1,20 @@
-// Commands that are split by key, such as MGET, DEL and EXISTS. Each key becomes a command of a partition batch.
+// Commands that are split by key, such as MGET and EXISTS. Each key becomes a command of a partition batch.
 // Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
 // values are bounded like the reply of any other command.
 
 import { TOGETHER_MAX } from "../../evaluator/command.ts";
+import { keysOf } from "../../evaluator/command_table.ts";
 import { TOO_LONG } from "../../evaluator/context.ts";
 import { array, integer, OK, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
-import { KeyedCommand } from "./partition.ts";
-import type { PendingCommand } from "./plan.ts";
+import { KeyedCommand, PartitionBatch } from "./partition.ts";
+import type { PendingCommand, Target } from "./plan.ts";
+
+/** Executes a command without atomicity, where no transaction is possible. */
+export function runKeyByKey(target: Target, pending: PendingCommand): Promise<void> {
+  const batch = new PartitionBatch(target);
+  batch.addAll(new Scatter(pending, keysOf(pending.command, pending.args)).parts());
+  return batch.run();
+}
 
 /** See the file comment. */
 export class Scatter {
@@ -17,6 +25,7 @@ export class Scatter {
   #items: Reply[];
   #bytes = 0;
   #sum = 0;
+  #hasChanged = false;
   #succeeded = 0;
 
   constructor(pending: PendingCommand, keys: readonly Uint8Array[]) {
@@ -34,11 +43,18 @@ export class Scatter {
     const { step } = command.keys;
     for (let i = 0; i < this.#keys.length && !this.hasFailed; i++) {
       const own = args.slice(i * step, (i + 1) * step);
-      yield new KeyedCommand(this.#keys[i]!, command, own, (reply) => this.#take(i, reply), this);
+      yield new KeyedCommand(
+        this.#keys[i]!,
+        command,
+        own,
+        (reply, hasChanged) => this.#take(i, reply, hasChanged),
+        this,
+      );
     }
   }
 
-  #take(index: number, reply: Reply): void {
+  #take(index: number, reply: Reply, hasChanged = false): void {
+    this.#hasChanged ||= hasChanged;
     const hadFailed = this.hasFailed;
     const isTooLong = reply.kind === "array" &&
       (this.#bytes += replyBytesOf(reply.items[0]!)) > TOGETHER_MAX.answerBytes;
@@ -51,7 +67,9 @@ export class Scatter {
       if (result.kind === "integer") this.#sum += Number(result.value);
       else if (result.kind === "array" && !hadFailed) this.#items[index] = result.items[0]!;
     }
-    if (this.#succeeded === this.#keys.length) this.#pending.onReply(this.#combined());
+    if (this.#succeeded === this.#keys.length) {
+      this.#pending.onReply(this.#combined(), this.#hasChanged);
+    }
   }
 
   /** Sends the error, if there is one. Call it when no part is in flight, so that the count in the message is final. */

@@ -4,7 +4,7 @@
 
 import timers from "node:timers";
 import { clear } from "../../../base/arrays.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import type { AgedReplies } from "../../evaluator/reply.ts";
 import type { KeyedCall, Parts } from "../host.ts";
 
 /** The limits of a request with several commands. */
@@ -23,7 +23,7 @@ interface Share {
 class SharedRequest {
   readonly calls: KeyedCall[] = [];
   bytes = 0;
-  readonly replies: Promise<readonly Reply[]>;
+  readonly replies: Promise<AgedReplies>;
   send!: () => void;
 
   constructor(parts: Parts, readonly id: number) {
@@ -51,7 +51,7 @@ class SharedRequests {
     this.#parts = parts;
   }
 
-  run(share: Share, connection: object): Promise<readonly Reply[]> {
+  run(share: Share, connection: object): Promise<AgedReplies> {
     const { partition, commands, bytes, isWrite } = share;
     if (this.#all.length === 0) {
       // A connection that is the only active one does not wait for the end of the iteration.
@@ -70,7 +70,13 @@ class SharedRequests {
     const start = request.calls.length;
     for (const call of commands) request.calls.push(call);
     request.bytes += bytes;
-    return request.replies.then((replies) => replies.slice(start, start + commands.length));
+    return request.replies.then((replies) => {
+      const own: AgedReplies = replies.slice(start, start + commands.length);
+      if (replies.agesUs !== undefined) {
+        own.agesUs = replies.agesUs.slice(start, start + commands.length);
+      }
+      return own;
+    });
   }
 
   #flush(): void {
@@ -89,7 +95,7 @@ export function runShared(
   parts: Parts,
   share: Share,
   connection: object,
-): Promise<readonly Reply[]> {
+): Promise<AgedReplies> {
   let requests = byParts.get(parts);
   if (requests === undefined) byParts.set(parts, requests = new SharedRequests(parts));
   return requests.run(share, connection);

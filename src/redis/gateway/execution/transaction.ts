@@ -1,8 +1,11 @@
 // The executor of commands that must be atomic across partitions. Consecutive ones share a transaction while they fit into it.
 
+import { latin } from "../../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
+import { memoize } from "../../../base/memoize.ts";
 import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import type { RedisPolicy } from "../../../schema/redis_policy.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
@@ -10,7 +13,7 @@ import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { PartitionBatch } from "./partition.ts";
+import { GroupCommit } from "./group_commit.ts";
 import {
   areColocated,
   completeListing,
@@ -18,7 +21,10 @@ import {
   placementOf,
   type Target,
 } from "./plan.ts";
-import { Scatter } from "./scatter.ts";
+import { runKeyByKey } from "./scatter.ts";
+
+/** A command with more arguments does not share a transaction with other connections. */
+const SHARED_ARGUMENTS_MAX = 2000;
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -48,14 +54,43 @@ export async function runAtomically(
   return (await (isColocated ? keyspace.run(key, [call]) : keyspace.transact([call])))![0]!;
 }
 
+/** Whether a transaction had no effect, and may have failed because of only one of its commands. */
+function maySucceedApart(error: unknown): boolean {
+  return isRejected(error) || error instanceof ListingsNeeded ||
+    (error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT);
+}
+
+/** Whether a command gives up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
+function runsKeyByKey({ command }: PendingCommand, error: unknown, policy: RedisPolicy): boolean {
+  if (command.joining === "never" || !(error instanceof StoreError)) return false;
+  if (error.code === Err.INVALID_DATA) return policy.pipelines === "legacy";
+  // Servers of earlier builds require `read` for the transaction of a DEL. A user without `write` is refused again.
+  const isDelete = command.joining === "sum" && command.access === "write";
+  return error.code === Err.OPERATION_DISABLED || (error.code === Err.ACL_DENY && isDelete);
+}
+
+/** Reads do not join writes, so that they cannot fail with them. */
+const groupsOf = memoize((keyspace: Keyspace) => {
+  const newGroups = (): GroupCommit =>
+    new GroupCommit((calls, members) =>
+      keyspace.transact(calls).catch((error) => {
+        if (members > 1 && maySucceedApart(error)) return undefined;
+        throw error;
+      })
+    );
+  return { reads: newGroups(), writes: newGroups() };
+});
+
 /** See the file comment. */
 export class TransactionBatch {
   readonly #target: Target;
   readonly #commands: PendingCommand[] = [];
+  readonly #policy: RedisPolicy;
   #keys = 0;
   #bytes = 0;
 
-  constructor(target: Target) {
+  constructor(target: Target, policy: RedisPolicy) {
+    this.#policy = policy;
     this.#target = target;
   }
 
@@ -71,29 +106,43 @@ export class TransactionBatch {
 
   /** Resolves when every command has its reply. */
   async run(commands: readonly PendingCommand[] = this.#commands): Promise<void> {
-    const { keyspace, messages } = this.#target;
+    const { messages } = this.#target;
+    const isWrite = commands.some(({ command }) => command.access === "write");
     let replies: readonly Reply[];
     try {
-      const calls = commands.map(({ command: { name }, args }) => ({ name, args }));
-      const received = (await keyspace.transact(calls))!;
+      const received = await this.#transact(commands, isWrite);
       replies = await (completeListing(this.#target, commands, received) ??
         sendPublished(received, messages));
     } catch (error) {
-      if (commands.length > 1 && (isRejected(error) || error instanceof ListingsNeeded)) {
+      if (commands.length > 1 && maySucceedApart(error)) {
         // Only one of them may be the cause.
         for (const pending of commands) await this.run([pending]);
         return;
       }
-      const { command, args } = commands[0]!;
-      if (isBeyondTransaction(error) && command.joining !== "never") {
-        // MSET gives up its atomicity rather than fail.
-        const batch = new PartitionBatch(this.#target);
-        batch.addAll(new Scatter(commands[0]!, keysOf(command, args)).parts());
-        return void await batch.run();
+      if (runsKeyByKey(commands[0]!, error, this.#policy)) {
+        return await runKeyByKey(this.#target, commands[0]!);
       }
-      const isWrite = commands.some(({ command }) => command.access === "write");
       replies = Array<Reply>(commands.length).fill(transactionFailure(error, isWrite));
     }
     commands.forEach(({ onReply }, i) => onReply(replies[i]!));
+  }
+
+  /** MGET, MSET, DEL and the like take little work, so they may share a transaction with other connections. */
+  async #transact(
+    commands: readonly PendingCommand[],
+    isWrite: boolean,
+  ): Promise<readonly Reply[]> {
+    const { keyspace } = this.#target;
+    const calls = commands.map(({ command: { name }, args }) => ({ name, args }));
+    if (
+      commands.every(({ command, args }) =>
+        command.joining !== "never" && args.length <= SHARED_ARGUMENTS_MAX
+      )
+    ) {
+      const names = commands.flatMap(({ command, args }) => keysOf(command, args).map(latin));
+      const replies = await groupsOf(keyspace)[isWrite ? "writes" : "reads"].run(names, calls);
+      if (replies !== undefined) return replies;
+    }
+    return (await keyspace.transact(calls))!;
   }
 }

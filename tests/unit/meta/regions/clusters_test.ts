@@ -65,7 +65,7 @@ Deno.test("What duplications say in a table's variables is theirs to change", ()
   assert.match(edit("set", { set }).detail, /is managed by the duplication commands/);
   assert.equal(edit("delete", { keys: [dupEnv(1)] }).error, Err.INVALID_ARGUMENT);
   for (const keys of [[], ["dup"]]) assert.equal(edit("clear", { keys }).error, Err.OK);
-  assert.deepEqual([...infoOf().envs], [...set]);
+  assert.deepEqual([...infoOf().envs], [...set, ["default.redis.pipelines", "ordered"]]);
   const other = w.ask("clusters", { add: { ...WEST, id: 5 } })!;
   assert.match(
     other.detail,

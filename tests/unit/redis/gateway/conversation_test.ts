@@ -84,7 +84,9 @@ virtualTest(
       "GET k1",
     );
     assertEquals(said, ":201 :1 :199 :199 $-1");
-    assertEquals(table.requests.length, 4);
+    assertEquals(table.requests.length, 4 + 1 + 4 + 1);
+    assertEquals(table.transactions, [["mset"], ["del"]]);
+    table.transactionFailure = new StoreError(Err.OPERATION_DISABLED, "several clusters");
     table.failure = new StoreError(Err.TIMEOUT, "no answer");
     assertMatch(await talk.say(`DEL ${all}`), /^-UNKNOWN .*\(0 of 200 keys were processed\)$/);
   },

@@ -52,6 +52,9 @@ class MapKeyspace implements Keyspace {
   /** A pipeline stops after so many commands. */
   pipelinedMax = Infinity;
   takesPipelines = true;
+  readonly policy = { pipelines: "legacy", hasTransactions: true, limitsRequests: false };
+  /** Keys that are reported as just changed. */
+  hotKeys: readonly string[] = [];
   #parts: (Parts & { count: number }) | undefined;
   readonly #now: () => number;
   readonly #scene = new MapScene();
@@ -99,6 +102,10 @@ class MapKeyspace implements Keyspace {
     return replies;
   }
 
+  tryTransact(calls) {
+    return this.transact(calls);
+  }
+
   async transactAcross(calls, watched = []): Promise<readonly Reply[] | undefined> {
     for (const one of watched) if (await one.keyspace.run(one.key, [], [one]) === undefined) return;
     return calls.map(({ keyspace, transfer, ...call }) => {
@@ -118,12 +125,21 @@ class MapKeyspace implements Keyspace {
     const run = async (calls: readonly KeyedCall[], isPipeline: boolean) => {
       if (isOutdated()) throw new StoreError(Err.PARENT_PARTITION_MISUSED, "split");
       assert.equal(new Set(calls.map(({ key }) => of(key))).size, 1);
-      return (await this.run(
+      const replies = (await this.run(
         calls[0]!.key,
         isPipeline ? calls.slice(0, this.pipelinedMax) : calls,
       ))!;
+      const isHot = (key) => this.hotKeys.includes(String.fromCharCode(...key));
+      return Object.assign(replies, { agesUs: calls.map(({ key }) => isHot(key) ? 0 : Infinity) });
     };
-    return this.#parts = { count, takesPipelines: this.takesPipelines, of, isOutdated, run };
+    return this.#parts = {
+      count,
+      policy: this.policy,
+      takesPipelines: this.takesPipelines,
+      of,
+      isOutdated,
+      run,
+    };
   }
 
   #evaluate(call: CommandCall): Reply {

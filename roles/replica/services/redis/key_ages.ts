@@ -1,0 +1,82 @@
+// How long keys have been unchanged. A gateway uses these ages to prove that reads of several partitions saw one snapshot.
+// Invariant: an age is never too high. docs/internals/redis-gateway.md, "Reads".
+
+import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
+import type { Ballot } from "../../../../src/base/ids.ts";
+import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/heads.ts";
+import { hashOfGroup } from "../../../../src/schema/key_format.ts";
+import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
+import type { BatchOp, RowMemory, RowObserver } from "../../../../storage/engine/engine.ts";
+import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
+import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+
+/** A power of two. Keys that share a slot appear to change together, which only causes another read. */
+const SLOTS = 65_536;
+
+/** The ages of all replicas of a shard. Writes pay nothing until a read has asked for ages of their replica. */
+export class ShardAges {
+  readonly #clock: Clock;
+  #changedAt: Float64Array | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Ages start at zero with each ballot, because another primary may have shown a write later than this replica applied it. */
+  of(rows: Pick<RowMemory, "observer">, ballot: Ballot): KeyAges {
+    const known = rows.observer;
+    if (known instanceof KeyAges && known.ballot === ballot) return known;
+    this.#changedAt ??= new Float64Array(SLOTS).fill(-Infinity);
+    return rows.observer = new KeyAges(ballot, this.#clock, this.#changedAt);
+  }
+}
+
+/** The ages of one primary's keys. */
+export class KeyAges implements RowObserver {
+  readonly #clock: Clock;
+  /** By the hash of a key, in monotonic ms. */
+  readonly #changedAt: Float64Array;
+  /** Any key may have changed until this time. */
+  #knownSince: number;
+
+  constructor(readonly ballot: Ballot, clock: Clock, changedAt: Float64Array) {
+    this.#clock = clock;
+    this.#changedAt = changedAt;
+    this.#knownSince = monoOf(clock);
+  }
+
+  applied(ops: Iterable<BatchOp>): void {
+    const [changedAt, now] = [this.#changedAt, monoOf(this.#clock)];
+    if (!(ops instanceof PackedOps)) {
+      for (const { key } of ops) changedAt[hashOfGroup(key) & (SLOTS - 1)] = now;
+      return;
+    }
+    for (const op of ops.cursors()) {
+      while (op.next()) {
+        changedAt[hashOfGroup(op.bytes, op.keyAt, op.keyLength) & (SLOTS - 1)] = now;
+      }
+    }
+  }
+
+  replaced(): void {
+    this.#knownSince = monoOf(this.#clock);
+  }
+
+  /** The time since a key was last written or has expired, in ms. @param stored The row at `head`, even if it has expired */
+  ageOf(head: Uint8Array, stored: Uint8Array | undefined, now: Now): number {
+    const writtenAt = Math.max(this.#knownSince, this.#changedAt[hashOfGroup(head) & (SLOTS - 1)]!);
+    const ageMs = now.mono - writtenAt;
+    return stored === undefined ? ageMs : Math.min(ageMs, sinceExpiry(head, stored, now.wall));
+  }
+}
+
+/** A lower bound of the time since the key or one of its fields expired, in ms; `Infinity` if nothing has. */
+function sinceExpiry(key: Uint8Array, stored: Uint8Array, wallMs: number): number {
+  const expiresAtMs = expiryMsOf(key, stored);
+  if (expiresAtMs !== 0 && expiresAtMs <= wallMs) return wallMs - expiresAtMs;
+  if (!hasFieldTtls(stored)) return Infinity;
+  const head = decodeHead(userDataOf(stored), expireTsOf(stored));
+  const ttls = typeof head === "object" && head.type === "hash" ? head.fieldTtls : undefined;
+  // The head has only the first and the last expiry time of the fields.
+  return ttls === undefined || wallMs < ttls.firstMs ? Infinity : wallMs - ttls.lastMs;
+}

@@ -1,0 +1,34 @@
+// Reads of several partitions that take effect in order. All are sent at once, and a reply counts as of the start if its keys have
+// not changed since then. docs/internals/redis-gateway.md, "Reads".
+
+import type { Reply } from "../../evaluator/reply.ts";
+import { KeyedCommand, PartitionBatch } from "./partition.ts";
+import type { Step, Target } from "./plan.ts";
+import { Scatter } from "./scatter.ts";
+
+/** Executes a prefix of some reads. @returns Its length, which is 0 only if the first read has keys in several partitions. */
+export async function readInOrder(target: Target, steps: readonly Step[]): Promise<number> {
+  const batch = new PartitionBatch(target, "snapshot");
+  const replies = Array<Reply | undefined>(steps.length);
+  let end = steps.length;
+  let delivered = 0;
+  const take = (at: number, reply: Reply, hasChanged = false): void => {
+    replies[at] = reply;
+    // A read of one partition is valid at its own time, but the reads after it may have been evaluated earlier.
+    if (hasChanged) end = Math.min(end, steps[at]!.plan.kind === "partition" ? at + 1 : at);
+    for (; delivered < end && replies[delivered] !== undefined; delivered++) {
+      steps[delivered]!.onReply(replies[delivered]!);
+      replies[delivered] = undefined;
+    }
+    if (delivered === end) batch.stop();
+  };
+  for (let at = 0; at < end; at++) {
+    const { command, args, plan } = steps[at]!;
+    const onReply: Step["onReply"] = (reply, hasChanged) => take(at, reply, hasChanged);
+    if (plan.kind === "partition") batch.add(new KeyedCommand(plan.key, command, args, onReply));
+    else batch.addAll(new Scatter({ command, args, onReply }, plan.keys).parts());
+    if (batch.isFull) end = at + 1;
+  }
+  await batch.run();
+  return delivered;
+}
