@@ -1,6 +1,7 @@
 // INFO: what the front knows and has counted, under the names that tools for a Redis read. What a Redis has and a front has
 // not, as a file of its data, is left out, or 0 where tools expect a number. docs/develop/redis-compatibility.md, "INFO and statistics".
 
+import { withTimeout } from "../../../base/async.ts";
 import type { Client, SubscriptionKind } from "../client.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { REDIS_VERSION } from "./connection.ts";
@@ -14,6 +15,7 @@ const COUNT_WAIT_MS = 1000;
 /** Sections that are only told if they are named, or with all. */
 const DETAILS: ReadonlySet<string> = new Set(["commandstats", "latencystats"]);
 const TITLES: Readonly<Record<string, string>> = { cpu: "CPU" };
+const ROUTES_WAIT_MS = 200;
 const NO_ID = "0".repeat(40);
 
 /** Sizes again, for people. */
@@ -132,9 +134,21 @@ async function sections(client: Client, waitMs: number): Promise<Map<string, Sec
     blocked_clients: host.arrivals.size,
     tracking_clients: [...others.all()].filter(({ isFollowing }) => isFollowing).length,
   };
+  // INFO also responds while the table is unavailable.
+  const parts = await withTimeout(
+    Promise.resolve(client.keyspace.parts()).catch(() => undefined),
+    ROUTES_WAIT_MS,
+  );
+  const pipelines = parts?.policy.pipelines ?? "unknown";
   const noLimit = { maxmemory: 0, maxmemory_policy: "noeviction" };
   return new Map<string, Section>([
-    ["server", { redis_version: REDIS_VERSION, redis_mode: mode, tcp_port: port, ...server }],
+    ["server", {
+      redis_version: REDIS_VERSION,
+      redis_mode: mode,
+      tcp_port: port,
+      ...server,
+      pipelines,
+    }],
     ["clients", clients],
     ["memory", withHuman({ ...memory, ...noLimit })],
     ["persistence", persistence(client)],
