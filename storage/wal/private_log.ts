@@ -466,9 +466,23 @@ class ReplicaLog implements PrivateLog {
       const segment = this.#kept.findLast(({ isRead }) => !isRead);
       if (segment === undefined || segment.index.maxDecree < from) return;
       const found = { index: new DecreeIndex(), ballots: [] as BallotMark[] };
+      let expected = 0;
+      // Records that corruption has destroyed may have replaced any mutation before them.
+      const checkGap = (sequence: number): void => {
+        if (sequence === expected) return;
+        found.ballots.push({ sequence: sequence - 1, ballot: Infinity, reconcileEnd: 0 });
+      };
       readOldSegment(this.#files, segment.path, {
-        block: (records, _path, offset, end) => addBlock(found, records, offset, end),
+        segment: (head) => expected = head.previousSequence + 1,
+        block(records, _path, offset, end) {
+          for (const { sequence } of records) {
+            checkGap(sequence);
+            expected = sequence + 1;
+          }
+          addBlock(found, records, offset, end);
+        },
       });
+      checkGap(segment.lastSequence + 1);
       segment.index = found.index;
       segment.isRead = true;
       this.#ballots.unshift(...found.ballots);

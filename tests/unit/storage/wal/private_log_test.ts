@@ -3,9 +3,10 @@
 // "Segment deletion".
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import fc from "fast-check";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
 import { decodeMutation } from "../../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../../storage/wal/log.ts";
 import { RECONCILE_END_NONE } from "../../../../storage/wal/log_format.ts";
@@ -13,6 +14,7 @@ import type { SavedLog } from "../../../../storage/wal/old_segments.ts";
 import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { ballotRecord, copyRecord, mutationRecord } from "./log_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const DIR = "/data/replicas/1.0/log.1";
 
@@ -89,7 +91,7 @@ Deno.test("PrivateLog refuses a sequence that does not follow", async () => {
 
 Deno.test("PrivateLog keeps what it synced over rolls and power losses", async () => {
   for (let seed = 0; seed < 200; seed++) {
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const files = new MemoryFiles();
     let synced = 0;
     for (let life = 0; life < 3; life++) {
@@ -191,7 +193,7 @@ Deno.test("PrivateLog collects old segments down to the reserve and never the ne
   await log.collect(Infinity, 0);
   assert.ok(files.list(DIR).length <= 1);
   await log.close();
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
 
   const again = await open(files, 400);
   assert.deepEqual(again.damage, []);
@@ -375,7 +377,7 @@ Deno.test("PrivateLog does not read what is saved until a learner needs it", asy
   let left = 0;
   for (let seed = 0; seed < 100; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const last = await fill(files, prng);
     const saved = { durable: prng.below(last.decree + 1), sequence: prng.below(last.sequence + 1) };
     const whole = await open(files, 300);
@@ -404,13 +406,50 @@ Deno.test("PrivateLog does not read what is saved until a learner needs it", asy
 
 Deno.test("PrivateLog with a damaged old segment serves everything but that", async () => {
   const files = new MemoryFiles();
-  const { sequence, decree } = await fill(files, new Prng(3));
-  const [first] = files.list(DIR);
-  const bytes = files.readFile(`${DIR}/${first}`);
-  bytes[bytes.length - 1]! ^= 1;
-  files.overwrite(`${DIR}/${first}`, bytes);
-  const { log, damage } = await open(files, 300, { durable: decree, sequence });
-  assert.deepEqual(damage, []);
-  assert.equal(await log.readMutations(1, decree, 1e9), undefined);
-  assert.equal((await log.readMutations(decree, decree, 1e9))?.length, 1);
+  const { sequence, decree } = await fill(files, seeded(3));
+  const readEach = async () => {
+    const { log, damage } = await open(files, 300, { durable: decree, sequence });
+    assert.deepEqual(damage, []);
+    const found = [];
+    for (let at = 1; at <= decree; at++) found.push((await log.readMutations(at, at, 1e9))?.[0]);
+    return found;
+  };
+  const intact = await readEach();
+  // A later ballot may have replaced the first records, so the corruption goes where decree 1 is.
+  for (const name of files.list(DIR)) {
+    const bytes = files.readFile(`${DIR}/${name}`);
+    const at = Buffer.from(bytes).indexOf(intact[0]);
+    if (at < 0) continue;
+    bytes[at] ^= 1;
+    files.overwrite(`${DIR}/${name}`, bytes);
+  }
+  const found = await readEach();
+  assert.equal(found[0], undefined);
+  assert.notEqual(found.at(-1), undefined);
+  assert.deepEqual(found.map((mutation, i) => mutation ?? intact[i]), intact);
 });
+
+for (const followers of [0, 1]) {
+  Deno.test(`PrivateLog never serves a mutation whose replacement is corrupt (${followers} later blocks)`, async () => {
+    const files = new MemoryFiles();
+    const { log } = await open(files, 1e6);
+    log.append(mutationRecord(1, { decree: 1, ballot: 1, bytes: 30 }));
+    await log.sync();
+    log.append(ballotRecord(2, 2, 0));
+    log.append(mutationRecord(3, { decree: 1, ballot: 2, bytes: 30 }));
+    await log.sync();
+    const path = `${DIR}/${files.list(DIR)[0]}`;
+    const end = files.readFile(path).length;
+    for (const decree of [2, 3]) {
+      if (decree === 2 + followers) await log.sync(0);
+      log.append(mutationRecord(decree + 2, { decree, ballot: 2, bytes: 30 }));
+    }
+    await log.close();
+    const bytes = files.readFile(path);
+    bytes[end - 1]! ^= 1;
+    files.overwrite(path, bytes);
+    const { log: reopened } = await open(files, 1e6, { durable: 3, sequence: 5 });
+    assert.equal(await reopened.readMutations(1, 3, 1e9), undefined);
+    assert.equal((await reopened.readMutations(2, 3, 1e9))?.length, 2);
+  });
+}
