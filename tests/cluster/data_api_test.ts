@@ -4,13 +4,14 @@
 import assert from "node:assert/strict";
 import { fromHex, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
-import { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/base/prng.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { DataModel, REFUSED } from "../unit/roles/replica/requests/data_model.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { areLevel, askServers, rowsOf, SERVERS } from "../support/stored_rows.ts";
 import { waitFor } from "../support/wait.ts";
+import { seeded } from "../support/seed.ts";
 
 const HASH_KEYS = ["a", "b", "c", "d", "e", "\xff"].map(utf8);
 const SORT_KEYS = ["", "1", "2", "3", "\xff\xff"].map(utf8);
@@ -103,7 +104,7 @@ Deno.test("Every answer is the model's while primaries die and come back", async
     try {
       const table = client.table("t");
       const model = new DataModel();
-      const random = new Prng("data api");
+      const random = seeded("data api");
       const steps = async (count: number) => {
         for (let i = 0; i < count; i++) await operate(table, model, random);
       };

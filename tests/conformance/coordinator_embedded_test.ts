@@ -4,12 +4,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { FilesError } from "../../src/base/files.ts";
-import { Prng } from "../../src/base/prng.ts";
 import type { LeadershipEvent } from "../../src/coordination/coordinator.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
 import { coordinatorSuite, create, elected, set } from "./coordinator_suite.ts";
+import { seeded } from "../support/seed.ts";
 
 const DIR = "/data/meta";
 
@@ -45,7 +45,7 @@ function open(files: MemoryFiles, compactBytes?: number): Promise<EmbeddedCoordi
 
 Deno.test("EmbeddedCoordinator keeps what it confirmed over power losses, with and without compaction", async () => {
   for (let seed = 0; seed < 60; seed++) {
-    const prng = new Prng(`power ${seed}`);
+    const prng = seeded(`power ${seed}`);
     const files = new MemoryFiles();
     let confirmed = -1;
     let lastEpoch = 0;
@@ -222,6 +222,6 @@ Deno.test("EmbeddedCoordinator makes durable what it reads after a failed sync",
   files.fault = () => {};
   const second = await open(files);
   await second.multi([set("/a", "1", 0)], await elected(second));
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.equal(fromUtf8((await (await open(files)).get("/a"))!.value), "1");
 });

@@ -4,12 +4,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
-import { Prng } from "../../src/base/prng.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
 import { bytes, i53, list, str, struct, u53 } from "../../src/schema/codec/field.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
 import { create, elected, set } from "./coordinator_suite.ts";
+import { seeded } from "../support/seed.ts";
 
 const DIR = "/data/meta";
 const LOG = `${DIR}/store.log`;
@@ -70,7 +70,7 @@ Deno.test("EmbeddedCoordinator repairs a flipped bit in its last change, and say
 
 Deno.test("EmbeddedCoordinator bears any damage of one file, and of both in different places", async () => {
   for (let seed = 0; seed < 300; seed++) {
-    const prng = new Prng(`rot ${seed}`);
+    const prng = seeded(`rot ${seed}`);
     const files = await filled(12, prng.chance(0.5) ? 250 : undefined);
     const paths = [LOG, LOG_COPY, SNAPSHOT, SNAPSHOT_COPY].filter((path) => files.exists(path));
     const path = prng.pick(paths);

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { FilesError } from "../../src/base/files.ts";
-import { Prng } from "../../src/base/prng.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { makeDirDurable } from "../../storage/fs/durable_dir.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
 import { filesSuite } from "./files_suite.ts";
+import { seeded } from "../support/seed.ts";
 
 filesSuite("diskFiles", () => {
   const root = Deno.makeTempDirSync();
@@ -35,7 +35,7 @@ Deno.test("MemoryFiles keeps what was synced and only that for sure", async () =
     await file.sync();
     file.write(new Uint8Array(3000).fill(2), 700);
     files.open("/d/e/b", "create");
-    files.powerLoss(new Prng(seed));
+    files.powerLoss(seeded(seed));
     const bytes = files.readFile("/d/e/a");
     assert.deepEqual(bytes.subarray(0, 700), first);
     if (!files.exists("/d/e/b")) lost++;
@@ -59,7 +59,7 @@ Deno.test("MemoryFiles loses what a failed sync did not write", async () => {
   files.fault = () => {};
   await file.sync();
   assert.deepEqual(files.readFile("/d/a"), utf8("lost"));
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.equal(files.readFile("/d/a").length, 0);
 });
 

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertMatch, assertNotEquals } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
 import { tableObject } from "../../src/schema/backup_records.ts";
 import type { ObjectStore } from "../../storage/objects/object_store.ts";
 import { sha256Hex } from "../../storage/objects/record_text.ts";
@@ -11,6 +10,7 @@ import { PlainStore, SealedStore } from "../../storage/objects/sealed_store.ts";
 import { claimStore } from "../../storage/objects/store_owner.ts";
 import { SimObjectStore } from "../sim/sim_object_store.ts";
 import { names, put, refuses, testObjectStore } from "./object_store_suite.ts";
+import { seeded } from "../support/seed.ts";
 
 const [ONE, TWO] = [1, 2].map((byte) => new BackupKey(new Uint8Array(32).fill(byte))) as [
   BackupKey,
@@ -19,7 +19,7 @@ const [ONE, TWO] = [1, 2].map((byte) => new BackupKey(new Uint8Array(32).fill(by
 
 function memory(): SimObjectStore {
   const clock = { now: () => Date.now(), wait: () => Promise.resolve() };
-  return new SimObjectStore(new Prng("sealed"), clock);
+  return new SimObjectStore(seeded("sealed"), clock);
 }
 
 function sealed(inner: ObjectStore, ...keys: BackupKey[]): SealedStore {
@@ -111,7 +111,7 @@ Deno.test("encrypted store: what was changed, cut, exchanged or put by strangers
     await put(inner, "a", bytes);
     assertMatch(await refuses("wrong", () => sealed(inner, ONE).get("a")), said);
   };
-  const chance = new Prng("bits");
+  const chance = seeded("bits");
   for (let i = 0; i < 200; i++) {
     const bad = a.slice();
     // The id of the key is another story.

@@ -2,10 +2,10 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
 import { StoreProblem } from "../../storage/objects/object_store.ts";
 import { SimObjectStore } from "../sim/sim_object_store.ts";
 import { names, put, refuses, testObjectStore } from "./object_store_suite.ts";
+import { seeded } from "../support/seed.ts";
 
 /** A store whose time passes only while a caller waits. */
 function simulated(seed: string) {
@@ -23,7 +23,7 @@ function simulated(seed: string) {
     now = Math.max(now, next.until);
     next.go();
   };
-  const store = new SimObjectStore(new Prng(seed), { now: () => now, wait });
+  const store = new SimObjectStore(seeded(seed), { now: () => now, wait });
   return { store, wait, [Symbol.asyncDispose]: () => Promise.resolve() };
 }
 

@@ -3,9 +3,9 @@
 
 import assert from "node:assert/strict";
 import { isAdopting } from "../../roles/replica/services/duplication/adopter.ts";
-import { Prng } from "../../src/base/prng.ts";
 import { connect, type Faults, Now, Side } from "../unit/duplication/two_clusters.ts";
 import { rounds } from "../support/soak.ts";
+import { seeded } from "../support/seed.ts";
 
 interface Plan {
   readonly seed: string;
@@ -23,7 +23,7 @@ interface Plan {
 /** Runs two clusters through trouble, heals them, and compares. */
 async function run(plan: Plan) {
   const { seed, counts, hasPeers = false, collects = false, loads = false, lifeSeconds } = plan;
-  const chance = new Prng(`stream/${seed}`);
+  const chance = seeded(`stream/${seed}`);
   const now = new Now();
   const [west, east] = [1, 2].map((id, i) => new Side(id, counts[i]!, chance.below(2000), now)) as [
     Side,
@@ -122,7 +122,7 @@ Deno.test("stream: a load that a forced switch ends leaves no rows, also when it
     const seed = `ended/${i}`;
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const { west, east, now, follow } = await run({ seed, counts, loads: true });
-    const chance = new Prng(`ended/more/${i}`);
+    const chance = seeded(`ended/more/${i}`);
     now.ms += 10_000;
     const before = await east.shown();
     for (let load = 0; load < 2; load++) await west.load(chance);
@@ -176,7 +176,7 @@ Deno.test("stream: a partition that is older than what it had shipped gets the n
     const { west, east, now, streams, follow } = await run({ seed: `older/${i}`, counts });
     const [partition] = west.partitions;
     const restore = await partition!.copy();
-    const chance = new Prng(`older/more/${i}`);
+    const chance = seeded(`older/more/${i}`);
     now.ms += 10_000;
     // Nothing is deleted: what a lost history deleted may be back.
     for (let write = 0; write < 20; write++) west.write(chance, 1_000_000);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { compareBytes, equalBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { Prng } from "../../src/base/prng.ts";
+import type { Prng } from "../../src/base/prng.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { indexKeyOf, positionIn } from "../../src/client/geo/geo_rows.ts";
 import { metersBetween } from "../../src/client/geo/cells.ts";
@@ -10,6 +10,7 @@ import { GeoTable } from "../../src/client/geo/mod.ts";
 import type { GeoStorage, Position } from "../../src/client/geo/mod.ts";
 import { decodeKey, encodeKey } from "../../src/schema/key_format.ts";
 import { coded } from "../support/errors.ts";
+import { seeded } from "../support/seed.ts";
 
 /** Unix ms at which all begins. */
 const START = 1_767_225_600_000;
@@ -22,7 +23,7 @@ class Machine {
   readonly #random: Prng;
 
   constructor(seed: number) {
-    this.#random = new Prng(seed);
+    this.#random = seeded(seed);
   }
 
   chance(of: number): boolean {
@@ -246,10 +247,12 @@ Deno.test("GeoTable finds a place once in every search while many writers move i
 
 Deno.test("GeoTable finds what a circle has of a cell with many rows, each once", async () => {
   const { geo } = story(2);
-  const random = new Prng(3);
+  const random = seeded(3);
   const places = Array.from({ length: 1500 }, (_, i): [string, Position] => {
     const [x, y] = [random.float(), random.float()];
-    return [`p${i}`, { longitude: 116.4 + x / 50, latitude: 39.9 + y / 50 }];
+    // Positions are stored with six decimals, which can move one across the edge of a circle.
+    const [longitude, latitude] = [116.4 + x / 50, 39.9 + y / 50].map((n) => Number(n.toFixed(6)));
+    return [`p${i}`, { longitude, latitude }];
   });
   for (const [name, position] of places) await geo.setPosition(name, "", position);
   for (const meters of [50, 300, 700, 1500]) {
@@ -280,7 +283,7 @@ Deno.test("GeoTable keeps a place whose row in the index another client has put 
 Deno.test("GeoTable mends what writers left that died half-way", async () => {
   for (let seed = 0; seed < 100; seed++) {
     let isDeadly = false;
-    const random = new Prng(seed);
+    const random = seeded(seed);
     const { machine, geo, data, index } = story(seed, () => isDeadly && random.float() < 0.1);
     await geo.setPosition("k", "", PLACES[0]!);
     isDeadly = true;
@@ -309,7 +312,7 @@ Deno.test("GeoTable mends what writers left that died half-way", async () => {
 Deno.test("A writer of a GeoTable that dies leaves no row without the other", async () => {
   for (let seed = 0; seed < 100; seed++) {
     let isDeadly = true;
-    const random = new Prng(seed);
+    const random = seeded(seed);
     const { machine, together, data, index } = story(
       seed,
       () => isDeadly && random.float() < 0.1,

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { npmPackage } from "../../support/npm_package.ts";
+import { SEED } from "../../support/seed.ts";
 
 const PROPERTIES = new URL("../../support/codec_properties.mjs", import.meta.url);
 
@@ -18,7 +19,7 @@ Deno.test("on Node.js, any value is read back equal or is refused", async () => 
     `import fc from "fast-check";
     import { toCodec } from "./node_modules/@pegasus/client/dist/node/client/typed/codecs.js";
     import { checkCodecs } from "${PROPERTIES}";
-    checkCodecs(fc, toCodec, ${Math.floor(Math.random() * 2 ** 31)}, 2000);`,
+    checkCodecs(fc, toCodec, ${SEED}, 2000);`,
   );
   await run("node", "main.mjs");
   Deno.removeSync(cwd, { recursive: true });

@@ -1,9 +1,9 @@
 // Which backups and bundles an archive needs, against the rule itself, over random histories.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
 import { basesOf, uselessBefore } from "../../../src/backup/archive_window.ts";
 import { expired } from "../../../src/backup/retention.ts";
+import { seeded } from "../../support/seed.ts";
 
 const DAY = 86_400_000;
 const START = Date.UTC(2026, 0, 1);
@@ -52,7 +52,7 @@ Deno.test("What is not known keeps bundles", () => {
 });
 
 Deno.test("Whatever policies keep, every moment of the window has a base and all bundles since", () => {
-  const chance = new Prng("archive window");
+  const chance = seeded("archive window");
   let useless = 0;
   for (let round = 0; round < 500; round++) {
     const archiveSeconds = 3600 * (1 + chance.below(300));

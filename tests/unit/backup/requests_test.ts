@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
-import { Prng } from "../../../src/base/prng.ts";
 import {
   BACKUP_DEFAULTS,
   type BackupAnswer,
@@ -17,6 +16,7 @@ import { SimObjects } from "../../sim/backups/objects.ts";
 import { SimServers } from "../../sim/backups/servers.ts";
 import { Timeline } from "../../sim/backups/timeline.ts";
 import { coded } from "../../support/errors.ts";
+import { seeded } from "../../support/seed.ts";
 
 const MINUTE = 60_000;
 /** Some looks of a leader that has nothing to do: here it looks every 30 s. */
@@ -25,8 +25,8 @@ const SOON = 3 * MINUTE;
 /** A quiet cluster with two tables. */
 class Lab {
   readonly time = new Timeline();
-  readonly store = new SimObjects(this.time, new Prng("store"));
-  readonly servers = new SimServers(this.time, new Prng("servers"), this.store, 3);
+  readonly store = new SimObjects(this.time, seeded("store"));
+  readonly servers = new SimServers(this.time, seeded("servers"), this.store, 3);
   readonly notes: string[] = [];
   readonly #tree = new SimTree();
   leader: SimLeader;
@@ -43,7 +43,7 @@ class Lab {
   elect(): SimLeader {
     return this.leader = new SimLeader({
       time: this.time,
-      chance: new Prng("leader"),
+      chance: seeded("leader"),
       tree: this.#tree,
       store: this.store,
       servers: this.servers,
@@ -412,7 +412,7 @@ Deno.test("A policy verifies each of its backups, and says what is wrong and whi
 function archivingLab() {
   const lab = new Lab();
   const archive = new SimArchive({
-    ...{ time: lab.time, store: lab.store, servers: lab.servers, chance: new Prng("archive") },
+    ...{ time: lab.time, store: lab.store, servers: lab.servers, chance: seeded("archive") },
     ...{ policy: "p", windowMs: 0, skewMs: 0, pauseMs: 10_000 },
   });
   lab.store.onChange = (name, change) => archive.changed(name, change);
@@ -510,7 +510,8 @@ Deno.test("Another backup made after a hole becomes the base when the one that e
 
 Deno.test("A run that is cancelled, whenever that is, is no backup, and its sources forget it", () => {
   const phases = new Set<string>();
-  for (let ms = 0; ms < 90_000; ms += 97) {
+  // The first phases are short, so the steps start small.
+  for (let ms = 0; ms < 90_000; ms += Math.min(97, 1 + (ms >> 2))) {
     const lab = new Lab();
     lab.leader.ask("startBackup", { tables: [], store: "store", consistent: false });
     lab.pass(1 + ms);

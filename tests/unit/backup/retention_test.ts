@@ -1,8 +1,8 @@
 // Which backups of a policy go, against rules in words, over random histories.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
 import { dateOf, expired } from "../../../src/backup/retention.ts";
+import { seeded } from "../../support/seed.ts";
 
 const DAY = 86_400_000;
 const zone = () => 60;
@@ -45,7 +45,7 @@ Deno.test("Backups between two times of the schedule push out none of it", () =>
 });
 
 Deno.test("Random histories keep what the rules say, and time alone removes nothing", () => {
-  const chance = new Prng("retention");
+  const chance = seeded("retention");
   for (let round = 0; round < 300; round++) {
     let at = Date.UTC(2024, 0, 1) + chance.below(800 * DAY);
     const times: number[] = [];

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { isDue, nextDue, slotAt, type Timing } from "../../../src/backup/schedule.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import { seeded } from "../../support/seed.ts";
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -72,7 +72,7 @@ Deno.test("Short intervals go on through every change of the clocks", () => {
 });
 
 Deno.test("What was missed is made once, late, by the leader of then", () => {
-  const chance = new Prng("leaders");
+  const chance = seeded("leaders");
   let back = NEW_YEAR;
   const outages: [number, number][] = [];
   while (back < NEW_YEAR + 365 * DAY) {
@@ -99,7 +99,7 @@ Deno.test("What was missed is made once, late, by the leader of then", () => {
 });
 
 Deno.test("A clock that is wrong for a while costs no more than it must", () => {
-  const chance = new Prng("clocks");
+  const chance = seeded("clocks");
   let [offset, until] = [0, 0];
   const moments = year(86_400, 120, (at) => {
     if (at >= until) {
@@ -125,7 +125,7 @@ Deno.test("A clock that was years ahead stops nothing", () => {
 });
 
 Deno.test("The next moment is told as it then comes", () => {
-  const chance = new Prng("next");
+  const chance = seeded("next");
   for (let i = 0; i < 500; i++) {
     const at = NEW_YEAR + chance.below(360 * DAY);
     const timing = {

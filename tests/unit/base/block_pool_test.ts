@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { BLOCK_BYTES, BlockPool, blocks, grown } from "../../../src/base/block_pool.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import { seeded } from "../../support/seed.ts";
 
 Deno.test("BlockPool: a block belongs to one owner until it is given back, whatever its size", () => {
-  const random = new Prng(3);
+  const random = seeded(3);
   const pool = new BlockPool();
   const lent = new Map<Uint8Array, number>();
   for (let n = 0; n < 5000; n++) {

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { crc32, crc32Below } from "../../../src/base/crc.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import { seeded } from "../../support/seed.ts";
 
 Deno.test("a sum goes on from any other, with native seeds below a bound and without", () => {
-  const random = new Prng(3);
+  const random = seeded(3);
   const bytes = Uint8Array.from({ length: 64 }, () => random.below(256));
   let seed = 0;
   for (let n = 0; n < 50_000; n++) {

@@ -6,13 +6,14 @@ import fc from "fast-check";
 import { toHex, utf8 } from "../../../src/base/bytes.ts";
 import { toCodec } from "../../../src/client/typed/codecs.ts";
 import { checkCodecs } from "../../support/codec_properties.mjs";
+import { SEED } from "../../support/seed.ts";
 
 const json = toCodec("json");
 const msgpack = toCodec("msgpack");
 const unpack = (hex: string) => msgpack.decode(Buffer.from(hex, "hex"));
 
 Deno.test("any value is read back equal or is refused, and always has the same bytes", () => {
-  checkCodecs(fc, toCodec, Math.floor(Math.random() * 2 ** 31), 1000);
+  checkCodecs(fc, toCodec, SEED, 1000);
 });
 
 Deno.test("a refusal names the part of the value that cannot be stored", () => {

@@ -2,7 +2,7 @@
 // the newest version ever written. Rules that are broken on purpose show that the model would notice.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import { compareVersions, localVersionUs, wins } from "../../../src/duplication/merge.ts";
 import {
   encodeTombstone,
@@ -10,6 +10,7 @@ import {
   isTombstone,
   timestampUsOf,
 } from "../../../src/schema/value_format.ts";
+import { seeded } from "../../support/seed.ts";
 
 /** A rule that is left out. */
 type Mutant = "own clock" | "newer stored versions" | "what others may still send" | undefined;
@@ -135,7 +136,7 @@ class Model {
 function failures(runs: number, clusters: number, mutant?: Mutant): number {
   let failed = 0;
   for (let run = 0; run < runs; run++) {
-    const model = new Model(new Prng(`merge/${clusters}/${run}`), clusters, mutant);
+    const model = new Model(seeded(`merge/${clusters}/${run}`), clusters, mutant);
     for (let step = 0; step < 40; step++) model.step();
     const expected = model.shown(model.newest);
     if (model.finish().some((rows) => rows !== expected)) failed++;

@@ -2,9 +2,9 @@
 // of all their rows.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
 import { rounds } from "../../support/soak.ts";
+import { seeded } from "../../support/seed.ts";
 
 interface Plan {
   readonly seed: string;
@@ -14,7 +14,7 @@ interface Plan {
 
 /** Splits the tables of clusters that write and delete, and heals them. */
 async function run({ seed, clusters, hasPeers }: Plan): Promise<Side[]> {
-  const chance = new Prng(`split/${seed}`);
+  const chance = seeded(`split/${seed}`);
   const now = new Now();
   const sides = Array.from({ length: clusters }, (_, i) => {
     return new Side(i + 1, 1 + chance.below(2), chance.below(2000), now);

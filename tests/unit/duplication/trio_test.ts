@@ -2,18 +2,18 @@
 // kept: in the end all have the rows that clients wrote last.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
 import { hasHadOld, seenBySource } from "../../../src/duplication/target.ts";
 import { toRange } from "../../../src/duplication/walk.ts";
 import { encodeTombstone, encodeValue } from "../../../src/schema/value_format.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
 import { rounds } from "../../support/soak.ts";
+import { seeded } from "../../support/seed.ts";
 
 const LOSS = 0.1;
 
 /** Runs three clusters through trouble, and heals them. */
 async function run(seed: string) {
-  const chance = new Prng(`three/${seed}`);
+  const chance = seeded(`three/${seed}`);
   const now = new Now();
   const counts = chance.pick([[1, 1, 1], [2, 2, 2], [2, 1, 2]] as const);
   const sides = counts.map((count, i) => new Side(i + 1, count, chance.below(2000), now));

@@ -1,17 +1,17 @@
 // The two tables of calls against plain models, with ids that wrap and calls that stay.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
 import { type Call, CallTable } from "../../../src/rpc/calls.ts";
 import { type Listed, RunningCalls } from "../../../src/rpc/serving/running_calls.ts";
 import { Echo } from "./fixture.ts";
+import { seeded } from "../../support/seed.ts";
 
 function callOf(deadline: number): Call {
   return { rpc: Echo, deadline, done: () => {} };
 }
 
 Deno.test("CallTable gives every call an id of its own and its answer to no other", () => {
-  const prng = new Prng("calls");
+  const prng = seeded("calls");
   for (let round = 0; round < 20; round++) {
     const table = new CallTable();
     const model = new Map<number, Call>();
@@ -51,7 +51,7 @@ class Item implements Listed<Item> {
 }
 
 Deno.test("RunningCalls holds what was added and not taken out, and leaves no links behind", () => {
-  const prng = new Prng("running");
+  const prng = seeded("running");
   const list = new RunningCalls<Item>();
   const model = new Set<Item>();
   for (let step = 0; step < 5000; step++) {

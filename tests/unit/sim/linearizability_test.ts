@@ -2,7 +2,7 @@
 // a brute force over all orders.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../src/base/prng.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import {
   applyModel,
   checkLinearizable,
@@ -11,6 +11,7 @@ import {
   type ModelState,
   type Operation,
 } from "../../sim/linearizability.ts";
+import { seeded } from "../../support/seed.ts";
 
 function operation(invoke: number, end: number, op: ModelOp, result: string | undefined) {
   return { client: 0, op, invoke, return: end, result };
@@ -109,9 +110,9 @@ for (const [name, legal, history] of STORIES) {
 }
 
 Deno.test("checkLinearizable() agrees with brute force on random histories", () => {
-  const chance = new Prng("histories");
+  const chance = seeded("histories");
   const seen = { linearizable: 0, violation: 0, undecided: 0 };
-  for (let round = 0; round < 1500; round++) {
+  for (let round = 0; round < 3000; round++) {
     const history = randomHistory(chance, 5);
     const verdict = checkLinearizable(history);
     seen[verdict]++;

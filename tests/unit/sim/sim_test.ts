@@ -6,6 +6,7 @@ import { NodeClock } from "../../sim/clocks.ts";
 import { Coverage, unreached } from "../../sim/coverage.ts";
 import { Scheduler } from "../../sim/scheduler.ts";
 import { type RunResult, runSeed } from "../../sim/world.ts";
+import { SEED } from "../../support/seed.ts";
 
 function explain(result: RunResult): string {
   const replay = `npx -y deno@2.9.6 task sim --seed ${result.seed}`;
@@ -40,7 +41,7 @@ Deno.test("The simulator finds nothing in the first seeds and reaches what it mu
   const goesOn = (number: number) =>
     number <= 8 || (number <= 60 && unreached(total, CERTAIN).length > 0);
   for (let number = 1; goesOn(number); number++) {
-    const result = await runSeed({ seed: `first ${number}` });
+    const result = await runSeed({ seed: `first ${SEED - 1 + number}` });
     assert.equal(result.failure, undefined, explain(result));
     total.add(result.coverage);
   }
@@ -52,8 +53,8 @@ Deno.test("Equal seeds give equal runs", async () => {
   const hashes = new Set();
   for (let number = 1; number <= 2; number++) {
     const [a, b] = [
-      await runSeed({ seed: `twice ${number}` }),
-      await runSeed({ seed: `twice ${number}` }),
+      await runSeed({ seed: `twice ${SEED - 1 + number}` }),
+      await runSeed({ seed: `twice ${SEED - 1 + number}` }),
     ];
     assert.equal(a.failure, undefined, explain(a));
     assert.deepEqual([a.hash, a.events], [b.hash, b.events]);
@@ -66,7 +67,7 @@ Deno.test("Who follows a table that becomes larger under faults builds what it h
   let judged = 0;
   for (let number = 1; number <= 2 || (number <= 20 && judged <= 50); number++) {
     const result = await runSeed({
-      seed: `follow ${number}`,
+      seed: `follow ${SEED - 1 + number}`,
       adjust: (swarm) => ({ ...swarm, follows: true, loads: 0, splits: 1 }),
     });
     assert.equal(result.failure, undefined, explain(result));
@@ -79,7 +80,7 @@ Deno.test("A grace period shorter than the lease is found", async () => {
   const found = new Set<string>();
   for (let number = 1; number <= 40 && !found.has("S13"); number++) {
     const { failure } = await runSeed({
-      seed: `short grace ${number}`,
+      seed: `short grace ${SEED - 1 + number}`,
       adjust: (swarm) => ({
         ...swarm,
         metas: 0,

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { fromHex, toHex } from "../../../src/base/bytes.ts";
-import { Prng } from "../../../src/base/prng.ts";
+import type { Prng } from "../../../src/base/prng.ts";
 import { ThriftError, ThriftReader, Type } from "../../../src/thrift/binary.ts";
 import {
   address,
@@ -22,6 +22,7 @@ import {
   text,
 } from "../../../src/thrift/fields.ts";
 import { written } from "./exchange.ts";
+import { seeded } from "../../support/seed.ts";
 
 const INNER = struct({ gpid: [1, gpid], at: [2, i64] });
 const ALL = struct({
@@ -61,7 +62,7 @@ function sample(chance: Prng): Of<typeof ALL> {
 }
 
 Deno.test("Fields: any struct comes back as it was written", () => {
-  const chance = new Prng("fields");
+  const chance = seeded("fields");
   for (let i = 0; i < 500; i++) {
     const value = sample(chance);
     assert.deepEqual(read(ALL, written((to) => ALL.write(to, value))), value);

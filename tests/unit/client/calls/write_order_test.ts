@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { type OrderedWrite, WriteOrder } from "../../../../src/client/calls/write_order.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { virtualTest } from "../../../support/virtual_time.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const SESSION = {};
 
@@ -88,7 +88,7 @@ function open(fate: (name: string) => number | undefined, exactlyOnce = true) {
 
 virtualTest("the last call wins, whatever was refused or lost on the way", async () => {
   for (const exactlyOnce of [true, false]) {
-    const chance = new Prng(7);
+    const chance = seeded(7);
     const refusals = [Err.BUSY, Err.INVALID_STATE, Err.NOT_ENOUGH_MEMBER, Err.CONNECT_FAILED];
     // What was lost may have happened: a bare write would fail.
     if (exactlyOnce) refusals.push(Err.TIMEOUT as never, Err.CONNECTION_LOST as never);

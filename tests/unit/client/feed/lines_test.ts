@@ -3,13 +3,14 @@
 
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
 import type { AskedPlace, ReachedPlace } from "../../../../src/schema/messages/changes_rpc.ts";
 import { LOG_BEGIN, type LogPosition } from "../../../../src/schema/log_position.ts";
 import { CHILD_DECREE_GAP } from "../../../../src/schema/partition_config.ts";
 import { type Ask, type Line, Lines } from "../../../../src/client/feed/lines.ts";
 import { decodePosition, encodePosition } from "../../../../src/client/feed/position.ts";
 import type { RouteMap } from "../../../../src/client/routes/route_map.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const TABLE = 3;
 const KEYS = 40;
@@ -242,7 +243,7 @@ class Reader {
 Deno.test("Lines hear of each change once and in order, while partitions become more", () => {
   let stops = 0;
   for (let seed = 0; seed < 400; seed++) {
-    const chance = new Prng(`lines ${seed}`);
+    const chance = seeded(`lines ${seed}`);
     const table = new Table();
     const happen = () => {
       const what = chance.below(10);
@@ -270,7 +271,7 @@ Deno.test("Lines hear of each change once and in order, while partitions become 
 });
 
 Deno.test("Lines do not take a partition that began with nothing for a half born since", () => {
-  const chance = new Prng("emptied");
+  const chance = seeded("emptied");
   const table = new Table();
   for (let i = 0; i < 20; i++) table.write(chance);
   // Partition 1 has forgotten the subscription: what is known looks like that of a table with one partition.

@@ -1,7 +1,7 @@
 // Positions as text: whole ones come back as they were, and nothing else is taken for one.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import {
   decodePosition,
@@ -9,6 +9,7 @@ import {
   type FeedPosition,
   storeMark,
 } from "../../../../src/client/feed/position.ts";
+import { seeded } from "../../../support/seed.ts";
 
 function some(chance: Prng): FeedPosition {
   const count = 1 << chance.below(5);
@@ -21,7 +22,7 @@ function some(chance: Prng): FeedPosition {
 }
 
 Deno.test("A position comes back as it was", () => {
-  const chance = new Prng("positions");
+  const chance = seeded("positions");
   for (let i = 0; i < 200; i++) {
     const position = some(chance);
     const text = encodePosition(position);
@@ -31,7 +32,7 @@ Deno.test("A position comes back as it was", () => {
 });
 
 Deno.test("A position that was cut or changed is refused", () => {
-  const text = encodePosition(some(new Prng("cut")));
+  const text = encodePosition(some(seeded("cut")));
   const wrong = [
     "",
     "rows ",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";
-import { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
 import { indexOf } from "../../../../src/base/ids.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { encodePosition, type FeedPlace } from "../../../../src/client/feed/position.ts";
@@ -14,6 +14,7 @@ import { Changes, Subscription } from "../../../../src/schema/messages/changes_r
 import type { Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { FakeCluster, FakePartition } from "../fake_cluster.ts";
 import { virtualTest } from "../../../support/virtual_time.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const COUNT = 16;
 
@@ -42,7 +43,7 @@ function toldBy(places: readonly FeedPlace[]) {
 }
 
 virtualTest("placesOf() finds the partitions that were followed, whatever became of them", () => {
-  const chance = new Prng("places");
+  const chance = seeded("places");
   for (let i = 0; i < 500; i++) {
     const places = somePlaces(chance);
     const byIndex = (a: FeedPlace, b: FeedPlace) => a.index - b.index;

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { cellOf, cellsIn, metersBetween } from "../../../../src/client/geo/cells.ts";
 import {
   dataKeyIn,
@@ -12,6 +11,7 @@ import {
   readIndexValue,
   valueAt,
 } from "../../../../src/client/geo/geo_rows.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const FIELDS = { longitude: 4, latitude: 5 };
 
@@ -31,7 +31,7 @@ Deno.test("cellOf() names a place by its cell of S2, with all digits", () => {
 });
 
 Deno.test("cellsIn() has every place within the circle, also around a pole and over the date line", () => {
-  const random = new Prng(1);
+  const random = seeded(1);
   const between = (low: number, high: number) => low + random.float() * (high - low);
   const centers = [[0, 90], [180, 0], [45, 35.264], [13.4, 52.5], [-179.99, -89.99]] as const;
   for (const [longitude, latitude] of centers) {

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { PartitionList } from "../../../../src/meta/state/partition_list.ts";
+import { seeded } from "../../../support/seed.ts";
 
 Deno.test("PartitionList holds what a set would hold, in ascending order", () => {
-  const chance = new Prng("partition list");
+  const chance = seeded("partition list");
   const expected = new Set(Array.from({ length: 20 }, (_, i) => partitionId(70_000, 40 - i)));
   const list = new PartitionList(expected);
   for (let i = 0; i < 5000; i++) {

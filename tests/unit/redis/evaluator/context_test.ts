@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { compareBytes, EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
@@ -13,6 +12,7 @@ import {
   type RowRange,
   type RowSource,
 } from "../../../../src/redis/evaluator/context.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;
@@ -101,7 +101,7 @@ Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
 });
 
 Deno.test("ranges: rows and changes in flight are one sequence, or rows are asked for", () => {
-  const chance = new Prng("ranges");
+  const chance = seeded("ranges");
   let [equal, missing] = [0, 0];
   for (let round = 0; round < 5000; round++) {
     const names = new Set(Array.from({ length: chance.below(30) }, () => chance.below(NAMES)));
@@ -171,7 +171,7 @@ function loggingSource(find, log): RowSource {
 }
 
 Deno.test("ranges: repeated reads see every write, expiry and undo between them", () => {
-  const chance = new Prng("repeated ranges");
+  const chance = seeded("repeated ranges");
   let reads = 0;
   for (let round = 0; round < 600; round++) {
     const names = new Set(Array.from({ length: chance.below(60) }, () => chance.below(NAMES)));

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { fromHex, fromUtf8, toHex, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { decodeEvents } from "../../../../src/redis/evaluator/events/event_format.ts";
 import { headExpiryMs, isLeftOver } from "../../../../src/redis/evaluator/heads.ts";
 import { MapScene } from "./map_scene.ts";
+import { seeded } from "../../../support/seed.ts";
 
 function plain(reply) {
   if ("items" in reply) return reply.items.map(plain);
@@ -35,7 +35,7 @@ Deno.test("field TTLs: no command sees an expired field, and the key expires wit
   const scene = new MapScene();
   scene.isWhole = true;
   const say = talker(scene);
-  const prng = new Prng(87);
+  const prng = seeded(87);
   const pick = (count: number) => Math.floor(prng.float() * count);
   const model = new Map<string, { value: number; at: number }>();
   say("rpush names h");

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { BLOCK_BYTES } from "../../../../src/base/block_pool.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { MutationCache } from "../../../../src/replication/window/mutation_cache.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const SIZES = [1, 40, 700, 12_000, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 3 * BLOCK_BYTES];
 
@@ -56,7 +56,7 @@ function assertFilled(bytes: Uint8Array | undefined, fill: number, length: numbe
 }
 
 Deno.test("MutationCache: several caches that share blocks hold what each was given", () => {
-  const random = new Prng(7);
+  const random = seeded(7);
   const all = [new Kept(0), new Kept(41), new Kept(1_000_000)];
   for (let n = 0; n < 3000; n++) {
     const kept = random.pick(all);

@@ -2,19 +2,19 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import type { BatchOp } from "../../../../storage/engine/engine.ts";
 import { RecentRows } from "../../../../storage/engine/recent_rows.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
 
 const textOf = (value: Uint8Array | null | undefined) => value && fromUtf8(value);
 
 Deno.test("Reads through memory are those of a map, in two databases with the same keys", async () => {
-  const random = new Prng(7);
+  const random = seeded(7);
   let lookups = 0;
   const databases = Array.from({ length: 2 }, () => {
     const inner = new MemoryEngine();

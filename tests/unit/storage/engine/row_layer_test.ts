@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
+import type { Prng } from "../../../../src/base/prng.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { BatchOp } from "../../../../storage/engine/engine.ts";
 import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { RowLayer } from "../../../../storage/engine/row_layer.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const KEYS = 500;
 
@@ -90,7 +91,7 @@ Deno.test("RowLayer keeps the newest operation of every key, also of those with 
     const layer = new RowLayer(undefined, hash);
     // Cleared, it is as good as a new one.
     for (const seed of ["first", "second"]) {
-      runModel(layer, new Prng(seed));
+      runModel(layer, seeded(seed));
       layer.clear();
       assert.deepEqual([layer.size, layer.bytes, contentOf(layer)], [0, 0, []]);
     }

@@ -3,12 +3,12 @@
 
 import assert from "node:assert/strict";
 import { FilesError, isNoSpace } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import type { LogRecord, SharedLog } from "../../../../storage/wal/log.ts";
 import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { openSharedLog } from "../../../../storage/wal/shared_log.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { copyRecord, mutationRecord } from "../wal/log_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const DIR = "/data/shared.0";
 const PRIVATE = "/data/replicas/1.0/log.1";
@@ -162,7 +162,7 @@ for (const at of ["open", "syncDir"] as const) {
     files.fault = () => {};
     await until(() => seen.durable === 3);
     for (const path of ["/", "/data"]) await files.syncDir(path);
-    files.powerLoss(new Prng(at));
+    files.powerLoss(seeded(at));
     const again = await openShared(files, 300);
     assert.deepEqual([sequences(again.records), again.damage], [[1, 2, 3], []]);
     await again.log.close();
@@ -180,7 +180,7 @@ for (const at of ["open", "syncDir"] as const) {
     files.fault = () => {};
     await log.sync();
     assert.equal(log.syncedSequence, 3);
-    files.powerLoss(new Prng(at));
+    files.powerLoss(seeded(at));
     const again = await openPrivate(files, 300);
     assert.deepEqual([sequences(again.records), again.damage], [[1, 2, 3], []]);
     await again.log.close();

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { encodeValue, isExpired } from "../../../../src/schema/value_format.ts";
 import { EmptySpans, type SkippedRows } from "../../../../src/space/empty_spans.ts";
 import type { BatchOp, Engine, Entry, RangeOptions } from "../../../../storage/engine/engine.ts";
 import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const nameOf = (i: number) => `q${String(i).padStart(6, "0")}`;
 const keyOf = (i: number) => utf8(nameOf(i));
@@ -70,7 +70,7 @@ Deno.test("The second read of a queue's head starts behind the deleted rows", ()
 
 Deno.test("No row is skipped, whichever writes overlap the reads", () =>
   withEngine(async (engine) => {
-    const random = new Prng(String(Math.random()));
+    const random = seeded("model");
     const rows = new Set<number>();
     const change = () => {
       const from = random.below(1000);
@@ -135,8 +135,8 @@ Deno.test("A read that gives up in expired rows is continued by the next, and re
 
 Deno.test("No live row is skipped, whichever writes and deletes overlap the reads", () =>
   withEngine(async (engine) => {
-    const seed = String(Math.random());
-    const random = new Prng(seed);
+    const seed = "live rows";
+    const random = seeded(seed);
     const expiry = new Map<number, number>();
     let now = 10;
     const change = () => {

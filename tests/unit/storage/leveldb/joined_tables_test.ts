@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
 import {
@@ -14,6 +13,7 @@ import {
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const OPTIONS = { writeBufferBytes: 64 * 1024, tableBytes: 64 * 1024 };
 const ALL = [new Uint8Array(0), new Uint8Array([255, 255])] as const;
@@ -74,7 +74,7 @@ async function inDir(test: (dir: string) => Promise<void>): Promise<void> {
 
 Deno.test("Tables from outside lie over all old rows, for gets, ranges and compactions", async () => {
   await inDir(async (dir) => {
-    const prng = new Prng(7);
+    const prng = seeded(7);
     const engine = await openLevelEngine(`${dir}/old`, OPTIONS);
     const expected = new Map<string, string>();
     const note = (ops: readonly BatchOp[], value?: string) => {

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { compareBytes, EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import {
   APPLIED_KEY,
   appliedOp,
@@ -13,6 +12,7 @@ import {
 import { META_KEY_PREFIX } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { LevelRescue } from "../../../../storage/leveldb/level_rescue.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const ROWS = 1500;
 /** A block has 4 KiB of rows, and the last of them may reach beyond. */
@@ -32,7 +32,7 @@ interface Made {
 async function make(compression: boolean): Promise<Made> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-rescue-" });
   const engine = await openLevelEngine(dir, { compression, tableBytes: 1 << 20 });
-  const random = new Prng("rescue");
+  const random = seeded("rescue");
   const model: Model = new Map();
   await ensureFormat(engine);
   for (const [round, part] of [1, 0.3, 0.1, 0.05].entries()) {
@@ -86,7 +86,7 @@ for (const compression of [true, false]) {
     assert.deepEqual([differences(whole, model), [...whole.damage]], [0, []]);
     assert.equal(readApplied(whole), 4);
     assert(tables.length > 1);
-    const random = new Prng("flips");
+    const random = seeded("flips");
     for (const path of tables) {
       const sound = Deno.readFileSync(path);
       for (let i = 0; i < 30; i++) {

@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { crc32c } from "../../../../src/base/crc.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { takeInventory } from "../../../../storage/leveldb/level_inventory.ts";
 import { findDamage } from "../../../../storage/leveldb/level_tables.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const FOOTER_BYTES = 48;
 
@@ -15,7 +15,7 @@ const FOOTER_BYTES = 48;
 async function makeDatabase(compression: boolean): Promise<{ dir: string; tables: string[] }> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-tables-" });
   const engine = await openLevelEngine(dir, { compression });
-  const random = new Prng("tables");
+  const random = seeded("tables");
   for (let batch = 0; batch < 3; batch++) {
     await engine.write(Array.from({ length: 300 }, (_, i) => {
       const value = new Uint8Array(200).fill(i);
@@ -44,7 +44,7 @@ for (const compression of [true, false]) {
     assert.ok(tables.length > 0);
     assert.deepEqual(takeInventory(dir).tables.toSorted(), tables.toSorted());
     assert.equal(await findDamage(dir), undefined);
-    const random = new Prng("flips");
+    const random = seeded("flips");
     for (const name of tables) {
       const path = `${dir}/${name}`;
       const sound = Deno.readFileSync(path);

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { ensureFormat, FORMAT_KEY, formatOp } from "../../../../storage/rows/apply.ts";
 import { type Engine, EngineError } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck, RowSeal } from "../../../../storage/leveldb/row_checksum.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const ROWS = 200;
 const keyOf = (i: number) => utf8(`key ${String(i).padStart(4, "0")}`);
@@ -28,7 +28,7 @@ async function open(dir: string, compression = false): Promise<{ engine: Engine;
 }
 
 Deno.test("RowCheck takes a row back as it was sealed, and no other", () => {
-  const random = new Prng("rows");
+  const random = seeded("rows");
   const seal = new RowSeal();
   for (const length of [0, 5000, 1, 12, 64 * 1024, 100_000]) {
     const check = new RowCheck(true);
@@ -54,7 +54,7 @@ Deno.test("A flipped bit in a value is an error of every kind of read, never ano
   const { engine, path } = await open(dir);
   const sound = Deno.readFileSync(path);
   const text = new TextDecoder("latin1").decode(sound);
-  const random = new Prng("rot");
+  const random = seeded("rot");
   for (let round = 0; round < 50; round++) {
     const row = random.below(ROWS);
     const bytes = sound.slice();

@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { formatPartition, partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { BACKUP_VERSION } from "../../../../src/schema/backup_records.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../src/schema/messages/transaction_records.ts";
@@ -17,6 +16,7 @@ import { recordText, sha256Hex } from "../../../../storage/objects/record_text.t
 import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MapStore } from "./part_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const START_MS = 1_800_000_000_000;
 
@@ -128,8 +128,8 @@ const sumOf = (restored) => restored.reduce((all, { sum }) => all + sum, 0);
 Deno.test("Tables that are restored one by one to any time have whole transactions", async () => {
   let tornWithoutCut = 0;
   for (let round = 0; round < 12; round++) {
-    const seed = crypto.randomUUID();
-    const draw = new Prng(seed);
+    const seed = `round ${round}`;
+    const draw = seeded(seed);
     const clock = { ms: START_MS };
     const skewMs = draw.pick([0, 5, 100]);
     const partitions = [1, 2, 3].map((table) =>

@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { FilesError } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import {
   encodeChecked,
@@ -18,6 +17,7 @@ import {
 import { copyReplica, UnsettledCopyError } from "../../../../storage/replicas/replica_copy.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const DIRS = [{ tag: "a", path: "/a" }, { tag: "b", path: "/b" }, { tag: "c", path: "/c" }];
 const PARTITION = partitionId(1, 3);
@@ -62,7 +62,7 @@ Deno.test("DataDirs start above an incarnation that others have heard of", async
   const first = await open(files, DIRS, 100);
   await first.outlived(5000);
   await first.close(false);
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.ok((await open(files, DIRS, 200)).plan.incarnation > 5000);
 });
 
@@ -74,7 +74,7 @@ Deno.test("DataDirs start incarnations that grow over power losses and a wiped d
     assert.ok(dirs.plan.incarnation > last);
     last = dirs.plan.incarnation;
     await dirs.close(false);
-    if (seed % 2 === 0) files.powerLoss(new Prng(seed));
+    if (seed % 2 === 0) files.powerLoss(seeded(seed));
     if (seed === 9) { for (const { path } of DIRS) files.remove(path); }
   }
   assert.ok(last >= 5000);
@@ -143,7 +143,7 @@ Deno.test("DataDirs exclude a directory that breaks, over a power loss in any mo
   let excluded = 0;
   for (let seed = 0; seed < 60; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const dirs = await open(files);
     await ReplicaDir.create(files, "/b", MANIFEST);
     let calls = 1 + prng.below(40);
@@ -179,7 +179,7 @@ Deno.test("DataDirs keep a broken directory until its loss is noted elsewhere", 
 Deno.test("DataDirs keep every replica over a power loss while they are opened", async () => {
   for (let seed = 0; seed < 60; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     await (await open(files)).close(true);
     for (const { path } of DIRS) await ReplicaDir.create(files, path, MANIFEST);
     let calls = 1 + prng.below(12);
@@ -234,7 +234,7 @@ Deno.test("DataDirs start, serve and end on a disk without a free byte", async (
 Deno.test("DataDirs keep their record over crashes and power losses while starts write", async () => {
   for (let seed = 0; seed < 1000; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const first = await open(files, DIRS.slice(0, 1));
     await first.adoptStore("abc");
     await first.close(false);
@@ -342,7 +342,7 @@ Deno.test("copyReplica() leaves one whole replica whenever the machine stops", a
   let copied = 0;
   for (let seed = 0; seed < 120; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const { plan } = await open(files, DIRS.slice(0, 2));
     const dir = await ReplicaDir.create(files, "/a", MANIFEST);
     const rows = utf8("rows ".repeat(1000));
@@ -378,7 +378,7 @@ Deno.test("DataDirs keep the identity of meta's store over restarts and power lo
   const first = await open(files);
   assert.equal(first.store, "");
   await first.adoptStore("abc");
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   const second = await open(files, DIRS.slice(0, 2));
   assert.equal(second.store, "abc");
   await second.adoptStore("def");

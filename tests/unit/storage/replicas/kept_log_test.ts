@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import type { ReplicaReport } from "../../../../src/schema/types.ts";
 import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
@@ -13,6 +12,7 @@ import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replica
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
 import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const DIRS = [{ tag: "a", path: "/a" }, { tag: "b", path: "/b" }];
 const REPORT: ReplicaReport = {
@@ -135,7 +135,7 @@ Deno.test("keepLogs() keeps all or nothing, whenever the machine stops", async (
   let done = 0;
   for (let seed = 0; seed < 150; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     await loseDisk(files);
     let calls = 1 + prng.below(40);
     files.fault = () => {

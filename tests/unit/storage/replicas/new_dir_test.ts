@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { type DataDir, DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { coded } from "../../../support/errors.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const [A, B, C, D] = ["a", "b", "c", "d"].map((tag) => ({ tag, path: `/${tag}` })) as DataDir[];
 const ROOM = { reserveBytes: 100, space: () => ({ totalBytes: 10_000, freeBytes: 5000 }) };
@@ -77,7 +77,7 @@ Deno.test("DataDirs add all or none, whenever the machine stops or a disk fails"
   let added = 0;
   for (let seed = 0; seed < 200; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const dirs = await open(files, [A!, B!]);
     let calls = 1 + prng.below(60);
     const stops = prng.chance(0.5);

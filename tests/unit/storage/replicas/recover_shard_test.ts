@@ -4,7 +4,6 @@
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
@@ -20,10 +19,11 @@ import {
   storageOf,
   work,
 } from "./recover_story.ts";
+import { seeded } from "../../../support/seed.ts";
 Deno.test("recoverShard brings back everything confirmed over crashes", async () => {
   let collected = 0;
   for (let seed = 0; seed < 60; seed++) {
-    const prng = new Prng(`recover ${seed}`);
+    const prng = seeded(`recover ${seed}`);
     const files = new MemoryFiles();
     const models = await createReplicas(files, 3);
     for (let life = 1; life <= 4; life++) {
@@ -50,7 +50,7 @@ Deno.test("recoverShard condemns rather than lose or invent after bit rot", asyn
   let clean = 0;
   let torn = 0;
   for (let seed = 0; seed < 150; seed++) {
-    const prng = new Prng(`rot ${seed}`);
+    const prng = seeded(`rot ${seed}`);
     const files = new MemoryFiles();
     const models = await createReplicas(files, 3);
     await work(await openShard(files, 1, prng), models, prng);
@@ -100,7 +100,7 @@ Deno.test("recoverShard makes durable what a process that ended left in the page
   const REPLICA = "/data/replicas/1.0";
   for (const cut of ["/data/replicas", REPLICA, "/logs"]) {
     for (let seed = 0; seed < 30; seed++) {
-      const prng = new Prng(`cut ${cut} ${seed}`);
+      const prng = seeded(`cut ${cut} ${seed}`);
       const files = new MemoryFiles();
       files.makeDir("/logs");
       files.makeDir("/data/replicas");
@@ -133,7 +133,7 @@ Deno.test("recoverShard makes durable what a process that ended left in the page
 
 Deno.test("recoverShard condemns an unreadable manifest and removes the unborn", async () => {
   const files = new MemoryFiles();
-  const prng = new Prng(1);
+  const prng = seeded(1);
   await createReplicas(files, 2);
   files.makeDir("/data/replicas/2.0.new/data.1");
   files.flipBits("/data/replicas/1.0/manifest", prng, 1);
@@ -146,7 +146,7 @@ Deno.test("recoverShard condemns an unreadable manifest and removes the unborn",
 
 Deno.test("recoverShard condemns no replica because too many files are open", async () => {
   const files = new MemoryFiles();
-  const prng = new Prng(3);
+  const prng = seeded(3);
   const [model] = await createReplicas(files, 1);
   const shards = await openShard(files, 1, prng);
   await work(shards, [model!], prng);
@@ -163,7 +163,7 @@ Deno.test("recoverShard condemns no replica because too many files are open", as
 
 Deno.test("recoverShard takes nothing of an earlier life of the same partition", async () => {
   const files = new MemoryFiles();
-  const prng = new Prng(2);
+  const prng = seeded(2);
   const [model] = await createReplicas(files, 1);
   const shards = await openShard(files, 1, prng);
   await work(shards, [model!], prng);
@@ -187,7 +187,7 @@ Deno.test("recoverShard takes nothing of an earlier life of the same partition",
 
 Deno.test("recoverShard works on the real disk", async () => {
   const dataDir = Deno.makeTempDirSync();
-  const prng = new Prng(5);
+  const prng = seeded(5);
   const models = await createReplicas(diskFiles, 3, dataDir);
   const open = (incarnation: number) =>
     recoverShard({

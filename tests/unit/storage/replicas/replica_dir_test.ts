@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import {
   encodeChecked,
   GenerationSource,
@@ -17,6 +16,7 @@ import {
   ReplicaDir,
 } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const PARTITION = partitionId(1, 3);
 const MANIFEST: Manifest = {
@@ -43,7 +43,7 @@ Deno.test("ReplicaDir is created, found and read back", async () => {
   assert.equal(dir.logPath, "/data/replicas/1.3/log.7");
   await assert.rejects(ReplicaDir.create(files, "/data", MANIFEST), FilesError);
   await dir.update({ ballot: 5, durable: 44, syncedSequence: 60 });
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.deepEqual(listReplicas(files, "/data"), [PARTITION]);
   const { manifest } = ReplicaDir.open(files, "/data", PARTITION);
   assert.deepEqual(manifest, { ...MANIFEST, ballot: 5, durable: 44, syncedSequence: 60 });
@@ -54,7 +54,7 @@ Deno.test("ReplicaDir is whole or absent whenever its creation stops", async () 
   let present = 0;
   for (let seed = 0; seed < 100; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     let calls = 1 + prng.below(12);
     files.fault = () => {
       if (--calls <= 0) throw new FilesError("io", "Cannot do it: the machine stops");
@@ -78,7 +78,7 @@ Deno.test("ReplicaDir switches generations in one step and drops the old one", a
   for (let seed = 0; seed < 60; seed++) {
     const files = new MemoryFiles();
     const dir = await ReplicaDir.create(files, "/data", MANIFEST);
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const next = await dir.prepareGeneration(9);
     files.open(`${next.enginePath}/x`, "create").close();
     await files.syncDir(next.enginePath);
@@ -202,12 +202,12 @@ Deno.test("ReplicaDir moves aside and removes", async () => {
     timestamp: 1700,
   });
   assert.equal(second, "/data/replicas/1.3.err.1701");
-  files.powerLoss(new Prng(3));
+  files.powerLoss(seeded(3));
   assert.deepEqual(listReplicas(files, "/data"), []);
   assert.deepEqual(listAside(files, "/data").map(({ timestamp }) => timestamp), [1700, 1701]);
   const third = await ReplicaDir.create(files, "/data", MANIFEST);
   await third.remove();
-  files.powerLoss(new Prng(4));
+  files.powerLoss(seeded(4));
   assert.deepEqual(listReplicas(files, "/data"), []);
 });
 

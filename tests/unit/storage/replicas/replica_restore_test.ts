@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { FilesError } from "../../../../src/base/files.ts";
 import { formatPartition } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { restoreReplicas } from "../../../../storage/replicas/replica_restore.ts";
 import { appliedOp, sessionsOp } from "../../../../storage/rows/apply.ts";
 import { keepAsideLogs } from "../../../../storage/replicas/aside_log.ts";
@@ -21,6 +20,7 @@ import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
 import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const [A, B] = ["a", "b"].map((tag) => ({ tag, path: `/${tag}` })) as [DataDir, DataDir];
 type DataDir = { readonly tag: string; readonly path: string };
@@ -214,7 +214,7 @@ Deno.test("restoreReplicas() can be repeated, whenever the machine stopped", asy
   let done = 0;
   for (let seed = 0; seed < 80; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     await live(files, [A]);
     await makeReplica(files, { logged: 5 });
     await ReplicaDir.open(files, "/a", PARTITION).moveAside("err", 100);

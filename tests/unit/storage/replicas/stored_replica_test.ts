@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { oldestPosition, readChanges } from "../../../../roles/replica/copies/changes.ts";
 import { FilesError, isNoSpace } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import { encodeMutation, type Mutation } from "../../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import { SessionWindow } from "../../../../src/replication/window/session_window.ts";
@@ -23,6 +22,7 @@ import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
+import { seeded } from "../../../support/seed.ts";
 
 function emptyDisk(): MemoryFiles {
   const files = new MemoryFiles();
@@ -112,7 +112,7 @@ Deno.test("StoredReplica knows who needs its log after an image, whenever the ma
   const holds = [{ name: "dup/1", from: 5, bytesMax: 1e9 }];
   // The checkpoint that was to write them was of the former generation.
   await staged.commit(1, 20, holds);
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.deepEqual(ReplicaDir.open(files, "/data", partitionId(1, 0)).manifest.holds, holds);
 });
 
@@ -322,7 +322,7 @@ Deno.test("StoredReplica closes its engine on a full disk, and its log when ther
   files.bytesFree = Infinity;
   await store.close();
   for (const path of ["/", "/data"]) await files.syncDir(path);
-  files.powerLoss(new Prng("full"));
+  files.powerLoss(seeded("full"));
   const again = await stores.reopen(partition);
   assert.equal(again?.recovered.ballot, 7);
   await again?.store.close();

@@ -41,8 +41,6 @@ Deno.test("equal puts have equal fingerprints, and other ones differ", () => {
     fc.property(rows, rows, (a, b) => {
       const [first, second] = [a, b].map((rows) => fingerprintOf({ kind: "put", rows }));
       assert.equal(first === second, textOf(a) === textOf(b));
-      // 32 bits can be equal by chance: always the same samples.
     }),
-    { seed: 1 },
   );
 });

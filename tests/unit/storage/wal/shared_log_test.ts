@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { crc32 } from "../../../../src/base/crc.ts";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
 import type { LogDamage, LogRecord, SharedLog } from "../../../../storage/wal/log.ts";
 import { LogFormatError, type SegmentHead } from "../../../../storage/wal/log_format.ts";
 import { openSharedLog } from "../../../../storage/wal/shared_log.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { copyRecord, mutationRecord, restoreTree, tree } from "./log_fixture.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const DIR = "/log/shared.0";
 
@@ -164,7 +164,7 @@ Deno.test("SharedLog rolls, carries its table forward and collects oldest first"
   assert.equal(files.list(DIR).length, 1);
   assert.equal(again.hasOld, false);
   await again.close();
-  files.powerLoss(new Prng(1));
+  files.powerLoss(seeded(1));
   assert.deepEqual(sequences((await open(files)).records), [31]);
 });
 
@@ -220,7 +220,7 @@ for (const operation of ["write", "sync", "syncDir", "open"] as const) {
 Deno.test("SharedLog recovers everything it reported durable after a power loss", async () => {
   let torn = 0;
   for (let seed = 0; seed < 150; seed++) {
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const files = new MemoryFiles();
     let expected: LogRecord[] = [];
     let next = 1;

@@ -14,11 +14,12 @@ import { RequestMetrics } from "../../../../../roles/server/request_metrics.ts";
 import { Availability } from "../../../../../roles/meta/watch/prober.ts";
 import { HotspotWatch } from "../../../../../roles/meta/watch/hotspots.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
-import { Prng } from "../../../../../src/base/prng.ts";
+import type { Prng } from "../../../../../src/base/prng.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
 import type { RpcServer } from "../../../../../src/rpc/contract.ts";
 import { Get } from "../../../../../src/schema/messages/client_rpc.ts";
 import { ReplicaLoad } from "../../../../../src/schema/messages/load_rpc.ts";
+import { seeded } from "../../../../support/seed.ts";
 
 function answer(at: number, gets: number, puts: number, incarnation = 1): LoadAnswer {
   const load = {
@@ -172,7 +173,7 @@ function rates(prng: Prng, hot: number) {
 
 Deno.test("a partition is hot after it stood out several times, and only while it does", () => {
   for (let seed = 1; seed < 20; seed++) {
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const watch = new HotspotWatch(1, "read", SETTINGS);
     for (let i = 0; i < 20; i++) assert.deepEqual(watch.look(rates(prng, 1000)), [], `${seed}`);
     assert.deepEqual(watch.look(rates(prng, 5000)), []);

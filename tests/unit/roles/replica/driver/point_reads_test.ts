@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers";
 import { POINTS_AT_ONCE, readPoints } from "../../../../../roles/replica/driver/point_reads.ts";
 import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
-import { Prng } from "../../../../../src/base/prng.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
+import { seeded } from "../../../../support/seed.ts";
 
 const COUNT = 4 * POINTS_AT_ONCE;
 const keyOf = (i: number) => utf8(`key ${i}`);
@@ -40,7 +40,7 @@ function read(engine: Engine, options: { count?: number; rowsMax?: number; bytes
 }
 
 Deno.test("readPoints finds the same in one piece and in slices", async () => {
-  const random = new Prng("points");
+  const random = seeded("points");
   for (let round = 0; round < 20; round++) {
     const engine = new MemoryEngine();
     const expected: string[] = [];

@@ -11,7 +11,7 @@ import { HotKeys } from "../../../../../roles/replica/requests/hot_keys.ts";
 import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
-import { Prng } from "../../../../../src/base/prng.ts";
+import type { Prng } from "../../../../../src/base/prng.ts";
 import {
   BatchGet,
   Get,
@@ -19,6 +19,7 @@ import {
   MultiPut,
 } from "../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
+import { seeded } from "../../../../support/seed.ts";
 
 /** Lets a step see `rows` keys, `hotShare` of them the hot one. */
 function feed(search: HotKeySearch, prng: Prng, rows: number, hotShare: number): void {
@@ -30,7 +31,7 @@ function feed(search: HotKeySearch, prng: Prng, rows: number, hotShare: number):
 
 Deno.test("a search finds the key that is asked for most, and its share", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const search = new HotKeySearch(0);
     feed(search, prng, 20_000, 0.3);
     search.advance(ANALYSIS_MS - 1);
@@ -47,7 +48,7 @@ Deno.test("a search finds the key that is asked for most, and its share", () => 
 
 Deno.test("a search finds nothing among equals, and ends", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     const search = new HotKeySearch(0);
     for (let now = ANALYSIS_MS; now <= SEARCH_MS_MAX; now += ANALYSIS_MS) {
       feed(search, prng, 5000, 0);

@@ -1,14 +1,14 @@
 // The benchmark's own arithmetic: distributions, mixes, counting.
 
 import assert from "node:assert/strict";
-import { Prng } from "../../../../../src/base/prng.ts";
 import { makeDistribution } from "../../../../../roles/tools/bench/distribution.ts";
 import { Values } from "../../../../../roles/tools/bench/row_layout.ts";
 import { load, Runner, type RunResult } from "../../../../../roles/tools/bench/runner.ts";
 import { type Target, WORKLOADS } from "../../../../../roles/tools/bench/workload.ts";
+import { seeded } from "../../../../support/seed.ts";
 
 function counts(name: "uniform" | "zipfian" | "latest", records: number, draws: number): number[] {
-  const draw = makeDistribution(name, () => records, new Prng("test"));
+  const draw = makeDistribution(name, () => records, seeded("test"));
   const seen = new Array<number>(records).fill(0);
   for (let i = 0; i < draws; i++) {
     const record = draw();

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../../../src/base/bytes.ts";
 import { Err, errorTable, type StoreError } from "../../../../../../src/base/errors.ts";
-import { Prng } from "../../../../../../src/base/prng.ts";
+import type { Prng } from "../../../../../../src/base/prng.ts";
 import { TcpRpcServer } from "../../../../../../src/rpc/rpc_server.ts";
 import type { Field } from "../../../../../../src/schema/codec/field.ts";
 import { dupEnv, type DupRecord, ROLE_ENV } from "../../../../../../src/schema/dup_records.ts";
@@ -14,6 +14,7 @@ import type { Rpc } from "../../../../../../src/schema/messages/rpc.ts";
 import { tableInfo } from "../../../../../support/table_info.ts";
 import { type Cluster, withCluster } from "../../group_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
+import { seeded } from "../../../../../support/seed.ts";
 
 const MASTERS = { term: 1, masters: [1] };
 const DUP: DupRecord = {
@@ -84,7 +85,7 @@ class Strange {
   readonly #chance: Prng;
 
   constructor(readonly east: Cluster, seed: string) {
-    this.#chance = new Prng(seed);
+    this.#chance = seeded(seed);
     this.#answer(QueryConfig, () => {
       const { config } = east.meta;
       const partitions = [{ ...config, primary: this.address }];

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { FilterIndex } from "../../../../../../roles/replica/services/feeds/tail.ts";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
-import { Prng } from "../../../../../../src/base/prng.ts";
 import { encodeIngest } from "../../../../../../src/schema/ingest_body.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import type { FeedFilter } from "../../../../../../src/schema/messages/changes_rpc.ts";
@@ -14,6 +13,7 @@ import {
   passes,
 } from "../../../../../../roles/replica/services/feeds/feed_mutation.ts";
 import { search } from "../../../../../../roles/replica/services/feeds/found.ts";
+import { seeded } from "../../../../../support/seed.ts";
 
 function put(hashKey: string, sortKey: string, value?: string): BodyOp {
   return { key: encodeKey(utf8(hashKey), utf8(sortKey)), value: value && utf8(value) } as BodyOp;
@@ -57,7 +57,7 @@ Deno.test("search() goes on within a mutation, and stops behind the one that fil
 });
 
 Deno.test("FilterIndex finds who wants a hash key, as if everybody was asked", () => {
-  const chance = new Prng("filters");
+  const chance = seeded("filters");
   const text = () =>
     utf8(Array.from({ length: chance.below(4) }, () => chance.pick(["a", "b"])).join(""));
   const index = new FilterIndex<FeedFilter>((filter) => filter);
