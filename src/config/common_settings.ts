@@ -186,7 +186,7 @@ export const RPC = group("Network", EVERY, {
     default: "10s",
     min: "10ms",
     max: "10m",
-    doc: "Timeout for receiving the rest of a partly received message",
+    doc: "Timeout for receiving the rest of a partly received message, or its next 1 MiB",
   }),
   keepAliveMs: duration({
     default: "10s",

@@ -79,9 +79,13 @@ export class ClientPeer implements ConnectionUser {
   constructor(address: string, dialAddress: string, context: RpcContext, events: PeerEvents) {
     this.#address = address;
     this.#dialAddress = dialAddress;
-    this.#context = context;
+    // A server may not know the name by which it was dialed.
+    this.#context = {
+      ...context,
+      onTransfer: (_peer, bytes) => context.onTransfer?.(address, bytes),
+    };
     this.#events = events;
-    this.#opinion = new AnswerProbe(dialAddress, context, {
+    this.#opinion = new AnswerProbe(dialAddress, this.#context, {
       onWire: (closed) => events.onWire(closed),
       isRight: (connection) => this.#replaceSilent(connection),
     });

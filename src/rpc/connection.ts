@@ -5,6 +5,7 @@
 
 import { Err, errorName } from "../base/errors.ts";
 import { EMPTY, fromUtf8, utf8 } from "../base/bytes.ts";
+import { Rank } from "../schema/access.ts";
 import { RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
 import { FrameKind, FrameParser, FrameWriter, HEADER_BYTES } from "./frame.ts";
 import { FrameStream, type StreamOwner } from "./frame_stream.ts";
@@ -30,6 +31,9 @@ const STALL_MS = 200;
 const PROBE_PART = 1 / 4;
 /** More than this may take long, and a probe waits behind it. */
 const SUSPECT_BYTES_MAX = 64 * 1024;
+
+/** The interval between receipts, which tell the sender of a long transfer that its bytes are arriving. */
+const RECEIPT_MS = 200;
 
 /** What a connection's owner does with it. */
 export interface ConnectionOwner {
@@ -82,6 +86,8 @@ export class Connection implements StreamOwner {
   // What was sent since then.
   #owedBytes = 0;
   #tickedAt: number;
+  // When the next receipt is due; Infinity if the last read ended with a complete frame.
+  #receiptAt = Infinity;
   #clockAskers: ((clock: number) => void)[] = [];
 
   /** @param handshakeBy Monotonic ms by which the handshake must be done. */
@@ -209,6 +215,33 @@ export class Connection implements StreamOwner {
 
   onBatchEnd(): void {
     this.#owner.onBatchEnd();
+    this.#sendReceipt();
+  }
+
+  /** The sender's probes wait behind its transfer, so it would otherwise hear nothing and give up. */
+  #sendReceipt(): void {
+    const { partialFrameBytes, now } = this.stream;
+    if (partialFrameBytes === 0 || !this.isOpen) return void (this.#receiptAt = Infinity);
+    this.#receiptAt = Math.min(this.#receiptAt, now + RECEIPT_MS);
+    if (now < this.#receiptAt) return;
+    this.#receiptAt = now + RECEIPT_MS;
+    this.#pong(partialFrameBytes);
+    this.#context.onTransfer?.(this.peer, partialFrameBytes);
+  }
+
+  #onReceipt(frameBytes: number): void {
+    // A client's word is not enough for a server to keep its unread responses in memory.
+    if (this.#isDialer || this.admitted?.principal.rank === Rank.SERVER) {
+      this.stream.peerIsReading();
+    }
+    this.#context.onTransfer?.(this.peer, frameBytes);
+  }
+
+  #pong(id: number): void {
+    // A dialer never stops reading, so a flood of pings must not fill its output.
+    if (this.stream.congested) return;
+    const clock = Math.floor(this.#context.timers.now()) >>> 0;
+    this.send(FrameKind.PONG, 0, id, clock, EMPTY);
   }
 
   onFault(reason: string): void {
@@ -235,13 +268,10 @@ export class Connection implements StreamOwner {
         if (!this.#isDialer) return this.#fault("Unexpected response from the client side");
         return this.#owner.onFrame(frame);
       case FrameKind.PING:
-        // A dialer never stops reading, so a flood of pings must not fill its output.
-        if (!this.stream.congested) {
-          const clock = Math.floor(this.#context.timers.now()) >>> 0;
-          this.send(FrameKind.PONG, 0, frame.id, clock, EMPTY);
-        }
-        return;
+        return this.#pong(frame.id);
       case FrameKind.PONG:
+        // Pings of this end have the ID 0.
+        if (frame.id !== 0) return this.#onReceipt(frame.id);
         for (const answer of this.#clockAskers.splice(0)) answer(frame.word);
         return;
       case FrameKind.BYE:

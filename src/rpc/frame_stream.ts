@@ -25,6 +25,9 @@ const BACKLOG_BYTES = 64 * 1024;
 /** While they overrun it, such a connection is closed if its peer has read nothing for so long. */
 const STALLED_MS = 2000;
 
+/** The frame timeout starts again after this many bytes, so it sets a minimum rate and not a maximum size. */
+const PROGRESS_BYTES = 1024 * 1024;
+
 /** Finds frames in what comes. */
 type Parser =
   & Pick<Cutter, "push" | "next" | "partial" | "fault">
@@ -75,6 +78,8 @@ export class FrameStream implements WireEvents, Sender {
   #isHeld = false;
   // When the partial frame at the end of the input began; -1 = there is none.
   #partialSince = -1;
+  // Bytes received since then.
+  #partialBytes = 0;
   // Bytes the socket has not taken, and when it last took some.
   #writingBytes = 0;
   #progressAt: number;
@@ -173,6 +178,11 @@ export class FrameStream implements WireEvents, Sender {
     if (isTimed) this.writeMs += WRITE_MS_PART * (timers.now() - startedAt - this.writeMs);
   }
 
+  /** The peer reports that it is reading. A large socket write shows no progress of its own until it is complete. */
+  peerIsReading(): void {
+    this.#progressAt = this.now;
+  }
+
   /** What has taken too long; `undefined` if nothing has. */
   lateness(now: number): string | undefined {
     const { frameTimeoutMs, keepAliveMs } = this.#context.settings;
@@ -208,6 +218,7 @@ export class FrameStream implements WireEvents, Sender {
     if (this.isClosed) return;
     this.readAt = this.now = this.#context.timers.now();
     threadMemory.transferred(chunk.length);
+    this.#partialBytes += chunk.length;
     this.#owner.onRead();
     this.#parser.push(chunk);
     this.#deliver();
@@ -248,7 +259,8 @@ export class FrameStream implements WireEvents, Sender {
     this.#delivering = false;
     this.flush();
     if (parsed === "broken") return this.#owner.onFault(parser.fault);
-    if (frames > 0 || this.#partialSince === -1) {
+    if (frames > 0 || this.#partialSince === -1 || this.#partialBytes >= PROGRESS_BYTES) {
+      this.#partialBytes = 0;
       const isReading = !this.isPaused && !this.#isHeld;
       this.#partialSince = parser.partial && isReading ? this.now : -1;
     }

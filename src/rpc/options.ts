@@ -97,6 +97,8 @@ export interface RpcOptions {
   readonly accept?: AcceptSecurity;
   /** Servers only. Default: none. */
   readonly audit?: CallAudit;
+  /** Called a few times per second while a long transfer to or from a peer makes progress, with the size of its current frame. */
+  readonly onTransfer?: (peer: string, frameBytes: number) => void;
 }
 
 /** {@link RpcOptions} with everything filled in. */
@@ -110,6 +112,7 @@ export interface RpcContext {
   readonly dial: DialSecurity | undefined;
   readonly accept: AcceptSecurity | undefined;
   readonly audit: CallAudit | undefined;
+  readonly onTransfer?: RpcOptions["onTransfer"] | undefined;
 }
 
 /**
@@ -130,6 +133,7 @@ export function rpcContext(options: RpcOptions): RpcContext {
     dial: options.dial,
     accept: options.accept,
     audit: options.audit,
+    onTransfer: options.onTransfer,
   };
 }
 
