@@ -178,6 +178,13 @@ export const REPLICATION = group("Replication", ["replica"], {
     reload: true,
     doc: "Time after which a learner that has not acknowledged a mutation is removed",
   }),
+  excludedLagMaxMs: duration({
+    default: "2s",
+    min: "0s",
+    max: "1m",
+    doc: "Time in which an excluded server should be able to catch up; writes are throttled " +
+      "if it falls further behind. 0 never throttles them",
+  }),
   prepareResendMs: duration({
     default: "500ms",
     min: "5ms",

@@ -4,7 +4,7 @@
 import { OWN_VERSION } from "../schema/cluster_version.ts";
 import type { NodeId } from "../base/ids.ts";
 import { archivedIn } from "../schema/log_hold.ts";
-import { head, type Receiver, type ReplicaState, send } from "./state.ts";
+import { head, joiningLearners, type Receiver, type ReplicaState, send } from "./state.ts";
 
 /** Tells one member or learner, or all of them, what it is and what is committed (§7). */
 export function groupCheck(s: ReplicaState, only?: NodeId): void {
@@ -105,7 +105,7 @@ export function silentMembers(s: ReplicaState, removed: NodeId): NodeId[] {
   const isAlone = rest.length > 0 && rest.every(isSilent);
   const isLost = (member: Receiver) => isAlone && waiting(s, member) || isSilent(member);
   // One that was taken out for another reason, and shall learn again, may be out of reach as well.
-  const learners = [...s.learners.values()].filter(({ heardAt }) => s.now - heardAt > silentMs);
+  const learners = joiningLearners(s).filter(({ heardAt }) => s.now - heardAt > silentMs);
   return [...members.filter(isLost), ...learners].map(({ node }) => node);
 }
 

@@ -8,7 +8,7 @@ import type { Mutation } from "../schema/mutation.ts";
 import { memberVersion } from "../schema/cluster_version.ts";
 import { answerCheck, groupCheck } from "./group_check.ts";
 import { prepareIngest } from "./primary.ts";
-import { minMembers, type ReplicaState } from "./state.ts";
+import { joiningLearners, minMembers, type ReplicaState } from "./state.ts";
 
 /** Meta asks for a load again before this is over, ms. */
 const DRAIN_MS = 1000;
@@ -49,7 +49,7 @@ export function onIngest(s: ReplicaState, ingest: Ingest): void {
 function isCalm(s: ReplicaState): boolean {
   const { split, handOverSince, fullMembers, secondaries } = s.primary!;
   const isBusy = split !== undefined || s.hold !== undefined || handOverSince !== undefined ||
-    s.learners.size > 0;
+    joiningLearners(s).length > 0;
   const isIll = s.damage !== undefined || s.readOnly || s.diskFull || fullMembers.size > 0;
   return !isBusy && !isIll && !s.closing && secondaries.size + 1 >= minMembers(s);
 }

@@ -152,6 +152,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
     readonly config: PartitionConfig;
     /** With SPLIT: the own count that the partition shall have. */
     readonly count?: number;
+    /** With DOWNGRADE_TO_INACTIVE of a non-member: it should be a trailing learner (§11.10). */
+    readonly trails?: boolean | undefined;
   }
   /** Contact with meta (the lease) is lost or regained. */
   | { readonly kind: "metaContact"; readonly connected: boolean }
@@ -161,6 +163,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
   | { readonly kind: "peerDown"; readonly node: NodeId }
   /** The connection to a peer broke and is back: messages in flight may be lost. */
   | { readonly kind: "peerReconnected"; readonly node: NodeId }
+  /** A long transfer to or from a peer is making progress, and other messages are waiting behind it. */
+  | { readonly kind: "peerTransfer"; readonly node: NodeId }
   /** Answer to the cutChild effect of the same name; `problem` "" = the child holds what it shall hold, durably. */
   | { readonly kind: "childCut"; readonly cut: number; readonly problem: string }
   /** Form no mutation until `release`, or for so long (hold.ts). Answered by `held` with the same token. */
@@ -424,6 +428,8 @@ export interface ReplicaSettings {
   /** A member that has not acknowledged for so long is removed. */
   readonly prepareTimeoutMs: number;
   readonly learnerPrepareTimeoutMs: number;
+  /** The time in which a trailing learner should be able to catch up. @default 0: writes never wait for it */
+  readonly excludedLagMaxMs?: number;
   /** A receiver that is silent for so long is asked what it lacks. */
   readonly prepareResendMs: number;
   readonly groupCheckIntervalMs: number;

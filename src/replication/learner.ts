@@ -2,6 +2,7 @@
 // cached mutations and then prepares, and says when it holds everything. Rules: docs/internals/replication.md, "Learning" (§11).
 
 import { Err } from "../base/errors.ts";
+import type { NodeId } from "../base/ids.ts";
 import { holdsMark } from "../schema/log_hold.ts";
 import { decodeMutation, type Mutation } from "../schema/mutation.ts";
 import type { GroupCheckMessage, LearnReplyMessage } from "../schema/messages/replica_rpc.ts";
@@ -9,10 +10,20 @@ import { condemn, failWaiting, followCommit } from "./execution.ts";
 import type { ReplicaEvent } from "./io.ts";
 import { adoptBallot, becomeInactive } from "./standing.ts";
 import { encodedOf, PrepareList } from "./window/prepare_list.ts";
-import { append, head, type LearnerState, note, type ReplicaState, send } from "./state.ts";
+import {
+  append,
+  head,
+  type LearnerState,
+  note,
+  type ReplicaState,
+  send,
+  TRANSFER_TIMEOUTS,
+} from "./state.ts";
 
 /** A primary not heard of for so many group check intervals does not teach any more. */
 const SILENT_GROUP_CHECKS = 8;
+/** A trailing learner never stops asking, so only the first rounds are logged. */
+const LOGGED_ROUNDS = 16;
 
 /**
  * A group check (or ADD_LEARNER, which is the same message) for a learner.
@@ -75,6 +86,7 @@ function startLearning(s: ReplicaState, message: GroupCheckMessage): void {
     prepareStart: 0,
     avoidsLog: false,
     retryAt: s.now,
+    askedAt: -Infinity,
     rounds: 0,
     isCompared: false,
     heardAt: s.now,
@@ -110,6 +122,7 @@ function ask(s: ReplicaState, learner: LearnerState): void {
   // The answer is compared with `applied`: wait until committed mutations are in the engine and in the log.
   if (s.applying !== 0 || s.applied < s.list.maxPrepared) return;
   learner.retryAt = s.now + s.settings.learnRetryMs;
+  learner.askedAt = s.now;
   send(s, learner.primary, {
     kind: "learn",
     body: {
@@ -120,6 +133,16 @@ function ask(s: ReplicaState, learner: LearnerState): void {
       appliedUs: isDoubtful(s, learner) ? s.appliedUs : 0,
     },
   });
+}
+
+/** The response may be in a long transfer from the primary, and asking again would add a copy of it. */
+export function deferRetry(s: ReplicaState, node: NodeId): void {
+  const { learner } = s;
+  if (learner?.primary !== node || learner.phase !== "asking") return;
+  const { learnRetryMs } = s.settings;
+  if (s.now - learner.askedAt < TRANSFER_TIMEOUTS * learnRetryMs) {
+    learner.retryAt = s.now + learnRetryMs;
+  }
 }
 
 /**
@@ -136,6 +159,7 @@ export function onLearnReply(s: ReplicaState, message: LearnReplyMessage): void 
   if (s.status !== "learner" || learner === undefined) return;
   if (message.signature !== learner.signature || message.ballot < s.ballot) return;
   if (learner.phase !== "asking" || s.applying !== 0 || s.applied < s.list.maxPrepared) return;
+  learner.askedAt = -Infinity;
   if (message.error === Err.INACTIVE_STATE || message.error === Err.INCONSISTENT_STATE) return;
   if (message.error !== Err.OK) return becomeInactive(s, `learning refused: ${message.error}`);
   if (message.fromScratch && s.applied > 0) return leaveAhead(s, learner);
@@ -143,7 +167,9 @@ export function onLearnReply(s: ReplicaState, message: LearnReplyMessage): void 
   s.reconcileEnd = message.reconcileEnd;
   learner.rounds++;
   const source = message.source === "log" && learner.avoidsLog ? "image" : message.source;
-  note(s, "learn", { source, from: s.applied, round: learner.rounds });
+  if (learner.rounds <= LOGGED_ROUNDS || source === "image") {
+    note(s, "learn", { source, from: s.applied, round: learner.rounds });
+  }
   if (source === "cache") return takeCache(s, learner, message);
   learner.phase = "fetching";
   const { primary: from, signature } = learner;

@@ -16,7 +16,7 @@ import { askToRejoin } from "./rejoin.ts";
 import { head, isFollower, note, type ReplicaState, send } from "./state.ts";
 import { learnCount, onSplitProposal } from "./split.ts";
 import { leadWhole } from "./tail_check.ts";
-import { addLearner } from "./teacher.ts";
+import { addLearner, addTrailingLearner } from "./teacher.ts";
 import {
   adoptBallot,
   becomeInactive,
@@ -151,7 +151,7 @@ function enterSecondary(s: ReplicaState): void {
 /** An operator's or meta's wish; the ballot decides whether it is still meant. */
 export function onProposal(
   s: ReplicaState,
-  { change, node, config, count = 0 }: Extract<ReplicaEvent, { kind: "proposal" }>,
+  { change, node, config, count = 0, trails }: Extract<ReplicaEvent, { kind: "proposal" }>,
 ): void {
   if (s.status === "error" || s.closing || config.ballot < s.ballot) return;
   if (config.ballot > s.ballot) onConfig(s, config);
@@ -202,6 +202,7 @@ export function onProposal(
       return continueHandOver(s);
     case "DOWNGRADE_TO_INACTIVE":
     case "REMOVE":
+      if (trails === true) return addTrailingLearner(s, node);
       if (s.status === "primary" && s.learners.has(node)) {
         return receiverFailed(s, s.learners.get(node)!, "dismissed by the meta server");
       }

@@ -31,6 +31,7 @@ import {
   type Receiver,
   type ReplicaState,
   send,
+  TRANSFER_TIMEOUTS,
   vouched,
 } from "./state.ts";
 import { groupCheck, waiting } from "./group_check.ts";
@@ -140,6 +141,7 @@ export function newReceiver(s: ReplicaState, node: NodeId, from: Decree): Receiv
     sentAt: s.now,
     since: s.now,
     advancedAt: s.now,
+    transferAt: -Infinity,
     heardAt: s.now,
     holdsSaved: 0,
   };
@@ -234,7 +236,8 @@ export function formMutations(s: ReplicaState): void {
 }
 
 /** What is on its way is bounded, so that a slow disk makes clients wait and not members miss their timeouts. */
-function hasRoom({ list, settings, primary, now }: ReplicaState): boolean {
+function hasRoom({ list, settings, primary, learners, now }: ReplicaState): boolean {
+  for (const { trail } of learners.values()) if (trail?.limit.isExceeded(now)) return false;
   if (list.inflight === 0) return true;
   return list.inflight < settings.inflightMutationsMax &&
     list.entryBytes < Math.min(settings.inflightBytesMax, primary!.window.bytes(now));
@@ -462,6 +465,9 @@ export function tryCommit(s: ReplicaState): void {
     if (!entry.logged) break;
     s.list.commitNext();
     s.primary!.window.completed(entry.encoded.length, s.now);
+    for (const { trail } of s.learners.values()) {
+      trail?.limit.committed(s.list.committed, entry.encoded.length);
+    }
   }
   s.commitTarget = s.list.committed;
   startApply(s);
@@ -472,14 +478,14 @@ export function tickPrepares(s: ReplicaState): void {
   const { prepareTimeoutMs, learnerPrepareTimeoutMs, prepareResendMs } = s.settings;
   for (const receiver of s.primary!.secondaries.values()) {
     if (!waiting(s, receiver)) continue;
-    if (waitedMs(s, receiver) > prepareTimeoutMs && reachesMeta(s)) {
+    if (hasTimedOut(s, receiver, prepareTimeoutMs) && reachesMeta(s)) {
       return receiverFailed(s, receiver, "prepare timeout");
     }
     if (s.now - receiver.sentAt >= prepareResendMs) askForMissing(s, receiver);
   }
   for (const learner of [...s.learners.values()]) {
     if (learner.prepareStart === 0 || !waiting(s, learner)) continue;
-    if (waitedMs(s, learner) > learnerPrepareTimeoutMs) {
+    if (hasTimedOut(s, learner, learnerPrepareTimeoutMs)) {
       receiverFailed(s, learner, "prepare timeout");
     } else if (s.now - learner.sentAt >= prepareResendMs) askForMissing(s, learner);
   }
@@ -493,6 +499,17 @@ export function tickPrepares(s: ReplicaState): void {
 function askForMissing(s: ReplicaState, receiver: Receiver): void {
   receiver.sentAt = s.now;
   groupCheck(s, receiver.node);
+}
+
+/** Prepares or acknowledgements may be part of a long transfer, or waiting behind one (§5.8). */
+export function onPeerTransfer(s: ReplicaState, node: NodeId): void {
+  const receiver = s.primary?.secondaries.get(node) ?? s.learners.get(node);
+  if (receiver !== undefined) receiver.transferAt = s.now;
+}
+
+function hasTimedOut(s: ReplicaState, receiver: Receiver, timeoutMs: number): boolean {
+  const isTransferring = s.now - receiver.transferAt <= timeoutMs;
+  return waitedMs(s, receiver) > timeoutMs * (isTransferring ? TRANSFER_TIMEOUTS : 1);
 }
 
 function waitedMs(s: ReplicaState, receiver: Receiver): number {

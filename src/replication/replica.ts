@@ -47,6 +47,7 @@ import { continueHold, onCut } from "./hold.ts";
 import { isTakingIn, onIngest, onPartReady } from "./ingest.ts";
 import { areHoldsKept, onHoldLog } from "./log_holds/kept_holds.ts";
 import {
+  deferRetry,
   onFetchFailed,
   onImageInstalled,
   onLearnReply,
@@ -67,6 +68,7 @@ import { encodedOf, PrepareList } from "./window/prepare_list.ts";
 import {
   formMutations,
   onPeerDown,
+  onPeerTransfer,
   onPrepareAck,
   onWrite,
   resend,
@@ -183,7 +185,8 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   }
   /** Other members, as far as is known here; the primary comes last. */
   get hasLearners(): boolean {
-    return this.#s.status === "primary" && this.#s.learners.size > 0;
+    return this.#s.status === "primary" &&
+      this.#s.learners.values().some(({ trail }) => trail?.needsImage !== false);
   }
   get others(): readonly NodeId[] {
     const { status, config: { primary, secondaries }, primaryNode, self } = this.#s;
@@ -370,9 +373,9 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
     case "outage":
       return onOutage(s, event.active);
     case "peerDown":
-      return onPeerDown(s, event.node);
     case "peerReconnected":
-      return onPeerReconnected(s, event.node);
+    case "peerTransfer":
+      return onConnection(s, event.kind, event.node);
     case "holdLog":
       return onHoldLog(s, event.name, event.hold);
     case "hold":
@@ -456,6 +459,17 @@ function onAppended(s: ReplicaState, token: number, diskUs: number): void {
   flushAck(s);
   if (!followCommit(s)) return condemn(s, `Committed mutation ${s.list.committed + 1} is missing`);
   tickLearner(s);
+}
+
+function onConnection(
+  s: ReplicaState,
+  kind: "peerDown" | "peerReconnected" | "peerTransfer",
+  node: NodeId,
+): void {
+  if (kind === "peerDown") return onPeerDown(s, node);
+  if (kind === "peerReconnected") return onPeerReconnected(s, node);
+  onPeerTransfer(s, node);
+  deferRetry(s, node);
 }
 
 function onPeerReconnected(s: ReplicaState, node: NodeId): void {

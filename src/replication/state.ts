@@ -8,7 +8,7 @@ import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
 import { minMembers as minMembersOf } from "../schema/partition_config.ts";
 import type { ConfigChange, PartitionConfig, ReplicaStatus } from "../schema/types.ts";
 import type { LogHold } from "../schema/log_hold.ts";
-import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
+import type { LearnMessage, PeerMessage } from "../schema/messages/replica_rpc.ts";
 import type {
   AppendRecord,
   LeaseTerms,
@@ -23,10 +23,14 @@ import type {
 import type { ResultRetention } from "./writes/result_retention.ts";
 import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
 import type { WriteWindow } from "../base/write_window.ts";
+import type { LagLimit } from "./window/lag_limit.ts";
 import type { SessionWindow } from "./window/session_window.ts";
 
 /** "No reconcile end known": a ballot record with it truncates nothing. */
 export const NO_RECONCILE_END = Number.MAX_SAFE_INTEGER;
+
+/** Transfers extend a timeout to at most this multiple, because they may all belong to other partitions (§5.8). */
+export const TRANSFER_TIMEOUTS = 20;
 
 /** What the primary knows of one receiver of its prepares. */
 export interface Receiver {
@@ -41,6 +45,8 @@ export interface Receiver {
   readonly since: number;
   /** When `acked` last grew, monotonic ms. A member that makes progress is slow, not failed. */
   advancedAt: number;
+  /** When a long transfer to or from its server last made progress, monotonic ms. */
+  transferAt: number;
   /** Last sign of life, monotonic ms. */
   heardAt: number;
   /** Checksum of the holds in its manifest, as it said last; 0 = it has not said (kept_holds.ts). */
@@ -56,6 +62,22 @@ export interface Learner extends Receiver {
   rounds: number;
   /** The learner says it holds everything. */
   completed: boolean;
+  /** Set while it only fetches committed mutations. Its `prepareStart` is then 0, so it is never promoted (§11.10). */
+  trail: Trail | undefined;
+}
+
+/** What a primary keeps for a trailing learner. */
+interface Trail {
+  readonly limit: LagLimit;
+  /** Its request, while there is nothing new to respond with. */
+  request: LearnMessage | undefined;
+  /** It was last told to fetch an image, and will need the log from that image on. */
+  needsImage: boolean;
+}
+
+/** The learners that are on their way to becoming members. */
+export function joiningLearners({ learners }: ReplicaState): Learner[] {
+  return [...learners.values()].filter(({ trail }) => trail === undefined);
 }
 
 /** So many rounds are enough for any learner that is faster than the writes. */
@@ -188,6 +210,8 @@ export interface LearnerState {
   avoidsLog: boolean;
   /** When to ask again, monotonic ms. */
   retryAt: number;
+  /** When it sent the request that has no response yet, monotonic ms; -Infinity if there is none. */
+  askedAt: number;
   rounds: number;
   /** What it had applied before is the primary's history too. */
   isCompared: boolean;

@@ -18,8 +18,25 @@ import { hearPart, isTakingIn } from "./ingest.ts";
 import { hasSavedHolds, onMemberHolds, saveHolds } from "./log_holds/kept_holds.ts";
 import { reconfigure } from "./standing.ts";
 import { onCutReply } from "./split.ts";
-import { newReceiver, receiverFailed, removeRefused, resend, tryCommit } from "./primary.ts";
-import { head, isLagging, type Learner, note, type ReplicaState, send } from "./state.ts";
+import {
+  formMutations,
+  newReceiver,
+  receiverFailed,
+  removeRefused,
+  resend,
+  tryCommit,
+} from "./primary.ts";
+import {
+  head,
+  isLagging,
+  joiningLearners,
+  type Learner,
+  minMembers,
+  note,
+  type ReplicaState,
+  send,
+} from "./state.ts";
+import { LagLimit } from "./window/lag_limit.ts";
 
 /** Learners of one ballot get signatures above ballot * this; bounds: fewer learners than this per reign. */
 const SIGNATURES_PER_BALLOT = 1 << 20;
@@ -37,22 +54,47 @@ const REPLY_BYTES_MAX = 4 * 1024 * 1024;
 export function addLearner(s: ReplicaState, node: NodeId, forBalance: boolean): void {
   if (s.status !== "primary" || node === s.self || s.primary!.secondaries.has(node)) return;
   const known = s.learners.get(node);
-  if (known === undefined) {
-    const others = s.primary!.secondaries.size + s.learners.size;
+  if (known === undefined || known.trail !== undefined) {
+    const others = s.primary!.secondaries.size + joiningLearners(s).length;
     const room = s.config.maxReplicaCount - 1 + (forBalance ? 1 : 0);
     if (others >= room) return;
-    s.signatureCounter = Math.max(s.signatureCounter, s.ballot * SIGNATURES_PER_BALLOT) + 1;
-    const learner: Learner = {
-      ...newReceiver(s, node, s.list.committed),
-      signature: s.signatureCounter,
-      prepareStart: 0,
-      rounds: 0,
-      completed: false,
-    };
-    s.learners.set(node, learner);
-    note(s, "learn", { learner: node, signature: learner.signature });
   }
+  const learner = known ?? newLearner(s, node);
+  const request = learner.trail?.request;
+  learner.trail = undefined;
   groupCheck(s, node);
+  if (request !== undefined) onLearn(s, request);
+}
+
+/** Meta wants an excluded server to stay close behind without delaying commits (§11.10). */
+export function addTrailingLearner(s: ReplicaState, node: NodeId): void {
+  if (s.status !== "primary" || node === s.self || s.primary!.secondaries.has(node)) return;
+  if (s.primary!.secondaries.size + 1 < minMembers(s)) return;
+  const known = s.learners.get(node);
+  // One that receives prepares asks for nothing more, so it has to start again under a new signature.
+  const learner = known?.prepareStart === 0 ? known : newLearner(s, node);
+  if (learner.trail !== undefined) return;
+  const { excludedLagMaxMs = 0, inflightBytesMax } = s.settings;
+  const limit = new LagLimit(s.list.committed, excludedLagMaxMs, inflightBytesMax);
+  learner.trail = { limit, request: undefined, needsImage: true };
+  note(s, "learn", { learner: node, trails: true });
+  groupCheck(s, node);
+  tryCommit(s);
+}
+
+function newLearner(s: ReplicaState, node: NodeId): Learner {
+  s.signatureCounter = Math.max(s.signatureCounter, s.ballot * SIGNATURES_PER_BALLOT) + 1;
+  const learner: Learner = {
+    ...newReceiver(s, node, s.list.committed),
+    signature: s.signatureCounter,
+    prepareStart: 0,
+    rounds: 0,
+    completed: false,
+    trail: undefined,
+  };
+  s.learners.set(node, learner);
+  note(s, "learn", { learner: node, signature: learner.signature });
+  return learner;
 }
 
 /** Whether a later answer of the same process has come already: what this one says may not be so any more. */
@@ -75,6 +117,7 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
     const hasGivenUp = reply.status === "error" || reply.status === "inactive";
     if (hasGivenUp) receiverFailed(s, learner, `says it is ${reply.status}`);
     else {
+      learner.trail?.limit.reached(Math.min(reply.committed, s.list.committed), s.now);
       onMemberHolds(learner, reply.holdsSaved);
       if (learner.completed) promote(s, learner);
     }
@@ -109,6 +152,8 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
   }
   learner.heardAt = s.now;
   const { list } = s;
+  const { trail } = learner;
+  if (trail !== undefined) trail.request = undefined;
   // State the primary never had belongs to a lost history: start from nothing.
   if (message.applied > list.maxPrepared) {
     stopPreparing(learner);
@@ -126,6 +171,13 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
     stopPreparing(learner);
     return reply(s, message, { source: "image", fromScratch: true });
   }
+  if (trail !== undefined) {
+    trail.limit.reached(message.applied, s.now);
+    trail.needsImage = false;
+    // It is not meant to catch up, so it does not get the larger cache of a lagging learner.
+    learner.rounds = 0;
+    if (message.applied === list.committed) return void (trail.request = message);
+  }
   const start = message.applied + 1;
   const isBehindIngest = start > s.sessions.ingested.decree;
   // Earlier mutations have rows of the other half, also where they have been removed (§18.5).
@@ -137,6 +189,7 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
   const isLogged = first > s.durable || first >= s.logFirstDecree();
   const logged = isBehindIngest && isLogged && first > s.splitDecree;
   learner.rounds = logged ? learner.rounds + 1 : 0;
+  if (trail !== undefined) trail.needsImage = !logged;
   tryCommit(s);
   reply(s, message, { source: logged ? "log" : "image" });
 }
@@ -145,6 +198,7 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
 export function onRestartOf(s: ReplicaState, node: NodeId): void {
   const learner = s.learners.get(node);
   if (learner !== undefined) learner.holdsSaved = 0;
+  if (learner?.trail !== undefined) learner.trail.request = undefined;
   // One that has said nothing yet may have been another process when it was a member.
   if (learner === undefined || learner.prepareStart === 0) return;
   stopPreparing(learner);
@@ -177,9 +231,10 @@ function teachFromCache(
   // Also for a learner that asks again: what it acknowledged before belongs to the round it has given up.
   const prepareStart = list.committed + 1;
   if (!list.covers(start, prepareStart - 1)) return false;
-  const share = isLagging(learner) ? 1 : REPLY_SHARE;
+  const trails = learner.trail !== undefined;
+  const share = trails || isLagging(learner) ? 1 : REPLY_SHARE;
   const mutations = cached(s, start, Math.min(REPLY_BYTES_MAX, share * s.settings.cacheBytesMax));
-  if (start + mutations.length < prepareStart) {
+  if (trails || start + mutations.length < prepareStart) {
     // It asks for the rest when it has these.
     stopPreparing(learner);
     learner.rounds++;
@@ -268,7 +323,7 @@ export function tickTeacher(s: ReplicaState): void {
   for (const learner of [...s.learners.values()]) {
     if (s.now - learner.heardAt > groupCheckIntervalMs * SILENT_GROUP_CHECKS) {
       receiverFailed(s, learner, "silent");
-    }
+    } else if (learner.trail !== undefined) tickTrailing(s, learner);
   }
   const idle = s.list.committed > primary.committedTold && s.now - primary.toldAt >= idleCommitMs;
   if (idle || s.now - primary.groupCheckAt >= groupCheckIntervalMs) {
@@ -278,4 +333,21 @@ export function tickTeacher(s: ReplicaState): void {
   for (const learner of s.learners.values()) {
     if (learner.completed && s.status === "primary") promote(s, learner);
   }
+  // Writes that wait for a trailing learner have nothing in flight that would resume them.
+  if (primary.isBackedUp && s.list.inflight === 0) formMutations(s);
+}
+
+/** Responds to a request that waited for new mutations, or asks a busy or silent learner for its position. */
+function tickTrailing(s: ReplicaState, learner: Learner): void {
+  const { request, limit } = learner.trail!;
+  if (s.primary!.secondaries.size + 1 >= s.config.maxReplicaCount) {
+    return receiverFailed(s, learner, "replaced");
+  }
+  if (request !== undefined) {
+    return request.applied < s.list.committed ? onLearn(s, request) : undefined;
+  }
+  const pauseMs = s.settings.prepareResendMs / (limit.isExceeded(s.now) ? 4 : 1);
+  if (s.now - Math.max(learner.sentAt, learner.heardAt) < pauseMs) return;
+  learner.sentAt = s.now;
+  groupCheck(s, learner.node);
 }

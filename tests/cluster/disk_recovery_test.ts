@@ -24,6 +24,8 @@ const NO_LOG_TO_FREE = {
   "private-log-segment-bytes": "256KiB",
   "shared-log-segment-bytes": "256KiB",
 };
+/** As in a cluster whose other servers are nearly full too. */
+const STAYS_A_MEMBER = { ...NO_LOG_TO_FREE, "degraded-servers": "report" };
 const randomValue = () => crypto.getRandomValues(new Uint8Array(60_000));
 
 /** Whether a write is refused for lack of space. */
@@ -38,7 +40,7 @@ Deno.test(
   "A disk without a free byte is recovered by deleting rows, and by dropping a table",
   needs(smallDiskMissing),
   () =>
-    withCluster({ smallDisks: { r1: 512 }, settings: NO_LOG_TO_FREE }, async (cluster) => {
+    withCluster({ smallDisks: { r1: 512 }, settings: STAYS_A_MEMBER }, async (cluster) => {
       const disk = cluster.smallDisks.get("r1")!;
       await using client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
       const keys = Array.from({ length: 200 }, (_, i) => `row ${i}`);

@@ -7,6 +7,7 @@ import { Err } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/ids.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import {
+  type DiskSpaceLevel,
   type HealthReport,
   Probe,
   type ProbeOrder,
@@ -83,6 +84,8 @@ export class HealthProbes {
   readonly #links = new Map<NodeId, Link>();
   readonly #lag = new Samples();
   readonly #syncs = new Samples();
+  readonly #spaceByShard: DiskSpaceLevel[] = [];
+  #excusedUntil = -Infinity;
   #roundMs = 0;
   #steps = 0;
   #cancelStep: (() => void) | undefined;
@@ -94,7 +97,15 @@ export class HealthProbes {
 
   constructor(options: HealthProbesOptions) {
     this.#options = options;
-    this.#report = { lagMs: 0, worstLagMs: 0, syncMs: 0, cpuPercent: 0, minMembers: 0, links: [] };
+    this.#report = {
+      lagMs: 0,
+      worstLagMs: 0,
+      syncMs: 0,
+      cpuPercent: 0,
+      minMembers: 0,
+      links: [],
+      space: "ample",
+    };
   }
 
   /** Takes the leader's order; `undefined` ends the probes. */
@@ -109,6 +120,16 @@ export class HealthProbes {
       this.#cancelStep?.();
       this.#cancelStep = undefined;
     } else if (this.#cancelStep === undefined) this.#planStep();
+  }
+
+  /** Takes the state of one shard's disks. The worst one is reported. */
+  setSpace(shard: number, space: DiskSpaceLevel): void {
+    this.#spaceByShard[shard] = space;
+  }
+
+  /** Discards the link delays of this round and the next, because a large write would cause them on any server. */
+  excuseLinks(): void {
+    this.#excusedUntil = this.#options.clock.now().mono + 2 * this.#roundMs;
   }
 
   /** Ends the probes permanently. */
@@ -138,7 +159,9 @@ export class HealthProbes {
       syncMs: this.#syncs.take(now).meanMs,
       cpuPercent: Math.round(100 * (this.#round.cpuMs - before.cpuMs) / Math.max(1, elapsedMs)),
       minMembers: minMembers(),
-      links,
+      links: now < this.#excusedUntil ? [] : links,
+      space: (["full", "scarce"] as const).find((one) => this.#spaceByShard.includes(one)) ??
+        "ample",
     };
   }
 

@@ -272,6 +272,10 @@ export class NodeDriver {
         return this.#toShard(report.partition, report);
       case "outlived":
         return this.#outlived(report.incarnation);
+      case "diskSpace":
+        return this.#options.probes?.setSpace(report.shard, report.space);
+      case "largeTransfer":
+        return this.#options.probes?.excuseLinks();
       case "diskSuspect":
         // For the watch over the disks; meta hears of them with the next config sync.
         return;

@@ -30,6 +30,8 @@ export interface PullOptions {
 }
 
 const FETCH_TIMEOUT_MS = 10_000;
+/** After a timeout: one large row can take longer on a slow link, and would otherwise never arrive in time. */
+const LARGE_FETCH_TIMEOUT_MS = 60_000;
 const RETRY_PAUSE_MS = 200;
 /**
  * Between two looks whether the source has time for another image. No learner is woken for it: a copy that is cancelled must
@@ -139,17 +141,19 @@ async function fetchChunk(
     ...what,
   };
   let failures = 0;
+  let timeoutMs = FETCH_TIMEOUT_MS;
   while (!pull.cancelled) {
     try {
       const chunk = await turns.run(address, async () => {
         if (pull.cancelled) return undefined;
-        return await client.call(address, LearnFetch, request, FETCH_TIMEOUT_MS);
+        return await client.call(address, LearnFetch, request, timeoutMs);
       });
       if (chunk === undefined || pull.cancelled) break;
       received?.(bytesOf(chunk.rows) + bytesOf(chunk.mutations));
       return chunk;
     } catch (error) {
       if (!(error instanceof StoreError) || !TRANSIENT.has(error.code)) throw error;
+      if (error.code === Err.TIMEOUT) timeoutMs = LARGE_FETCH_TIMEOUT_MS;
       failures++;
       if (failures >= FAILURES_MAX) throw error;
     }

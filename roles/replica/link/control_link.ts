@@ -9,6 +9,7 @@ import type { PartitionId, TableId } from "../../../src/base/ids.ts";
 import type { TlsMaterial } from "../../../src/rpc/identity/certificates.ts";
 import type { AccessState } from "../../../src/schema/access.ts";
 import type { ClusterRecord } from "../../../src/schema/dup_records.ts";
+import type { DiskSpaceLevel } from "../../../src/schema/messages/health_rpc.ts";
 import type { ConfigProposalMessage } from "../../../src/schema/messages/meta_rpc.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../../src/schema/types.ts";
 import type { DataDir } from "../../../storage/replicas/data_dir.ts";
@@ -48,6 +49,10 @@ export type ShardReport =
   | Extract<ReplicaEffect, { kind: "requestConfigSync" | "outlived" }>
   /** A child was cut that belongs to another shard. */
   | { readonly kind: "birth"; readonly partition: PartitionId; readonly isNewborn: boolean }
+  /** The free space on the disks of this shard's log and replicas. */
+  | { readonly kind: "diskSpace"; readonly shard: number; readonly space: DiskSpaceLevel }
+  /** An unusually large message is occupying the network. */
+  | { readonly kind: "largeTransfer" }
   /** Something in a data directory failed. */
   | { readonly kind: "diskSuspect"; readonly tag: string }
   /** Another server's message about a meta outage came in on this shard's port. */

@@ -27,6 +27,11 @@ export class NodeBook {
     return addresses[partition % addresses.length]!;
   }
 
+  /** Whether meta has described a server of this name. */
+  has(node: NodeId): boolean {
+    return this.#shards.has(node);
+  }
+
   /** The node behind the address of one of its shards. */
   nodeOf(address: string): NodeId {
     return this.#nodes.get(address) ?? address;

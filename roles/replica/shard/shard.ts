@@ -325,7 +325,9 @@ export class Shard implements ShardLink {
     const { settings, listen, security, shard, dialMap } = this.#plan;
     const { clock, logger, audit } = this.#around;
     const { rpc: rpcSettings, process: { cluster }, replicaServer: { advertise } } = settings;
-    const rpc = { settings: rpcSettings, log: callbackOf(logger) };
+    const onTransfer = (peer: string, bytes: number) =>
+      this.#running?.inbox.onTransfer(peer, bytes);
+    const rpc = { settings: rpcSettings, log: callbackOf(logger), onTransfer };
     const identity = { cluster, role: "replica" };
     const server = new TcpRpcServer({
       ...rpc,

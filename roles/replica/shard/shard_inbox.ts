@@ -185,6 +185,7 @@ export class ShardInbox implements ReplicaDriverHost {
       drivers: this.#drivers,
       logger: options.logger,
       locate: (partition) => options.stores.locate(partition),
+      onSpace: (space) => options.report({ kind: "diskSpace", shard: options.shard, space }),
     });
     this.#admission = new Admission({
       clock: this.clock,
@@ -521,6 +522,16 @@ export class ShardInbox implements ReplicaDriverHost {
     if (this.#connected) this.#open(partition, { kind: "message", message });
   }
 
+  /** A long transfer between this shard and a peer, which may be a client, is making progress. */
+  onTransfer(peer: string, frameBytes: number): void {
+    const node = this.#book.nodeOf(peer);
+    if (!this.#book.has(node)) return;
+    for (const driver of this.#drivers.values()) driver.deliver({ kind: "peerTransfer", node });
+    if (frameBytes > this.#options.settings.inflightBytesMax) {
+      this.#options.report({ kind: "largeTransfer" });
+    }
+  }
+
   #onPeer(address: string, event: "down" | "reconnected"): void {
     const node = this.#book.nodeOf(address);
     const kind = event === "down" ? "peerDown" : "peerReconnected";
@@ -543,7 +554,7 @@ export class ShardInbox implements ReplicaDriverHost {
     }
   }
 
-  #onProposal({ change, node, config, empty, table }: ConfigProposalMessage): void {
+  #onProposal({ change, node, config, empty, table, trails }: ConfigProposalMessage): void {
     const { partition } = config;
     const event: ReplicaEvent<never> = {
       kind: "proposal",
@@ -551,6 +562,7 @@ export class ShardInbox implements ReplicaDriverHost {
       node,
       config,
       count: table.splitTo,
+      trails,
     };
     const driver = this.#drivers.get(partition);
     // The member may be the last one that has the log (§11.9). Meta repeats the proposal.

@@ -18,9 +18,11 @@ import {
   awaitsSuccessor,
   chooseCure,
   type CureContext,
+  isNeeded,
   isPossible,
   replacePrimary,
   shouldHandOver,
+  shouldTrail,
 } from "./guardian.ts";
 import { allows } from "../state/levels.ts";
 import {
@@ -43,6 +45,8 @@ const PASSES_ON: ReadonlySet<ConfigChange> = new Set([
 
 /** A member that is being added may copy much before its server reports it as a learner. */
 const ADD_PATIENCE = 3;
+/** An exclusion can last for days, so a server that is known to trail is proposed only once in this many intervals. */
+const TRAIL_PATIENCE = 5;
 
 /** A server was chosen among so many: that takes as long as a look at a partition. */
 const CHOICES_PER_LOOK = 4;
@@ -170,7 +174,7 @@ export function curePartition(
   if (head !== undefined && !PASSES_ON.has(head.change) && shouldHandOver(context, partition)) {
     reign.cluster.setActions(table, partition, []);
   }
-  dismissExcludedLearners(s, reign, context, table, partition);
+  directExcludedLearners(s, reign, context, table, partition);
   if (continueActions(s, reign, context, table, partition)) return;
   const cure = chooseCure(context, table, partition);
   if (cure.kind !== "healthy") partition.wholeSince = NOT_WHOLE;
@@ -207,8 +211,9 @@ export function curePartition(
 /**
  * Writes wait for a learner that has nearly caught up, so a primary must forget one on an excluded server. Meta does not know
  * for certain who is learning, so for a while after an exclusion it tells every primary that may have such a learner.
+ * Where the server should trail instead, the proposal says so, and is repeated for as long as that holds.
  */
-function dismissExcludedLearners(
+function directExcludedLearners(
   s: MetaState,
   reign: Reign,
   context: CureContext,
@@ -216,15 +221,24 @@ function dismissExcludedLearners(
   partition: PartitionState,
 ): void {
   const { config, dropped, actions: [head] } = partition;
-  for (const [node, { since }] of reign.exclusions.handOvers) {
+  for (const [node, watch] of reign.exclusions.handOvers) {
     if (config.primary === NO_NODE || isMember(config, node)) continue;
-    const isRecent = s.now.mono - since < s.settings.proposalGiveUpMs;
+    const isRecent = s.now.mono - watch.since < s.settings.proposalGiveUpMs;
+    const isLearner = partition.reports.get(node)?.status === "learner";
     const isDismissed = head?.node === node
       ? !isPossible(context, table, partition, head)
-      : isRecent && dropped.some((one) => one.node === node);
-    if (!isDismissed) continue;
+      : (isRecent || isLearner) &&
+        !isNeeded(context, config, node) && dropped.some((one) => one.node === node);
+    const trails = (isDismissed || head?.node !== node) && shouldTrail(context, partition, node);
+    if (!isDismissed && !trails) continue;
+    if (trails && head?.node !== node) {
+      const proposedAt = watch.trailProposedAt ??= new WeakMap();
+      const pauseMs = s.settings.cureIntervalMs * (isLearner && !isRecent ? TRAIL_PATIENCE : 1);
+      if (s.now.mono - (proposedAt.get(config) ?? -Infinity) < pauseMs) continue;
+      proposedAt.set(config, s.now.mono);
+    }
     const change = "DOWNGRADE_TO_INACTIVE";
-    sendProposal(s, reign, table, config, { change, node, target: config.primary });
+    sendProposal(s, reign, table, config, { change, node, target: config.primary }, trails);
   }
 }
 
@@ -300,7 +314,7 @@ function continueActions(
     reign.cluster.setActions(table, partition, []);
     return false;
   }
-  if (isHopeless(s, partition, head)) {
+  if (isHopeless(s, reign, partition, head)) {
     partition.avoid = [...partition.avoid.filter((node) => node !== head.node), head.node];
     reign.cluster.setActions(table, partition, []);
     const { change, node } = head;
@@ -335,12 +349,19 @@ function isAchieved(action: Action, config: PartitionConfig, table: TableState):
   }
 }
 
-function isHopeless(s: MetaState, partition: PartitionState, action: Action): boolean {
+function isHopeless(
+  s: MetaState,
+  reign: Reign,
+  partition: PartitionState,
+  action: Action,
+): boolean {
   // Its primary tries again, after pauses that it chooses itself.
   if (action.change === "SPLIT") return false;
   const waited = s.now.mono - action.since;
   const isAdd = action.change === "ADD_SECONDARY" || action.change === "ADD_SECONDARY_FOR_LB";
-  if (!isAdd) return waited > s.settings.proposalGiveUpMs;
+  // An excluded server may be a learner that never finishes, while a healthy one could take the replica.
+  const isLastResort = action.source === "cure" && isExcluded(reign, action.node);
+  if (!isAdd || isLastResort) return waited > s.settings.proposalGiveUpMs;
   if (partition.reports.get(action.node)?.status === "learner") return false;
   return waited > s.settings.proposalGiveUpMs * ADD_PATIENCE;
 }

@@ -99,7 +99,7 @@ export function isPossible(
     case "ADD_SECONDARY_FOR_LB": {
       const extra = change === "ADD_SECONDARY_FOR_LB" ? 1 : 0;
       const room = config.secondaries.length + 1 < config.maxReplicaCount + extra;
-      if (c.isExcluded(node) && action.source !== "operator" && !lacksMembers(c, config)) {
+      if (c.isExcluded(node) && action.source !== "operator" && !isNeeded(c, config, node)) {
         return false;
       }
       return byPrimary && room && !isMember(config, node) && c.detector.isAlive(node);
@@ -210,7 +210,34 @@ function writeMinimum(c: CureContext, config: PartitionConfig): number {
 
 /** Whether a partition needs another member so badly that an excluded server is better than none. */
 function lacksMembers(c: CureContext, config: PartitionConfig): boolean {
-  return config.secondaries.length + 1 < keptMembers(c, config);
+  return writingMembers(c, config) < keptMembers(c, config);
+}
+
+/** Whether a server is excluded and its disk is full. Unlike a slow member, it does not help a partition to accept writes. */
+function blocksWrites(c: CureContext, node: NodeId): boolean {
+  return c.isExcluded(node) && c.health.reportOf(node)?.space === "full";
+}
+
+function writingMembers(c: CureContext, config: PartitionConfig): number {
+  return membersOf(config).filter((node) => !blocksWrites(c, node)).length;
+}
+
+/** Whether an excluded server should join a partition. */
+export function isNeeded(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
+  return lacksMembers(c, config) && !blocksWrites(c, node);
+}
+
+/** Whether an excluded server should keep its replica current, because the partition would need it after one more failure. */
+export function shouldTrail(
+  c: CureContext,
+  { config, dropped }: PartitionState,
+  node: NodeId,
+): boolean {
+  const isCandidate = dropped.some((one) => one.node === node) ||
+    c.detector.aliveCount <= config.maxReplicaCount;
+  return config.secondaries.length + 1 < config.maxReplicaCount && isCandidate &&
+    !lacksMembers(c, config) && !blocksWrites(c, node) && isAvailable(c, node) &&
+    mayJoin(c, config, node);
 }
 
 /** The number of members below which an exclusion never takes a partition. It never leaves a single copy of several. */
@@ -224,7 +251,8 @@ function keptMembers(c: CureContext, config: PartitionConfig): number {
 function mayDropExcluded(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
   if (!c.isExcluded(node) || node === config.primary) return false;
   const staying = membersOf(config).filter((member) =>
-    member !== node && c.detector.isAlive(member) && !isLeaving(c, member)
+    member !== node && c.detector.isAlive(member) && !isLeaving(c, member) &&
+    (!blocksWrites(c, member) || blocksWrites(c, node))
   );
   return staying.length >= keptMembers(c, config);
 }
@@ -267,7 +295,9 @@ export function shouldHandOver(c: CureContext, p: PartitionState): boolean {
     // It stays a candidate, so it would be chosen again and again unless another member is certain to qualify.
     return c.isExcluded(config.primary) && config.secondaries.some((node) => {
       const report = reports.get(node);
-      return canTake(c, node) && c.detector.get(node)!.collected &&
+      const isBetter = canTake(c, node) ||
+        (blocksWrites(c, config.primary) && isAvailable(c, node) && !blocksWrites(c, node));
+      return isBetter && c.detector.get(node)!.collected &&
         report?.restarted !== true && !lacksCommitted(config, report) && !knowsNoSplits(report);
     });
   }
@@ -312,6 +342,7 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     avoidance(p, name),
     successors.behind.has(name) ? 1 : 0,
     isLeaving(c, name) ? 1 : 0,
+    blocksWrites(c, name) ? 1 : 0,
     c.isExcluded(name) ? 1 : 0,
     // A drained server that leads serves the partition; one that is cut off commits nothing.
     isCutOff(c, name) ? 1 : 0,
@@ -425,14 +456,14 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   };
   const usable = (node: NodeId) => canTake(c, node) && mayJoin(c, config, node);
   const isFresh = (state: NodeState) => !isFull(state) && usable(state.node);
-  const isNeeded = (node: NodeId): boolean =>
-    c.isExcluded(node) && lacksMembers(c, config) && isAvailable(c, node) &&
+  const mayReturn = (node: NodeId): boolean =>
+    c.isExcluded(node) && isNeeded(c, config, node) && isAvailable(c, node) &&
     mayJoin(c, config, node);
   // Writes have stopped, and a slow server that has the data ends that sooner than a rebuild.
-  const slow = config.secondaries.length + 1 >= writeMinimum(c, config)
+  const slow = writingMembers(c, config) >= writeMinimum(c, config)
     ? undefined
     : dropped.findLast(({ node }) =>
-      isNeeded(node) && node !== p.avoid.at(-1) && c.health.findingOf(node).cause !== "network"
+      mayReturn(node) && node !== p.avoid.at(-1) && c.health.findingOf(node).cause !== "network"
     );
   if (slow !== undefined) return propose(slow.node);
   if (newest !== undefined && !isUrgent(c, config, newest)) {
@@ -447,7 +478,9 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     if (usable(node) && avoidance(p, node) === 0 && unstable(c, node) === 0) return propose(node);
   }
   const node = chooseNewMember(c, table, p, config) ??
-    c.detector.nodes.find((state) => isNeeded(state.node) && !isFull(state))?.node;
+    c.detector.nodes.find((state) =>
+      mayReturn(state.node) && (!isFull(state) || p.reports.get(state.node) !== undefined)
+    )?.node;
   if (node === undefined) {
     return { kind: "wait", reason: "no other server can accept a replica", hasSearched: true };
   }
@@ -510,7 +543,7 @@ function mayShareHost(c: CureContext, config: PartitionConfig, node: NodeId): bo
 const NO_LABELS: ReadonlyMap<string, string> = new Map();
 
 function isUrgent(c: CureContext, config: PartitionConfig, newest: Dropped): boolean {
-  const members = config.secondaries.length + 1;
+  const members = writingMembers(c, config);
   const required = minMembers(config.maxReplicaCount);
   if (c.blackList.has(newest.node)) return true;
   if (c.detector.isAwaited(newest.node)) return false;

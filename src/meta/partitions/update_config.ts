@@ -328,6 +328,7 @@ export function sendProposal(
   table: TableState,
   config: PartitionConfig,
   { change, node, target, empty }: Pick<Action, "change" | "node" | "target" | "empty">,
+  trails?: boolean,
 ): void {
   const nodes = reign.detector.addresses([...membersOf(config), node, target]);
   s.out.push({
@@ -341,6 +342,7 @@ export function sendProposal(
       nodes,
       empty: empty === true,
       incarnation: reign.detector.incarnation(target),
+      trails,
     },
   });
 }

@@ -1,5 +1,5 @@
 // Excludes degraded servers and readmits them. The cure moves work away from an excluded server (partitions/guardian.ts).
-// Invariants: a server is excluded only once the store has confirmed it; at most one server is excluded automatically; and
+// Invariants: a slow server is excluded only once the store has confirmed it; at most one is excluded automatically; and
 // at least two live servers remain. Rules: docs/internals/meta.md, "Degraded servers".
 
 import { Err } from "../../base/errors.ts";
@@ -20,6 +20,7 @@ import {
   serverCount,
 } from "../state/meta_state.ts";
 import { storeLists } from "./drain.ts";
+import { findFullServers, spaceOf } from "./full_servers.ts";
 
 /** The recovery period doubles at most this often. */
 const RELAPSES_MAX = 7;
@@ -27,6 +28,9 @@ const RELAPSES_MAX = 7;
 const RELAPSE_PERIODS = 120;
 /** An operator's readmission overrides the evidence for this many base recovery periods. */
 const TRUST_PERIODS = 20;
+/** Free space is measured exactly, so a server that was full waits only for this share of the recovery period. */
+const SPACE_RECOVERY_SHARE = 1 / 10;
+const FULL_EVIDENCE = "its disk is full";
 
 function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
   return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
@@ -72,6 +76,7 @@ export function tickExclusions(s: MetaState, reign: Reign): void {
   const mayAct = reign.doubt === undefined && allows(levelNow(s, reign), "steady");
   if (!mayAct) return exclusions.handOvers.clear();
   watchHandOvers(s, reign);
+  decideFull(s, reign, servers);
   if (!reign.degraded.busy) decide(s, reign, servers);
 }
 
@@ -106,6 +111,25 @@ function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
 
 function recoveryMsOf(s: MetaState, { relapses }: ExclusionRecord): number {
   return s.settings.degradedRecoveryMs * 2 ** relapses;
+}
+
+function decideFull(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
+  const { full } = reign.exclusions;
+  const now = s.now.mono;
+  for (const node of isAutomatic(s.settings) ? findFullServers(reign, servers) : []) {
+    if (full.has(node) || now < recordOf(reign, node).trustedUntil) continue;
+    full.set(node, now);
+    onExcluded(s, reign, node, { cause: "disk", evidence: FULL_EVIDENCE });
+  }
+  for (const node of full.keys()) {
+    if (spaceOf(reign, node) === "full" && reign.detector.get(node) !== undefined) {
+      full.set(node, now);
+    }
+    const recoveryMs = SPACE_RECOVERY_SHARE * recoveryMsOf(s, recordOf(reign, node));
+    if (isAutomatic(s.settings) && now - full.get(node)! <= recoveryMs) continue;
+    full.delete(node);
+    onReadmitted(s, reign, node);
+  }
 }
 
 function decide(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
@@ -145,18 +169,25 @@ function storeDegraded(s: MetaState, reign: Reign, node: NodeId | undefined): vo
   const finding = node === undefined ? undefined : reign.exclusions.detector.findingOf(node);
   storeLists(s, reign, { degraded: new Set(node === undefined ? [] : [node]) }, () => {
     if (before !== undefined) onReadmitted(s, reign, before);
-    if (node === undefined || finding === undefined) return;
-    const { cause, evidence } = finding;
-    const record = recordOf(reign, node);
-    const isRelapse =
-      s.now.mono - record.readmittedAt < RELAPSE_PERIODS * s.settings.degradedRecoveryMs;
-    const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
-    Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
-    note(s, "nodeExcluded", { node, cause, evidence, relapses });
-    const { primaries } = reign.cluster.held(node);
-    reign.exclusions.handOvers.set(node, { since: s.now.mono, primaries, fencedUntil: -Infinity });
-    reign.nextCureAt = s.now.mono;
+    if (node !== undefined && finding !== undefined) onExcluded(s, reign, node, finding);
   });
+}
+
+function onExcluded(
+  s: MetaState,
+  reign: Reign,
+  node: NodeId,
+  { cause, evidence }: Pick<Degradation, "cause" | "evidence">,
+): void {
+  const record = recordOf(reign, node);
+  const isRelapse =
+    s.now.mono - record.readmittedAt < RELAPSE_PERIODS * s.settings.degradedRecoveryMs;
+  const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
+  Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
+  note(s, "nodeExcluded", { node, cause, evidence, relapses });
+  const { primaries } = reign.cluster.held(node);
+  reign.exclusions.handOvers.set(node, { since: s.now.mono, primaries, fencedUntil: -Infinity });
+  reign.nextCureAt = s.now.mono;
 }
 
 function onReadmitted(s: MetaState, reign: Reign, node: NodeId): void {
@@ -179,7 +210,9 @@ function watchHandOvers(s: MetaState, reign: Reign): void {
   const now = s.now.mono;
   const [aliveCount, knownCount] = [detector.aliveCount, serverCount(reign)];
   const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
-  for (const node of reign.degraded.nodes.union(reign.excluded.nodes)) {
+  for (
+    const node of reign.degraded.nodes.union(reign.excluded.nodes).union(reign.exclusions.full)
+  ) {
     const { primaries } = cluster.held(node);
     const watch = handOvers.get(node) ??
       { since: now, primaries: Infinity, fencedUntil: -Infinity };
@@ -240,6 +273,7 @@ export function onExcludeNode(
     } else {
       const trustMs = TRUST_PERIODS * s.settings.degradedRecoveryMs;
       recordOf(reign, node).trustedUntil = s.now.mono + trustMs;
+      reign.exclusions.full.delete(node);
       onReadmitted(s, reign, node);
     }
     reply<"excludeNode">(s, token, {});
@@ -265,6 +299,17 @@ export function degradationOf(s: MetaState, reign: Reign, node: NodeId): Degrada
     const action = `${done}; readmit ends the exclusion`;
     const why = `an operator excluded it${isSuspected ? `; ${evidence}` : ""}`;
     return { state: "excluded", cause: "operator", evidence: why, action };
+  }
+  if (reign.exclusions.full.has(node)) {
+    const next = spaceOf(reign, node) === "full"
+      ? "returns when space has been freed on it"
+      : "has space again, and returns soon";
+    return {
+      state: "excluded",
+      cause: "disk",
+      evidence: FULL_EVIDENCE,
+      action: `${done}; ${next}`,
+    };
   }
   const record = recordOf(reign, node);
   const healthyMs = s.now.mono - record.healthySince;

@@ -2,6 +2,7 @@
 
 import type { NodeId } from "../../base/ids.ts";
 import type { Degradation } from "../../schema/messages/health_rpc.ts";
+import type { PartitionConfig } from "../../schema/types.ts";
 import { DegradationDetector } from "./degradation.ts";
 
 /** The automatic exclusions of one server. All times are monotonic ms. */
@@ -25,6 +26,8 @@ export interface HandOverWatch {
   primaries: number;
   /** Its heartbeats are refused until then, so that its lease expires. */
   fencedUntil: number;
+  /** When the primary of each configuration was last asked to let it trail. */
+  trailProposedAt?: WeakMap<PartitionConfig, number>;
 }
 
 /** See the file comment. */
@@ -32,6 +35,10 @@ export interface Exclusions {
   readonly detector: DegradationDetector;
   readonly records: Map<NodeId, ExclusionRecord>;
   readonly handOvers: Map<NodeId, HandOverWatch>;
+  /** Servers that are excluded for a full disk, and when that disk was last reported full. */
+  readonly full: Map<NodeId, number>;
+  /** For how many consecutive rounds each server has reported a full disk. */
+  fullRounds: ReadonlyMap<NodeId, number>;
   nextRoundAt: number;
 }
 
@@ -41,6 +48,8 @@ export function newExclusions(): Exclusions {
     detector: new DegradationDetector(),
     records: new Map(),
     handOvers: new Map(),
+    full: new Map(),
+    fullRounds: new Map(),
     nextRoundAt: -Infinity,
   };
 }

@@ -296,8 +296,8 @@ export function leads(s: MetaState): boolean {
 }
 
 /** Whether a server is excluded, by an operator or automatically. */
-export function isExcluded({ excluded, degraded }: Reign, node: NodeId): boolean {
-  return excluded.nodes.has(node) || degraded.nodes.has(node);
+export function isExcluded({ excluded, degraded, exclusions }: Reign, node: NodeId): boolean {
+  return excluded.nodes.has(node) || degraded.nodes.has(node) || exclusions.full.has(node);
 }
 
 /** Answers a request. */

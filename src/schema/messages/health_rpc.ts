@@ -1,6 +1,18 @@
 // Measurements that reveal degraded servers, and the exclusion of such servers. docs/internals/meta.md, "Degraded servers".
 
-import { bool, bytes, choice, list, type Of, str, struct, u16, u32, u53 } from "../codec/field.ts";
+import {
+  bool,
+  bytes,
+  choice,
+  list,
+  type Of,
+  str,
+  struct,
+  u16,
+  u32,
+  u53,
+  withDefault,
+} from "../codec/field.ts";
 import { defineRpc } from "./rpc.ts";
 
 /** The most peers that one server probes. */
@@ -14,6 +26,10 @@ export const Probe = defineRpc({
   request: { padding: bytes },
   response: { incarnation: u53, padding: bytes },
 });
+
+/** Free space on a server's fullest disk. `full` refuses writes, and `scarce` is close to that. */
+const diskSpaceLevel = choice("ample", "scarce", "full");
+export type DiskSpaceLevel = Of<typeof diskSpaceLevel>;
 
 /** What a replica server measured during one round. It is part of its heartbeats. */
 export const healthReport = struct({
@@ -38,6 +54,7 @@ export const healthReport = struct({
     }),
     PROBED_PEERS_MAX,
   ),
+  space: withDefault(diskSpaceLevel, "ample"),
 });
 export type HealthReport = Of<typeof healthReport>;
 

@@ -260,6 +260,8 @@ export const ConfigProposal = defineMessage({
     empty: withDefault(bool, false),
     /** The incarnation of the receiver that it is meant for; 0 = whichever is there (from an older meta server). */
     incarnation: withDefault(u53, 0),
+    /** With DOWNGRADE_TO_INACTIVE of a non-member: it should trail (§11.10). Earlier builds only drop it as a learner. */
+    trails: optional(bool),
   },
 });
 export type ConfigProposalMessage = Of<typeof ConfigProposal.request>;

@@ -7,6 +7,7 @@ import type { Clock } from "../../../../src/base/clock.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { ReplicaEvent } from "../../../../src/replication/io.ts";
+import type { DiskSpaceLevel } from "../../../../src/schema/messages/health_rpc.ts";
 import type { DataDir } from "../../../../storage/replicas/data_dir.ts";
 import type { Ballast } from "../../../../storage/fs/ballast.ts";
 import { deviceOf, type DiskSpace, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
@@ -146,6 +147,12 @@ export class DiskRoom {
   /** Whether it cannot take deletes either. */
   isExhausted(tag: string): boolean {
     return this.#log.isExhausted || this.#dirs.get(tag)?.isExhausted === true;
+  }
+
+  /** Whether any disk is full or close to that. */
+  get isScarce(): boolean {
+    const isShort = ({ full, isScarce }: Place): boolean => full || isScarce;
+    return isShort(this.#log) || this.#dirs.values().some(isShort);
   }
 
   /** Paths whose disks are full. */
@@ -305,6 +312,7 @@ export class RoomTeller {
   readonly #room: DiskRoom | undefined;
   readonly #host: RoomHost;
   #loggedPaths = "";
+  #space: DiskSpaceLevel = "ample";
 
   /** @param room Absent: there is always room. */
   constructor(room: DiskRoom | undefined, host: RoomHost) {
@@ -333,7 +341,10 @@ export class RoomTeller {
   }
 
   tick(): void {
-    if (this.#room?.look() !== true) return;
+    if (this.#room === undefined) return;
+    const hasChanged = this.#room.look();
+    this.#reportSpace(this.#room);
+    if (!hasChanged) return;
     const paths = this.#room.fullPaths.join(", ");
     const reason = this.#room.fullReasons.join(", ");
     const { logger } = this.#host;
@@ -343,6 +354,17 @@ export class RoomTeller {
       this.#loggedPaths = paths;
     }
     for (const driver of this.#host.drivers.values()) this.#tell(driver);
+  }
+
+  #reportSpace(room: DiskRoom): void {
+    // A full data directory without replicas refuses no writes.
+    const refusesWrites = (): boolean =>
+      this.fullCount > 0 &&
+      (room.isFull("") || this.#host.drivers.keys().some((id) => this.isFull(id)));
+    const space = !room.isScarce ? "ample" : refusesWrites() ? "full" : "scarce";
+    // A shortage is repeated, because shards start before the thread that sends heartbeats is ready.
+    if (space !== "ample" || space !== this.#space) this.#host.onSpace?.(space);
+    this.#space = space;
   }
 
   #tell(driver: RoomListener): void {
@@ -363,4 +385,6 @@ export interface RoomHost {
   readonly logger: Logger;
   /** Tag of the directory a replica is in. */
   readonly locate: (partition: PartitionId) => string;
+  /** Receives the level of free space, for the heartbeats. */
+  readonly onSpace?: (space: DiskSpaceLevel) => void;
 }

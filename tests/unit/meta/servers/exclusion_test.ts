@@ -243,7 +243,7 @@ Deno.test("an unreachable server that does not hand over its primaries loses its
   assert.deepEqual([alive, replicas, w.count("nodeFenced")], [true, 0, 1]);
 });
 
-Deno.test("primaries are told to forget a learner on an excluded server, but not forever", () => {
+Deno.test("primaries are told to let an excluded server trail, for as long as it has space", () => {
   const w = new Cluster(3);
   const config = w.configs.find(({ primary }) => primary === "n2:1");
   w.node("n1:1").obeys = false;
@@ -253,9 +253,12 @@ Deno.test("primaries are told to forget a learner on an excluded server, but not
   assert.equal(last().message.change, "ADD_SECONDARY");
   w.own["n1:1"] = { syncMs: 400 };
   w.run(25_000);
+  const { to, message: { change, node, trails } } = last();
+  assert.deepEqual([to, change, node, trails], ["n2:1", "DOWNGRADE_TO_INACTIVE", "n1:1", true]);
+  w.own["n1:1"].space = "full";
+  w.run(15_000);
   const dismissal = last();
-  const { to, message: { change, node } } = dismissal;
-  assert.deepEqual([to, change, node], ["n2:1", "DOWNGRADE_TO_INACTIVE", "n1:1"]);
+  assert.equal(dismissal.message.trails, false);
   w.run(10_000);
   assert.equal(last(), dismissal);
 });
@@ -347,4 +350,36 @@ Deno.test("one server of three does not continue alone, because the other two ca
   w.ok("forgetNode", { node: "n1:1" });
   w.run(5000);
   membersAre(w, ["n3:1"]);
+});
+
+Deno.test("a server with a full disk is excluded, also by the next leader, until it has space", () => {
+  const w = new Cluster(3);
+  w.own["n1:1"] = { space: "full" };
+  w.runWith(2, 5000);
+  membersAre(w, ["n2:1", "n3:1"]);
+  assert.match(w.info("n1:1").degradation.evidence, /disk is full/);
+  w.restartMeta();
+  for (let i = 0; i < 100; i++, w.run(100)) membersAre(w, ["n2:1", "n3:1"]);
+  w.own = {};
+  w.run(8000);
+  assert.deepEqual([w.excluded, w.info("n1:1").replicas], [[], PARTITIONS]);
+});
+
+Deno.test("a full server stays a member, and so receives deletes, if its peers are nearly full", () => {
+  const w = new Cluster(3);
+  w.own = { "n1:1": { space: "full" }, "n2:1": { space: "scarce" } };
+  w.runWith(3, 20_000);
+  assert.deepEqual(w.excluded, []);
+});
+
+Deno.test("a slow server takes the place of a full one, which an operator can readmit", () => {
+  const w = new Cluster(3);
+  w.own["n1:1"] = { syncMs: 400 };
+  w.run(10_000);
+  w.own["n2:1"] = { space: "full" };
+  w.runWith(2, 8000);
+  membersAre(w, ["n1:1", "n3:1"]);
+  w.ok("excludeNode", { node: "n2:1", excluded: false });
+  w.run(20_000);
+  assert.deepEqual([w.excluded, w.info("n2:1").replicas], [["n1:1"], PARTITIONS]);
 });

@@ -1,0 +1,35 @@
+// Excludes servers whose disk is full, because a partition refuses writes while any member's is. Every heartbeat repeats the
+// evidence, so these exclusions are not stored, and they do not count toward the limit of one degraded server. Rules:
+// docs/internals/meta.md, "Degraded servers".
+
+import type { NodeId } from "../../base/ids.ts";
+import type { DiskSpaceLevel } from "../../schema/messages/health_rpc.ts";
+import type { Reign } from "../state/meta_state.ts";
+
+/** A server may free space by itself, and its peers may be about to report the same. */
+const FULL_ROUNDS = 3;
+
+/** What a server last reported about its fullest disk. A server of an earlier build counts as having space. */
+export function spaceOf({ exclusions }: Reign, node: NodeId): DiskSpaceLevel {
+  return exclusions.detector.reportOf(node)?.space ?? "ample";
+}
+
+/**
+ * Counts one round, and returns the live servers that should be excluded for a full disk. There are none if the whole cluster
+ * is running out of space: the remedy is then to delete rows, and deletes reach only members.
+ */
+export function findFullServers(reign: Reign, servers: readonly NodeId[]): NodeId[] {
+  const { exclusions, cluster } = reign;
+  const full = servers.filter((node) => spaceOf(reign, node) === "full");
+  const rounds = new Map(full.map((node) => [node, (exclusions.fullRounds.get(node) ?? 0) + 1]));
+  exclusions.fullRounds = rounds;
+  // A new leader believes that servers are alive before they have reported anything.
+  const ample = servers.filter((node) =>
+    reign.detector.incarnation(node) !== 0 && spaceOf(reign, node) === "ample"
+  );
+  if (ample.length < Math.max(2, servers.length / 2)) return [];
+  // One that a previous leader has removed must not be added in the meantime.
+  return full.filter((node) =>
+    rounds.get(node)! >= FULL_ROUNDS || cluster.held(node).replicas === 0
+  );
+}
