@@ -2,7 +2,12 @@
 
 import { checkFault, checkLookalike, FAULTS, LOOKALIKES } from "../sim/degraded.ts";
 
-for (const [name, servers] of [["syncs of 400 ms", 4], ["dropped large packets", 3]]) {
+for (
+  const [name, servers] of [["syncs of 400 ms", 3], ["syncs of 400 ms", 4], [
+    "dropped large packets",
+    3,
+  ]]
+) {
   Deno.test(`${servers} servers route around ${name}, and the server returns`, () =>
     checkFault(FAULTS[name], servers, "1"));
 }

@@ -24,7 +24,8 @@ const RECOVERY_MS = 10_000;
 /** The time that the cluster has to route around a fault. */
 const REACTION_MS = 15_000;
 
-const processOf = ({ process }: Machine) => process as WholeProcess;
+/** The running process of a machine. */
+export const processOf = ({ process }: Machine) => process as WholeProcess;
 
 function slowDisks(ms: number, count = 1): Condition {
   return (_env, machines) => {
@@ -52,7 +53,7 @@ function stalls(stopMs: number, periodMs: number, cpuShare = 0): Condition {
 }
 
 /** A lost packet costs a retransmission timeout. */
-function packetLoss(share: number, isHit: (node: string) => boolean): Condition {
+export function packetLoss(share: number, isHit: (node: string) => boolean): Condition {
   return ({ network, chance }) => {
     const draw = chance.stream("packet loss");
     network.lineMs = (from, to) => (isHit(from) || isHit(to)) && draw.chance(share) ? 200 : 0;
@@ -60,7 +61,8 @@ function packetLoss(share: number, isHit: (node: string) => boolean): Condition 
   };
 }
 
-function cuts(pairs: readonly (readonly [string, string])[]): Condition {
+/** Each pair is one direction of a link. */
+export function cuts(pairs: readonly (readonly [string, string])[]): Condition {
   return ({ network }) => {
     for (const [from, to] of pairs) network.setCut(from, to, true);
     return () => pairs.forEach(([from, to]) => network.setCut(from, to, false));
@@ -106,7 +108,8 @@ export const LOOKALIKES: Readonly<Record<string, Condition>> = {
   "a stall of 2 s in every 10": stalls(2000, 10_000),
 };
 
-function calm(servers: number): (swarm: Swarm) => Swarm {
+/** A world at production timings, without random faults. */
+export function calm(servers: number): (swarm: Swarm) => Swarm {
   return (swarm) => ({
     ...swarm,
     ...{ servers, metas: 1, embedded: false, partitions: servers + 1, replicaCount: 3 },
@@ -152,6 +155,29 @@ async function run(
   assert.equal(failure?.stack, undefined, `Seed ${seed}, ${servers} servers: ${failure?.stack}`);
 }
 
+/** Faults that keep the victim from receiving mutations. */
+const BROKEN_LINKS = new Set([
+  largePacketsDropped,
+  FAULTS["a cut between two servers"],
+  FAULTS["receiving nothing from its peers"],
+]);
+
+/** The excluded server is only seconds behind in every partition. */
+async function checkTrailing(
+  { watch }: Env,
+  { process }: Machine,
+  runFor: (ms: number) => Promise<void>,
+): Promise<void> {
+  const committed = [...watch.ghosts].map(([id, { committedMax }]) => [id, committedMax] as const);
+  await runFor(2000 + 4 * (process as WholeProcess).extraSyncMs);
+  for (const [id, decree] of committed) {
+    assert.ok(
+      process!.replica(id)!.core.applied >= decree,
+      "The excluded server has fallen behind",
+    );
+  }
+}
+
 /** The fault is routed around in time and for as long as it lasts, and its server returns afterwards. */
 export function checkFault(fault: Condition, servers: number, seed: string): Promise<void> {
   return run(seed, servers, async (env, machines, runFor, history) => {
@@ -169,6 +195,7 @@ export function checkFault(fault: Condition, servers: number, seed: string): Pro
     assert.deepEqual([countOf(env, "nodeExcluded"), countOf(env, "nodeReadmitted")], [1, 0]);
     const used = new Set(configsOf(env).flatMap(membersOf));
     assert.equal(used.size, servers - 1);
+    if (servers === 3 && !BROKEN_LINKS.has(fault)) await checkTrailing(env, machines[0]!, runFor);
     if (fault !== FAULTS["a cut between two servers"]) assert.ok(!used.has(VICTIM));
     end();
     const leaders = () => new Set(configsOf(env).map(({ primary }) => primary).filter(Boolean));

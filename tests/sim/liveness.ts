@@ -71,7 +71,7 @@ export function isLost(env: Env, machines: readonly Machine[], config: Partition
 }
 
 /** A replica in one line. */
-function describe(machine: Machine, partition: PartitionId): string {
+export function describe(machine: Machine, partition: PartitionId): string {
   const replica = machine.process?.replica(partition);
   if (replica === undefined) {
     return `${machine.id} ${machine.disk.holds(partition) ? "closed" : "none"}`;

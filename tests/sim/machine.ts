@@ -17,6 +17,8 @@ export class Machine {
   readonly #env: Env;
   readonly #start: () => SimProcess;
   process: SimProcess | undefined;
+  /** The free space is below the level at which a server refuses writes. */
+  isDiskFull = false;
 
   constructor(env: Env, id: NodeId) {
     const draw = env.chance.stream(`machine ${id}`);

@@ -429,6 +429,11 @@ export class SimMetas implements MetaSide {
     this.#pause(id, process, ms, { suspended: chance.chance(0.5), order: pileOrder(chance) });
   }
 
+  /** Ends the leader's process, if there is one, and starts it again after `downMs`. */
+  crashLeader(downMs: number): void {
+    this.#stop(this.leading() ?? "", downMs);
+  }
+
   suspendLeader(forMs: number): NodeId | undefined {
     const id = this.leading();
     if (id === undefined || this.#held.has(id)) return undefined;

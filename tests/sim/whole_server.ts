@@ -42,6 +42,7 @@ import { RunningServices, type ShardHost } from "../../roles/replica/service.ts"
 import { startOutageRoutes } from "../../roles/replica/services/routes/outage_routes.ts";
 import { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
 import { startCompactions } from "../../roles/replica/services/maintenance/compaction.ts";
+import { DiskRoom } from "../../roles/replica/services/maintenance/disk_room.ts";
 import { startForeignRows } from "../../roles/replica/services/maintenance/foreign_rows.ts";
 import { startLogRetention } from "../../roles/replica/services/space/log_retention.ts";
 import { walkIn } from "../../roles/replica/services/maintenance/row_walk.ts";
@@ -462,6 +463,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       stores,
       sharedLog,
       server,
+      room: this.#makeRoom(),
       report: (report) => {
         if (report.kind === "proposal") env.watch.configSeen(report.proposal.config);
         control.onReport(report);
@@ -508,6 +510,19 @@ export class WholeProcess implements SimProcess, WholeHome {
     env.network.attach(node, this.#rpc);
     this.#tick();
     this.#syncLogs(inbox);
+  }
+
+  /** Only worlds with exclusions watch the free space. In the others, writes run into a full disk. */
+  #makeRoom(): DiskRoom | undefined {
+    if (this.#env.swarm.meta.degradedServers === "off") return undefined;
+    return new DiskRoom({
+      dataDirs: [{ tag: "d1", path: DATA_DIR }],
+      logDir: DATA_DIR,
+      stopBytes: 1e9,
+      clock: this,
+      device: () => 1,
+      space: () => this.#machine.isDiskFull ? { ...ROOM, freeBytes: 0 } : ROOM,
+    });
   }
 
   #makeProbes(client: RpcClient): HealthProbes {
@@ -652,6 +667,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   #logged(level: LogLevel, message: string, details: unknown): void {
     if (level !== "error" || this.#dead) return;
     this.#env.trace.add(this.#env.scheduler.now, this.id, message, details);
+    if (this.#machine.isDiskFull && message.startsWith("Out of disk space")) return;
     // That of harmed rows is judged when the replica closes.
     const isExpected = EXPECTED.has(message) || JSON.stringify(details).includes(HARM.reason);
     if (EXPECTED.has(message)) this.#env.coverage.hit("server.missing");

@@ -36,6 +36,7 @@ export interface RunOptions {
     machines: readonly Machine[],
     runFor: (ms: number) => Promise<void>,
     history: readonly HistoryEntry[],
+    meta: MetaSide,
   ) => Promise<void>;
   readonly onTrace?: Trace["onEntry"];
 }
@@ -145,8 +146,9 @@ class World {
     const runFor = async (ms: number): Promise<void> => {
       for (const end = scheduler.now + ms; scheduler.now < end;) await this.#next();
     };
-    if (scenario !== undefined) await scenario(this.#env, this.#machines, runFor, this.#history);
-    else while (scheduler.events < swarm.eventsMax) await this.#next();
+    if (scenario !== undefined) {
+      await scenario(this.#env, this.#machines, runFor, this.#history, this.#meta);
+    } else while (scheduler.events < swarm.eventsMax) await this.#next();
     this.#env.healed = true;
     scheduler.prioritize(undefined);
     this.#faults.heal();

@@ -1,0 +1,21 @@
+// Pairs of simulated faults in which a reaction to one could block the recovery from the other.
+// tests/long/fault_pairs_test.ts runs all pairs.
+
+import { checkPair, titleOf } from "../sim/fault_pairs.ts";
+
+const META_HOST = "the loss of the meta leader's host";
+
+for (
+  const [first, second, servers, coordinator, gapMs] of [
+    ["a slow disk", META_HOST, 3, "zookeeper"],
+    ["a crash", META_HOST, 3, "embedded"],
+    ["a slow disk", "a full disk", 3, "embedded"],
+    ["a full disk", "a full disk", 5, "zookeeper"],
+    ["packet loss", "a power loss on all hosts", 5, "embedded"],
+    ["a meta outage", "a network outage of 6 s", 3, "embedded", 0],
+    ["a meta outage", "a clock that steps ahead", 3, "zookeeper", 0],
+  ]
+) {
+  const pair = { first, second, servers, coordinator, gapMs, seed: "1" };
+  Deno.test(titleOf(pair), () => checkPair(pair));
+}
