@@ -107,7 +107,7 @@ export abstract class StructureTable {
   structurePart(
     hashKey: Uint8Array,
     call: structures.CommandCall,
-    routes: Placement,
+    routes: RouteMap,
   ): Promise<structures.Reply>;
   structurePart(
     ...args: ListArguments | SingleArguments

@@ -9,11 +9,11 @@ import {
 } from "../../schema/messages/transaction_records.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
-import { checksOf, isUnchanged, type KeyReads, queryOf, ReadSet, withResults } from "./read_set.ts";
+import { isUnchanged, type KeyReads, queryOf, ReadSet, withResults } from "./read_set.ts";
 import { notCommitted, type Scope } from "./scope.ts";
 import { forbidsLocks, Reader, readSnapshot } from "./snapshot.ts";
-import { emptyPart, nameOfKey, type TableKey, type TablePart } from "./steps.ts";
-import { type RawTransaction, type TransactionHome, Workspace } from "./workspace.ts";
+import { emptyPart, type TableKey, type TablePart } from "./steps.ts";
+import { partsOf, type RawTransaction, type TransactionHome, Workspace } from "./workspace.ts";
 import type { HeldLocks, Outcome } from "./transactor.ts";
 import { type KeyWrites, notInteger } from "./write_set.ts";
 
@@ -204,18 +204,6 @@ export class Attempts<T> {
   }
 
   #partsOf(run: Run<T>): TablePart[] {
-    const parts = new Map<string, TablePart>();
-    for (const reads of this.#lockable(run)) {
-      const { table, part } = emptyPart(reads);
-      parts.set(nameOfKey(reads), { table, part: { ...part, checks: checksOf(reads) } });
-    }
-    for (const writes of run.writes) {
-      const { table, part } = parts.get(nameOfKey(writes)) ?? emptyPart(writes);
-      parts.set(nameOfKey(writes), {
-        table,
-        part: { ...part, changes: [...writes.rows.values()] },
-      });
-    }
-    return [...parts.values()];
+    return partsOf(this.#lockable(run), run.writes);
   }
 }

@@ -3,6 +3,7 @@
 import { invalidArgument, typeName } from "../failures.ts";
 import type { Data } from "../options.ts";
 import type {
+  DeprecatedTransactionMembers,
   RawTransaction,
   TransactionRange,
   TransactionSetOptions,
@@ -12,7 +13,7 @@ import { TypedTable } from "../typed/typed_table.ts";
 import type { Entry, KeyBound, KeyInput } from "../typed/types.ts";
 
 /** One run of the callback of `cluster.transact`. */
-export interface Transaction {
+export interface Transaction extends DeprecatedTransactionMembers {
   /**
    * Returns a table as part of this transaction. A typed table keeps its codec and its compression. A table that is given by
    * name takes and returns values as they are stored.
@@ -65,7 +66,17 @@ export interface TypedTransactionTable<Value, Sort = string, Hash = string> {
 export function withTypedTables(raw: RawTransaction, meta: readonly string[]): Transaction {
   const table = (which: string | TypedTable<unknown>) =>
     typeof which === "string" ? raw.table(which) : typedInTransaction(which, raw, meta);
-  return { table } as Transaction;
+  return {
+    table: table as Transaction["table"],
+    end: () => raw.end(),
+    readsHold: () => raw.readsHold(),
+    get hasChanges() {
+      return raw.hasChanges;
+    },
+    get parts() {
+      return raw.parts;
+    },
+  };
 }
 
 /**
@@ -84,7 +95,7 @@ function typedInTransaction<Value, Sort, Hash>(
       `must be a name or a table with a codec, got ${typeName(table)}`,
     );
   }
-  if (!table.meta.some((address) => meta.includes(address))) {
+  if (table.meta.length > 0 && !table.meta.some((address) => meta.includes(address))) {
     throw invalidArgument(
       "table",
       `"${table.name}" belongs to the cluster at ${

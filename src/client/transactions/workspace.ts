@@ -7,15 +7,35 @@ import { EXPIRE_TS_MAX, secondsSince2016 } from "../../schema/value_format.ts";
 import type { TableState } from "../calls/call.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
 import { type Data, type SortKeyRange, type SortKeyRow, toWhole } from "../options.ts";
-import type { ReadSet } from "./read_set.ts";
+import { checksOf, isUnchanged, type KeyReads, queryOf, type ReadSet } from "./read_set.ts";
 import type { Scope } from "./scope.ts";
-import type { RangeQuery } from "./snapshot.ts";
-import { ownBytes, type TableKey, toChange, toTableKey } from "./steps.ts";
+import { type RangeQuery, readSnapshot } from "./snapshot.ts";
+import {
+  emptyPart,
+  nameOfKey,
+  ownBytes,
+  type TableKey,
+  type TablePart,
+  toChange,
+  toTableKey,
+} from "./steps.ts";
 import type { Transactor } from "./transactor.ts";
-import { keepsTtl, type RowChange, valueAfter, WriteSet } from "./write_set.ts";
+import { keepsTtl, type KeyWrites, type RowChange, valueAfter, WriteSet } from "./write_set.ts";
+
+/** Members of a transaction that exist only for programs written against ed72639b. */
+export interface DeprecatedTransactionMembers {
+  /** @deprecated Refuses further reads and writes, as returning from the callback does. */
+  end(): void;
+  /** @deprecated Whether the callback has written anything. */
+  readonly hasChanges: boolean;
+  /** @deprecated Whether the rows read so far are unchanged, which `transact` checks in any case. */
+  readsHold(): Promise<boolean>;
+  /** @deprecated The checks and changes so far, by hash key. */
+  readonly parts: TablePart[];
+}
 
 /** One run of the callback of `cluster.transact`, before typed.ts adds typed tables. */
-export interface RawTransaction {
+export interface RawTransaction extends DeprecatedTransactionMembers {
   /** A table of the cluster. */
   table(name: string): TransactionTable;
 }
@@ -77,12 +97,12 @@ export interface TransactionHome {
 }
 
 /** The reads and writes of one run of the callback. */
-export class Workspace {
+export class Workspace implements RawTransaction {
   readonly reads: ReadSet;
   readonly writes: WriteSet = new WriteSet();
   readonly #home: TransactionHome;
   readonly #scope: Scope;
-  #state: "running" | "returned" | "thrown" = "running";
+  #state: "running" | "ended" | "returned" | "thrown" = "running";
   #pendingReads = 0;
 
   constructor(home: TransactionHome, scope: Scope, reads: ReadSet) {
@@ -95,7 +115,7 @@ export class Workspace {
   async run<T>(act: (transaction: RawTransaction) => Promise<T> | T): Promise<T> {
     let result: T;
     try {
-      result = await this.#scope.limit(() => act({ table: (name) => this.#table(name) }));
+      result = await this.#scope.limit(() => act(this));
     } catch (error) {
       this.#state = "thrown";
       throw error;
@@ -106,7 +126,25 @@ export class Workspace {
     return result;
   }
 
-  #table(name: string): TransactionTable {
+  end(): void {
+    if (this.#state === "running") this.#state = "ended";
+  }
+
+  get hasChanges(): boolean {
+    return this.writes.keys.length > 0;
+  }
+
+  async readsHold(): Promise<boolean> {
+    const { keys } = this.reads;
+    const now = await readSnapshot(this.#home.transactor, this.#scope, keys.map(queryOf));
+    return isUnchanged(keys, now);
+  }
+
+  get parts(): TablePart[] {
+    return partsOf(this.reads.keys, this.writes.keys);
+  }
+
+  table(name: string): TransactionTable {
     const table = this.#home.table(name);
     const keyOf = (hashKey: Data) => toTableKey(table, hashKey);
     const wall = () => this.#home.transactor.wall();
@@ -216,6 +254,20 @@ export class Workspace {
     );
     await Promise.all(resolving);
   }
+}
+
+/** Combines the checks of what was read with the buffered changes, into one part for each hash key. */
+export function partsOf(reads: readonly KeyReads[], writes: readonly KeyWrites[]): TablePart[] {
+  const parts = new Map<string, TablePart>();
+  for (const key of reads) {
+    const { table, part } = emptyPart(key);
+    parts.set(nameOfKey(key), { table, part: { ...part, checks: checksOf(key) } });
+  }
+  for (const key of writes) {
+    const { table, part } = parts.get(nameOfKey(key)) ?? emptyPart(key);
+    parts.set(nameOfKey(key), { table, part: { ...part, changes: [...key.rows.values()] } });
+  }
+  return [...parts.values()];
 }
 
 function notAwaited(): StoreError {

@@ -79,7 +79,7 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   readonly codec: RowCodec<Value, Sort, Hash>;
   /** @internal */
   readonly zstd: ZstdValues | undefined;
-  /** @internal The meta addresses of the table's cluster. */
+  /** @internal The meta addresses of the table's cluster, or none if they are unknown. */
   readonly meta: readonly string[];
 
   /** @internal */
@@ -87,7 +87,7 @@ export class TypedTable<Value, Sort = string, Hash = string> {
     raw: Table,
     codec: RowCodec<Value, Sort, Hash>,
     zstd: ZstdValues | undefined,
-    meta: readonly string[],
+    meta: readonly string[] = [],
   ) {
     this.meta = meta;
     this.name = raw.name;

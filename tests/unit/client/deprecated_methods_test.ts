@@ -1,4 +1,4 @@
-// Methods of `Table` in the forms that release ed72639b exported.
+// Methods of `Table` and `Transaction` in the forms that release ed72639b exported.
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
@@ -37,4 +37,24 @@ Deno.test("structurePart with a hash key returns one reply, and refuses outdated
     await waitFor(async () => (await table.loadRoutes(true)).partitionCount === 4);
     assert.equal((await failure(run("del", "k"))).code, Err.PARENT_PARTITION_MISUSED);
     assert.equal(text(await table.get("k", "")), "v");
+  }));
+
+Deno.test("A transaction reports its reads and changes, and commits them after end()", () =>
+  withSimulatedCluster(async ({ client, other }) => {
+    const held = [];
+    await client.transact(async (tx) => {
+      assert.equal(await tx.readsHold(), true);
+      await tx.table("a").get("k", "read");
+      if (held.length === 0) await other.table("a").set("k", "read", "changed");
+      held.push(await tx.readsHold());
+      assert.equal(tx.hasChanges, false);
+      tx.table("a").set("k", "written", "v");
+      assert.equal(tx.hasChanges, true);
+      const [{ table, part }] = tx.parts;
+      assert.deepEqual([table.name, part.checks.length, part.changes.length], ["a", 1, 1]);
+      tx.end();
+      assert.throws(() => tx.table("a").del("k", "written"), { code: Err.CLOSED });
+    });
+    assert.deepEqual(held, [false, true]);
+    assert.equal(text(await client.table("a").get("k", "written")), "v");
   }));
