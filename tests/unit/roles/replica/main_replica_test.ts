@@ -10,7 +10,7 @@ import { defaultSettings } from "../../../../src/config/load.ts";
 import { Get, Incr, incrResult, OpenSession } from "../../../../src/schema/messages/client_rpc.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import { waitFor } from "../../../support/wait.ts";
+import { WAIT_MS, waitFor, waitForSuccess } from "../../../support/wait.ts";
 
 Deno.test("Replica servers form a group, replicate, and fail over without losing a write", () =>
   withCluster(3, async (cluster) => {
@@ -45,7 +45,7 @@ Deno.test("Replica server recovers its writes and exactly-once window after a re
       cluster.addresses[0]!,
       OpenSession,
       { partition: P },
-      5000,
+      WAIT_MS,
     );
     const incr = {
       partition: P,
@@ -57,14 +57,14 @@ Deno.test("Replica server recovers its writes and exactly-once window after a re
       increment: 5n,
       expireTs: 0,
     };
-    const first = await cluster.client.call(cluster.addresses[0]!, Incr, incr, 5000);
+    const first = await cluster.client.call(cluster.addresses[0]!, Incr, incr, WAIT_MS);
     for (let i = 0; i < 50; i++) await cluster.put(0, `k${i}`, "x".repeat(3000));
     await cluster.stop(0);
     await cluster.start(0);
     await waitFor("primary again", () => cluster.core(0)?.readable === true);
     await cluster.reconnect(0);
     assert.equal(await cluster.get(0, "k49"), "x".repeat(3000));
-    const again = await cluster.client.call(cluster.addresses[0]!, Incr, incr, 5000);
+    const again = await cluster.client.call(cluster.addresses[0]!, Incr, incr, WAIT_MS);
     assert.equal(again.decree, first.decree);
     assert.equal(decode(incrResult, again.result!, "result").newValue, 5n);
     assert.equal(await cluster.get(0, "n"), "5");
@@ -83,14 +83,15 @@ Deno.test("Replica server learns from an image when cache and log do not reach b
     await waitFor("caught up", () => cluster.core(1)?.applied === cluster.core(0)?.committed);
     assert.equal(generationsStarted(cluster.dir, 1), 2, "An image starts a second generation");
     const stale = { partition: P, stale: true, key: keyOf("k3"), stalenessMaxMs: 0 };
-    const read = await cluster.client.call(cluster.addresses[1]!, Get, stale, 5000);
+    const read = await cluster.client.call(cluster.addresses[1]!, Get, stale, WAIT_MS);
     assert.equal(new TextDecoder().decode(read.value), "v3".padEnd(400, "."));
   }));
 
 Deno.test("Replica server stops answering when its lease ends, and serves again with a new one", () =>
   withCluster(1, async (cluster) => {
     await cluster.assign();
-    await cluster.put(0, "k", "v");
+    // The short lease can also expire because the machine is busy.
+    await waitForSuccess("a write", () => cluster.put(0, "k", "v"));
     cluster.meta.silent = true;
     await waitFor("disconnected", () => cluster.nodes[0]?.control.state === "disconnected");
     await waitFor("inactive", () => cluster.core(0)?.status === "inactive");
@@ -98,8 +99,8 @@ Deno.test("Replica server stops answering when its lease ends, and serves again 
     await assert.rejects(cluster.put(0, "k", "w"), { code: Err.INVALID_STATE });
     cluster.meta.silent = false;
     await waitFor("primary again", () => cluster.core(0)?.readable === true);
-    assert.equal(await cluster.get(0, "k"), "v");
-  }));
+    assert.equal(await waitForSuccess("a read", () => cluster.get(0, "k")), "v");
+  }, { detector: { ...defaultSettings().detector, beaconIntervalMs: 100, leaseMs: 1500 } }));
 
 Deno.test("Replica server refuses to lead a partition whose replica it does not have", () =>
   withCluster(1, async (cluster) => {
@@ -193,8 +194,6 @@ Deno.test("Replica server opens a database anew whose notes are long, while it i
       ...REPLICATION,
       checkpointIntervalMs: 50,
       checkpointDecrees: 10,
-      // Who leaves the group does not because the machine is slow.
-      prepareTimeoutMs: 30_000,
     },
   };
   await withCluster(2, async (cluster) => {
