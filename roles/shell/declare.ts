@@ -3,7 +3,7 @@
 
 import type { Context } from "./context.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { suggestion } from "../../src/config/suggest.ts";
+import { flagSuggestion } from "../../src/config/suggest.ts";
 import { UsageProblem, type Word } from "./words.ts";
 
 /** What a value may be; also what Tab offers. */
@@ -380,5 +380,5 @@ function unknownFlag(command: Command, name: string): string {
   const instead = command.others?.[plain];
   if (instead !== undefined) return `Option ${name} is not supported: ${instead}`;
   const known = flagsOf(command).map((flag) => `--${flag.name}`);
-  return `Unknown option ${name}${suggestion(name, known)}`;
+  return `Unknown option ${name}${flagSuggestion(name, known)}`;
 }

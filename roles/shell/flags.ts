@@ -2,7 +2,7 @@
 
 import { type Environment, fromEnvironment, variableOf } from "../../src/config/environment.ts";
 import { type AnySetting, keyOf } from "../../src/config/field.ts";
-import { suggestion } from "../../src/config/suggest.ts";
+import { flagSuggestion } from "../../src/config/suggest.ts";
 import {
   NO_SECURITY_FLAGS,
   SECURITY_FLAGS,
@@ -118,7 +118,7 @@ export function parseFlags(args: readonly string[], environment: Environment = {
     if (!VALUE_FLAGS.includes(name)) {
       const hint = name === "--password"
         ? ": a password on the command line is visible to other users; use --password-file"
-        : suggestion(name, [...VALUE_FLAGS, ...BOOLEAN_FLAGS]);
+        : flagSuggestion(name, [...VALUE_FLAGS, ...BOOLEAN_FLAGS]);
       return `Unknown option "${given}"${hint || '; see "pegasus shell --help"'}`;
     }
     const value = inline ?? args[++i];

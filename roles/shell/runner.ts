@@ -13,7 +13,7 @@ import { Err, StoreError } from "../../src/client/mod.ts";
 import { lookalikeHint } from "../../src/config/lookalikes.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { needCommand } from "./commands/all.ts";
-import { meantLine } from "./commands/habits.ts";
+import { meantLine, typedOptions } from "./commands/habits.ts";
 import { runOf } from "./commands/begin.ts";
 import type { Connections } from "./connections.ts";
 import { Context, type ShellState } from "./context.ts";
@@ -255,9 +255,11 @@ export class Runner {
     if (error.code !== Err.APP_NOT_EXIST) return error;
     const places = [...command.positionals ?? [], ...flagsOf(command)];
     const given = places.filter(({ type }) => type === "table").map(({ name }) => args.text(name));
-    const wanted = given.find((name) => name !== undefined) ?? context.state.tableName ?? "";
     const { tables } = await this.names();
-    if (tables.includes(wanted)) return error;
+    const wanted = [...given, context.state.tableName].find((name) =>
+      name !== undefined && !tables.includes(name)
+    );
+    if (wanted === undefined) return error;
     const hint = suggestion(wanted, tables) || '; "ls" lists the tables';
     return new StoreError(error.code, error.detail + hint);
   }
@@ -361,7 +363,19 @@ function argsOf(command: Command, words: readonly Word[]): Args {
   } catch (error) {
     const meant = words.length > 1 ? meantLine(words) : undefined;
     if (!(error instanceof UsageProblem) || meant === undefined) throw error;
-    throw new UsageProblem(`${error.message}; perhaps you mean: ${meant}`);
+    // Without its options, such as --table, the line would do something else.
+    const line = meant + typedOptions(words);
+    throw isValid(line) ? new UsageProblem(`${error.message}; perhaps you mean: ${line}`) : error;
+  }
+}
+
+function isValid(line: string): boolean {
+  try {
+    const [name, ...rest] = parseLine(line)[0]!;
+    parseArgs(needCommand(name!.text), rest);
+    return true;
+  } catch {
+    return false;
   }
 }
 

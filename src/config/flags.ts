@@ -4,7 +4,7 @@
 // @ts-types="./parse_args.d.ts"
 import { parseArgs } from "@std/cli/parse-args";
 import type { AnySetting } from "./field.ts";
-import { suggestion } from "./suggest.ts";
+import { flagSuggestion } from "./suggest.ts";
 
 /** Most wrong flags that are told. */
 const PROBLEMS_MAX = 20;
@@ -46,7 +46,7 @@ export function readFlags(fields: ReadonlyMap<string, AnySetting>, args: readonl
       // The first ones tell enough, and a suggestion takes its time.
       if (problems.length >= PROBLEMS_MAX) return false;
       const name = word.replace(/^-+/, "").replace(/=.*$/s, "");
-      const hint = suggestion(`--${name}`, known.map((flag) => `--${flag}`));
+      const hint = flagSuggestion(`--${name}`, known.map((flag) => `--${flag}`));
       problems.push(`Unknown flag "${nameOf(word)}"${hint || "; see --help"}`);
       return false;
     },

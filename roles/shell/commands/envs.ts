@@ -1,6 +1,7 @@
 // Commands on the environment variables of a table: get, set, delete, clear. The variables: docs/reference/data-operations.md.
 
 import type { Admin } from "../../../src/client/mod.ts";
+import { suggestion } from "../../../src/config/suggest.ts";
 import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";
 import type { Context } from "../context.ts";
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
@@ -20,7 +21,10 @@ const envCommand = { group: "tables", needsTable: true } as const;
 export async function envsOf(context: Context): Promise<Map<string, string>> {
   const { tables } = await context.admin.listTables("available");
   const table = tables.find((t) => t.name === context.tableName);
-  if (table === undefined) throw new Error(`There is no table "${context.tableName}"`);
+  if (table === undefined) {
+    const hint = suggestion(context.tableName, tables.map(({ name }) => name));
+    throw new Error(`There is no table "${context.tableName}"${hint}`);
+  }
   return table.envs;
 }
 

@@ -1,11 +1,12 @@
 // What other shells and databases call it: Redis, etcdctl, mongosh, SQL, and plain words for a task. A user who types one
 // of these names is told the line that does it here, with the words that were typed in their places. Nothing is run.
 
+import { readDuration } from "../../../src/config/field.ts";
 import { quote, type Word } from "../words.ts";
 
 /**
  * Phrases of one or two words, separated by "|", and lines of this shell. In a line `$name` is the next typed word, or
- * NAME if there is none, `$name...` all that are left, and `$_` one that is of no use. Of several lines the one with
+ * NAME if there is none, `$name...` all that are left, and `$_` one that is of no use; `$_ex` must be the word EX. Of several lines the one with
  * as many places as words were typed is meant, else the last one that they fill.
  */
 const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
@@ -15,15 +16,23 @@ const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
     "set|put|write|store|upsert",
     "set $key '' $value",
     "set $hash_key $sort_key $value",
-    "set $key '' $value $_ $seconds",
+    "set $key '' $value $_ex $seconds",
+    "set $key '' $value $_px $milliseconds",
+    "set $hash_key $sort_key $value $seconds",
+    "set $hash_key $sort_key $value $_ex $seconds",
   ],
   ["del|delete|rm|unlink|remove", "del $key ''", "del $hash_key $sort_key"],
   ["exist|exists", "exist $key ''", "exist $hash_key $sort_key"],
   ["ttl|pttl|expiretime", "ttl $key ''", "ttl $hash_key $sort_key"],
-  ["incr|incrby|inc", "incr $key ''", "incr $key '' $increment"],
+  [
+    "incr|incrby|inc",
+    "incr $key ''",
+    "incr $key '' $increment",
+    "incr $hash_key $sort_key $increment",
+  ],
   ["decr|decrby", "incr $key '' -1"],
   ["setex", "set $key '' VALUE SECONDS"],
-  ["expire", "expire $key '' $seconds"],
+  ["expire", "expire $key '' $seconds", "expire $hash_key $sort_key $seconds"],
   ["pexpire|touch", "expire $key '' SECONDS"],
   ["persist", "persist $key ''"],
   ["lease|lease grant", "set KEY '' VALUE SECONDS"],
@@ -139,9 +148,12 @@ function plain({ text }: Word): string {
   return text.toLowerCase().replace(/\(.*/s, "").replaceAll("-", "_");
 }
 
+function isOption({ text, quoted }: Word): boolean {
+  return !quoted && /^-+[a-z]/i.test(text);
+}
+
 /** The line of this shell that a user with other habits means; `undefined` if it is no such word. */
 export function meantLine(words: readonly Word[]): string | undefined {
-  const isOption = ({ text, quoted }: Word) => !quoted && /^-+[a-z]/i.test(text);
   const [command] = words;
   if (command === undefined || isOption(command)) return undefined;
   if (words.some(({ text, quoted }) => !quoted && text === "--prefix")) {
@@ -171,16 +183,40 @@ export function meantLine(words: readonly Word[]): string | undefined {
 
 /** Puts words into the line that has places for them. */
 function fill(lines: readonly string[], words: readonly string[]): string {
-  const placesOf = (line: string) => line.split("$").length - 1;
-  const line = lines.find((one) => placesOf(one) === words.length) ??
-    lines.findLast((one) => placesOf(one) <= words.length) ?? lines[0]!;
+  const placesOf = (line: string): string[] => line.match(/(?<=\$)\w+/g) ?? [];
+  const keywordsOf = (line: string) =>
+    [...placesOf(line).entries()].filter(([, name]) => /^_\w/.test(name));
+  const possible = lines.filter((one) =>
+    keywordsOf(one).every(([at, name]) => name === `_${words[at]?.toLowerCase()}`)
+  );
+  const line = possible.find((one) => keywordsOf(one).length > 0) ??
+    possible.find((one) => placesOf(one).length === words.length) ??
+    possible.findLast((one) => placesOf(one).length <= words.length) ?? lines[0]!;
   const left = [...words];
   return line.replace(/ \$(\w+)(\.{3})?/g, (_, name: string, rest?: string) => {
     const taken = left.splice(0, rest === undefined ? 1 : left.length);
-    if (name === "_") return "";
-    if (name === "pattern") return ` ${taken.join(" ").replaceAll("*", "")}`;
-    return ` ${taken.length === 0 ? name.toUpperCase() : taken.join(" ")}`;
+    return name.startsWith("_") ? "" : ` ${valueFor(name, taken.join(" "))}`;
   });
+}
+
+/** A typed value in the form that its place needs, or a placeholder if it has no such form. */
+function valueFor(place: string, text: string): string {
+  const number = /^"?(-?\d{1,15})"?$/.exec(text)?.[1];
+  if (place === "seconds" || place === "milliseconds") {
+    const unit = number === undefined ? "" : place === "seconds" ? "s" : "ms";
+    const seconds = Math.ceil(readDuration(text + unit) / 1000);
+    return seconds < 2 ** 31 ? `${seconds}` : "SECONDS";
+  }
+  if (place === "increment" || place === "copies") return number ?? place.toUpperCase();
+  if (place === "pattern") return text.replaceAll("*", "") || "''";
+  return text || place.toUpperCase();
+}
+
+/** The options at the end of a line, as they can be typed again, each after a space. */
+export function typedOptions(words: readonly Word[]): string {
+  const start = words.findIndex((word) => isOption(word) && word.text !== "--prefix");
+  return words.slice(start < 0 ? words.length : start).filter(({ text }) => text !== "--prefix")
+    .map((word) => ` ${isOption(word) ? word.text : asTyped(word)}`).join("");
 }
 
 /** A word as it can be typed again. */

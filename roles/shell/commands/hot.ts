@@ -1,5 +1,6 @@
 // Commands on what the meta leader watches, and the search for hot keys.
 
+import { suggestion } from "../../../src/config/suggest.ts";
 import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { partitionId } from "../../../src/base/ids.ts";
@@ -153,7 +154,10 @@ async function placeOf(
   const { tables } = await context.admin.listTables("available");
   const table = tables.find(({ name }) => name === named) ??
     tables.find(({ tableId }) => String(tableId) === named);
-  if (table === undefined) throw new Error(`There is no table "${named}"; ls lists them`);
+  if (table === undefined) {
+    const hint = suggestion(named, tables.map(({ name }) => name)) || "; ls lists them";
+    throw new Error(`There is no table "${named}"${hint}`);
+  }
   if (index < 0 || index >= table.partitionCount) {
     throw new UsageProblem(`<partition> is ${index}, expected 0 to ${table.partitionCount - 1}`);
   }

@@ -1,5 +1,6 @@
 // slow_requests: the latest requests that took long, and what they waited for.
 
+import { suggestion } from "../../../src/config/suggest.ts";
 import { counted } from "../../../src/base/format.ts";
 import { errorName } from "../../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../../src/base/ids.ts";
@@ -71,7 +72,8 @@ async function ask(
   const table = args.text("table");
   const tableId = [...names].find(([, name]) => name === table)?.[0];
   if (table !== undefined && tableId === undefined) {
-    throw new Error(`There is no table "${table}"; ls lists them`);
+    const hint = suggestion(table, names.values()) || "; ls lists them";
+    throw new Error(`There is no table "${table}"${hint}`);
   }
   const trace = args.text("trace")?.toLowerCase() ?? "";
   if (trace !== "" && !/^[0-9a-f]{32}$/.test(trace)) {

@@ -51,7 +51,9 @@ Deno.test("What other shells call it leads to a line with the typed words in the
 Deno.test("Every line that is named can be typed", () => {
   const numbers = /\b(APP_ID|SECONDS|COPIES|INCREMENT)\b/g;
   for (const phrase of PHRASES) {
-    for (const words of ["", " 1", " 1 2", " 1 2 3", " 1 2 3 4"]) {
+    for (
+      const words of ["", " 1", " 1 2", " 1 2 3", " 1 2 3 4", " a b", " a b c", " a b c d", " **"]
+    ) {
       const [, method] = /^db\.(\w+)$/.exec(phrase) ?? [];
       const typed = method === undefined ? phrase + words : `db.t.${method}()`;
       const line = meant(typed)!;
@@ -119,4 +121,41 @@ Deno.test("help finds the command for a task in several words, and the likeliest
   const [status, , err] = await runOn(new FakeCluster(), "-e", "help xyzzy plugh");
   assert.equal(status, 2);
   assert.match(err, /No command matches "xyzzy plugh"/);
+});
+
+Deno.test("A typo gets the nearest command, table or flag, and a suggested line runs", async () => {
+  const fake = new FakeCluster();
+  fake.addTable("temp", 4);
+  const run = (line: string) => {
+    fake.closed = false;
+    return runOn(fake, "--table", "temp", "-e", line);
+  };
+  for (
+    const [typed, word] of [
+      ["gte a b", "get"],
+      ["ste a b c", "set"],
+      ["NODES", "nodes"],
+      ["use tmep", "temp"],
+      ["use TEMP", "temp"],
+      ["get_app_envs --table tmep", "temp"],
+      ["create t --partitons 4", "--partition_count"],
+      ["create t --replicas 1", "--replica_count"],
+      ["get a b --rwa", "--raw"],
+    ]
+  ) assert.match((await run(typed))[2], new RegExp(`did you mean "${word}"\\?\n`), typed);
+  for (
+    const [typed, line] of [
+      ["set a b c 1h", "set a b c 3600"],
+      ["set a b c 2m --table temp", "set a b c 120 --table temp"],
+      ["set a b c EX 5", "set a b c 5"],
+      ["expire a b 1d", "expire a b 86400"],
+      ["set a b c soon"],
+      ["set a b c --ttl 5"],
+      ["incr a b c"],
+    ]
+  ) {
+    assert.equal(/perhaps you mean: (.*)/.exec((await run(typed))[2])?.[1], line, typed);
+    if (line !== undefined) assert.equal((await run(line))[0], 0, line);
+  }
+  assert.equal(meant("SET a b PX 1500"), "set a '' b 2");
 });
