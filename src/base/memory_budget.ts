@@ -62,6 +62,8 @@ export const MANY_ROWS = 2000;
 export class MemoryAccount {
   limitBytes: number;
   usedBytes = 0;
+  /** Returns the memory that is really in use, for a consumer whose `usedBytes` is a reservation or an upper bound. */
+  measure: (() => number) | undefined;
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes;

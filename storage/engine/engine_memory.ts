@@ -24,8 +24,13 @@ const FLUSHES_MAX = 4;
 export interface EngineLease {
   readonly writeBufferBytes: number;
   readonly cacheBytes: number;
-  /** Starts the accounting of the memtable. @param flush Turns the memtable into a table, and never rejects. */
-  attach(flush: () => Promise<void>): void;
+  /**
+   * Starts the accounting of the memtable.
+   *
+   * @param flush Turns the memtable into a table, and never rejects.
+   * @param measure Returns the memory that the memtables and the block cache hold together.
+   */
+  attach(flush: () => Promise<void>, measure?: () => number): void;
   /** Resolves when the database may take another batch; `undefined` if it may now. */
   admit(): Promise<void> | undefined;
   /** The memtable has grown. */
@@ -44,6 +49,7 @@ interface Memtable {
   /** The part of `bytes` that running flushes are about to free. */
   flushingBytes: number;
   flush: (() => Promise<void>) | undefined;
+  measure?: (() => number) | undefined;
 }
 
 /** Sizes that the operator has set; 0 or absent lets the budget decide. */
@@ -76,6 +82,19 @@ export class EngineMemory {
   constructor(accounts: { memtables: MemoryAccount; block_cache: MemoryAccount }) {
     this.#memtables = accounts.memtables;
     this.#caches = accounts.block_cache;
+    this.#memtables.measure = () => this.#measure().memtables;
+    this.#caches.measure = () => this.#measure().caches;
+  }
+
+  /** LevelDB reports only the sum of both, of which the memtables are taken to hold what was written to them. */
+  #measure(): { memtables: number; caches: number } {
+    const held = { memtables: 0, caches: 0 };
+    for (const { bytes, measure } of this.#open) {
+      const total = measure?.() ?? 0;
+      held.memtables += Math.min(total, bytes);
+      held.caches += Math.max(0, total - bytes);
+    }
+    return held;
   }
 
   get openDatabases(): number {
@@ -97,7 +116,7 @@ export class EngineMemory {
     return {
       writeBufferBytes,
       cacheBytes,
-      attach: (flush) => void (table.flush = flush),
+      attach: (flush, measure) => void Object.assign(table, { flush, measure }),
       admit: () => this.#admit(),
       wrote: (bytes) => {
         if (!this.#open.has(table)) return;

@@ -50,6 +50,8 @@ function takeRingBytes(): number {
   const withSlots = 1 + SLOT_BYTES / BYTES_PER_SLOT;
   const size = Math.min(RING_BYTES_MAX, 2 ** Math.floor(Math.log2(account.limitBytes / withSlots)));
   account.usedBytes += size * withSlots;
+  // The pages of the ring become resident only as it fills.
+  account.measure = () => Math.min(size, ring?.end ?? 0) * withSlots;
   return size;
 }
 

@@ -227,7 +227,10 @@ class LevelEngine implements ClosableDatabase {
     this.#memory = memory;
     this.#cachedRowBytesMax = CACHED_ROW_PART * (memory?.cacheBytes ?? Infinity);
     // It fails only on a closed database. LevelDB reports a failed flush with the next write.
-    memory?.attach(() => this.#flushMemtable().catch(() => {}));
+    memory?.attach(
+      () => this.#flushMemtable().catch(() => {}),
+      () => db.status === "open" ? Number(db.getProperty("leveldb.approximate-memory-usage")) : 0,
+    );
     this.#db = db;
     this.#dir = dir;
     this.#manifestBytesMax = manifestBytesMax;

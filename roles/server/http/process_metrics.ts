@@ -40,9 +40,9 @@ export function watchProcess(
 function collectMemory(memory: Metrics["memory"]): void {
   memory.limitBytes.child().set(threadMemory.plan.limitBytes);
   for (const name of threadMemory.consumers) {
-    const { limitBytes, usedBytes } = threadMemory.accounts[name];
+    const { limitBytes, usedBytes, measure } = threadMemory.accounts[name];
     memory.budgetBytes.child(name).set(limitBytes);
-    memory.usedBytes.child(name).set(usedBytes);
+    memory.usedBytes.child(name).set(measure?.() ?? usedBytes);
   }
   for (const [reason, count] of Object.entries(shedCounts)) memory.shed.child(reason).value = count;
 }

@@ -89,6 +89,22 @@ Deno.test("engine memory: real databases stay within the share and keep their ro
   Deno.removeSync(root, { recursive: true });
 });
 
+Deno.test("engine memory: a block cache reports what it holds, not what it was granted", async () => {
+  const root = Deno.makeTempDirSync();
+  const { memory, memtables, block_cache: caches } = setUp(64 * MIB, 640 * MIB);
+  const engine = await openLevelEngine(root, { memory: memory.lease(1) });
+  const held = () => [memtables, caches].map((account) => Math.round(account.measure() / MIB));
+  const keys = Array.from({ length: 100 }, (_, i) => Uint8Array.of(1, i));
+  await engine.write(keys.map((key) => ({ type: "put", key, value: new Uint8Array(30_000) })));
+  assert.deepEqual(held(), [3, 0]);
+  await engine.flush();
+  for (const key of keys) engine.get(key);
+  assert.deepEqual(held(), [0, 3]);
+  await engine.close();
+  assert.deepEqual(held(), [0, 0]);
+  Deno.removeSync(root, { recursive: true });
+});
+
 Deno.test("engine memory: background reads of large rows take turns", async () => {
   const { memory } = setUp(MIB, 8 * MIB);
   const leases = [memory.lease(2), memory.lease(2)];
