@@ -6,6 +6,7 @@ import { Client, type ClientList } from "../../../src/redis/gateway/client.ts";
 import { Conversation } from "../../../src/redis/gateway/conversation.ts";
 import type { Host } from "../../../src/redis/gateway/host.ts";
 import type { Outcome } from "./jobs_judge.ts";
+import type { Value } from "./single_server.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
 import { openMetrics } from "../../../src/observe/metrics.ts";
 import { Front } from "../../../roles/redis/front.ts";
@@ -67,12 +68,33 @@ export class FrontClient {
     this.#client.unblock?.("timeout");
   }
 
-  async say(...words: readonly string[]): Promise<Answer> {
-    const said = [{ args: words.map(utf8), problem: "" }];
+  /** The lines of the replies. */
+  async #perform(commands: readonly (readonly string[])[]): Promise<string[]> {
+    const said = commands.map((words) => ({ args: words.map(utf8), problem: "" }));
     const startedAt = performance.now();
     await this.#conversation.perform(said);
     this.#conversation.took(said, startedAt, performance.now());
-    const lines = fromUtf8(this.#out.take()).split("\r\n");
+    return fromUtf8(this.#out.take()).split("\r\n");
+  }
+
+  /** Sends commands together. Their values must not contain line breaks. */
+  async pipeline(commands: readonly (readonly string[])[]): Promise<(Value | Error)[]> {
+    const lines = await this.#perform(commands);
+    let at = 0;
+    const next = () => {
+      const [type, text] = [lines[at][0], lines[at++].slice(1)];
+      if (type === "-") return new Error(text);
+      if (type === "+" || type === ":") return type === "+" ? text : Number(text);
+      if (text === "-1") return null;
+      return type === "$" ? lines[at++] : Array.from({ length: Number(text) }, next);
+    };
+    const replies = [];
+    while (at < lines.length - 1) replies.push(next());
+    return replies;
+  }
+
+  async say(...words: readonly string[]): Promise<Answer> {
+    const lines = await this.#perform([words]);
     const [first = ""] = lines;
     if (first.startsWith("-")) {
       return { outcome: first.startsWith("-UNKNOWN") ? "unknown" : "not done", words: [first] };

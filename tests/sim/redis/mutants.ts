@@ -1,9 +1,11 @@
 // Deliberate bugs of what Redis clients use, for the world in which everything runs at once; see ../mutants.ts.
 
 import type { Mutant } from "../mutant.ts";
+import { ORDER_MUTANTS } from "./order_mutants.ts";
 
-/** They are found by `deno task sim --world together`. */
+/** Those without a test are found by `deno task sim --world together`. */
 export const REDIS_MUTANTS: readonly Mutant[] = [
+  ...ORDER_MUTANTS,
   {
     name: "M230 a client that waits for several lists takes from the last one",
     file: "src/redis/gateway/commands/blocking.ts",

@@ -31,6 +31,7 @@ const RATES = {
 } as const;
 
 export interface Simulated {
+  readonly cluster: SimCluster;
   /** The client under test, at the address "client:1". */
   readonly client: Cluster;
   /** A second client. */
@@ -83,7 +84,7 @@ export async function withSimulatedCluster(test: (world: Simulated) => Promise<v
           timeoutMs: 60_000,
         });
       }
-      await test({ client, other, intercept: interceptor(network) });
+      await test({ cluster, client, other, intercept: interceptor(network) });
     })();
     running.then(() => isOver = true, () => isOver = true);
     try {

@@ -30,13 +30,42 @@ async function mset(gateway: Gateway): Promise<void> {
     transaction.push(await writer.say(line));
   }
   assertEquals(transaction.at(-1), "*2 +OK +OK");
-  // Beyond the limits of a transaction it is still done key by key.
   const many = Array.from({ length: 150 }, (_, i) => `many${i} v`).join(" ");
   assertEquals(await writer.say(`MSET ${many}`), "+OK");
   const large = "x".repeat(600_000);
   assertEquals(await writer.say(`MSET mc ${large} md ${large}`), "+OK");
   const admin = await gateway.connect();
   assertEquals(await admin.say("MGET ma mb many149"), "*3 $1 x $1 y $1 v");
+}
+
+async function exec(client, ...lines) {
+  for (const line of ["MULTI", ...lines]) await client.say(line);
+  return await client.say("EXEC");
+}
+
+async function blindWrites(gateway: Gateway): Promise<void> {
+  const writer = await gateway.connect("blind", 5);
+  assertEquals(await exec(writer, "SET a 1", "SET b 1 EX 99", "SET c 1"), "*3 +OK +OK +OK");
+  // Inside MULTI, nothing can fall back to running key by key.
+  assertEquals(await exec(writer, "DEL a b d", "SELECT 6", "SET a 1"), "*3 :2 +OK +OK");
+  for (const read of ["GET a", "EXISTS a", "SET a 2 GET", 'EVAL "return 1" 0']) {
+    assertMatch(await exec(writer, "SET b 2", "SET c 2", read), /^-NOPERM/, read);
+  }
+  assertEquals(await writer.say("DEL a b c"), ":1");
+}
+
+async function readOnlyTable(gateway: Gateway): Promise<void> {
+  const user = await gateway.createUser("mixed", ["read"]);
+  await gateway.cluster.admin.users.grant("mixed", ["read", "write"], "second");
+  await user.say("SELECT 1");
+  await waitFor("the grant", async () => await user.say("SET n 0") === "+OK");
+  assertEquals(await exec(user, "INCR n", "SELECT 0", "MGET ma mb"), "*3 :1 +OK *2 $1 x $1 y");
+  assertEquals(await user.say("COPY ma copied DB 1"), ":1");
+  assertMatch(await user.say("MOVE ma 1"), /^-NOPERM/);
+  assertMatch(await user.say("DEL ma mb"), /^-NOPERM/);
+  assertMatch(await exec(user, "DEL none", "SELECT 1", "INCR n"), /^-NOPERM/);
+  await user.say("SELECT 1");
+  assertEquals(await exec(user, "GET n", "DEL n copied ma"), "*2 $1 1 :2");
 }
 
 async function functions(gateway: Gateway): Promise<void> {
@@ -108,6 +137,8 @@ Deno.test("permissions of Redis commands", async (t) => {
   await gateway.createUser("local", ["read", "write"]);
   const steps = {
     "MSET across partitions is atomic for a user who may only write": mset,
+    "a user who may only write runs transactions in every database, and reads nothing": blindWrites,
+    "a transaction needs no write permission on a table that it only reads": readOnlyTable,
     "a library runs only in tables that its author may write to": functions,
     "FLUSHALL empties all databases, or none if a permission is missing": flushAll,
     "SLOWLOG shows no passwords, and nothing of an earlier user with the same name": slowLog,

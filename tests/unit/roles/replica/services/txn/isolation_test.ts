@@ -108,6 +108,17 @@ const hasVersion = (
 
 const valuesOf = ({ rows }) => rows.toArray().map(({ value }) => fromUtf8(value));
 
+test("A read with the write permission shows which keys exist, and no value", async (shard) => {
+  await shard.must(Structure, request("set text secret"));
+  await shard.must(Structure, request("hset hash field secret"));
+  const read = async (line) =>
+    replyOf(
+      (await shard.must(StructureRead, { ...request(line), existenceOnly: "write" })).replies,
+    );
+  assert.deepEqual([await read("get text"), await read("get none")], ["$0", "$-1"]);
+  assert.match(await read("hgetall hash"), /^-WRONGTYPE/);
+});
+
 test("A read of an expired key waits for a write that renewed it in time", async (shard) => {
   await shard.must(Structure, request("set lease me px 250"));
   await shard.must(Structure, request("set other x"));

@@ -1,0 +1,122 @@
+// Planted bugs that each remove one rule of atomic commands and ordered pipelines; see ../mutants.ts.
+
+import type { Mutant } from "../mutant.ts";
+
+const EXECUTION = "src/redis/gateway/execution";
+const AGES = "roles/replica/services/redis/key_ages.ts";
+
+const checker = (filter: string) => ({
+  test: "tests/integration/redis_single_server_test.ts",
+  filter,
+});
+const policyTest = (filter: string) => ({ test: "tests/integration/redis_policy_test.ts", filter });
+const ORDER_TEST = { test: "tests/unit/redis/gateway/order_test.ts" };
+const AGES_TEST = { test: "tests/unit/roles/replica/services/redis/key_ages_test.ts" };
+
+export const ORDER_MUTANTS: readonly Mutant[] = [
+  {
+    name: "M601 MGET does not validate its keys",
+    file: `${EXECUTION}/scatter.ts`,
+    ...checker("multi-key"),
+    edits: [["this.#hasChanged ||= hasChanged;", ""]],
+  },
+  {
+    name: "M602 DEL runs key by key",
+    file: `${EXECUTION}/transaction.ts`,
+    ...checker("multi-key"),
+    edits: [[
+      "    let replies: readonly Reply[];",
+      'if (commands[0].command.name === "del") return runKeyByKey(this.#target, commands[0]); let replies;',
+    ]],
+  },
+  {
+    name: "M603 an ordered table runs pipelines concurrently",
+    file: `${EXECUTION}/pipeline.ts`,
+    ...checker("server: ordered"),
+    edits: [["if (this.#isOrdered) return true;", ""]],
+  },
+  {
+    name: "M604 reads after a changed key are not repeated",
+    file: `${EXECUTION}/snapshot_reads.ts`,
+    ...checker("server: ordered"),
+    edits: [["? at + 1 : at", "? end : at"]],
+  },
+  {
+    name: "M605 a script runs concurrently with its neighbors",
+    file: `${EXECUTION}/plan.ts`,
+    ...checker("scripts"),
+    edits: [['group === "scripting" ||', ""]],
+  },
+  {
+    name: "M606 a write does not reset the age of its key",
+    file: "storage/engine/kept_ranges.ts",
+    ...checker("multi-key"),
+    edits: [["this.observer?.applied(ops);", ""]],
+  },
+  {
+    name: "M607 expiry does not reset the age of a key",
+    file: AGES,
+    ...checker("expiry"),
+    edits: [["return wallMs - expiresAtMs;", "return Infinity;"]],
+  },
+  {
+    name: "M608 a blocking pop ignores the keys that it saw empty",
+    file: "src/redis/gateway/commands/blocking.ts",
+    ...checker("blocking"),
+    edits: [["open.slice(0, open.findIndex(isFull) + 1)", "[open.find(isFull)]"]],
+  },
+  {
+    name: "M609 a new table is not ordered",
+    file: "src/meta/tables/tables.ts",
+    ...checker("server: ordered"),
+    edits: [["envs: withDefaults(envs)", "envs: new Map(envs)"]],
+  },
+  {
+    name: "M610 ages survive a failover",
+    file: AGES,
+    ...AGES_TEST,
+    edits: [[" && known.ballot === ballot", ""]],
+  },
+  {
+    name: "M611 the keys of a new or bulk-loaded replica count as old",
+    file: AGES,
+    ...AGES_TEST,
+    edits: [["Math.max(this.#knownSince, ", "Math.max(-Infinity, "]],
+  },
+  {
+    name: "M612 a field's expiry does not reset the age of its hash",
+    file: AGES,
+    ...AGES_TEST,
+    edits: [["if (!hasFieldTtls(stored)) return", "return"]],
+  },
+  {
+    name: "M613 commands that a split divides run concurrently",
+    file: `${EXECUTION}/partition.ts`,
+    ...ORDER_TEST,
+    edits: [['this.#mode === "sequential" &&', "false &&"]],
+  },
+  {
+    name: "M614 a pipeline that may have committed runs again",
+    file: `${EXECUTION}/pipeline_commits.ts`,
+    ...ORDER_TEST,
+    edits: [["if (hadNoEffect(error)) return", "return"]],
+  },
+  {
+    name: "M615 a new table runs an oversized command key by key",
+    file: `${EXECUTION}/transaction.ts`,
+    ...ORDER_TEST,
+    edits: [['policy.pipelines === "legacy"', "true"]],
+  },
+  {
+    name: "M616 a table that is only read is not validated",
+    file: "src/client/redis/cross_partition.ts",
+    ...policyTest("validates"),
+    edits: [["unlocked.map((key)", "[].map((key)"]],
+  },
+  {
+    name: "M617 writes ignore read holds",
+    file: "roles/replica/requests/read_holds.ts",
+    ...policyTest("may not lock"),
+    edits: [["return until - now;", "return 0;"]],
+  },
+];
