@@ -25,6 +25,7 @@ import type { OrderedKey } from "./typed/ordered_keys.ts";
 import { type KeyFormat, RowCodec } from "./typed/row_codec.ts";
 import { TypedTable } from "./typed/typed_table.ts";
 import { ZstdValues } from "./zstd_values.ts";
+import type { TransactionPart } from "../schema/messages/transaction_records.ts";
 
 const TIMEOUT_MS = 5000;
 
@@ -241,6 +242,17 @@ export class Cluster {
     options?: transactions.TransactionOptions,
   ): Promise<void> {
     await transactions.write(this.#transactions(), writes, options);
+  }
+
+  /**
+   * {@link write} for one hash key, with exact expiry times and version checks.
+   *
+   * @returns False if a check did not hold.
+   * @internal
+   */
+  async writePart(table: string, part: TransactionPart, timeoutMs: number): Promise<boolean> {
+    const home = this.#transactions();
+    return await transactions.writePart(home, { table: home.table(table), part }, timeoutMs);
   }
 
   /**

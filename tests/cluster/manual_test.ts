@@ -50,9 +50,16 @@ Deno.test("the scripts export, import and restart a cluster", async () => {
     const rights = "replica_access_controller.read_users ann,bob";
     await shell(`use orders; set_app_envs business.info '\\"a\\", b=c' default_ttl 60 ${rights}`);
     await shell("use orders; set_app_envs replica.deny_client_request reconfig*write");
-    assert.match(await terminal.paste(`${scripts}/export_all.sh out`, env), /Exported 2 tables/);
-    await shell("drop orders --yes; use temp; set h s v");
-    assert.match(await terminal.paste(`${scripts}/import_all.sh out`, env), /Imported 2 tables/);
+    await shell("create carts -p 2 -e redis.types=all,redis.slots=true");
+    await terminal.paste(`printf '{"hash_key":"page","value":"%02000000d"}' 0 > page.jsonl`);
+    await shell("use carts; import page.jsonl");
+    assert.match(await terminal.paste(`${scripts}/export_all.sh out`, env), /Exported 3 tables/);
+    await shell("drop orders --yes; drop carts --yes; use temp; set h s v");
+    assert.match(await terminal.paste(`${scripts}/import_all.sh out`, env), /Imported 3 tables/);
+    assert.match(
+      await shell("use carts; get_app_envs; top_rows largest"),
+      /redis.slots : true.*"page", 2000010 bytes/s,
+    );
     assert.match(await shell("use orders; get o1 a; ls"), /"x y".*orders +3 +3/s);
     assert.equal(
       await shell("use orders; get_app_envs; ttl o1 a"),

@@ -14,6 +14,7 @@ import {
 } from "../open_transaction.ts";
 import { UsageProblem } from "../words.ts";
 import { incrementOf, ttlOf } from "./data.ts";
+import { refuseMembers } from "../redis/row_guard.ts";
 
 function rowOf(context: Context, args: Args): Row {
   if (context.compression !== "none") {
@@ -62,8 +63,10 @@ async function storedValueOf(
 type Gather = (open: OpenTransaction, context: Context, args: Args) => Promise<void> | void;
 
 function changing(changeOf: (args: Args) => Omit<RowChange, keyof Row>): Gather {
-  return (open, context, args) => {
-    open.changes.push({ ...rowOf(context, args), ...changeOf(args) } as RowChange);
+  return async (open, context, args) => {
+    const row = rowOf(context, args);
+    await refuseMembers(context, row.hashKey, [row.sortKey]);
+    open.changes.push({ ...row, ...changeOf(args) } as RowChange);
     context.answer("OK", "OK");
   };
 }

@@ -1,7 +1,7 @@
 // Commands on all rows of a table at once; export is here, the others have files of their own.
 
 import { counted } from "../../../src/base/format.ts";
-import type { TableRow } from "../../../src/client/mod.ts";
+import type { FullScanOptions, TableRow } from "../../../src/client/mod.ts";
 import { type Format, FORMATS } from "../../rows/read_rows.ts";
 import { CSV_HEAD, formatOf, writeRow } from "../../rows/write_rows.ts";
 import type { Context } from "../context.ts";
@@ -12,6 +12,10 @@ import { COPY_COMMANDS } from "./copy.ts";
 import { COUNT_COMMAND } from "./count.ts";
 import { IMPORT_COMMAND } from "./import.ts";
 import { TOP_ROWS_COMMAND } from "./top_rows.ts";
+import { CHECK_KEYS_COMMAND } from "./check_keys.ts";
+import { exportedRows } from "../redis/key_export.ts";
+import { layoutOf } from "../redis/key_reader.ts";
+import { KeyFailures, refuseCompression } from "../redis/key_report.ts";
 
 /** How rows are written. */
 export const FORMAT: Flag = option("-f, --format", "text", "File format", {
@@ -67,13 +71,24 @@ const exportCommand: Command = {
       : 0;
     const parallel = args.int("parallel") ?? 4;
     const path = args.needText("file");
-    const scan = () => table.fullScan({ returnExpireTs: true, parallel });
+    const layout = await layoutOf(context.admin, table.name);
+    if (layout !== undefined) refuseCompression(context);
+    const failures = new KeyFailures(context);
+    const scan: ScanRows = (options) =>
+      layout === undefined
+        ? table.fullScan({ ...options, returnExpireTs: true }).batches()
+        : exportedRows(layout, options, failures);
     const rows = formatFor(args) === "parquet" && (path.endsWith("/") || isFolder(path))
-      ? await writeFolder(context, args, total, { partitionCount, parallel })
-      : await writeRows(context, args, total, scan().batches());
-    context.answerFile(path, { rows, file: path }, `${counted(rows, "row")} written to ${path}`);
+      ? await writeFolder(context, args, total, scan, { partitionCount, parallel })
+      : await writeRows(context, args, total, scan({ parallel }));
+    const inconsistent = failures.count;
+    const rest = inconsistent === 0 ? "" : `, with ${counted(inconsistent, "inconsistent key")}`;
+    const result = { rows, file: path, ...inconsistent > 0 && { inconsistent } };
+    context.answerFile(path, result, `${counted(rows, "row")} written to ${path}${rest}`);
   },
 };
+
+type ScanRows = (options: FullScanOptions) => AsyncIterable<readonly TableRow[]>;
 
 function formatFor(args: Args): Format {
   return (args.text("format") ?? formatOf(args.needText("file"))) as Format;
@@ -84,6 +99,7 @@ async function writeFolder(
   context: Context,
   args: Args,
   total: number,
+  scan: ScanRows,
   { partitionCount, parallel }: { readonly partitionCount: number; readonly parallel: number },
 ): Promise<number> {
   const { ParquetFolder } = await import("../../rows/parquet_folder.ts");
@@ -94,8 +110,7 @@ async function writeFolder(
   let next = 0;
   let isOver = false;
   const read = async function* (partition: number) {
-    const scan = table.fullScan({ returnExpireTs: true, partitions: [partition] });
-    for await (const batch of scan.batches()) {
+    for await (const batch of scan({ partitions: [partition] })) {
       yield batch;
       rows += batch.length;
       progress.update(rows, rows);
@@ -192,4 +207,5 @@ export const BULK_COMMANDS: readonly Command[] = [
   ...COPY_COMMANDS,
   COUNT_COMMAND,
   TOP_ROWS_COMMAND,
+  CHECK_KEYS_COMMAND,
 ];

@@ -10,6 +10,7 @@ import { parseLine, SyntaxProblem, UsageProblem, type Word } from "../words.ts";
 import type { Json } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { HASH_KEY, row, TTL_FLAG, ttlOf } from "./data.ts";
+import { changedSortKey, refuseMembers } from "../redis/row_guard.ts";
 
 const CHECK_FLAGS: readonly Flag[] = [
   option("-c, --check_sort_key", "bytes", "Sort key of the row to check"),
@@ -68,6 +69,7 @@ const checkAndSet: Command = {
     const sortKey = args.bytes("set_sort_key");
     const change = { value, ...ttlOf(args), ...(sortKey === undefined ? {} : { sortKey }) };
     const hashKey = args.needBytes("hash_key");
+    await refuseMembers(context, hashKey, [sortKey ?? checkOf(args).sortKey]);
     const outcome = await context.table.checkAndSet(hashKey, checkOf(args), change);
     answerCheck(context, args, outcome);
   },
@@ -154,6 +156,7 @@ const checkAndMutate: Command = {
     const mutations = args.has("mutations")
       ? mutationsOf(args.all("mutations"), ttlOf(args))
       : await askMutations(context);
+    await refuseMembers(context, hashKey, mutations.map(changedSortKey));
     answerCheck(context, args, await context.table.checkAndMutate(hashKey, check, mutations));
   },
 };

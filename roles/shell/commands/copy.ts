@@ -27,6 +27,10 @@ import {
 } from "./scan_flags.ts";
 import { alternative } from "./common.ts";
 import { setRow } from "./set_row.ts";
+import { withExpiry } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { layoutOf } from "../redis/key_reader.ts";
+import { CollectionNotice } from "../redis/key_report.ts";
+import { clearKeys, copyKeys } from "./copy_keys.ts";
 
 const GEO = "copy the two geo tables like any other table, one after the other";
 
@@ -42,6 +46,8 @@ const copyData: Command = {
     "or it is close to the size limit.",
     "-u is faster if hash keys have many rows, because adjacent rows with the same TTL are sent",
     "together.",
+    "If either table is a Redis table, every key replaces the target's key as a whole, and -x",
+    "matches key names. See docs/operate/redis-tables.md.",
   ],
   examples: [
     "copy_data users_copy",
@@ -84,18 +90,17 @@ const copyData: Command = {
     }
     const name = args.text("target") ?? args.text("target_app") ?? context.tableName;
     const cluster = args.text("target_cluster");
-    const options = { timeoutMs: context.state.timeoutMs };
     if (cluster === undefined) {
       if (name === context.tableName) throw sameTable(name);
       await warnOfOpening(context, context.cluster, name);
-      return await copyRows(context, args, context.cluster.table(name, options));
+      return await copyRows(context, args, context.cluster, name);
     }
     const other = await context.connections.openOther(cluster);
     try {
       const { tableId } = await inCluster(context, cluster, other.admin.tableConfig(name));
       if (await isCurrent(context, other, tableId)) throw sameTable(name);
       await warnOfOpening(context, other, name);
-      await copyRows(context, args, other.table(name, options), cluster);
+      await copyRows(context, args, other, name, cluster);
     } finally {
       await other.close();
     }
@@ -145,40 +150,75 @@ async function warnOfOpening(context: Context, there: Cluster, target: string): 
 async function copyRows(
   context: Context,
   args: Args,
-  target: Table,
+  there: Cluster,
+  name: string,
   cluster?: string,
 ): Promise<void> {
+  const target = there.table(name, { timeoutMs: context.state.timeoutMs });
   // The cluster time comes with the routes.
   await target.loadRoutes();
-  const keepsLife = !args.has("no_ttl");
-  const keepsOthers = args.has("no_overwrite");
-  let skipped = 0;
-  const store = async ([row, ...more]: readonly TableRow[]) => {
-    const { hashKey, sortKey, value, expireTs = 0 } = row!;
-    // In a table with a default_ttl, too, a row without an end has none.
-    const ttl = lifeLeft(expireTs, target.now()) || Infinity;
-    if (more.length > 0) return await target.multiSet(hashKey, [row!, ...more], { ttl });
-    if (!keepsOthers) return await setRow(target, row!, ttl);
-    if (!isOneStep(row!, value.length)) {
-      if (await target.exist(hashKey, sortKey)) skipped++;
-      else await setRow(target, row!, ttl);
-      return;
-    }
-    const check = { sortKey, type: "not_exist" } as const;
-    const { passed } = await target.checkAndSet(hashKey, check, { value, ttl });
-    if (!passed) skipped++;
-  };
   const isGrouped = args.has("use_multi_set");
   const most = boundedInt(args, "max_concurrency", 1, 10_000) ?? (isGrouped ? 20 : 500);
+  const store = (rows: readonly TableRow[]): Promise<boolean> => {
+    const stored = storeRows(
+      target,
+      args.has("no_ttl") ? rows.map(withoutTtl) : rows,
+      args.has("no_overwrite"),
+    );
+    return cluster === undefined ? stored : inCluster(context, cluster, stored);
+  };
+  const from = await layoutOf(context.admin, context.tableName);
+  const to = await layoutOf(there.admin, name);
+  if (from !== undefined || to !== undefined) {
+    const copyRow = (row: TableRow): Promise<boolean> => store([row]);
+    return await copyKeys(context, args, {
+      from,
+      to,
+      cluster: there,
+      target,
+      concurrency: most,
+      copyRow,
+    });
+  }
+  let skipped = 0;
+  const notice = new CollectionNotice(context, there.admin, name);
   const how = { most, group: isGrouped ? neighbours : singly, done: "copied" };
-  const work = (rows: readonly TableRow[]) =>
-    cluster === undefined ? store(rows) : inCluster(context, cluster, store(rows));
-  const rows = await forRows(context, args, { returnExpireTs: keepsLife }, how, work);
+  const rows = await forRows(context, args, { returnExpireTs: true }, how, async (group) => {
+    await notice.check(group);
+    if (!await store(group)) skipped++;
+  });
   const rest = skipped > 0 ? `, ${skipped} existed` : "";
   context.answer(
     { rows: rows - skipped, skipped },
     `${counted(rows - skipped, "row")} copied${rest}`,
   );
+}
+
+function withoutTtl(row: TableRow): TableRow {
+  const { sortKey, value, expireTs = 0 } = row;
+  return {
+    ...row,
+    ...sortKey.length === 0 ? withExpiry({ value, expireTs }, 0, false) : { expireTs: 0 },
+  };
+}
+
+/** Writes one row, or several of one hash key and expiry. @returns False if an existing row was kept */
+async function storeRows(
+  target: Table,
+  rows: readonly TableRow[],
+  keepsExisting: boolean,
+): Promise<boolean> {
+  const row = rows[0]!;
+  const { hashKey, sortKey, value, expireTs = 0 } = row;
+  // In a table with a default_ttl, too, a row without an end has none.
+  const ttl = lifeLeft(expireTs, target.now()) || Infinity;
+  if (keepsExisting && isOneStep(row, value.length)) {
+    const check = { sortKey, type: "not_exist" } as const;
+    return (await target.checkAndSet(hashKey, check, { value, ttl })).passed;
+  }
+  if (keepsExisting && await target.exist(hashKey, sortKey)) return false;
+  await (rows.length > 1 ? target.multiSet(hashKey, rows, { ttl }) : setRow(target, row, ttl));
+  return true;
 }
 
 /** Bytes of one multi_set: half of what a write may have, for what is said beside sort keys and values. */
@@ -216,12 +256,17 @@ const clearData: Command = {
     "Without -f, the command only counts the rows that it would delete. With -z, a row is kept if",
     "its value changes in the meantime and no longer matches. If a row has an empty hash key or",
     "keys close to 512 KiB, it is rechecked and deleted in two steps, not atomically.",
+    "In a Redis table, whole keys are deleted, and -x matches key names. ACL users and function",
+    "libraries are kept. See docs/operate/redis-tables.md.",
   ],
   examples: ["clear_data -h prefix -x tmp:  # only count", "clear_data -h prefix -x tmp: -f"],
   flags: [...WALK_FLAGS, option("-f, --force", "bool", "Delete the rows instead of counting them")],
   changes: true,
   needsTable: true,
   async run(context, args) {
+    const remove = remover(context.table, args);
+    const layout = await layoutOf(context.admin, context.tableName);
+    if (layout !== undefined) return await clearKeys(context, args, layout, remove);
     if (!args.has("force")) {
       const rows = filtersValues(args)
         ? await forRows(context, args, {}, { most: Infinity, group: singly }, async () => {})
@@ -234,7 +279,6 @@ const clearData: Command = {
     }
     const options = { noValue: !filtersValues(args) };
     const how = { most: Infinity, group: singly, done: "removed" };
-    const remove = remover(context.table, args);
     let kept = 0;
     const rows = await forRows(context, args, options, how, async ([row]) => {
       if (!await remove(row!)) kept++;

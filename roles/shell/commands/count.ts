@@ -10,6 +10,8 @@ import { formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { Ranking, TOP_MAX } from "./top_rows.ts";
+import { headName, isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { layoutOf } from "../redis/key_reader.ts";
 
 /** Sizes in buckets of powers of two. */
 class SizeHistogram {
@@ -46,6 +48,8 @@ class SizeHistogram {
 /** What is found out of the rows. */
 class Findings {
   rows = 0;
+  /** Only in a Redis table. */
+  keys: number | undefined;
   readonly hashKeys = new Set<string>();
   readonly sizes = {
     hash_key_bytes: new SizeHistogram(),
@@ -80,6 +84,7 @@ export const COUNT_COMMAND: Command = {
     "Any option makes the count exact. The servers count and return only totals, except that with",
     "-d, -a, -n, -r or a value filter the shell reads the rows itself. Size percentiles are",
     "histogram bucket bounds and can be up to twice the true value.",
+    "In a Redis table, an exact count also reports the keys, and -x matches key names.",
   ],
   examples: [
     "count_data",
@@ -98,8 +103,13 @@ export const COUNT_COMMAND: Command = {
   async run(context, args) {
     const walks = filtersValues(args) ||
       ["diff_hash_key", "stat_size", "top_count", "run_seconds"].some((name) => args.has(name));
-    if (walks) return await walk(context, args);
-    if (COUNT_COMMAND.flags!.every(({ name }) => !args.has(name))) return await estimate(context);
+    const isRedis = await layoutOf(context.admin, context.tableName) !== undefined;
+    if (COUNT_COMMAND.flags!.every(({ name }) => !args.has(name))) {
+      await estimate(context);
+      if (isRedis) context.note("A Redis key can have many rows; count_data -c counts the keys");
+      return;
+    }
+    if (walks || isRedis) return await walk(context, args, isRedis);
     const scan = await tableScan(context, args, { noValue: true });
     const rows = await context.unlessInterrupted(scan.count());
     context.answer({ rows, exact: true }, counted(rows, "row"));
@@ -158,13 +168,14 @@ async function estimateOf(
   return JSON.parse(line);
 }
 
-async function walk(context: Context, args: Args): Promise<void> {
+async function walk(context: Context, args: Args, isRedis: boolean): Promise<void> {
   const most = boundedInt(args, "top_count", 1, TOP_MAX) ?? 0;
   const seconds = boundedInt(args, "run_seconds", 1, 1e9) ?? Infinity;
   const measures = args.has("stat_size") || most > 0;
   const noValue = !measures && !filtersValues(args);
   const passes = valueFilter(args);
   const found = new Findings(most);
+  if (isRedis) found.keys = 0;
   const progress = context.progress(0);
   const endsAt = performance.now() + seconds * 1000;
   let complete = true;
@@ -172,6 +183,8 @@ async function walk(context: Context, args: Args): Promise<void> {
     for (const row of batch) {
       if (!passes(row)) continue;
       found.rows++;
+      const name = isRedis ? headName(row) : undefined;
+      if (name !== undefined && !isInternal(name)) found.keys!++;
       if (args.has("diff_hash_key")) found.hashKeys.add(context.escape(row.hashKey));
       if (measures) found.top.add(row, found.measure(row));
     }
@@ -188,6 +201,10 @@ function answer(context: Context, args: Args, found: Findings, complete: boolean
   if (args.has("diff_hash_key")) pairs.push(["hash_keys", found.hashKeys.size]);
   const texts = [counted(found.rows, "row")];
   if (args.has("diff_hash_key")) texts[0] += `, ${counted(found.hashKeys.size, "hash key")}`;
+  if (found.keys !== undefined) {
+    pairs.push(["keys", found.keys], ["exact", complete]);
+    texts[0] += `, ${counted(found.keys, "Redis key")}`;
+  }
   if (!complete) texts[0] += "; stopped before the end";
   pairs.push(["complete", complete]);
   if (args.has("stat_size")) {

@@ -12,6 +12,7 @@ import {
 } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
+import { refuseMembers, warnOfEncodedName } from "../redis/row_guard.ts";
 
 /** The first key of a row. */
 export const HASH_KEY: Positional = argument(
@@ -51,6 +52,13 @@ function keysOf(args: Args): [hashKey: Uint8Array, sortKey: Uint8Array] {
   return [args.needBytes("hash_key"), args.needBytes("sort_key")];
 }
 
+/** {@link keysOf} for a command that changes the row. */
+async function changedKeys(context: Context, args: Args): Promise<ReturnType<typeof keysOf>> {
+  const [hashKey, sortKey] = keysOf(args);
+  await refuseMembers(context, hashKey, [sortKey]);
+  return [hashKey, sortKey];
+}
+
 /** What the commands of this file have in common. */
 export const row = { group: "data", needsTable: true } as const;
 
@@ -67,7 +75,11 @@ const set: Command = {
   result: "text",
   positionals: [HASH_KEY, SORT_KEY, VALUE, TTL],
   async run(context, args) {
-    await context.table.set(...keysOf(args), args.needBytes("value"), ttlOf(args));
+    await context.table.set(
+      ...await changedKeys(context, args),
+      args.needBytes("value"),
+      ttlOf(args),
+    );
     context.answer("OK", "OK");
   },
 };
@@ -103,7 +115,9 @@ const del: Command = {
   result: "text",
   positionals: [HASH_KEY, SORT_KEY],
   async run(context, args) {
-    await context.table.del(...keysOf(args));
+    const [hashKey, sortKey] = await changedKeys(context, args);
+    await context.table.del(hashKey, sortKey);
+    if (sortKey.length === 0) await warnOfEncodedName(context, hashKey);
     context.answer("OK", "OK");
   },
 };
@@ -155,7 +169,10 @@ const expire: Command = {
     if (seconds < 1) {
       throw new UsageProblem(`<ttl> is ${seconds}, expected at least 1; "persist" removes a TTL`);
     }
-    reportTtlChange(context, await context.table.expire(...keysOf(args), seconds));
+    reportTtlChange(
+      context,
+      await context.table.expire(...await changedKeys(context, args), seconds),
+    );
   },
 };
 
@@ -189,7 +206,11 @@ const incr: Command = {
     }),
   ],
   async run(context, args) {
-    const sum = await context.table.incr(...keysOf(args), incrementOf(args), ttlOf(args));
+    const sum = await context.table.incr(
+      ...await changedKeys(context, args),
+      incrementOf(args),
+      ttlOf(args),
+    );
     const isSafe = Number.isSafeInteger(Number(sum));
     context.answer(isSafe ? Number(sum) : String(sum), String(sum));
   },
@@ -214,6 +235,7 @@ const multiSet: Command = {
     for (let i = 0; i < words.length; i += 2) {
       rows.push({ sortKey: words[i]!.bytes, value: words[i + 1]!.bytes });
     }
+    await refuseMembers(context, args.needBytes("hash_key"), rows.map((one) => one.sortKey));
     await context.table.multiSet(args.needBytes("hash_key"), rows, ttlOf(args));
     context.answer("OK", "OK");
   },
@@ -247,6 +269,7 @@ const multiDel: Command = {
   positionals: [HASH_KEY, SORT_KEYS],
   async run(context, args) {
     const sortKeys = args.all("sort_keys").map((word) => word.bytes);
+    await refuseMembers(context, args.needBytes("hash_key"), sortKeys);
     const count = await context.table.multiDel(args.needBytes("hash_key"), sortKeys);
     context.answer(count, `OK, ${counted(count, "sort key")}`);
   },

@@ -12,8 +12,15 @@ import { type Args, argument, type Command, option } from "../declare.ts";
 import { lifeUntil } from "../life.ts";
 import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
-import { boundedInt } from "./scan_flags.ts";
-import { exceedsWrite, setRow } from "./set_row.ts";
+import { boundedInt, databaseOf, notRedis } from "./scan_flags.ts";
+import { setRow } from "./set_row.ts";
+import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
+import { parseTableEnvs } from "../../../src/schema/table_envs.ts";
+import { KeyImport } from "../redis/key_import.ts";
+import { settingsOf } from "../redis/key_reader.ts";
+import { CollectionNotice, refuseCompression } from "../redis/key_report.ts";
+import { isInvalid } from "../redis/key_writer.ts";
+import { headName } from "../../../src/redis/evaluator/key_rows/names.ts";
 
 const PROBLEMS_SHOWN_MAX = 20;
 /** Each write on its way holds its row; more of them than this make nothing faster. */
@@ -23,8 +30,6 @@ const ROWS_PER_WRITE = 64;
 const TOGETHER_BYTES = 2 * 1024 * 1024;
 /** An import ends when so many writes in a row failed, times those on their way: the table is not served. */
 const FAILED_TURNS_MAX = 3;
-/** What is wrong with a row itself. */
-const ROW_ERRORS: ReadonlySet<number> = new Set([Err.INVALID_ARGUMENT, Err.INVALID_DATA]);
 
 interface Problem {
   /** Absent: there is only one. */
@@ -60,8 +65,12 @@ class ImportState {
   readonly #failedInARowMax: number;
   #failedInARow = 0;
 
-  /** @param takesLargeRows Whether the table is for Redis clients, whose values may exceed the limit of a write. */
-  constructor(width: number, readonly takesLargeRows: () => Promise<boolean>) {
+  /** Present for a Redis table. */
+  redis: KeyImport | undefined;
+  /** Present for a table that does not allow Redis collections. */
+  notice: CollectionNotice | undefined;
+
+  constructor(width: number) {
     this.width = width;
     this.#failedInARowMax = FAILED_TURNS_MAX * width;
   }
@@ -77,17 +86,16 @@ class ImportState {
     this.#failedInARow = 0;
   }
 
-  failWrite(line: number, error: unknown): void {
-    this.fail(line, messageOf(error));
+  failWrite(line: number, error: unknown, file = this.file): void {
+    this.fail(line, messageOf(error), file);
     // That a row is too large, say, tells nothing about the next one.
-    if (error instanceof StoreError && ROW_ERRORS.has(error.code)) return;
+    if (isInvalid(error)) return;
     if (++this.#failedInARow >= this.#failedInARowMax) this.hasGivenUp = this.shouldStop = true;
   }
 
-  fail(line: number, problem: string): void {
+  fail(line: number, problem: string, file = this.file): void {
     this.failed++;
     if (this.problems.length === PROBLEMS_SHOWN_MAX) return;
-    const { file } = this;
     this.problems.push(file === "" ? { line, problem } : { file, line, problem });
   }
 }
@@ -117,7 +125,9 @@ export const IMPORT_COMMAND: Command = {
     "writes keep failing, the import stops and reports the line from which nothing was written",
     "(nothing_from_line with --json); lines just before it may also have failed. It is safe to",
     "import a file again, because rows are overwritten.",
-    "See docs/develop/import-export.md.",
+    "In a Redis table, every key of the file replaces the table's key as a whole. A collection whose",
+    "rows are incomplete is reported and not imported.",
+    "See docs/develop/import-export.md and docs/operate/redis-tables.md.",
   ],
   examples: [
     "import rows.jsonl",
@@ -163,6 +173,12 @@ export const IMPORT_COMMAND: Command = {
     ),
     option("--unfinished", "bool", "Accept a Spark output directory that has no _SUCCESS file"),
     option("--stop_on_error", "bool", "Stop at the first invalid line or failed write"),
+    option(
+      "--database",
+      "int",
+      "Import hash_key and value as the name and value of a Redis string in this database",
+    ),
+    option("--repair", "bool", "Import the remaining elements of inconsistent Redis collections"),
   ],
   needsTable: true,
   async run(context, args) {
@@ -172,7 +188,7 @@ export const IMPORT_COMMAND: Command = {
     const path = args.needText("file");
     const folder = context.io.filesIn?.(path, args.has("unfinished"));
     const files = folder ?? [{ path, columns: [] }];
-    const state = new ImportState(width, () => isRedisTable(context));
+    const state = await startImport(context, args, width);
     const startedAt = performance.now();
     for (const file of files) {
       state.begin(folder === undefined ? "" : file.path);
@@ -185,13 +201,43 @@ export const IMPORT_COMMAND: Command = {
       );
       if (state.shouldStop || state.unread !== "" || context.signal.aborted) break;
     }
+    if (!state.hasGivenUp && !context.signal.aborted) {
+      await state.redis?.finish(!state.shouldStop && state.unread === "");
+    }
     report(context, state, (performance.now() - startedAt) / 1000);
   },
 };
 
-async function isRedisTable({ admin, table }: Context): Promise<boolean> {
-  const { tables } = await admin.listTables("available");
-  return tables.find(({ name }) => name === table.name)?.envs.has("redis.types") === true;
+/** @throws {UsageProblem} If the flags do not fit the table */
+async function startImport(
+  context: Context,
+  args: Args,
+  concurrency: number,
+): Promise<ImportState> {
+  const { admin, tableName } = context;
+  const settings = await settingsOf(admin, tableName) ?? new Map<string, string>();
+  const layout = redisLayoutOf(settings);
+  const state = new ImportState(concurrency);
+  if (!layout?.hasCollections) state.notice = new CollectionNotice(context, admin, tableName);
+  const flag = ["database", "repair"].find((name) => args.has(name));
+  if (flag !== undefined && layout === undefined) throw notRedis(context, `--${flag}`);
+  if (flag !== undefined && args.has("key")) {
+    throw new UsageProblem(`--${flag} cannot be combined with --key`);
+  }
+  if (layout === undefined) return state;
+  if (args.has("key")) {
+    context.warn("--key writes rows with sort keys, which Redis clients do not see");
+  } else refuseCompression(context);
+  const defaultTtl = args.has("default_ttl") ? parseTableEnvs(settings).defaultTtlSeconds : 0;
+  const options = {
+    layout,
+    concurrency,
+    defaultTtl,
+    database: databaseOf(args),
+    repairs: args.has("repair"),
+  };
+  state.redis = new KeyImport(context, state, options);
+  return state;
 }
 
 type Records = AsyncIterable<FileRecord> | Iterable<FileRecord>;
@@ -240,7 +286,9 @@ async function importFile(
   const storeGroups = async () => {
     for await (const read of readAhead(records, (record) => shareOf(record, state.width))) {
       const bad = stopOnError ? read.findIndex(({ problem }) => problem !== "") : -1;
-      const group = bad < 0 ? read : read.slice(0, bad + 1);
+      const all = bad < 0 ? read : read.slice(0, bad + 1);
+      await state.notice?.check(all.flatMap(({ rows }) => rows));
+      const group = await state.redis?.take(all) ?? all;
       if (!(await storeTogether(table, group, state, endless))) await storeAll(group.values());
       if (!mayGoOn()) return;
     }
@@ -363,8 +411,10 @@ async function storeRecord(
   if (ttl === undefined) return void (state.ended += rows.length);
   try {
     const cells = rows.map(({ sortKey, value }) => ({ sortKey, value }));
+    // Any table can hold Redis strings, which may exceed the limit of a write.
+    const mayBeLarge = state.redis !== undefined || headName(first) !== undefined;
     if (rows.length > 1) await table.multiSet(first.hashKey, cells, { ttl });
-    else if (exceedsWrite(first) && await state.takesLargeRows()) await setRow(table, first, ttl);
+    else if (mayBeLarge) await setRow(table, first, ttl);
     else await table.set(first.hashKey, first.sortKey, first.value, { ttl });
     state.succeed(line, rows.length);
   } catch (error) {
@@ -397,7 +447,9 @@ function report(context: Context, state: ImportState, seconds: number): void {
   if (failed > problems.length) context.note(`... and ${failed - problems.length} more`);
   context.isNegative = failed > 0 || unread !== "" || context.signal.aborted;
   const rate = seconds > 0 ? Math.round(rows / seconds) : rows;
-  const rest = (failed > 0 ? `, ${counted(failed, unit)} failed` : "") +
+  const keys = state.redis?.keys;
+  const rest = (keys === undefined ? "" : ` (${counted(keys, "Redis key")})`) +
+    (failed > 0 ? `, ${counted(failed, unit)} failed` : "") +
     (ended > 0 ? `, ${ended} had expired` : "");
   const from = state.lastLine + 1;
   const where = state.file === "" ? "" : ` of "${state.file}"`;
@@ -410,6 +462,7 @@ function report(context: Context, state: ImportState, seconds: number): void {
     : "";
   const value = {
     rows,
+    ...keys !== undefined && { keys },
     failed,
     ended,
     seconds: Math.round(seconds * 1000) / 1000,

@@ -1,7 +1,7 @@
 // Commands on ranges of rows: reading and removing many.
 
 import { counted } from "../../../src/base/format.ts";
-import type { MultiGetRange, Scan, TableRow } from "../../../src/client/mod.ts";
+import type { MultiGetRange, TableRow } from "../../../src/client/mod.ts";
 import type { Context, ShownRow } from "../context.ts";
 import { readDuration } from "../../../src/config/field.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
@@ -23,10 +23,12 @@ import {
   START,
   STOP,
   TABLE_FILTERS,
+  type TableScan,
   tableScan,
   valueFilter,
 } from "./scan_flags.ts";
 import { NO_AGE } from "./top_rows.ts";
+import { refusePartialRange } from "../redis/row_guard.ts";
 
 /** What the flags of {@link PRINT_FLAGS} ask of the servers. */
 function shownOptions(args: Args): { noValue: boolean; returnExpireTs: boolean } {
@@ -79,7 +81,7 @@ function timeFilter(args: Args): {
 async function printScan(
   context: Context,
   args: Args,
-  scan: Scan,
+  scan: TableScan,
   isChosen: (row: TableRow) => boolean = () => true,
 ): Promise<void> {
   const max = boundedInt(args, "max_count", 0, 1e15) ?? Infinity;
@@ -201,6 +203,7 @@ const multiDelRange: Command = {
       ? `Remove all rows of hash key ${context.show(args.needBytes("hash_key"))}?`
       : undefined,
   async run(context, args) {
+    await refusePartialRange(context, args.needBytes("hash_key"), rangeOf(args));
     let removed = 0;
     const progress = context.progress(0);
     const total = await context.table.multiDelRange(args.needBytes("hash_key"), rangeOf(args), {

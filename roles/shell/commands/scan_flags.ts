@@ -13,6 +13,9 @@ import { checkCondition } from "../../../storage/rows/conditions.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Flag, option, type Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
+import { containingName, isInternal, nameOf } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { DATABASES } from "../../../src/redis/evaluator/databases.ts";
+import { layoutOf } from "../redis/key_reader.ts";
 
 /** First sort key of a range. */
 export const START: Positional = argument(
@@ -84,12 +87,17 @@ export const PRINT_FLAGS: readonly Flag[] = [
   TIMEOUT,
 ];
 
-/** Flags that choose rows of a table; {@link tableScan} reads them. */
-export const TABLE_FILTERS: readonly Flag[] = [
-  ...filterFlags("hash_key", "hx"),
-  ...SORT_FILTER,
+const HASH_FILTER = filterFlags("hash_key", "hx");
+const PLACE_FILTERS: readonly Flag[] = [
   option("-p, --partition", "int", "Only this partition", { default: "all" }),
+  option("--database", "int", "Only the Redis keys of this database", { default: "all" }),
 ];
+
+/** Flags that choose rows of a table; {@link tableScan} reads them. */
+export const TABLE_FILTERS: readonly Flag[] = [...HASH_FILTER, ...SORT_FILTER, ...PLACE_FILTERS];
+
+/** Flags that choose Redis keys. */
+export const KEY_FLAGS: readonly Flag[] = [...HASH_FILTER, ...PLACE_FILTERS, TIMEOUT];
 
 /** {@link TABLE_FILTERS}, and the filter on values. */
 const FILTER_FLAGS: readonly Flag[] = [...TABLE_FILTERS, ...VALUE_FILTER, TIMEOUT];
@@ -145,21 +153,95 @@ export async function tableScan(
   context: Context,
   args: Args,
   options: Pick<FullScanOptions, "noValue" | "returnExpireTs" | "returnWriteTs">,
-): Promise<Scan> {
-  const hashKeyFilter = filterOf(args, "hash_key");
+): Promise<TableScan> {
+  const isNamed = nameFilter(args);
+  const isRedis = isNamed !== undefined &&
+    await layoutOf(context.admin, context.tableName) !== undefined;
+  const scan = context.table.fullScan({
+    ...options,
+    ...await tableScanOptions(context, args, isRedis),
+  });
+  return isRedis ? filtered(scan, isNamed) : scan;
+}
+
+function filtered(scan: Scan, passes: (row: TableRow) => boolean): TableScan {
+  return {
+    async *batches() {
+      for await (const rows of scan.batches()) yield rows.filter(passes);
+    },
+    async *[Symbol.asyncIterator]() {
+      for await (const rows of this.batches()) yield* rows;
+    },
+    async count() {
+      let count = 0;
+      for await (const rows of this.batches()) count += rows.length;
+      return count;
+    },
+  };
+}
+
+/** A scan whose rows the shell may filter further. */
+export type TableScan = Pick<Scan, "batches" | "count" | typeof Symbol.asyncIterator>;
+
+/** @param what The command or flag that needs a Redis table. */
+export function notRedis({ tableName }: Context, what: string): UsageProblem {
+  return new UsageProblem(
+    `${what} needs a Redis table, but "${tableName}" has no redis.types setting`,
+  );
+}
+
+/** The value of --database. @throws {UsageProblem} */
+export function databaseOf(args: Args): number | undefined {
+  return boundedInt(args, "database", 0, DATABASES - 1);
+}
+
+/** The hash key filter and --database in a Redis table, where they apply to key names; `undefined` if there is neither. */
+export function nameFilter(args: Args): ((row: Pick<TableRow, "hashKey">) => boolean) | undefined {
+  const [filter, database] = [filterOf(args, "hash_key"), databaseOf(args)];
+  if (filter === undefined && database === undefined) return undefined;
+  return ({ hashKey }) => {
+    const name = nameOf(hashKey);
+    if (name !== undefined && isInternal(name)) return false;
+    return (database === undefined || name?.database === database) &&
+      matches(filter, name?.key ?? hashKey);
+  };
+}
+
+/** The sort key and value filters together; `undefined` if there is neither. */
+export function rowFilter(
+  args: Args,
+): ((row: Pick<TableRow, "sortKey" | "value">) => boolean) | undefined {
+  const [sortKey, value] = [filterOf(args, "sort_key"), filterOf(args, "value")];
+  if (sortKey === undefined && value === undefined) return undefined;
+  return (row) => matches(sortKey, row.sortKey) && matches(value, row.value);
+}
+
+function matches(filter: KeyFilter | undefined, bytes: Uint8Array): boolean {
+  return filter === undefined ||
+    checkCondition(CHECK_OF[filter.type], bytes, filter.pattern as Uint8Array) === "passed";
+}
+
+/** What the servers are asked for. In a Redis table, the caller also applies {@link nameFilter}. @throws {UsageProblem} */
+export async function tableScanOptions(
+  context: Context,
+  args: Args,
+  isRedis: boolean,
+): Promise<FullScanOptions> {
+  if (!isRedis && args.has("database")) throw notRedis(context, "--database");
+  let hashKeyFilter = filterOf(args, "hash_key");
+  if (isRedis) hashKeyFilter &&= containingName(hashKeyFilter.pattern as Uint8Array);
   const sortKeyFilter = filterOf(args, "sort_key");
   const partition = args.int("partition");
   if (partition !== undefined) {
     const { partitionCount } = await context.admin.tableConfig(context.tableName);
     boundedInt(args, "partition", 0, partitionCount - 1);
   }
-  return context.table.fullScan({
-    ...options,
+  return {
     ...scanOptions(args),
     ...(hashKeyFilter === undefined ? {} : { hashKeyFilter }),
     ...(sortKeyFilter === undefined ? {} : { sortKeyFilter }),
     ...(partition === undefined ? {} : { partitions: [partition] }),
-  });
+  };
 }
 
 /** Whether rows are also chosen by their values, which then have to travel. */

@@ -6,7 +6,7 @@ import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 type Row = Pick<TableRow, "hashKey" | "sortKey" | "value">;
 
 /** Whether `Table.set` would refuse a row because of its size. */
-export function exceedsWrite({ hashKey, sortKey, value }: Row): boolean {
+function exceedsWrite({ hashKey, sortKey, value }: Row): boolean {
   return hashKey.length + sortKey.length + value.length > WRITE_BYTES_MAX;
 }
 

@@ -5,9 +5,23 @@ import { counted } from "../../../src/base/format.ts";
 import type { TableRow } from "../../../src/client/mod.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { Context } from "../context.ts";
-import { argument, type Command, option } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
-import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
+import {
+  boundedInt,
+  filtersValues,
+  rowFilter,
+  tableScan,
+  valueFilter,
+  WALK_FLAGS,
+} from "./scan_flags.ts";
+import { EMPTY } from "../../../src/base/bytes.ts";
+import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
+import { layoutOf } from "../redis/key_reader.ts";
+import { jsonName, showName } from "../redis/key_report.ts";
+import { namedUnits } from "./key_selection.ts";
 
 /** The most rows that are ranked. */
 export const TOP_MAX = 1000;
@@ -29,7 +43,7 @@ export class Ranking {
     this.#most = most;
   }
 
-  add({ hashKey, sortKey }: TableRow, score: number): void {
+  add({ hashKey, sortKey }: Pick<TableRow, "hashKey" | "sortKey">, score: number): void {
     const { rows } = this;
     if (this.#most === 0 || (rows.length >= this.#most && score <= rows.at(-1)!.score)) return;
     const place = rows.findIndex((other) => other.score < score);
@@ -87,6 +101,7 @@ export const TOP_ROWS_COMMAND: Command = {
   details: [
     "Scans the whole table, or the rows that match the filters. A row's age is measured from its",
     "last write. Ctrl-C prints the results so far.",
+    "In a Redis table, it ranks whole keys, unless a sort key or value filter selects rows.",
   ],
   examples: [
     "top_rows largest",
@@ -104,22 +119,12 @@ export const TOP_ROWS_COMMAND: Command = {
   async run(context, args) {
     const name = args.needText("order");
     const order = ORDERS[name]!;
-    const noValue = name !== "largest" && !filtersValues(args);
-    const passes = valueFilter(args);
     const ranking = new Ranking(boundedInt(args, "max_count", 1, TOP_MAX) ?? USUAL);
-    const progress = context.progress(0);
-    let seen = 0;
-    const scan = await tableScan(context, args, { ...order.asks, noValue });
-    for await (const rows of scan.batches()) {
-      for (const row of rows) {
-        const score = passes(row) ? order.score(row) : undefined;
-        if (score !== undefined) ranking.add(row, score);
-      }
-      seen += rows.length;
-      progress.update(seen, seen);
-      if (context.signal.aborted) break;
-    }
-    answer(context, order, ranking);
+    const layout = rowFilter(args) ? undefined : await layoutOf(context.admin, context.tableName);
+    const seen = layout !== undefined && name === "largest"
+      ? await rankKeySizes(context, args, layout, ranking)
+      : await rankRows(context, args, layout, ranking);
+    answer(context, order, ranking, layout !== undefined);
     const isWhole = !context.signal.aborted;
     context.isNegative = !isWhole;
     const text = `of ${counted(seen, "row")}${isWhole ? "" : "; stopped before the end"}`;
@@ -128,11 +133,65 @@ export const TOP_ROWS_COMMAND: Command = {
   },
 };
 
-function answer(context: Context, order: Order, { rows }: Ranking): void {
+/** With a layout, a head row stands for its key, because it has the key's age and expiry. @returns The rows read */
+async function rankRows(
+  context: Context,
+  args: Args,
+  layout: RedisLayout | undefined,
+  ranking: Ranking,
+): Promise<number> {
+  const name = args.needText("order");
+  const order = ORDERS[name]!;
+  const noValue = name !== "largest" && !filtersValues(args);
+  const passes = layout === undefined ? valueFilter(args) : (row: TableRow): boolean => {
+    const key = headName(row);
+    return key === undefined ? !isMemberRow(layout, row) : !isInternal(key);
+  };
+  const progress = context.progress(0);
+  let seen = 0;
+  const scan = await tableScan(context, args, { ...order.asks, noValue });
+  for await (const rows of scan.batches()) {
+    for (const row of rows) {
+      const score = passes(row) ? order.score(row) : undefined;
+      if (score !== undefined) ranking.add(row, score);
+    }
+    seen += rows.length;
+    progress.update(seen, seen);
+    if (context.signal.aborted) break;
+  }
+  return seen;
+}
+
+/** @returns The rows read */
+async function rankKeySizes(
+  context: Context,
+  args: Args,
+  layout: RedisLayout,
+  ranking: Ranking,
+): Promise<number> {
+  let seen = 0;
+  for await (const units of namedUnits(context, args, layout, false)) {
+    for (const unit of units) {
+      seen += unit instanceof StoredKey ? unit.rows : 1;
+      if (!(unit instanceof StoredKey)) ranking.add(unit, ORDERS["largest"]!.score(unit)!);
+      else if (unit.existsAt(context.table.now()) && !isInternal(unit.name)) {
+        const { hashKey, rows, bytes } = unit;
+        ranking.add({ hashKey, sortKey: EMPTY }, rows * hashKey.length + bytes);
+      }
+    }
+  }
+  return seen;
+}
+
+function answer(context: Context, order: Order, { rows }: Ranking, isRedis: boolean): void {
   const now = secondsSince2016(Date.now());
   const told = rows.map((row) => {
     const [text, name, value] = order.tell(row.score, now);
-    return { text: `${context.showKeys(row)}, ${text}`, json: { ...jsonKeys(row), [name]: value } };
+    const key = isRedis ? headName(row) : undefined;
+    return {
+      text: `${key ? showName(context, key) : context.showKeys(row)}, ${text}`,
+      json: { ...jsonKeys(row), ...key && jsonName(key), [name]: value },
+    };
   });
   context.answer(told.map(({ json }) => json), told.map(({ text }) => text).join("\n"));
 }

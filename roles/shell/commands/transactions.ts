@@ -5,6 +5,7 @@ import type { TransactionRows, TransactionWrite } from "../../../src/client/mod.
 import { jsonBytes } from "../../rows/json_values.ts";
 import { argument, type Command } from "../declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "../words.ts";
+import { changedSortKey, refuseMembers } from "../redis/row_guard.ts";
 
 const FORMS = [
   "set TABLE HASH_KEY SORT_KEY VALUE [TTL]",
@@ -77,9 +78,11 @@ const transact: Command = {
   result: "text",
   positionals: [argument("<changes...>", "text", "Changes and checks")],
   async run(context, args) {
-    await context.cluster.write(args.all("changes").map(({ text }) => writeOf(text)), {
-      timeoutMs: context.state.timeoutMs,
-    });
+    const writes = args.all("changes").map(({ text }) => writeOf(text));
+    for (const { table, hashKey, changes = [] } of writes) {
+      await refuseMembers(context, hashKey as Uint8Array, changes.map(changedSortKey), table);
+    }
+    await context.cluster.write(writes, { timeoutMs: context.state.timeoutMs });
     context.answer("OK", "OK");
   },
 };

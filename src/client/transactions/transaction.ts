@@ -29,6 +29,7 @@ export type {
   TransactionSetOptions,
   TransactionTable,
 } from "./workspace.ts";
+import type { Outcome } from "./transactor.ts";
 
 /** See Cluster.transact. */
 export async function transact<T>(
@@ -48,18 +49,36 @@ export async function write(
   writes: readonly TransactionWrite[],
   options?: TransactionOptions,
 ): Promise<void> {
-  const { transactor } = home;
-  const scope = new Scope(transactor, home.timeoutMs, options);
-  const parts = joined(home, writes);
+  const scope = new Scope(home.transactor, home.timeoutMs, options);
+  const failure = await commitParts(home, scope, joined(home, writes));
+  if (failure === undefined) return;
+  const { sortKey } = failure.part!.part.checks[failure.index]!;
+  const text = (row: string) => `Nothing was written: the check of ${row} did not hold`;
+  throw rowError(Err.CONFLICT, keyOfPart(failure.part!), sortKey, text);
+}
+
+/** See Cluster.writePart. */
+export async function writePart(
+  home: TransactionHome,
+  part: TablePart,
+  timeoutMs: number,
+): Promise<boolean> {
+  return await commitParts(home, new Scope(home.transactor, timeoutMs, undefined), [part]) ===
+    undefined;
+}
+
+/** @returns The outcome if a check did not hold. */
+async function commitParts(
+  { transactor }: TransactionHome,
+  scope: Scope,
+  parts: readonly TablePart[],
+): Promise<Outcome | undefined> {
   checkBounds(parts.map(({ part }) => part));
+  let failure: Outcome | undefined;
   const commit = async () => {
     for (let attempt = 1;; attempt++) {
       const outcome = await transactor.commit(parts, scope, attempt, scope.beginCommit);
-      if (outcome.state === "failed") {
-        const { sortKey } = outcome.part!.part.checks[outcome.index]!;
-        const text = (row: string) => `Nothing was written: the check of ${row} did not hold`;
-        throw rowError(Err.CONFLICT, keyOfPart(outcome.part!), sortKey, text);
-      }
+      if (outcome.state === "failed") return void (failure = outcome);
       if (isCommitted(outcome, scope)) return;
       await transactor.rest(attempt, scope.deadline);
     }
@@ -67,6 +86,7 @@ export async function write(
   // Transactions on a busy hash key are meant to overlap.
   const ordered = parts.filter(({ isBusy }) => isBusy !== true).map(keyOfPart);
   await scope.run(() => transactor.inOrder(ordered, scope, commit));
+  return failure;
 }
 
 /** Each hash key once: its checks come before all of its changes. */

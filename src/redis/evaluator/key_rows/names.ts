@@ -6,6 +6,7 @@ import { HASH_KEY_BYTES_MAX, type RowKey } from "../../../schema/key_format.ts";
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
 import { databaseOfName, DATABASES, keyOfName, storedName } from "../databases.ts";
 import { generationOf, hashKeyFor, keyFrom } from "../heads.ts";
+import type { Filter } from "../../../schema/types.ts";
 
 /** A key as the application names it. The keys of a database that has its own table are in database 0 of that table. */
 export interface KeyName {
@@ -45,6 +46,11 @@ export function hashKeysNamed(
     );
     return [key, ...all.filter(({ length }) => length <= HASH_KEY_BYTES_MAX)];
   });
+}
+
+/** A hash key filter that passes at least the keys whose names contain `pattern`. */
+export function containingName(pattern: Uint8Array): Filter & { readonly type: "anywhere" } {
+  return { type: "anywhere", pattern };
 }
 
 /** Whether the gateways keep their own data under a name: ACL users, function libraries or Pub/Sub messages. */

@@ -163,13 +163,16 @@ Deno.test("options of import that make no sense are refused", async () => {
   }
 });
 
-Deno.test("a row above the limit of a write is imported only into a Redis table", async () => {
+Deno.test("a row above the limit of a write is imported only if Redis clients can write it", async () => {
   const fake = openTable();
   const lines = [1, 2 * 1024 * 1024, 1]
-    .map((size, i) => JSON.stringify({ hash_key: `k${i}`, value: "x".repeat(size) })).join("\n");
+    .map((size, i) => JSON.stringify({ hash_key: `k${i}`, sort_key: "s", value: "x".repeat(size) }))
+    .join("\n");
   const [status, out, err] = await run(fake, "import rows.jsonl", lines);
   assert.equal(status, 1);
   assert.match(out + err, /2 rows stored, 1 line failed/);
+  const strings = lines.replaceAll('"sort_key":"s",', "");
+  assert.match((await run(fake, "import rows.jsonl", strings))[1], /^3 rows stored \(/);
   fake.table("t")!.envs.set("redis.types", "strings");
   assert.match((await run(fake, "import rows.jsonl", lines))[1], /^3 rows stored \(/);
   const rows = fake.table("t")!.partitions.flatMap(({ rows }) => [...rows.values()]);

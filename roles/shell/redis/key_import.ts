@@ -1,0 +1,155 @@
+// The part of an import that concerns Redis keys. Invariant: a key is written only after all of its rows have been read and
+// agree with each other, so a truncated or edited file cannot corrupt the table.
+
+import { EMPTY } from "../../../src/base/bytes.ts";
+import { counted } from "../../../src/base/format.ts";
+import { type Unit, UnsortedGrouper } from "../../../src/redis/evaluator/key_rows/grouping.ts";
+import { headFromFile, stringRow } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { hashKeyIn, headName, isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { repaired } from "../../../src/redis/evaluator/key_rows/repair.ts";
+import { type FullRow, StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
+import {
+  EPOCH_2016_SECONDS,
+  EXPIRE_TS_MAX,
+  nextSecondSince2016,
+} from "../../../src/schema/value_format.ts";
+import type { FileRecord, FileRow } from "../../rows/fields.ts";
+import type { Context } from "../context.ts";
+import { showKey, warnOfInternalKey } from "./key_report.ts";
+import { KeyWriter } from "./key_writer.ts";
+
+/** The counters of an import. */
+export interface ImportTally {
+  /** Rows that had expired. */
+  ended: number;
+  /** The file that is being read, if there are several. */
+  readonly file: string;
+  succeed(line: number, rows: number): void;
+  fail(line: number, problem: string, file?: string): void;
+  failWrite(line: number, error: unknown, file?: string): void;
+}
+
+export interface KeyImportOptions {
+  readonly layout: RedisLayout;
+  readonly concurrency: number;
+  /** Seconds, for keys without a TTL; 0 = none. */
+  readonly defaultTtl: number;
+  /** If present, the records are the names and values of strings in this database, and not stored rows. */
+  readonly database: number | undefined;
+  readonly repairs: boolean;
+}
+
+type PlacedRow = FullRow & { readonly file: string; readonly line: number };
+
+/** See the file comment. It lasts for all files of a directory, because the rows of a key may be spread over them. */
+export class KeyImport {
+  /** The keys that were written. */
+  keys = 0;
+  readonly #context: Context;
+  readonly #tally: ImportTally;
+  readonly #options: KeyImportOptions;
+  readonly #grouper: UnsortedGrouper;
+  readonly #ready: Unit[] = [];
+  #unreachable = 0;
+
+  constructor(context: Context, tally: ImportTally, options: KeyImportOptions) {
+    this.#context = context;
+    this.#tally = tally;
+    this.#options = options;
+    this.#grouper = new UnsortedGrouper(options.layout, (unit) => this.#ready.push(unit));
+  }
+
+  /** Writes the keys that these records complete. @returns The records that are not a part of a Redis key. */
+  async take(records: readonly FileRecord[]): Promise<FileRecord[]> {
+    const nowMs = this.#context.table.now();
+    const others = records.filter(({ rows: [first], line }) => {
+      if (first === undefined) return true;
+      if (this.#options.database !== undefined && first.sortKey.length > 0) {
+        this.#tally.fail(line, "With --database, a row is a Redis string and has no sort key");
+        return false;
+      }
+      const row: PlacedRow = { ...this.#storedRow(first, nowMs), line, file: this.#tally.file };
+      this.#grouper.add(row);
+      if (this.#ready.at(-1) !== row) return false;
+      if (row.sortKey.length === 0) this.#unreachable++;
+      return true;
+    });
+    await this.#flush(this.#options.repairs);
+    return others;
+  }
+
+  /** @param isComplete All input was read. Otherwise the missing rows of a key may exist, so it is not repaired. */
+  async finish(isComplete: boolean): Promise<void> {
+    const orphans = this.#grouper.end();
+    await this.#flush(this.#options.repairs && isComplete);
+    if (orphans > 0) {
+      this.#context.warn(
+        `Ignored ${
+          counted(orphans, "row")
+        } of Redis collections without a first row, as deleted keys leave them`,
+      );
+    }
+    if (this.#unreachable === 0) return;
+    this.#context.warn(
+      `Redis clients cannot address ${counted(this.#unreachable, "row")} without a sort key. ` +
+        "If hash_key holds the names of Redis strings, import the file with --database 0",
+    );
+  }
+
+  #storedRow({ hashKey, sortKey, value, ttl, expiresAt }: FileRow, nowMs: number): FullRow {
+    const { database, layout, defaultTtl } = this.#options;
+    const after = (seconds: number): number =>
+      seconds > 0 ? nextSecondSince2016(nowMs) + seconds : 0;
+    const given = expiresAt > 0 ? Math.max(1, expiresAt - EPOCH_2016_SECONDS) : after(ttl);
+    const expireTs = given < EXPIRE_TS_MAX ? given : 0;
+    const row = database === undefined ? { hashKey, sortKey, value, expireTs } : {
+      hashKey: hashKeyIn(layout, { database, key: hashKey }),
+      sortKey: EMPTY,
+      value: stringRow(value).value,
+      expireTs,
+    };
+    const name = headName(row);
+    if (name === undefined) return row;
+    return { ...row, ...headFromFile(row, nowMs, isInternal(name) ? 0 : after(defaultTtl)) };
+  }
+
+  async #flush(repairs: boolean): Promise<void> {
+    const [context, tally] = [this.#context, this.#tally];
+    const { cluster, table } = context;
+    const whole: { readonly key: StoredKey; readonly place: PlacedRow }[] = [];
+    for (const unit of this.#ready.splice(0)) {
+      if (!(unit instanceof StoredKey)) continue;
+      const place = unit.row as PlacedRow;
+      if (!unit.existsAt(table.now())) {
+        tally.ended += unit.rows;
+        continue;
+      }
+      const { problem } = unit;
+      const key = problem !== undefined && repairs ? repaired(unit) : unit;
+      if (key === undefined || key.problem !== undefined) {
+        const hint = repairs ? "" : "; --repair imports the elements that the file has";
+        tally.fail(
+          place.line,
+          `${showKey(context, unit)} was not imported: ${problem}${hint}`,
+          place.file,
+        );
+        continue;
+      }
+      if (key !== unit) context.warn(`${showKey(context, unit)} was repaired: ${problem}`);
+      whole.push({ key, place });
+    }
+    const { layout, concurrency } = this.#options;
+    const writer = new KeyWriter(cluster, table, layout);
+    const outcomes = await writer.write(whole.map(({ key }) => key), { concurrency });
+    for (const [i, outcome] of outcomes.entries()) {
+      const { key, place: { line, file } } = whole[i]!;
+      if (outcome === "existed") warnOfInternalKey(context, key);
+      else if (outcome !== "written") tally.failWrite(line, outcome.error, file);
+      else {
+        tally.succeed(file === tally.file ? line : 0, key.rows);
+        if (!isInternal(key.name)) this.keys++;
+      }
+    }
+  }
+}
