@@ -1,6 +1,8 @@
 // The steps of the Spark data source against a real cluster, without Spark.
 
 import assert from "node:assert/strict";
+import { utf8 } from "../../src/base/bytes.ts";
+import { hashKeyIn } from "../../src/redis/evaluator/key_rows/names.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { writeLive } from "../../roles/tools/spark/live_writer.ts";
 import { readOptions } from "../../roles/tools/spark/options.ts";
@@ -53,6 +55,25 @@ async function checkRateLimit(client, live) {
   assert.deepEqual(progress, [[100, 0], [200, 10], [300, 20]]);
 }
 
+async function checkRedisTable(cluster, client, live, backup) {
+  const envs = { "redis.types": "all" };
+  await client.admin.createTable("r", { partitionCount: 2, replicaCount: 1, envs });
+  await assert.rejects(write({ ...live, table: "r" }, ROWS), /is a Redis table.*"import"/);
+  for (const key of ["{tag}a", "{tag}b"]) {
+    await client.table("r").set(
+      hashKeyIn({ isSlotted: false }, { database: 3, key: utf8(key) }),
+      "",
+      key,
+    );
+  }
+  await backUp(cluster, ["r"]);
+  for (const source of [live, backup]) {
+    const options = { ...source, table: "r", hash_key: "{tag}a" };
+    const rows = await readSlices(options, await plan(options));
+    assert.deepEqual(rows.map((row) => row[2]), ["{tag}a"]);
+  }
+}
+
 Deno.test("Spark tasks write and read a table and its backups", async (t) => {
   const { dir, settings } = makeStore();
   const stores = `${dir}/stores.toml`;
@@ -98,6 +119,10 @@ Deno.test("Spark tasks write and read a table and its backups", async (t) => {
       await create("t");
       await assert.rejects(readSlices(live, slices), /has been replaced/);
     });
+    await t.step(
+      "a Redis table refuses writes, and is filtered by key name",
+      () => checkRedisTable(cluster, client, live, backup),
+    );
     await t.step("values are compressed on request", async () => {
       const zstd = { ...live, compression: "zstd" };
       const rows = [["h", "s", "v".repeat(1000), null]];

@@ -3,7 +3,9 @@
 
 import { inParallel } from "../../../src/base/async.ts";
 import { fromHex } from "../../../src/base/bytes.ts";
+import { hashKeysNamed } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
+import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { readPart, rebuildPart } from "../../../storage/objects/part_reader.ts";
 import { manifestsOf, pick } from "../../offline/backup_shelf.ts";
@@ -26,10 +28,11 @@ const PARALLEL_FETCHES = 16;
 
 /** @throws {Error} If the repository has no such backup */
 export async function planBackup(options: Options<"backup">): Promise<BackupSlice[]> {
-  const hashKeys = hashKeysOf(options);
+  const names = hashKeysOf(options);
   const store = await openStore(options.stores, options.store, options.cluster);
   const { tables, cutAt } = pick(await manifestsOf(store), options);
-  const { parts } = tables.find(({ name }) => name === options.table)!;
+  const { parts, envs } = tables.find(({ name }) => name === options.table)!;
+  const hashKeys = names && hashKeysNamed(redisLayoutOf(Object.entries(envs)), names);
   const byCount = new Map<number, string[][]>();
   const slices = await inParallel(
     parts,

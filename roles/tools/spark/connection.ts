@@ -1,14 +1,16 @@
 // Connects a Spark task to a live table.
 
-import { type Admin, openCluster, type Table } from "../../../src/client/mod.ts";
+import { openCluster, type Table } from "../../../src/client/mod.ts";
+import { type RedisLayout, redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { readClientSecurity } from "../../process/client_security.ts";
 import type { Options } from "./options.ts";
 
 /** An open table whose routes are loaded. */
 interface Connection extends AsyncDisposable {
-  readonly admin: Admin;
   readonly table: Table;
   readonly tableId: number;
+  /** Resolves to `undefined` unless it is a Redis table. */
+  redisLayout(): Promise<RedisLayout | undefined>;
 }
 
 /**
@@ -34,7 +36,11 @@ export async function connect(
         `Table "${table.name}" has been replaced since the job was planned: call load() or save() again`,
       );
     }
-    return { admin: cluster.admin, table, tableId, [Symbol.asyncDispose]: () => cluster.close() };
+    const redisLayout = async (): Promise<RedisLayout | undefined> => {
+      const { tables } = await cluster.admin.listTables("available");
+      return redisLayoutOf(tables.find(({ name }) => name === table.name)?.envs ?? []);
+    };
+    return { table, tableId, redisLayout, [Symbol.asyncDispose]: () => cluster.close() };
   } catch (error) {
     await cluster.close();
     throw error;

@@ -3,6 +3,7 @@
 
 import { fromHex } from "../../../src/base/bytes.ts";
 import type { Table, TableRow } from "../../../src/client/mod.ts";
+import { hashKeysNamed } from "../../../src/redis/evaluator/key_rows/names.ts";
 import type { ParquetRow } from "../../rows/parquet_write.ts";
 import { connect } from "./connection.ts";
 import { keysByPartition } from "./key_filter.ts";
@@ -25,7 +26,8 @@ export async function planScan(options: Options<"scan">): Promise<LiveSlice[]> {
   const hashKeys = hashKeysOf(options);
   await using connection = await connect(options);
   const { tableId, partitionCount: count } = await connection.table.loadRoutes();
-  const keys = hashKeys && keysByPartition(hashKeys, count);
+  const keys = hashKeys &&
+    keysByPartition(hashKeysNamed(await connection.redisLayout(), hashKeys), count);
   return Array.from(
     { length: count },
     (_, index) => ({ tableId, index, count, hashKeys: keys?.[index] }),

@@ -31,6 +31,12 @@ const GROUPS_PER_SECOND = 10;
 export async function planWrite(options: Options<"write">, schema: Schema): Promise<WriteJob> {
   new RowDecoder(schema, false);
   await using connection = await connect(options);
+  if (await connection.redisLayout() !== undefined) {
+    throw new Error(
+      `Table "${options.table}" is a Redis table, where a key can have several rows that separate ` +
+        'tasks cannot replace as a whole: write Parquet files, and load them with "import"',
+    );
+  }
   return { schema, tableId: connection.tableId, startedAt: connection.table.now() };
 }
 
