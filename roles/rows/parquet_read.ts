@@ -9,7 +9,6 @@ import {
   parquetScan,
   type SchemaElement,
 } from "hyparquet";
-import { decompressLz4, decompressLz4Raw } from "hyparquet-compressors";
 import { messageOf } from "../../src/base/errors.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import {
@@ -27,6 +26,7 @@ import {
   VERSION,
   versionOf,
 } from "./fields.ts";
+import { decompressLz4, decompressLz4Raw } from "./lz4.ts";
 import { cellReader, keyReader, momentsOf, type ReadCell } from "./parquet_cells.ts";
 import { parquetCodecs } from "./parquet_codecs.ts";
 
