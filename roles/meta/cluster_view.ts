@@ -64,6 +64,10 @@ export class CoreView implements ClusterView {
     return table !== undefined && this.#isUsable(table) ? table.info : undefined;
   }
 
+  successorOf(id: TableId, since: number): TableId | "pending" | undefined {
+    return this.#core.reservations.successorOf(this.table(id)?.name ?? "", since);
+  }
+
   partitions(id: TableId): readonly PartitionConfig[] {
     return this.#reign.cluster.tables.get(id)?.partitions.map(({ config }) => config) ?? [];
   }

@@ -14,6 +14,8 @@ import { parseTableEnvs } from "../schema/table_envs.ts";
 import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
 import { fromHex } from "../base/bytes.ts";
 import { RESTORE_BLOCKED } from "../base/frozen_texts.ts";
+import { NAME_LEASE_MS } from "../schema/messages/meta_rpc.ts";
+import type { GroupStage } from "./restore_group.ts";
 import {
   mayHold,
   partOf,
@@ -64,6 +66,8 @@ export interface RestoreRun {
   retryAt: number;
   /** Until then a server that was given up may still write. */
   quietAt: number;
+  /** In a group: when no client resolves any of the names to an old table any more, monotonic ms. */
+  publishAt?: number;
   /** What it waits for, if that is not what it should; "" = nothing. */
   trouble: string;
 }
@@ -167,18 +171,33 @@ export function newRun(
   };
 }
 
-/** What to do now. */
-export function advance(run: RestoreRun, view: RestoreView): RestoreAction[] {
+/** What to do now. @param stage Of its group, if it has one */
+export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage): RestoreAction[] {
   if (run.record.phase === "over" && run.saved === run.record) return [];
+  if (stage?.kind === "aborted" && run.record.state === "working") {
+    fail(run, stage.reason, "cancelled");
+  }
   const actions: RestoreAction[] = [];
   if (run.record.phase === "writing") assign(run, view, actions);
   if (run.record.phase === "removing") dismiss(run, actions);
   if (run.isBusy || view.mono < run.retryAt) return actions;
-  const next = run.saved === run.record ? step(run, view) : undefined;
+  const next = run.saved === run.record && !awaitsGroup(run, view, stage)
+    ? step(run, view)
+    : undefined;
   if (run.saved !== run.record) actions.push({ kind: "save", record: run.record });
   else if (next !== undefined) actions.push(next);
   run.isBusy = actions.some(({ kind }) => kind !== "ask");
   return actions;
+}
+
+function awaitsGroup(run: RestoreRun, view: RestoreView, stage: GroupStage | undefined): boolean {
+  const { phase, restore, target } = run.record;
+  if (stage?.kind === "writing") {
+    return phase === "naming" || (phase === "creating" && restore !== stage.turn);
+  }
+  if (stage === undefined || phase !== "naming") return false;
+  if (stage.kind === "vacating") return view.tableId(target) === undefined;
+  return view.mono < (run.publishAt ??= view.mono + NAME_LEASE_MS);
 }
 
 /** The next step of a phase that is stored. */
@@ -243,8 +262,13 @@ function fail(run: RestoreRun, detail: string, state: "failed" | "cancelled" = "
 }
 
 /** A user wants it to end. @param why Another reason @returns False if it is too late */
-export function cancel(run: RestoreRun, why = "The restore was cancelled"): boolean {
-  if (run.record.state !== "working" || run.record.phase === "naming") return false;
+export function cancel(
+  run: RestoreRun,
+  why = "The restore was cancelled",
+  stage?: GroupStage,
+): boolean {
+  const isSwitching = run.record.phase === "naming" && stage?.kind !== "writing";
+  if (run.record.state !== "working" || isSwitching) return false;
   fail(run, why, "cancelled");
   return true;
 }
@@ -407,6 +431,9 @@ export function onFailed(
 function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: number): string {
   if (record.detail !== "") return record.detail;
   if (trouble !== "" && record.phase !== "over") return RESTORE_BLOCKED + trouble;
+  if (record.group !== undefined && (record.phase === "creating" || record.phase === "naming")) {
+    return "waiting for the other tables";
+  }
   const isThrough = parts.every(({ state }) => state === "done" || state === "skipped");
   switch (record.phase) {
     case "creating":
@@ -486,5 +513,8 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     skipped: [...record.skipped],
     lacksSince: lacksSince(record),
     partialTransactions: hasPartialTransactions(record),
+    replicaCount: record.maxReplicaCount,
+    reducedFrom: record.reducedFrom ?? 0,
+    group: record.group ?? 0,
   };
 }

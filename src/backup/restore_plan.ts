@@ -23,6 +23,7 @@ import type { StartRestore } from "../schema/messages/restore_rpc.ts";
 import type { RequestOf } from "../schema/messages/rpc.ts";
 import { DUP_PREFIX } from "../schema/dup_records.ts";
 import { ARCHIVE_ENV } from "../schema/table_envs.ts";
+import { minMembers } from "../schema/partition_config.ts";
 import { nameProblem } from "../meta/state/table_rules.ts";
 import { isSame, type Known, type Sighting } from "./names.ts";
 import { lacksPartition } from "./runs/cut.ts";
@@ -62,6 +63,10 @@ export interface RestoreRecord {
   readonly idAbove: number;
   readonly partitionCount: number;
   readonly maxReplicaCount: number;
+  /** The replica count in the backup, if the cluster has too few servers for it. */
+  readonly reducedFrom?: number;
+  /** The ID of the first of the restores that replace their tables together (restore_group.ts). */
+  readonly group?: number;
   /** Hex; none = all rows. */
   readonly hashKeys: readonly string[];
   readonly ttl: RestoreRequest["ttl"];
@@ -99,6 +104,8 @@ export interface PlanView {
   /** Unix ms. */
   readonly wall: number;
   readonly aliveCount: number;
+  /** The number of replica servers, including those that are down. */
+  readonly serverCount: number;
   readonly hasTable: (name: string) => boolean;
   /** Why a table cannot give its name away; `undefined` = it can. */
   readonly whyKept: (name: string) => string | undefined;
@@ -112,6 +119,11 @@ const HIDDEN = "__restoring_";
 /** Whether a table may be one that a restore is making. */
 export function isHidden(name: string): boolean {
   return /^\d+$/.test(name.split(HIDDEN)[1] ?? "");
+}
+
+/** Whether a table may be one that a restore has replaced. */
+export function isFormer(name: string): boolean {
+  return /__\d{8}T\d{6}Z$/.test(name);
 }
 
 /** A number that no client of an earlier cluster has met: its newest tables may be in no backup. */
@@ -313,8 +325,12 @@ export function planRestore(
   const target = makes ? request.target || name : "";
   const partitionCount = request.partitionCount || table.partitionCount;
   const maxReplicaCount = request.maxReplicaCount ||
-    Math.min(table.maxReplicaCount, view.aliveCount);
-  const problem = makes ? targetProblem(target, replace, view) : undefined;
+    Math.min(table.maxReplicaCount, Math.max(1, view.serverCount));
+  const isReduced = makes && request.maxReplicaCount === 0 &&
+    maxReplicaCount < table.maxReplicaCount;
+  const problem = makes
+    ? targetProblem(target, replace, view) ?? serversProblem(maxReplicaCount, view)
+    : undefined;
   if (problem !== undefined) return problem;
   return {
     ...pickPlain(request),
@@ -334,6 +350,7 @@ export function planRestore(
     idAbove: from.idAbove,
     partitionCount,
     maxReplicaCount,
+    ...isReduced && { reducedFrom: table.maxReplicaCount },
     hashKeys: hashKeys.map(toHex),
     store,
     former: makes ? `${target.slice(0, 90)}__${view.stampOf(view.wall)}` : "",
@@ -370,6 +387,13 @@ export function tablesOf(
 
 function pickPlain({ work, ttl, replace, skipDamaged }: RestoreRequest) {
   return { work, ttl, replace, skipDamaged };
+}
+
+/** Servers that are down get their replicas later, but the others must be able to accept writes. */
+function serversProblem(count: number, { aliveCount, serverCount }: PlanView): string | undefined {
+  if (count <= serverCount && minMembers(count) <= aliveCount) return undefined;
+  return `Replica count ${count}: only ${aliveCount} of ${serverCount} servers are alive; start ` +
+    "more, or choose a lower --replica_count";
 }
 
 function targetProblem(target: string, replace: boolean, view: PlanView): string | undefined {

@@ -16,6 +16,8 @@ export interface ClusterView {
   readonly dropped: Iterable<TableInfo>;
   table(id: TableId): TableInfo | undefined;
   tableNamed(name: string): TableInfo | undefined;
+  /** The table that a restore has put in this one's place since a time, Unix ms; "pending" while neither has the name. */
+  successorOf(id: TableId, since: number): TableId | "pending" | undefined;
   /** Configurations of a table, by index. */
   partitions(id: TableId): readonly PartitionConfig[];
   config(partition: PartitionId): PartitionConfig | undefined;

@@ -23,6 +23,7 @@ import {
 } from "../../../src/backup/restore.ts";
 import {
   idAboveOf,
+  isFormer,
   isHidden,
   planRestore,
   type RestoreRecord,
@@ -38,9 +39,16 @@ import {
   rightsChange,
   unfinishedEnvs,
 } from "../../../src/backup/restore_rights.ts";
+import { type GroupStage, stageOf } from "../../../src/backup/restore_group.ts";
+import { toJson } from "../../../src/schema/codec/json_record.ts";
 import type { Stored } from "../../../src/backup/backup_state.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
-import type { MetaBody, MetaRequestName, OwnOrder } from "../../../src/meta/state/io.ts";
+import {
+  type MetaBody,
+  type MetaRequestName,
+  type OwnOrder,
+  putChange,
+} from "../../../src/meta/state/io.ts";
 import { type Hold, notWhile } from "../../../src/meta/state/reserved.ts";
 import type { Reign } from "../../../src/meta/state/meta_state.ts";
 import { whyKept } from "../../../src/meta/tables/shared.ts";
@@ -69,7 +77,7 @@ import {
   type TaskReign,
 } from "../leader_tasks.ts";
 import { type OpenStore, RestoreShelf } from "./restore_shelf.ts";
-import { RestoreSources, stampOf } from "./restore_source.ts";
+import { type FoundSource, RestoreSources, stampOf } from "./restore_source.ts";
 
 const ROOT = "/restores";
 const BEGUN_ANEW = "The meta leader has restarted in the meantime";
@@ -82,6 +90,8 @@ const ANSWER_MS = 5000;
 const KEPT_MS = 7 * 86_400_000;
 /** A dropped table of a restore that failed is no loss. */
 const RESERVE_SECONDS = 1;
+/** The records of a group are stored in one write, which ZooKeeper limits to 1 MB. */
+const GROUP_BYTES_MAX = 900_000;
 
 /** Looks at all of a backup. @returns What is wrong with it; "" = nothing. @throws {StoreError} If it cannot begin */
 export type VerifyBackup = (
@@ -126,7 +136,9 @@ export class RestoreTask implements LeaderTask {
       // One whose backup cannot be read can be cancelled, too.
       const one = this.#stored.find(({ record }) => record.restore === restore && isOpen(record));
       const run = this.#runs.get(restore) ?? (one && this.#resume(one, undefined));
-      if (run !== undefined && cancel(run)) return {};
+      if (run !== undefined && cancel(run, undefined, this.#stages().get(run.record.group))) {
+        return {};
+      }
       refuse(`Restore ${restore} is no longer running`);
     }),
   ];
@@ -161,6 +173,7 @@ export class RestoreTask implements LeaderTask {
       isUnfinished: (table) =>
         isHidden(table) &&
         (!this.#isKnown || this.#open().some(({ hidden }) => table === hidden)),
+      successorOf: (table, since) => this.#successorOf(table, since),
     };
     this.#shelf = new RestoreShelf(openStore);
     this.#sources = new RestoreSources({ ...host, view: this.#cluster, shelf: this.#shelf });
@@ -189,10 +202,31 @@ export class RestoreTask implements LeaderTask {
     const { mono } = this.#host.clock.now();
     const isWaiting = this.#stored.some(({ record }) => isOpen(record));
     if (isWaiting && !this.#isReading && mono >= this.#readAt) void this.#readBackups();
+    for (const run of this.#runs.values()) this.#judge(run);
+    const stages = this.#stages();
     for (const run of this.#runs.values()) {
-      this.#judge(run);
-      for (const action of advance(run, this.#view())) this.#perform(run, action);
+      const stage = stages.get(run.record.group);
+      for (const action of advance(run, this.#view(), stage)) this.#perform(run, action);
     }
+  }
+
+  /** The stage of each group, by its ID. */
+  #stages(): Map<number | undefined, GroupStage> {
+    const { cluster } = this.#host.core.reign!;
+    const stored = this.#stored.map(({ record }) => ({ record, saved: record }));
+    const groups = Map.groupBy([...this.#runs.values(), ...stored], ({ record }) => record.group);
+    groups.delete(undefined);
+    const hasTable = (name: string): boolean => cluster.byName(name) !== undefined;
+    return new Map(Array.from(groups, ([id, members]) => [id, stageOf(members, hasTable)]));
+  }
+
+  #successorOf(table: string, since: number): number | "pending" | undefined {
+    if (!isFormer(table)) return undefined;
+    if (!this.#isKnown) return "pending";
+    const record = [...this.#runs.values(), ...this.#stored].map(({ record }) => record)
+      .find((one) => one.replace && one.former === table && (isOpen(one) || one.endedAt >= since));
+    if (record === undefined) return undefined;
+    return isOpen(record) ? "pending" : this.#cluster.tableNamed(record.target)?.tableId;
   }
 
   /** A table is made only as long as the user who began that may begin it. */
@@ -204,7 +238,7 @@ export class RestoreTask implements LeaderTask {
     const [table = ""] = tables;
     const request = { ...WHOLE_BACKUP, work, store, backup, table, target };
     const why = whyEnded(this.#host, by, StartRestore, request);
-    if (why !== undefined && cancel(run, why)) {
+    if (why !== undefined && cancel(run, why, this.#stages().get(run.record.group))) {
       this.#host.logger.warn("Restore aborted: permission denied", { restore, why });
     }
   }
@@ -335,19 +369,54 @@ export class RestoreTask implements LeaderTask {
   async #start(asked: RestoreRequest, who?: Principal, hasLeft?: HasLeft): Promise<RestoreInfo> {
     const { core, clock, logger } = this.#host;
     const cluster = asked.cluster || core.cluster;
-    const found = await this.#sources.find(asked, cluster);
+    const isGroup = asked.table === "*" && asked.work === "restore" && asked.replace;
+    const sources = isGroup
+      ? await this.#findAll(asked, cluster)
+      : [await this.#sources.find(asked, cluster)];
     // The search may take seconds, in which no status lists the restore: its operator would take it for not begun.
     if (hasLeft?.()) throw new StoreError(Err.CANCELLED, "The restore was not started");
+    const [reign, own] = [core.reign, this.#reign];
+    if (reign === undefined || own === undefined) throw new StoreError(Err.FORWARD_TO_OTHERS, "");
+    const runs = sources.map((found) => this.#plan(found, reign, who));
+    const first = runs[0] ?? refuse("The backup has no tables");
+    for (const run of runs) {
+      if (isGroup) run.record = { ...run.record, group: first.record.restore };
+      run.saved = run.record;
+    }
+    if (asked.dryRun) return infoOf(first, clock.now().mono);
+    if (asked.work === "restore") await this.#register(runs, own);
+    if (this.#reign !== own) throw new StoreError(Err.OUTCOME_UNKNOWN, BEGUN_ANEW);
+    for (const run of runs) {
+      const { restore, backup, target } = run.record;
+      this.#runs.set(restore, run);
+      logger.info("Restore started", { restore, backup, target });
+    }
+    return infoOf(first, clock.now().mono);
+  }
+
+  /** The sources of all tables of one backup. */
+  async #findAll(asked: RestoreRequest, cluster: string): Promise<FoundSource[]> {
+    if (asked.target !== "") refuse('A new name applies to one table, and "*" means all');
+    const { source } = await this.#sources.find({ ...asked, table: "" }, cluster);
+    const { backup } = source.manifest;
+    const found: FoundSource[] = [];
+    for (const { name: table } of tablesOf(source, [])) {
+      found.push(await this.#sources.find({ ...asked, table, backup }, cluster));
+    }
+    return found;
+  }
+
+  #plan(found: FoundSource, reign: Reign, who: Principal | undefined): RestoreRun {
+    const { core, clock } = this.#host;
     const { request, shelf, object, source, point, known, cut } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);
     const from = { object, point, idAbove: idAboveOf(shelf) };
-    const [reign, own] = [core.reign, this.#reign];
-    if (reign === undefined || own === undefined) throw new StoreError(Err.FORWARD_TO_OTHERS, "");
     const planned = planRestore(request, restore, from, source, {
       cluster: core.cluster,
       wall,
       aliveCount: reign.detector.aliveCount,
+      serverCount: [...reign.detector.nodes].length,
       hasTable: (name) => reign.cluster.byName(name) !== undefined,
       whyKept: (name) => this.#whyNotTo(reign, name),
       stampOf,
@@ -356,31 +425,40 @@ export class RestoreTask implements LeaderTask {
     const by = starterOf(who);
     const plan = cut === undefined ? planned : withCut(planned, cut);
     const record = { ...this.#withAccess(plan, source), ...by && { by } };
-    const run = newRun(record, source, mono, false);
-    if (request.dryRun) return infoOf(run, mono);
-    if (record.work === "restore") {
-      this.#beginning.add(record);
-      try {
-        run.version = await own.save(restore, { version: VERSION, record }, -1);
-      } finally {
-        this.#beginning.delete(record);
+    return newRun(record, source, mono, false);
+  }
+
+  /** Stores new restores, all or none, and pins their backups. */
+  async #register(runs: readonly RestoreRun[], reign: TaskReign): Promise<void> {
+    const records = runs.map(({ record }) => record);
+    const values = records.map((record) => toJson({ version: VERSION, record }));
+    if (runs.length > 1 && values.reduce((sum, { length }) => sum + length, 0) > GROUP_BYTES_MAX) {
+      refuse(`${runs.length} tables are too many to replace together; restore them by name`);
+    }
+    const changes = records.map(({ restore }, i) =>
+      putChange(`${ROOT}/${restore}`, values[i]!, -1)
+    );
+    for (const record of records) this.#beginning.add(record);
+    try {
+      const versions = await reign.write(changes);
+      for (const [i, run] of runs.entries()) {
+        run.version = versions[i]!;
+        run.isBusy = true;
+        if (this.#reign === reign) this.#runs.set(run.record.restore, run);
       }
-      run.saved = record;
-      if (this.#reign === own) this.#runs.set(restore, run);
-      run.isBusy = true;
-      await this.#shelf.pin(record.store, cluster, restore).catch((error) => {
+    } finally {
+      for (const record of records) this.#beginning.delete(record);
+    }
+    for (const run of runs) {
+      const { store, cluster, restore } = run.record;
+      await this.#shelf.pin(store, cluster, restore).catch((error) => {
         const text =
           "Cannot mark the repository as in use by a restore; keep its backups until the restore " +
           "finishes";
-        logger.warn(text, { error: String(error) });
+        this.#host.logger.warn(text, { error: String(error) });
       });
       run.isBusy = false;
     }
-    run.saved = record;
-    if (this.#reign !== own) throw new StoreError(Err.OUTCOME_UNKNOWN, BEGUN_ANEW);
-    this.#runs.set(restore, run);
-    logger.info("Restore started", { restore, backup: record.backup, target: record.target });
-    return infoOf(run, mono);
   }
 
   /** Adds the users who would get in now. */

@@ -233,6 +233,12 @@ async function makeTable(context: Context, table: OriginalTableInfo): Promise<st
     const nodes = (await context.admin.listNodes()).filter(({ alive }) => alive).length;
     const replicaCount = Math.max(1, Math.min(maxReplicaCount, nodes));
     await context.admin.createTable(name, { partitionCount, replicaCount, envs });
+    if (replicaCount < maxReplicaCount) {
+      context.note(
+        `Warning: "${name}" has a replica count of ${replicaCount} instead of ${maxReplicaCount}, because no more ` +
+          `servers are alive. When they are, run: set_replica_count ${name} ${maxReplicaCount}`,
+      );
+    }
     for (const [, problem] of problems) context.note(`${name}: left out: ${problem}`);
   }
   return left;

@@ -55,7 +55,7 @@ const restoreApp: Command = {
     "created and the error names the object. The restore continues if the shell exits.",
     "Rows that have expired since the backup are omitted, unless --ttl specifies otherwise. With",
     "--replace, the restored table takes the name of an existing table, which is kept as",
-    "NAME__TIME.",
+    "NAME__TIME. With * and --replace, all tables are replaced together, or none is.",
     'See docs/operate/backup-restore.md, "Restoring".',
   ],
   examples: [
@@ -128,10 +128,12 @@ const restoreApp: Command = {
     };
     if (args.has("dry_run")) return await dryRun(context, options);
     const infos: RestoreInfo[] = [];
+    const { restores } = context.admin;
     const { tables, backup } = await tablesOf(context, options);
     for (const table of tables) {
-      const begun = await context.admin.restores.start({ ...options, table, backup });
-      infos.push(args.has("no_wait") ? begun : await waitFor(context, begun));
+      const first = await restores.start({ ...options, table, backup });
+      const started = table === "*" ? await membersOf(context, first) : [first];
+      infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
     }
     answerInfos(context, infos);
   },
@@ -146,7 +148,11 @@ async function tablesOf(
   if (table !== "*") return { tables: [table], backup };
   if (target !== "") throw new UsageProblem("-n names one table, and * means all");
   const look: RestoreOptions = { ...options, table: "", work: "files", dryRun: true };
-  return await context.admin.restores.start(look);
+  const found = await context.admin.restores.start(look);
+  if (!options.replace) return found;
+  if (found.replicaCount > 0) return { tables: ["*"], backup: found.backup };
+  context.note("The meta leader runs an earlier build, which replaces the tables one at a time");
+  return found;
 }
 
 async function dryRun(context: Context, options: RestoreOptions): Promise<void> {
@@ -165,31 +171,54 @@ async function dryRun(context: Context, options: RestoreOptions): Promise<void> 
 
 /** Shows how far one is until it ends. */
 async function waitFor(context: Context, begun: RestoreInfo): Promise<RestoreInfo> {
-  const progress = context.progress(Math.max(1, begun.bytesAll), begun.target);
-  if (begun.state !== "working") return begun;
-  const look = async () => {
-    const status = await context.admin.restores.status(begun.restore);
+  return (await waitForAll(context, [begun]))[0]!;
+}
+
+/** The same for the restores of a group. */
+async function waitForAll(context: Context, begun: RestoreInfo[]): Promise<RestoreInfo[]> {
+  const sum = (infos: RestoreInfo[], key: "bytesAll" | "bytesDone" | "rows"): number =>
+    infos.reduce((total, info) => total + info[key], 0);
+  const isWorking = ({ state }: RestoreInfo): boolean => state === "working";
+  const names = listNames(begun.map(({ target }) => target));
+  const progress = context.progress(Math.max(1, sum(begun, "bytesAll")), names);
+  if (!begun.some(isWorking)) return begun;
+  const look = async ({ restore }: RestoreInfo): Promise<RestoreInfo> => {
+    const status = await context.admin.restores.status(restore);
     if (status !== undefined) return status.info;
     throw new Error(
       "The meta leader has changed, and the new leader has no record of this operation",
     );
   };
-  const last = await context.poll(look, (info) => {
-    progress.update(info.bytesDone, info.rows);
-    progress.waitsFor(
-      info.detail.startsWith(RESTORE_BLOCKED) ? info.detail.slice(RESTORE_BLOCKED.length) : "",
-    );
-    return info.state !== "working";
+  const [first] = begun as [RestoreInfo];
+  const lookAll = async (): Promise<RestoreInfo[]> =>
+    begun.length === 1 ? [await look(first)] : await membersOf(context, first);
+  const last = await context.poll(lookAll, (infos) => {
+    progress.update(sum(infos, "bytesDone"), sum(infos, "rows"));
+    const blocked = infos.find(({ detail }) => detail.startsWith(RESTORE_BLOCKED));
+    progress.waitsFor(blocked?.detail.slice(RESTORE_BLOCKED.length) ?? "");
+    return !infos.some(isWorking);
   });
-  const { restore: id, state } = last;
-  if (state === "working") {
+  const id = last.find(isWorking)?.restore;
+  if (id !== undefined) {
     context.note(`The restore continues: see query_restore_status ${id}, or cancel_restore ${id}`);
   }
   return last;
 }
 
+/** The restores of a group, in the order in which they run. */
+async function membersOf(context: Context, { group }: RestoreInfo): Promise<RestoreInfo[]> {
+  return (await context.admin.restores.list()).filter((one) => one.group === group).reverse();
+}
+
 function answerInfos(context: Context, infos: readonly RestoreInfo[]): void {
   context.isNegative = infos.some(({ state }) => state === "failed" || state === "cancelled");
+  for (const { target, replicaCount, reducedFrom } of infos) {
+    if (!reducedFrom) continue;
+    context.note(
+      `Warning: "${target}" has a replica count of ${replicaCount} instead of ${reducedFrom}, because the ` +
+        `cluster has no more servers. After adding servers, run: set_replica_count ${target} ${reducedFrom}`,
+    );
+  }
   const [first] = infos;
   const value = (infos.length === 1 ? first : infos) as unknown as Json;
   context.answer(value, infos.map(textOf).join("\n"));

@@ -137,14 +137,26 @@ function refresh(s: BackupState, run: Run): void {
   }
 }
 
+/** The restored tables that have taken, or are about to take, the names of the run's tables, and are not in it yet. */
+function successorsOf({ view }: BackupState, { record }: Run): (TableId | "pending")[] {
+  const all = record.tables.flatMap((id) => view.successorOf(id, record.backup) ?? []);
+  return [...new Set(all)].filter((id) => id === "pending" || !record.tables.includes(id));
+}
+
 function copy(s: BackupState, run: Run): void {
   refresh(s, run);
   if (run.ending !== undefined) return;
+  const successors = successorsOf(s, run);
+  const added = successors.filter((id) => id !== "pending");
+  if (added.length > 0) {
+    return store(s, run, { tables: [...run.record.tables, ...added] }, () => {});
+  }
   if (plan(s, run)) return;
   for (const [part, reason] of askSources(s, run)) lose(s, run, part, reason);
   const isDone = ({ state }: Part) => state === "copied" || state === "finished";
   if (run.ending !== undefined || ![...run.parts.values()].every(isDone)) return;
-  if (haveJustCopied(s, run)) cut(s, run);
+  if (successors.length > 0) run.detail = "a restore is replacing one of its tables";
+  else if (haveJustCopied(s, run)) cut(s, run);
 }
 
 /** Gives every partition a source. @returns True while that is being stored */
@@ -243,6 +255,7 @@ function cut(s: BackupState, run: Run): void {
     if (typeof found === "string") return voidCut(s, run, found);
     // Tables that went away meanwhile are found by the next look.
     if (tables.some((id) => !found.tables.has(id))) return;
+    if (successorsOf(s, run).length > 0) return;
     takeDecrees(run, found);
     const missing = Map.groupBy(run.parts.values(), ({ table }) => table).values().some((cuts) =>
       cuts.some(({ decree }) => decree === NOT_CUT) || lacksPartition({ cuts })

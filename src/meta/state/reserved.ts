@@ -20,6 +20,8 @@ export interface Reservations {
   readonly whyUnfinished: (table: string) => Hold | undefined;
   /** A restore is making the table, or may be as long as a new leader does not know: no backup has it. */
   readonly isUnfinished: (table: string) => boolean;
+  /** See `ClusterView.successorOf`. */
+  readonly successorOf: (table: string, since: number) => number | "pending" | undefined;
 }
 
 /** Nothing runs. */
@@ -27,6 +29,7 @@ export const NO_RESERVATIONS: Reservations = {
   whyNameHeld: () => undefined,
   whyUnfinished: () => undefined,
   isUnfinished: () => false,
+  successorOf: () => undefined,
 };
 
 /** "Not while ..." */

@@ -53,6 +53,12 @@ export const restoreInfo = struct({
   lacksSince: withDefault(u53, 0),
   /** The restored rows may include only a part of a transaction over several partitions. It is final when the restore is done. */
   partialTransactions: withDefault(bool, false),
+  /** The replica count of the new table; 0 from a leader of aee07ef4 or earlier. */
+  replicaCount: withDefault(u16, 0),
+  /** The replica count in the backup if the cluster has too few servers for it, and otherwise 0. */
+  reducedFrom: withDefault(u16, 0),
+  /** The same for all restores that replace their tables together; 0 for others. */
+  group: withDefault(u53, 0),
 });
 export type RestoreInfo = Of<typeof restoreInfo>;
 
@@ -74,7 +80,7 @@ export const StartRestore = defineTableChange({
     untilMs: u53,
     /** Name of a restore point; "" = none. */
     point: str,
-    /** Name in the backup; "" = all, which only a look at a backup can do. */
+    /** Name in the backup; "" = all, which only a look at a backup can do. With `replace`, "*" replaces all together. */
     table: str,
     /** Name of the table that is made; "" = as in the backup. */
     target: str,

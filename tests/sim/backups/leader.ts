@@ -241,6 +241,7 @@ function viewOf(servers: SimServers): ClusterView {
     identities: ["sim"],
     stores: ["store"],
     unsteady: "",
+    successorOf: () => undefined,
     get tables() {
       return [...servers.tables.values()];
     },

@@ -20,6 +20,7 @@ import {
   type RestoreRun,
   type RestoreView,
 } from "../../../src/backup/restore.ts";
+import { stageOf } from "../../../src/backup/restore_group.ts";
 import type { Known } from "../../../src/backup/names.ts";
 import {
   chooseBackup,
@@ -89,7 +90,7 @@ const stampOf = (wall: number) => `T${wall}`;
 /** A cluster, meta's store, and one restore in it. */
 class World {
   mono = 0;
-  readonly tables = new Map<string, number>();
+  tables = new Map<string, number>();
   readonly nodes = new Set(["a", "b", "c"]);
   /** Parts of which each server has been asked so often. */
   readonly work = new Map<string, number>();
@@ -110,13 +111,14 @@ class World {
     if (change.replace) this.tables.set("orders", 5);
     const record = planRestore(
       { ...REQUEST, ...change },
-      50,
+      change.table === "users" ? 51 : 50,
       { object: "m", point: "", idAbove: 107 },
       { manifest: MANIFEST },
       {
         cluster: "east",
         wall: 2000,
         aliveCount: 3,
+        serverCount: 3,
         hasTable: (name) => this.tables.has(name),
         whyKept: () => undefined,
         stampOf,
@@ -148,9 +150,9 @@ class World {
     this.run = newRun(this.stored!, { manifest: MANIFEST }, this.mono, true);
   }
 
-  step(): void {
+  step(stage?): void {
     this.mono += 500;
-    for (const action of advance(this.run, this.view)) this.#perform(action);
+    for (const action of advance(this.run, this.view, stage)) this.#perform(action);
   }
 
   #perform(action: RestoreAction): void {
@@ -342,13 +344,19 @@ Deno.test("A backup of a table without writes is older than each of them, whatev
 });
 
 Deno.test("A restore that cannot be is refused before anything is made", () => {
-  const plan = (change: Partial<RestoreRequest>, hasTable = false, kept?: string) =>
+  const plan = (
+    change: Partial<RestoreRequest>,
+    hasTable = false,
+    kept?: string,
+    serverCount = 3,
+  ) =>
     planRestore({ ...REQUEST, ...change }, 50, { object: "m", point: "", idAbove: 107 }, {
       manifest: MANIFEST,
     }, {
       cluster: "east",
       wall: 2000,
       aliveCount: 2,
+      serverCount,
       hasTable: () => hasTable,
       whyKept: () => kept,
       stampOf,
@@ -358,7 +366,10 @@ Deno.test("A restore that cannot be is refused before anything is made", () => {
   assert.match(plan({ target: "a b" }) as string, /Table name "a b"/);
   assert.match(plan({ table: "" }) as string, /requires a table name/);
   assert.match(plan({ work: "read" }) as string, /hash keys/);
-  assert.equal((plan({}) as RestoreRecord).maxReplicaCount, 2);
+  assert.equal((plan({}) as RestoreRecord).maxReplicaCount, 3, "a server that is down counts");
+  const { maxReplicaCount, reducedFrom } = plan({}, false, undefined, 2) as RestoreRecord;
+  assert.deepEqual([maxReplicaCount, reducedFrom], [2, 3]);
+  assert.match(plan({ maxReplicaCount: 5 }, false, undefined, 5) as string, /only 2 of 5 servers/);
 });
 
 Deno.test("Only partitions that may hold a hash key are read, also while the table was split", () => {
@@ -454,4 +465,26 @@ Deno.test("A restore point after a split assigns the new partitions to their anc
     "failed",
     "an earlier server ignores them",
   );
+});
+
+Deno.test("A group replaces all of its tables together, or none if one is corrupt", () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const names = ["orders", "users"];
+    const worlds = names.map((table, i) => new World({ table, replace: true }, seed * 7919 + i));
+    const tables = worlds[1].tables = worlds[0].tables.set("users", 5);
+    const isCorrupt = seed % 4 === 0;
+    if (isCorrupt) worlds[1].damaged.add("7.2");
+    const ids = () => names.map((name) => tables.get(name));
+    let oldSeenAt = 0;
+    for (let i = 0; i < 5000 && worlds.some(({ stored }) => stored.phase !== "over"); i++) {
+      const stage = stageOf(worlds.map(({ run }) => run), (name) => tables.has(name));
+      for (const world of worlds) world.step(stage);
+      const { mono } = worlds[0];
+      if (ids().includes(5)) oldSeenAt = mono;
+      assert(!ids().includes(200) || mono - oldSeenAt >= 3000, `seed ${seed}: a mix is visible`);
+    }
+    assert.deepEqual(ids(), isCorrupt ? [5, 5] : [200, 200]);
+    const states = worlds.map(({ stored }) => stored.state);
+    assert.deepEqual(states, isCorrupt ? ["cancelled", "failed"] : ["done", "done"]);
+  }
 });
