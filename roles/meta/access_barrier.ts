@@ -27,6 +27,8 @@ export interface AccessChange {
 export interface BarrierHost extends Pick<TaskHost, "core" | "client" | "clock" | "pause"> {
   readonly self: string;
   readonly heartbeatMs: number;
+  /** Backs up the users, so that a restore does not undo a revocation. */
+  readonly backUp: () => Promise<void>;
 }
 
 /** Classifies a request. Returns `undefined` if it does not affect access. */
@@ -64,7 +66,10 @@ export function whenEnforced(
   const reply = async (response: never): Promise<void> => {
     const leftMs = (call.deadline - host.clock.now().mono) * WAIT_SHARE;
     const waitMs = Math.min(leftMs, mayRevoke ? WAIT_MS_MAX : ATTEMPT_MS);
-    const silent = await syncAccess(host, scope, waitMs);
+    const [silent] = await Promise.all([
+      syncAccess(host, scope, waitMs),
+      mayRevoke && host.backUp(),
+    ]);
     if (silent.length === 0 || !mayRevoke) return call.reply(response);
     call.fail(
       Err.OUTCOME_UNKNOWN,
@@ -81,10 +86,10 @@ export function whenEnforced(
 }
 
 /** Makes all servers reload. Returns the live replica servers that have not confirmed it within `waitMs`. */
-async function syncAccess(
-  { core, client, clock, pause, self, heartbeatMs }: BarrierHost,
+export async function syncAccess(
+  { core, client, clock, pause, self, heartbeatMs }: Omit<BarrierHost, "backUp">,
   scope: AccessChange["scope"],
-  waitMs: number,
+  waitMs: number = ATTEMPT_MS,
 ): Promise<string[]> {
   const { reign } = core;
   if (reign === undefined) return ["the replica servers"];

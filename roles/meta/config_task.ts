@@ -107,17 +107,23 @@ export class ConfigTask implements LeaderTask {
       "store-setting": {
         args: "meta|replica NAME [VALUE]",
         brief: "Store a setting for all servers of a role; without a value, remove it",
-        run: ([role, name = "", value]) => this.#storeSetting(role, name, value),
+        run: ([role, name = "", value]) => this.storeSetting(role, name, value),
       },
       "store-repository": {
         args: "NAME [KEY=VALUE...]",
         brief: "Store a backup repository; without keys, remove it",
-        run: ([name = "", ...pairs]) => this.#storeRepository(name, pairs),
+        run: ([name = "", ...pairs]) => this.storeRepository(name, pairs),
       },
     };
   }
 
-  #storeSetting(
+  /** The stored configuration; `undefined` until this leader has read it. */
+  get stored(): StoredConfig | undefined {
+    return this.#reign?.mayAct === true ? this.#config : undefined;
+  }
+
+  /** Stores a setting, or removes it if there is no value. @throws {StoreError} */
+  storeSetting(
     role: string | undefined,
     name: string,
     value: string | undefined,
@@ -135,7 +141,8 @@ export class ConfigTask implements LeaderTask {
     return this.#update((config) => ({ ...config, [role]: replaced(config[role], name, value) }));
   }
 
-  async #storeRepository(name: string, pairs: readonly string[]): Promise<string> {
+  /** Stores a repository, or removes it if there are no pairs. @throws {StoreError} */
+  async storeRepository(name: string, pairs: readonly string[]): Promise<string> {
     const entry = Object.fromEntries(pairs.map((pair) => {
       const [, key, value] = /^([\w-]+)=(.*)$/.exec(pair) ??
         refuse(`Expected KEY=VALUE, got "${pair}"`);

@@ -16,12 +16,13 @@ import { nodeName } from "../server/node_name.ts";
 import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
 import { type ConfigTarget, ConfigTask } from "./config_task.ts";
 import { ServerBuilds } from "./watch/server_builds.ts";
+import { syncAccess } from "./access_barrier.ts";
 import { registerHandlers } from "./handlers.ts";
 import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
 import { MetaDriver, type OnNote } from "./meta_driver.ts";
 import { MetaRoster } from "./meta_roster.ts";
 import { type LeaderTask, LeaderTasks } from "./leader_tasks.ts";
-import { type TaskSettings, tasksOf } from "./tasks.ts";
+import { metadataTaskOf, type TaskSettings, tasksOf } from "./tasks.ts";
 
 /** Requests that run when the server stops get so long to end. */
 const CLOSE_GRACE_MS = 500;
@@ -126,14 +127,19 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const fleet = fleetOf(options, address, driver, client);
   const allCommands = () => ({ ...commands(), ...fleet.commands });
   const about = { version, startedAt, httpPort };
-  const barrier = { self: address, pause: sleep, heartbeatMs: settings.beaconIntervalMs };
-  registerHandlers(server, driver, about, allCommands, { client, clock, logger, ...barrier });
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
   const common = { core, ask, coordinator, client, logger, metas, pause: sleep, audit };
   const isTimePending = () => core.clocks.isPending;
   const host = { ...common, clock: core.clocks.time.over(clock), isTimePending };
-  const tasks = new LeaderTasks(host, [...tasksOf(host, options.tasks ?? {}), ...fleet.tasks]);
+  const barrier = { ...common, clock, self: address, heartbeatMs: settings.beaconIntervalMs };
+  const syncUsers = () => syncAccess(barrier, "users");
+  const features = tasksOf(host, options.tasks ?? {});
+  const { config } = fleet;
+  const metadata = metadataTaskOf({ ...host, config, syncUsers }, features, options.tasks);
+  const backUp = () => metadata.flush();
+  registerHandlers(server, driver, about, allCommands, { ...barrier, backUp });
+  const tasks = new LeaderTasks(host, [...features, ...fleet.tasks, metadata]);
   tasks.serve(server);
   driver.start(address);
   fleet.roster?.start();
@@ -155,6 +161,7 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
 /** What a meta server keeps and asks about the other servers, beside its core. */
 interface Fleet {
   readonly roster: MetaRoster | undefined;
+  readonly config: ConfigTask;
   readonly tasks: readonly LeaderTask[];
   readonly commands: RemoteCommands;
   readonly questions: Pick<RunningMeta, "httpPortOf" | "builds" | "remote">;
@@ -185,6 +192,7 @@ function fleetOf(
   });
   return {
     roster,
+    config,
     tasks: roster === undefined ? [config] : [config, roster],
     commands: { ...roster?.commands, ...config.commands },
     questions: { httpPortOf, remote, builds: new ServerBuilds(infoOf) },

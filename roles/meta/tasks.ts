@@ -8,6 +8,8 @@ import type { PeerClusters } from "../server/peer_clusters.ts";
 import type { ServerProcess } from "../server/server_process.ts";
 import { storesFileOf } from "../server/stored_config.ts";
 import { BackupMetrics, type BackupOptions, BackupTask } from "./backup/backup_task.ts";
+import type { MetadataHost } from "./backup/metadata_restore.ts";
+import { MetadataTask } from "./backup/metadata_task.ts";
 import { RestoreTask } from "./backup/restore_task.ts";
 import { NO_STORES } from "./backup/store_worker.ts";
 import type { LeaderTask, TaskHost } from "./leader_tasks.ts";
@@ -36,6 +38,17 @@ export function tasksOf(
     new BackupTask(host, backups, restores.verify),
     ...peers === undefined ? [] : [new RegionTask(host, peers)],
   ];
+}
+
+/** The task that backs up what the core, the stored configuration and `tasks` keep. */
+export function metadataTaskOf(
+  host: Omit<MetadataHost, "open" | "backups">,
+  tasks: readonly LeaderTask[],
+  settings: TaskSettings = {},
+): MetadataTask {
+  const { open } = settings.backups?.stores ?? NO_STORES;
+  const backups = tasks.find((task) => task instanceof BackupTask)!;
+  return new MetadataTask({ ...host, open, backups });
 }
 
 /** Changed settings count from the next decision on. */

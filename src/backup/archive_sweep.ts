@@ -19,6 +19,7 @@ const OLD_MAX = 500_000;
 export function archiveLimit(s: BackupState, store: string, shelf: Shelf): number {
   const policies = [...s.reign!.policies.values()].map(({ record }) => record)
     .filter((record) => record.store === store && record.archiveSeconds > 0);
+  if (policies.some(({ retentionPaused }) => retentionPaused)) return 0;
   const hasWindow = (id: number) => policies.some((record) => archives(record, id));
   for (const { tableId, envs } of s.view.tables) {
     if (envs.get(ARCHIVE_ENV) === store && !hasWindow(tableId)) return 0;

@@ -5,6 +5,7 @@ import { isTimeInDoubt, type Now } from "../base/clock.ts";
 import { Err, messageOf } from "../base/errors.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import type { StoredValue } from "../meta/state/io.ts";
+import type { BackupPolicy } from "../schema/messages/backup_admin_rpc.ts";
 import {
   onBackupStatus,
   onCancelBackup,
@@ -28,7 +29,13 @@ import {
   type BackupRequest,
   type BackupSettings,
 } from "./io.ts";
-import { onChangePolicy, onListPolicies, tickPolicies } from "./policies.ts";
+import {
+  onChangePolicy,
+  onListPolicies,
+  onRestorePolicy,
+  shown,
+  tickPolicies,
+} from "./policies.ts";
 import { tickPoints } from "./points/points.ts";
 import { tickSwitches } from "./points/switches.ts";
 import { followNames, startFirst } from "./policy_tables.ts";
@@ -79,6 +86,11 @@ export class BackupCore {
     return this.#s.reign;
   }
 
+  /** The policies, with the names of their tables. */
+  get policies(): BackupPolicy[] {
+    return Array.from(this.reign?.policies.values() ?? [], ({ record }) => shown(this.#s, record));
+  }
+
   /** Takes one event at `now` and pushes what the driver must do, in order. */
   step(event: BackupEvent, now: Now, out: BackupEffect[]): void {
     const s = this.#s;
@@ -99,6 +111,8 @@ export class BackupCore {
         return;
       case "request":
         return onRequest(s, event.token, event.request);
+      case "restorePolicy":
+        return onRestorePolicy(s, event);
       case "done":
       case "failed": {
         const pending = s.reign?.pending.get(event.number);

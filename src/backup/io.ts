@@ -4,6 +4,7 @@
 
 import type { ArchiveIndex, Versioned } from "../schema/backup_records.ts";
 import {
+  type BackupPolicy,
   BackupStatus,
   CancelBackup,
   ChangeBackupPolicy,
@@ -91,6 +92,12 @@ export type BackupEvent =
   /** Time passes. Every 100 ms while this process may act. */
   | { readonly kind: "tick" }
   | { readonly kind: "request"; readonly token: Token; readonly request: BackupRequest }
+  | {
+    readonly kind: "restorePolicy";
+    readonly token: Token;
+    readonly policy: BackupPolicy;
+    readonly retentionPaused: boolean;
+  }
   /** The end of an effect with a number. */
   | { readonly kind: "done"; readonly number: number; readonly result: unknown }
   | { readonly kind: "failed"; readonly number: number; readonly trouble: Trouble };

@@ -5,7 +5,7 @@ import type { TableId } from "../base/ids.ts";
 import { listNames } from "../base/name_list.ts";
 import type { BackupInfo, BackupPolicy } from "../schema/messages/backup_admin_rpc.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
-import type { Token } from "../meta/state/io.ts";
+import { putChange, type Token } from "../meta/state/io.ts";
 import {
   type BackupReign,
   type BackupState,
@@ -17,8 +17,8 @@ import {
   reply,
 } from "./backup_state.ts";
 import type { Archiving } from "./archive_window.ts";
-import type { BackupAnswer, BackupBody, Trouble } from "./io.ts";
-import { policyPath, type PolicyRecord, policyValue } from "./records.ts";
+import type { BackupAnswer, BackupBody, BackupEvent, Trouble } from "./io.ts";
+import { NAMES_PATH, namesValue, policyPath, type PolicyRecord, policyValue } from "./records.ts";
 import { hasBackup, nameIn, tablesOf } from "./policy_tables.ts";
 import { restorable } from "./points/points.ts";
 import { archives, rivalOf, unarchive } from "./points/switches.ts";
@@ -29,6 +29,8 @@ import { startRun } from "./runs/start.ts";
 
 /** Shortest interval, seconds. */
 const INTERVAL_MIN = 300;
+/** IDs from here downward stand for tables that do not exist yet. */
+const PLACEHOLDER_ID = 2 ** 32 - 1;
 const DAY_MINUTES = 1440;
 const NAME = /^[0-9A-Za-z_][0-9A-Za-z_.-]{0,63}$/;
 
@@ -103,6 +105,57 @@ function changePolicy(s: BackupState, change: Change, token: Token): void {
   }, denied);
 }
 
+/** Adds a policy of a metadata backup. Policies follow names, so it adopts tables that are restored later. */
+export function onRestorePolicy(
+  s: BackupState,
+  { policy, retentionPaused, token }: Extract<BackupEvent, { kind: "restorePolicy" }>,
+): void {
+  if (s.reign === undefined || s.reign.tables.busy || s.reign.policies.has(policy.name)) {
+    return fail(s, token, Err.BUSY, "The backup policies are being changed; try again");
+  }
+  const { policies, tables } = s.reign;
+  const names = new Map(tables.names);
+  let free = PLACEHOLDER_ID;
+  const ids = policy.tables.map((name) => {
+    while (names.has(free)) free--;
+    const id = s.view.tableNamed(name)?.tableId ?? free;
+    if (!names.has(id)) names.set(id, name);
+    return id;
+  });
+  let record: PolicyRecord;
+  try {
+    record = checked(s, {
+      ...policy,
+      tables: ids,
+      retentionPaused,
+      archiveEnd: 0,
+      slot: 0,
+      since: 0,
+    });
+  } catch (error) {
+    if (error instanceof StoreError) return fail(s, token, error.code, error.detail);
+    throw error;
+  }
+  const state: PolicyState = { record, version: 0, busy: true };
+  const before = tables.names;
+  policies.set(record.name, state);
+  Object.assign(tables, { names, busy: true });
+  const changes = [
+    putChange(NAMES_PATH, namesValue(names), tables.version),
+    putChange(policyPath(record.name), policyValue(record), -1),
+  ];
+  persist(s, changes, ([version]) => {
+    Object.assign(tables, { version, busy: false });
+    state.busy = false;
+    note(s, "backupPolicy", { action: "restore", ...policy });
+    reply<"changeBackupPolicy">(s, token, { policy });
+  }, ({ detail }) => {
+    Object.assign(tables, { names: before, busy: false });
+    policies.delete(record.name);
+    fail(s, token, Err.STORE_FAILED, detail);
+  });
+}
+
 function added(s: BackupState, change: Change, known: PolicyState | undefined): PolicyRecord {
   const { name, store, tables } = change;
   if (!NAME.test(name)) {
@@ -132,7 +185,7 @@ function changed(s: BackupState, change: Change, known: PolicyState | undefined)
   if (action === "remove") return record;
   if (action === "disable") return { ...record, enabled: false };
   // What was missed meanwhile is not made up for.
-  if (action === "enable") return checked(s, { ...record, enabled: true });
+  if (action === "enable") return checked(s, { ...record, enabled: true, retentionPaused: false });
   const tables = change.tables === undefined
     ? joined(s, record.tables, change)
     : idsOf(s.view, change.tables);
@@ -223,9 +276,10 @@ export function idsOf(
   ];
 }
 
-function shown(
+/** A policy as operators see it, with the names of its tables. */
+export function shown(
   s: BackupState,
-  { slot: _, since: __, archiveEnd, ...record }: PolicyRecord,
+  { slot: _, since: __, retentionPaused: ___, archiveEnd, ...record }: PolicyRecord,
 ): BackupPolicy {
   return {
     ...record,
@@ -338,5 +392,6 @@ function tellOf(
     backups,
     unsaved: unsaved.map((id) => nameIn(s, id)),
     verified: { backup, problem },
+    retentionPaused: record.retentionPaused === true,
   };
 }

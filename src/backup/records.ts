@@ -31,6 +31,8 @@ export interface PolicyRecord {
   readonly archiveEnd: number;
   /** How thoroughly its backups are verified. */
   readonly verify: BackupPolicy["verify"];
+  /** Set by a metadata restore: the policy deletes nothing until an operator enables it. */
+  readonly retentionPaused?: boolean;
 }
 
 /** A run as it is stored. */
@@ -87,7 +89,7 @@ export function runPath(backup: number): string {
 const POLICY_KEYS = [
   ...["name", "store", "tables", "intervalSeconds", "startMinute"] as const,
   ...["keepCount", "keepDaily", "keepMonthly", "enabled", "slot", "since"] as const,
-  ...["archiveSeconds", "archiveEnd", "verify"] as const,
+  ...["archiveSeconds", "archiveEnd", "verify", "retentionPaused"] as const,
 ] satisfies readonly (keyof PolicyRecord)[];
 
 const RUN_KEYS = [
@@ -97,12 +99,16 @@ const RUN_KEYS = [
 
 /** Bytes of a policy's node. */
 export function policyValue(record: PolicyRecord): Uint8Array {
-  const { archiveSeconds, archiveEnd, verify, ...rest } = pick(record, POLICY_KEYS);
+  const { archiveSeconds, archiveEnd, verify, retentionPaused, ...rest } = pick(
+    record,
+    POLICY_KEYS,
+  );
   // Releases that know neither read all others.
   return toJson({
     ...rest,
     ...(archiveSeconds === 0 ? {} : { archiveSeconds, archiveEnd }),
     ...(verify === "no" ? {} : { verify }),
+    ...(retentionPaused === true ? { retentionPaused } : {}),
   });
 }
 

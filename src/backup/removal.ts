@@ -133,7 +133,7 @@ export function retain(s: BackupState, store: string): void {
     note(s, "backupStoreFails", { store, kind, detail });
   lookAt(s, store, (shelf) => {
     for (const { record } of s.reign!.policies.values()) {
-      if (record.store !== store) continue;
+      if (record.store !== store || record.retentionPaused === true) continue;
       const own = datedBackups(shelf, record.name);
       const needed = new Set(basesOf(record, own, deletionTime(s.now)));
       for (const shown of expired(record, own, s.zoneMinutes)) {

@@ -81,6 +81,7 @@ import {
   onPutUser,
   onSyncUsers,
 } from "./tables/users.ts";
+import { onImportUsers } from "./tables/user_import.ts";
 import { onChangeDups, onClusters, storedClusters } from "./regions/clusters.ts";
 import { storedUsers } from "./tables/user_store.ts";
 
@@ -152,6 +153,11 @@ export class MetaCore {
 
   set reservations(reservations: Reservations) {
     this.#s.reservations = reservations;
+  }
+
+  /** A warning about metadata backups for `cluster_info`; "" for none. */
+  set backupWarning(text: string) {
+    if (this.#s.reign !== undefined) this.#s.reign.backupWarning = text;
   }
 
   /** What it may do by itself now; see state/levels.ts. */
@@ -535,4 +541,5 @@ const HANDLERS: { readonly [Name in Decided]: Handler<Name> } = {
   grantRole: onGrantRole,
   listRoles: onListRoles,
   syncUsers: onSyncUsers,
+  importUsers: onImportUsers,
 };

@@ -256,6 +256,7 @@ function warnings(s: MetaState, reign: Reign): [string, string][] {
     recoveryHold(reign) ?? "",
     foreignText(reign),
     aheadText(reign),
+    reign.backupWarning ?? "",
     doubt === undefined || !isLong ? "" : doubtText(reign, doubt),
     doubt === undefined ? outdatedText(reign) : "",
   ]);

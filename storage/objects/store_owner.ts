@@ -37,6 +37,15 @@ export async function claimStore(
   );
 }
 
+/** Whether the cluster with this identity has claimed a repository. */
+export async function isOwnStore(
+  store: ObjectStore,
+  { store: identity, former }: { readonly store: string; readonly former: readonly string[] },
+): Promise<boolean> {
+  const owner = await ownerOf(store);
+  return owner !== undefined && [identity, ...former].includes(owner.identity);
+}
+
 async function ownerOf(store: ObjectStore): Promise<BackupStoreOwner | undefined> {
   try {
     return readRecord<BackupStoreOwner>(await store.get(OWNER), OWNER);

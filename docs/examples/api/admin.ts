@@ -280,6 +280,11 @@ declare const backupId: number, restoreId: number, dupId: number;
   console.log(await admin.backups.policies(["daily"], 3));
 }
 
+// Backups.saveMetadata
+{
+  await admin.backups.saveMetadata("s3");
+}
+
 // Backups.restorePoint
 {
   await admin.backups.restorePoint("before_migration", "s3");
@@ -303,6 +308,12 @@ declare const backupId: number, restoreId: number, dupId: number;
 // Restores.list
 {
   console.log(await admin.restores.list());
+}
+
+// Restores.metadata
+{
+  const { ageMs, items } = await admin.restores.metadata({ store: "s3" });
+  console.log(ageMs, items.filter(({ result }) => result === "skipped"));
 }
 
 // Restores.cancel

@@ -15,6 +15,7 @@ import {
   type BackupSettings,
 } from "../../../src/backup/io.ts";
 import type { LogLevel } from "../../../src/observe/logger.ts";
+import type { BackupPolicy } from "../../../src/schema/messages/backup_admin_rpc.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { CoreView } from "../cluster_view.ts";
 import { handler, type LeaderTask, type TaskHost, type TaskReign } from "../leader_tasks.ts";
@@ -91,12 +92,40 @@ export class BackupTask implements LeaderTask {
     this.#options.metrics?.collect(this.#core, this.#host.clock.now().wall);
   }
 
-  async #request(request: BackupRequest): Promise<unknown> {
+  /** Whether this leader has read the policies. */
+  get isReady(): boolean {
+    return this.#reign?.mayAct === true && this.#core.reign !== undefined;
+  }
+
+  get policies(): BackupPolicy[] {
+    return this.#core.policies;
+  }
+
+  /** The configured repositories, and for each whether a policy or a backup uses it. */
+  get repositories(): Map<string, boolean> {
+    const { policies, runs, over } = this.#core.reign!;
+    const done = over.values().filter(({ record }) => record.state === "done");
+    const used = new Set(
+      [...policies.values(), ...runs.values(), ...done].map(({ record }) => record.store),
+    );
+    return new Map(this.#worker.names.map((name) => [name, used.has(name)]));
+  }
+
+  /** Adds a policy of a metadata backup. @throws {StoreError} */
+  async restorePolicy(policy: BackupPolicy, retentionPaused: boolean): Promise<void> {
+    await this.#submit((token) => ({ kind: "restorePolicy", token, policy, retentionPaused }));
+  }
+
+  #request(request: BackupRequest): Promise<unknown> {
+    return this.#submit((token) => ({ kind: "request", token, request }));
+  }
+
+  async #submit(eventOf: (token: unknown) => BackupEvent): Promise<unknown> {
     // The operator may just have added a store.
     await this.#worker.look();
     const token = Promise.withResolvers<unknown>();
     this.#waiting.add(token);
-    this.#deliver({ kind: "request", token, request });
+    this.#deliver(eventOf(token));
     return await token.promise.finally(() => this.#waiting.delete(token));
   }
 

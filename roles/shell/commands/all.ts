@@ -28,6 +28,7 @@ import { OFFLINE_COMMANDS } from "./offline.ts";
 import { RANGE_COMMANDS } from "./ranges.ts";
 import { RECOVERY_COMMANDS } from "./recovery.ts";
 import { REGION_COMMANDS } from "./regions.ts";
+import { METADATA_COMMANDS } from "./metadata_backup.ts";
 import { RESTORE_COMMANDS } from "./restore.ts";
 import { USER_COMMANDS } from "./users.ts";
 import { SESSION_COMMANDS } from "./session.ts";
@@ -115,6 +116,7 @@ export const COMMANDS: readonly Command[] = [
   ...BACKUP_POLICY_COMMANDS,
   ...BACKUP_STORE_COMMANDS,
   ...RESTORE_COMMANDS,
+  ...METADATA_COMMANDS,
   ...USER_COMMANDS,
   ...ENV_COMMANDS,
   ROW_RULE_COMMAND,

@@ -239,6 +239,11 @@ const lsPolicies: Command = {
       ]),
     );
     context.note(counted(policies.length, "policy").replace("policys", "policies"));
+    for (const { policy: { name }, retentionPaused } of policies) {
+      if (retentionPaused) {
+        context.note(`"${name}" deletes no backups until: enable_backup_policy -p ${name}`);
+      }
+    }
   },
 };
 
@@ -289,6 +294,7 @@ const queryPolicy: Command = {
         ...pairsOf(policy).map(([name, value]) => `${name.padEnd(10)} : ${value}`),
         `newest     : ${formatTime(Math.floor(newestAt / 1000))}${healthy ? "" : ageText(state)}`,
         ...lackingLines(state),
+        ...state.retentionPaused ? ["retention  : paused until enable_backup_policy"] : [],
         `next       : ${formatTime(Math.floor(nextAt / 1000))}`,
         ...moments.map(({ table, spans }) => `restorable : ${table}, ${spansText(spans)}`),
       ];

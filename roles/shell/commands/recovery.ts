@@ -86,6 +86,11 @@ const recover: Command = {
     context.isNegative = state.state !== "done" && !args.has("status");
     const head = state.detail === "" ? state.state : `${state.state}: ${state.detail}`;
     context.answer(state, [...state.lines, head].join("\n"));
+    if (state.state !== "done" || args.has("status")) return;
+    context.note(
+      "Users, roles, backup policies and stored settings are not recovered, and no scheduled " +
+        "backup runs. restore_metadata restores them from a backup repository.",
+    );
   },
 };
 

@@ -253,6 +253,8 @@ export interface Reign {
   users: Users;
   /** Requests for tables whose health is being counted, oldest first. */
   readonly listings: Listing[];
+  /** Set while a backup has metadata that was lost with the previous store. */
+  backupWarning?: string;
   /** Tables that take rows in from outside now: none of them is split (docs/develop/bulk-load.md). `undefined` = not known yet. */
   loading: ReadonlySet<TableId> | undefined;
   /** Partitions whose configuration changed in this step: looked at again before it ends. */

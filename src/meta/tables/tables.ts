@@ -10,8 +10,8 @@ import { PIPELINES_DEFAULT_ENV } from "../../schema/redis_policy.ts";
 import { fixedProblem, isSlotted, SLOTS_ENV } from "../../schema/table_envs.ts";
 import type { PartitionConfig, TableInfo } from "../../schema/types.ts";
 import type { TableState } from "../state/cluster_state.ts";
-import { emptyConfig } from "../../schema/partition_config.ts";
-import type { MetaBody, StoreChange, Token } from "../state/io.ts";
+import { emptyConfig, minMembers } from "../../schema/partition_config.ts";
+import type { MetaBody, OwnOrder, StoreChange, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import {
   type Denied,
@@ -37,12 +37,17 @@ import { tableValue } from "../../schema/table_record.ts";
 const REPLICA_COUNT_MAX = 5;
 
 /** Why a replica count cannot be had now; `undefined` if it can. */
-export function replicaCountProblem(reign: Reign, count: number): string | undefined {
+export function replicaCountProblem(
+  reign: Reign,
+  count: number,
+  own?: OwnOrder,
+): string | undefined {
   if (count < 1 || count > REPLICA_COUNT_MAX) {
     return `Replica count ${count}: expected 1 to ${REPLICA_COUNT_MAX}`;
   }
   const { aliveCount } = reign.detector;
-  if (count <= aliveCount) return undefined;
+  // A restore cannot wait for a server that is down. The missing replicas are added when it returns.
+  if ((own === undefined ? count : minMembers(count)) <= aliveCount) return undefined;
   const alive = aliveCount === 1 ? "1 server is" : `${aliveCount} servers are`;
   const what = `Replica count ${count}: only ${alive} alive`;
   return reign.foreign.size > 0
@@ -80,6 +85,7 @@ export function onCreateTable(
   reign: Reign,
   request: MetaBody<"createTable">,
   token: Token,
+  own?: OwnOrder,
 ): void {
   const { name, partitionCount, maxReplicaCount, envs } = request;
   const refuse = (error: number, detail: string) => fail(s, token, error, detail);
@@ -100,11 +106,10 @@ export function onCreateTable(
     const text = `Partition count ${partitionCount}: expected 1 to ${partitionCountMax}`;
     return refuse(Err.INVALID_ARGUMENT, text);
   }
-  const unfit = slotsProblem(partitionCount, envs);
-  if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);
-  const badCount = replicaCountProblem(reign, maxReplicaCount) ??
+  const unfit = slotsProblem(partitionCount, envs) ??
+    replicaCountProblem(reign, maxReplicaCount, own) ??
     capacityProblem(reign, partitionCount * maxReplicaCount);
-  if (badCount !== undefined) return refuse(Err.INVALID_ARGUMENT, badCount);
+  if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);
   const info: TableInfo = {
     tableId: reign.cluster.takeTableId(),
     name,

@@ -1,7 +1,7 @@
 // What administrators and users ask meta about users and rights. Codes 350-359. Passwords do not
 // travel: a client that sets one sends what a server keeps of it (access.ts, `verifier`).
 
-import { accessState, roleRecord, ROLES_MAX, verifier } from "../access.ts";
+import { accessState, roleRecord, ROLES_MAX, userRecord, USERS_MAX, verifier } from "../access.ts";
 import {
   bool,
   choice,
@@ -110,6 +110,15 @@ export const ListRoles = defineRpc({
   audited: false,
   request: {},
   response: { roles: list(roleRecord, ROLES_MAX) },
+});
+
+/** Adds the missing users and roles of a metadata backup. */
+export const ImportUsers = defineRpc({
+  code: 359,
+  name: "import_users",
+  access: "server",
+  request: { users: list(userRecord, USERS_MAX), roles: list(roleRecord, ROLES_MAX) },
+  response: {},
 });
 
 /** Gives or takes rights: of one table, or (table "", right admin) of the whole cluster. */

@@ -224,6 +224,8 @@ export const ListBackupPolicies = defineRpc({
         unsaved: withDefault(list(str, TABLES_MAX), []),
         /** The last backup that was verified, 0 = none since this leader leads, and what is wrong with it; "" = nothing. */
         verified: withDefault(struct({ backup: u53, problem: str }), { backup: 0, problem: "" }),
+        /** The policy was restored, and deletes nothing until it is enabled. */
+        retentionPaused: withDefault(bool, false),
       }),
       10_000,
     ),

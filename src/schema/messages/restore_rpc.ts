@@ -132,3 +132,46 @@ export const CancelRestore = defineRpc({
   request: { restore: u53 },
   response: {},
 });
+
+/** Backs up the cluster metadata now. */
+export const BackupMetadata = defineRpc({
+  code: 413,
+  name: "backup_metadata",
+  access: "admin",
+  request: { store: str },
+  response: { /** Unix milliseconds. */ at: u53 },
+});
+
+/** What became of one item of a metadata backup. */
+const metadataItem = struct({
+  kind: choice("user", "role", "membership", "repository", "setting", "policy", "cluster", "link"),
+  name: str,
+  /** `kept`: the cluster already has an item of this name. */
+  result: choice("restored", "kept", "skipped"),
+  /** The reason or the next step, for people. */
+  detail: str,
+});
+export type MetadataItem = Of<typeof metadataItem>;
+
+/** Adds what a metadata backup has and the cluster lacks. The response contains no password verifiers. */
+export const RestoreMetadata = defineRpc({
+  code: 414,
+  name: "restore_metadata",
+  access: "admin",
+  request: {
+    store: str,
+    /** The cluster that made the backup; "" for this one. */
+    cluster: str,
+    /** The last backup up to this time is used, Unix milliseconds; 0 for the newest. */
+    untilMs: u53,
+    resumeRetention: bool,
+    resumeReplication: bool,
+    dryRun: bool,
+  },
+  response: {
+    /** The time of the backup, Unix milliseconds. */
+    at: u53,
+    ageMs: u53,
+    items: list(metadataItem, 1_000_000),
+  },
+});

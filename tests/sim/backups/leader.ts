@@ -111,6 +111,13 @@ export class SimLeader {
     this.#deliver({ kind: "request", token, request: { name, body } as BackupRequest });
   }
 
+  /** Adds a policy as a metadata restore does. */
+  restorePolicy(policy: BackupAnswer<"changeBackupPolicy">["policy"]): void {
+    const token = {};
+    this.#answers.set(token, () => {});
+    this.#deliver({ kind: "restorePolicy", token, policy, retentionPaused: true });
+  }
+
   #begin(): void {
     const { tree } = this.#options;
     this.#deliver({ kind: "begin", epoch: this.#epoch, nodes: [...tree.nodes.values()] });

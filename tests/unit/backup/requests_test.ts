@@ -638,3 +638,20 @@ for (const snapshots of ["one snapshot", "a snapshot per partition"]) {
     assert.deepEqual(storedTables(lab, "backups/")[0].parts.map(({ index }) => index), [0, 1]);
   });
 }
+
+Deno.test("A restored policy adopts a later table, and deletes nothing until it is enabled", () => {
+  const lab = new Lab();
+  const change = (action, more = {}) =>
+    lab.ask("changeBackupPolicy", { ...CHANGE, name: "p", action, ...more });
+  change("add", { store: "store", tables: [], intervalSeconds: 3600, keepCount: 1 });
+  lab.leader.restorePolicy({ ...change("remove").policy, tables: ["t3"] });
+  lab.pass(SOON);
+  lab.leader.end();
+  lab.elect();
+  lab.servers.createTable(1);
+  lab.pass(3 * 60 * MINUTE);
+  assert.deepEqual(lab.list().map(({ tables }) => tables[0].name), ["t3", "t3", "t3"]);
+  change("enable");
+  lab.pass(70 * MINUTE);
+  assert.equal(lab.list().length, 1);
+});

@@ -20,6 +20,7 @@ function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true }) {
     clock: { now: () => ({ mono }) },
     pause: async (ms) => void (mono += ms),
     self: "m1",
+    backUp: async () => {},
     heartbeatMs: 1000,
   };
   return new Promise((resolve) => {
