@@ -32,6 +32,7 @@ import { watchMemoryPressure } from "./memory_pressure.ts";
 import { absolutePath } from "../process/paths.ts";
 import { runtimeEnvironment } from "../process/runtime_flags.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";
+import { watchSuspends } from "../process/suspend_clock.ts";
 import { COMMIT } from "../process/commit.ts";
 import { VERSION } from "../process/version.ts";
 import { readText } from "../process/saved_text.ts";
@@ -142,6 +143,11 @@ async function checkSurroundings(
   for (const warning of environmentWarnings()) logger.warn(warning);
   if (Object.keys(runtimeEnvironment(role, processEnvironment())).length > 0) {
     logger.info("Running without the tuned runtime flags, which need Linux and --allow-all");
+  }
+  if ((role === "replica" || role === "meta") && !watchSuspends()) {
+    logger.info(
+      "Leases notice a suspend only by the system clock, because CLOCK_BOOTTIME is unavailable",
+    );
   }
   for (const address of [serverOf(role, settings).listen, settings.process.http]) {
     if (address !== "none") await awaitFreePort(address, logger);

@@ -10,6 +10,8 @@ export interface Now {
   readonly system?: number;
   /** With the cluster time: see {@link deletionTime}. */
   readonly deletion?: number;
+  /** The total time for which the machine was suspended, in ms, where the system reports it. It is the same in all threads. */
+  readonly suspended?: number | undefined;
 }
 
 /** Source of {@link Now} for drivers. */
@@ -23,14 +25,19 @@ export interface Clock {
   readonly onClusterTime?: (sent: Now, time: number) => void;
 }
 
-/** The machine's system clock, in Unix ms. Leases use it, because only it reveals that the machine was suspended. */
+/** The machine's system clock, in Unix ms. Leases use it too, because only it reveals some pauses of a virtual machine. */
 export function machineWall(now: Now): number {
   return now.system ?? now.wall;
 }
 
+/** Monotonic ms that continue during a suspend. The holder of a lease measures it on this clock. */
+export function uptime(now: Now): number {
+  return now.mono + (now.suspended ?? 0);
+}
+
 /** The reading of the machine's own clocks that `now` was made from. */
 export function machineNow(now: Now): Now {
-  return { mono: now.mono, wall: machineWall(now) };
+  return { mono: now.mono, wall: machineWall(now), suspended: now.suspended };
 }
 
 /** The time by which data may be deleted irreversibly, in Unix ms. It lags after a large step, and is 0 while the time is in doubt. */
@@ -65,7 +72,7 @@ const SLEEP_MS_MIN = 50;
  * goes on. Also what the wall clock was set ahead by; then the caller is careful without need.
  */
 export function sleptMs(now: Now, since: Now): number {
-  const ms = now.wall - since.wall - (now.mono - since.mono);
+  const ms = Math.max(now.wall - since.wall, uptime(now) - uptime(since)) - (now.mono - since.mono);
   return ms < SLEEP_MS_MIN ? 0 : ms;
 }
 
@@ -74,8 +81,18 @@ export function backoffMs(retry: number, minMs: number, maxMs: number): number {
   return Math.min(maxMs, minMs * 2 ** retry);
 }
 
+let suspendedAt: ((mono: number) => number) | undefined;
+
+/** Gives {@link systemClock} a source for `suspended`, which is called with the monotonic time. */
+export function countSuspends(source: (mono: number) => number): void {
+  suspendedAt = source;
+}
+
 /** The clocks of the operating system. */
 export const systemClock: Clock = {
-  now: () => ({ mono: performance.now(), wall: Date.now() }),
+  now: () => {
+    const mono = performance.now();
+    return { mono, wall: Date.now(), suspended: suspendedAt?.(mono) };
+  },
   mono: () => performance.now(),
 };

@@ -2,7 +2,7 @@
 // counts on its monotonic clock from the last agreed time. Invariant: once the time is known, a step of the system clock never
 // changes it without the word of another server. docs/internals/time.md.
 
-import type { Clock, Now } from "./clock.ts";
+import { type Clock, type Now, sleptMs, uptime } from "./clock.ts";
 
 /** A system clock that is further from the cluster time is ignored, in ms. It is used again within half of this. */
 export const CLOCK_TOLERANCE_MS = 500;
@@ -34,6 +34,11 @@ export const CLOCK_EVENTS = {
   clockIgnored: ["warn", "The system clock differs from the cluster time and is ignored"],
   clockAccepted: ["info", "The system clock agrees with the cluster time and is used again"],
   timeMoved: ["warn", "The cluster time moved to follow the clocks of most servers"],
+  clocksDisputed: [
+    "warn",
+    "The clocks disagree without a majority, so nothing is served; correct the wrong clock or " +
+    "start more replica servers. Offsets from this server's clock, in ms",
+  ],
   deletionDelayed: [
     "warn",
     "The clocks of most servers stepped forward, so expired data is kept for now; if the new " +
@@ -56,7 +61,8 @@ export function logClockEvents(
 
 /** Whether the system clock stepped, or the machine was suspended, between two readings of the machine's clocks. */
 export function hasStepped(now: Now, since: Now): boolean {
-  return Math.abs(now.wall - since.wall - (now.mono - since.mono)) > STEP_MS_MIN;
+  return Math.abs(now.wall - since.wall - (now.mono - since.mono)) > STEP_MS_MIN ||
+    sleptMs(now, since) > STEP_MS_MIN;
 }
 
 /** See the file comment. Every `machine` parameter is a reading of the machine's own clocks. */
@@ -95,17 +101,17 @@ export class ClusterTime {
   }
 
   /** Converts a reading of the machine's clocks into the cluster time. */
-  read({ mono, wall: system }: Now): Now {
+  read({ mono, wall: system, suspended }: Now): Now {
     const state = this.#state;
     const mode = state[MODE];
-    if (mode === Mode.UNKNOWN) return { mono, wall: system, system, deletion: 0 };
-    if (mode === Mode.UNCHECKED) return { mono, wall: system, system, deletion: system };
+    if (mode === Mode.UNKNOWN) return { mono, wall: system, system, deletion: 0, suspended };
+    if (mode === Mode.UNCHECKED) return { mono, wall: system, system, deletion: system, suspended };
     const counted = mono + this.#aheadMs + state[BASE]!;
     // Every reading is checked, because requests run before the timer that would notice a step.
     const isRight = mode === Mode.SYSTEM && Math.abs(system - counted) <= STEP_MS_MIN;
     const wall = isRight ? system : Math.floor(counted);
     const delayed = Math.floor(mono + this.#aheadMs + state[DELETION_BASE]!);
-    return { mono, wall, system, deletion: Math.max(0, Math.min(wall, delayed)) };
+    return { mono, wall, system, deletion: Math.max(0, Math.min(wall, delayed)), suspended };
   }
 
   /** By how much the system clock is ahead of the cluster time, in ms. */
@@ -181,12 +187,14 @@ export class ClusterTime {
   }
 
   /**
-   * Makes up for a suspend while no meta server leads. The time moves forward only as far as both the system clock's step and
+   * Makes up for a suspend while no meta server leads. The time moves forward only as far as both this machine's clocks and
    * another server's `time` (Unix ms) show, and stays unconfirmed.
    */
   catchUp(machine: Now, time: number): void {
     if (!this.isKnown || this.isConfirmed(machine)) return;
-    const wall = Math.min(time, machine.wall + this.#confirmedAheadMs);
+    const confirmed = this.#confirmed ?? machine;
+    const own = Math.max(machine.wall, confirmed.wall + uptime(machine) - uptime(confirmed));
+    const wall = Math.min(time, own + this.#confirmedAheadMs);
     const byMs = Math.round(wall - this.read(machine).wall);
     if (byMs <= CLOCK_TOLERANCE_MS) return;
     if (this.observe(machine) === "unsure") this.observe(machine);

@@ -233,6 +233,7 @@ export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: T
       labels: new Map(state.labels),
       degradation: degradationOf(s, reign, state.node),
       clockOffsetMs: s.clocks.offsetMs(state.node, s.now),
+      isClockDisputed: s.clocks.isDisputed || undefined,
     };
   });
   reply<"listNodes">(s, token, { nodes });

@@ -2,7 +2,7 @@
 // primary's lease ends before any of the promises that it rests on, and a replica that has lost contact with meta is the
 // primary only while it holds that lease. Rules: docs/internals/replication.md, "Meta outages" (§21).
 
-import { machineWall, type Now } from "../base/clock.ts";
+import { machineWall, type Now, uptime } from "../base/clock.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { LeaseGrantMessage, LeaseRequestMessage } from "../schema/messages/replica_rpc.ts";
 import { failWaiting } from "./execution.ts";
@@ -30,6 +30,7 @@ export function initialOutage(terms: LeaseTerms, recovered: RecoveredState, now:
     isActive: false,
     isUnconfirmed: false,
     wall: machineWall(now),
+    uptime: uptime(now),
     followedAt: -1,
     promise: undefined,
     forgottenUntil: mayHavePromised ? now.mono + terms.leaseMs : -Infinity,
@@ -105,13 +106,13 @@ function mayLead(s: ReplicaState): boolean {
 /** Whether every secondary's promise covers `now`. */
 export function holdsGroupLease(s: ReplicaState, now: Now): boolean {
   const { isActive, askedUnder, until } = s.outage;
-  return isActive && askedUnder === s.ballot && now.mono < until.mono &&
+  return isActive && askedUnder === s.ballot && uptime(now) < until.mono &&
     machineWall(now) < until.wall;
 }
 
 /** The time of the current step on the clocks that leases use. */
-function leaseTime({ now, outage }: ReplicaState): Now {
-  return { mono: now, wall: outage.wall };
+function leaseTime({ outage }: ReplicaState): Now {
+  return { mono: outage.uptime, wall: outage.wall };
 }
 
 /** Runs before every event of an outage: a primary without a lease must not tell secondaries that their rows are fresh. */
@@ -201,8 +202,10 @@ function updateLease(s: ReplicaState): void {
 }
 
 /** The secondaries whose promises have expired. */
-function silentGrantors({ config, outage, now }: ReplicaState): NodeId[] {
-  return config.secondaries.filter((node) => (outage.grants.get(node)?.mono ?? -Infinity) <= now);
+function silentGrantors({ config, outage }: ReplicaState): NodeId[] {
+  return config.secondaries.filter((node) =>
+    (outage.grants.get(node)?.mono ?? -Infinity) <= outage.uptime
+  );
 }
 
 /** Why the replica does not serve, if the reason is that meta is unreachable; otherwise "". */

@@ -3,7 +3,7 @@
 // next to this one, by concern; this one owns the state and says who hears what.
 
 import { Err } from "../base/errors.ts";
-import { machineWall, type Now } from "../base/clock.ts";
+import { machineWall, type Now, uptime } from "../base/clock.ts";
 import { type Ballot, type Decree, NO_NODE, type NodeId, type PartitionId } from "../base/ids.ts";
 import type { Ingested } from "../schema/ingest_body.ts";
 import { holdsMark, type LogHold } from "../schema/log_hold.ts";
@@ -317,6 +317,7 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     s.now = now.mono;
     s.wall = now.wall;
     s.outage.wall = machineWall(now);
+    s.outage.uptime = uptime(now);
     s.out = out;
     if (s.status === "error" && event.kind !== "write") return;
     checkGroupLease(s);

@@ -239,6 +239,8 @@ export interface OutageState extends LeaseTerms {
   isUnconfirmed: boolean;
   /** The machine's wall clock at the current step. */
   wall: number;
+  /** Its uptime at that step, in ms. The `mono` of rounds and grants is on this clock. */
+  uptime: number;
   /** The ballot under which it was a secondary when it last lost contact; -1 = none. */
   followedAt: Ballot;
   /** Its newest promise not to ask for the lead, and when that expires (monotonic ms). */

@@ -1,6 +1,7 @@
 // Real servers whose system clocks step, or are wrong from the start. docs/operate/clocks.md.
 
 import assert from "node:assert/strict";
+import { wrongClockText } from "../../roles/cluster/clock_offset.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { assertNear, type ClockedCluster, withClocks, YEAR } from "../support/wrong_clocks.ts";
@@ -137,7 +138,20 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
 
     await t.step("both start with that clock after a power failure", async () => {
       await servers.killAll();
-      await servers.startAll();
+      await Promise.all(["m1", "r1", "r2"].map((name) => servers.start(name)));
+      await waitFor(
+        "the dispute",
+        () => cluster.logged("m1", "disagree without a majority").length > 0,
+      );
+      const nodes = await admin.listNodes();
+      const texts = nodes.map((one) =>
+        wrongClockText(one.node, one.clockOffsetMs ?? 0, one.isClockDisputed)
+      );
+      assert.match(texts.join(), /365 days behind that of the meta leader, and no majority/);
+      await assert.rejects(
+        cluster.client.table("t").set("disputed", "s", "v", { timeoutMs: 5000 }),
+      );
+      await servers.start("r3");
       for (const name of ALL) {
         const seconds = name.endsWith("1") ? YEAR : 0;
         const knows = async () => Math.abs(await cluster.metric(name, OFFSET) - seconds) < 2;

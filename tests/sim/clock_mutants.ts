@@ -36,4 +36,22 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     test: VOTE_TEST,
     edits: [[">= this.#settings.beaconIntervalMs / 2;", ">= 0;"]],
   },
+  {
+    name: "M627 a guess decides between clocks that have no majority",
+    file: VOTE,
+    test: VOTE_TEST,
+    edits: [["if (this.#isBacked) return false;", "return false;"]],
+  },
+  {
+    name: "M628 a server keeps serving by a time that is disputed",
+    file: "roles/replica/control/node_driver.ts",
+    test: "tests/unit/roles/replica/control/node_driver_test.ts",
+    edits: [["return this.#options.lease.set(0, 0);", ";"]],
+  },
+  {
+    name: "M629 a suspend extends a lease if the system clock is set back",
+    file: "src/base/clock.ts",
+    often: "clockStepMs",
+    edits: [["now.mono + (now.suspended ?? 0)", "now.mono"]],
+  },
 ];

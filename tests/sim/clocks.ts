@@ -12,7 +12,9 @@ export class NodeClock {
   #mono: number;
   #wall: number;
   #suspendedAt: number | undefined;
-  #wokeAt = -Infinity;
+  #suspendedMs = 0;
+  /** Whether the kernel counts suspends. It does not if a hypervisor pauses the machine without telling it. */
+  countsSuspends = true;
 
   /** @param monoStart Where the monotonic clock begins: an arbitrary number, different per node. */
   constructor(virtual: () => number, monoStart: number, wallStart: number) {
@@ -25,9 +27,11 @@ export class NodeClock {
   /** Both clocks now. */
   now(): Now {
     const passed = (this.#virtual() - this.#since) * this.#rate;
+    const missedMs = this.#suspendedAt === undefined ? 0 : this.#mono + passed - this.#suspendedAt;
     return {
       mono: this.#suspendedAt === undefined ? this.#mono + passed : this.#suspendedAt,
       wall: this.#wall + passed,
+      suspended: this.#suspendedMs + (this.countsSuspends ? missedMs : 0),
     };
   }
 
@@ -35,6 +39,7 @@ export class NodeClock {
   setRate(rate: number): void {
     const now = this.now();
     this.#mono = now.mono;
+    this.#suspendedMs = now.suspended!;
     this.#wall = now.wall;
     this.#since = this.#virtual();
     this.#rate = rate;
@@ -53,15 +58,11 @@ export class NodeClock {
   /** The machine wakes. */
   wake(): void {
     if (this.#suspendedAt === undefined) return;
-    const wall = this.now().wall;
+    const { wall, suspended } = this.now();
+    this.#suspendedMs = suspended!;
     this.#mono = this.#suspendedAt;
     this.#wall = wall;
-    this.#since = this.#wokeAt = this.#virtual();
+    this.#since = this.#virtual();
     this.#suspendedAt = undefined;
-  }
-
-  /** The virtual time since the last suspend ended; 0 during one. */
-  get awakeMs(): number {
-    return this.#suspendedAt === undefined ? this.#virtual() - this.#wokeAt : 0;
   }
 }

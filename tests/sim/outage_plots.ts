@@ -77,13 +77,12 @@ function returnWithoutPrimary(stage: Stage, chance: Prng, config: PartitionConfi
  */
 function missedLeader(stage: Stage, chance: Prng, { primary }: PartitionConfig): void {
   const { env } = stage;
-  const { graceMs, faults } = env.swarm;
+  const { graceMs } = env.swarm;
   const aloneMs = between(chance, graceMs, 3 * graceMs);
   const forMs = 3 * graceMs;
   cut(stage, primary, serversOf(stage), aloneMs);
   cut(stage, primary, env.metas, aloneMs + forMs);
-  // A wall clock that is set back during a suspend defeats both clocks at once.
-  if (faults.clockStepMs === 0 && chance.chance(0.4)) stage.pause(primary, aloneMs, true);
+  if (chance.chance(0.4)) stage.pause(primary, aloneMs, true);
   stage.keepQuiet(aloneMs + forMs);
   stage.later(aloneMs, () => {
     env.coverage.hit("plot.missedLeader");
@@ -97,12 +96,12 @@ function missedLeader(stage: Stage, chance: Prng, { primary }: PartitionConfig):
  */
 function wakeAtReturn(stage: Stage, chance: Prng, { primary }: PartitionConfig): void {
   const { env } = stage;
-  const { graceMs, faults } = env.swarm;
+  const { graceMs } = env.swarm;
   const forMs = between(chance, 1.5 * graceMs, 2 * graceMs);
   for (const node of serversOf(stage)) cut(stage, node, env.metas, forMs);
   stage.keepQuiet(forMs + 4 * graceMs);
   stage.later(forMs - 10, () => {
-    const suspends = faults.clockStepMs === 0 && chance.chance(0.5);
+    const suspends = chance.chance(0.5);
     if (!env.healed) stage.pause(primary, between(chance, 2 * graceMs, 4 * graceMs), suspends);
   });
 }

@@ -282,14 +282,13 @@ function drawFaults(chance: Chance, none: boolean): FaultRates {
     const value = logUniform(draw, min, max);
     return on && !none ? value : 0;
   };
-  // A wall clock set back during a suspend defeats both clocks of a lease at once: not both in one world.
   const steps = draw.chance(0.5);
   return {
     crashMs: rate(0.6, 1000, 30_000),
     powerLossMs: rate(0.4, 2000, 60_000),
     blackoutMs: rate(0.15, 10_000, 60_000),
     pauseMs: rate(0.4, 1000, 30_000),
-    suspendMs: rate(steps ? 0 : 0.6, 1000, 10_000),
+    suspendMs: rate(steps ? 0.3 : 0.6, 1000, 10_000),
     cutMs: rate(0.5, 1000, 20_000),
     partitionMs: rate(0.3, 3000, 30_000),
     clogMs: rate(0.3, 500, 10_000),

@@ -25,17 +25,16 @@ export class WrongClocks {
   readonly #isChecked: boolean;
   #wrong: { readonly clock: NodeClock; readonly ms: number } | undefined;
   #correctedAt = 0;
-  /** For each clock, the virtual time of its last correction. */
-  readonly #lastCorrection = new Map<NodeClock, number>();
   /** When each write was queued: the virtual time minus its server's monotonic clock. A suspend increases it. */
   readonly #queued = new WeakMap<object, number>();
 
   /** @param metas None if a script stands for the meta servers: it establishes no cluster time. */
   constructor(env: Env, servers: readonly NodeClock[], metas: readonly NodeClock[]) {
-    const { clockStepMs, sleepingLeaderMs } = env.swarm.faults;
+    const { clockStepMs, wrongClockMs } = env.swarm.faults;
     this.#env = env;
-    // A clock that is set back during a suspend hides the suspend.
-    this.#clocks = sleepingLeaderMs > 0 ? servers : [...servers, ...metas];
+    this.#clocks = [...servers, ...metas];
+    // Where no clock steps, the system clock alone must reveal a suspend.
+    for (const clock of this.#clocks) clock.countsSuspends = clockStepMs > 0 || wrongClockMs > 0;
     const trueMs = WALL_START + env.scheduler.now;
     const offsets = [...servers, ...metas].map((clock) => clock.now().wall - trueMs);
     this.#offsets = { min: Math.min(...offsets), max: Math.max(...offsets) };
@@ -51,27 +50,12 @@ export class WrongClocks {
     if (!this.#isChecked || scheduler.now < this.#correctedAt + FOUNDED_MS) return;
     const ms = logUniform(chance, 1000, 10 * YEAR_MS) * (chance.chance(0.5) ? 1 : -1);
     const clock = chance.pick(this.#clocks);
-    if (clock.awakeMs < this.#leaseMs) return;
     this.#wrong = { clock, ms };
     clock.step(ms);
     coverage.hit(ms > 0 ? "clock.ahead" : "clock.behind");
   }
 
-  /** A lease cannot notice a suspend if the wall clock is set back within the same lease period (docs/operate/clocks.md). */
-  maySuspend(clock: NodeClock): boolean {
-    const sinceMs = this.#env.scheduler.now - (this.#lastCorrection.get(clock) ?? -Infinity);
-    return clock !== this.#wrong?.clock && sinceMs > this.#leaseMs;
-  }
-
-  /** No lease lasts longer. */
-  get #leaseMs(): number {
-    return this.#env.swarm.graceMs;
-  }
-
   correct(): void {
-    if (this.#wrong !== undefined) {
-      this.#lastCorrection.set(this.#wrong.clock, this.#env.scheduler.now);
-    }
     this.#wrong?.clock.step(-this.#wrong.ms);
     this.#wrong = undefined;
     this.#correctedAt = this.#env.scheduler.now;

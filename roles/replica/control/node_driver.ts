@@ -184,6 +184,9 @@ export class NodeDriver {
   get trouble(): string {
     const { lease, disks } = this.#options;
     if (this.leaving) return "The server is shutting down";
+    if (this.#time?.isDisputed) {
+      return "The clocks of the servers disagree without a majority; `nodes` lists them";
+    }
     if (!this.#usable) return "A shared log failed: check its disk, then restart the server";
     const dirs = disks?.() ?? [];
     if (dirs.length > 0 && dirs.every(({ state }) => state === "bad")) {
@@ -345,8 +348,10 @@ export class NodeDriver {
       case "reportStored":
         return this.#reportStored(effect.to);
       case "lease":
+        if (this.#time?.isDisputed) return this.#options.lease.set(0, 0);
         return this.#options.lease.set(effect.deadlineMono, effect.deadlineWall);
       case "outageLease":
+        if (this.#time?.isDisputed) return this.#options.lease.setOutage(0, 0);
         return this.#options.lease.setOutage(effect.deadlineMono, effect.deadlineWall);
       case "outagePoll": {
         const { client, settings } = this.#options;

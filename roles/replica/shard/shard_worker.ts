@@ -9,6 +9,7 @@ import { openMetrics } from "../../../src/observe/metrics.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { type Caller, serveThread } from "../../process/thread.ts";
 import { watchThread } from "../../server/http/process_metrics.ts";
+import { watchSuspends } from "../../process/suspend_clock.ts";
 import { watchMemoryPressure } from "../../server/memory_pressure.ts";
 import { LeaseGate } from "../link/control_link.ts";
 import type { ControlProgram, ShardLink, ShardPlan } from "../link/shard_link.ts";
@@ -42,6 +43,7 @@ async function start({ plan, memory }: Start, control: Caller<ControlProgram>): 
   const registry = openMetrics();
   watchThread(registry);
   watchMemoryPressure();
+  watchSuspends();
   const logger = loggerOf((level, message, details) => {
     try {
       control.tell("log", level, message, details);

@@ -281,8 +281,8 @@ const nodesCommand: Command = {
     });
     context.answer(objects, rows.length === 0 ? "" : context.renderTable(head, rows));
     tellMissing(context, loads);
-    for (const { node, degradation, clockOffsetMs = 0 } of shown) {
-      const wrongClock = wrongClockText(node, clockOffsetMs);
+    for (const { node, degradation, clockOffsetMs = 0, isClockDisputed } of shown) {
+      const wrongClock = wrongClockText(node, clockOffsetMs, isClockDisputed);
       if (wrongClock !== undefined) context.note(`${wrongClock}.`);
       if (degradation === undefined) continue;
       const { state, evidence, action } = degradation;

@@ -2,7 +2,7 @@
 // have one vote each. Invariant: an established time moves only when a majority of all known servers says that it is wrong, and a
 // large forward move delays irreversible deletions. docs/internals/time.md.
 
-import type { Now } from "../../base/clock.ts";
+import { machineWall, type Now } from "../../base/clock.ts";
 import { CLOCK_TOLERANCE_MS, ClusterTime, type OnClockEvent } from "../../base/cluster_time.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
@@ -54,6 +54,9 @@ export class ClockVote {
   #isPending = false;
   /** The vote is open because this server's own clock has stepped. */
   #isAfterStep = false;
+  /** A majority has agreed on the time, under this leader or an earlier one. Otherwise it is at best a guess. */
+  #isBacked = false;
+  #isDisputed = false;
 
   constructor(
     settings: ClockSettings,
@@ -69,16 +72,22 @@ export class ClockVote {
     return this.#isPending;
   }
 
+  /** Whether the cluster has no time, because the clocks disagree and neither a majority nor an earlier agreement decides. */
+  get isDisputed(): boolean {
+    return this.#isDisputed;
+  }
+
   /** Long enough to hear every running server. */
   get #listenMs(): number {
     return touchMs(this.#settings.beaconIntervalMs);
   }
 
   /** By how much a server's system clock is ahead of the cluster time, in ms; `undefined` if it has not reported lately. */
-  offsetMs(node: NodeId, { mono, wall }: Now): number | undefined {
+  offsetMs(node: NodeId, now: Now): number | undefined {
     const vote = this.#votes.get(node);
     if (vote === undefined) return undefined;
-    const measured = vote.system - (wall - mono);
+    // In a dispute, the only reference is this server's own clock.
+    const measured = vote.system - ((this.#isDisputed ? machineWall(now) : now.wall) - now.mono);
     if (vote.time === undefined) return Math.round(measured);
     // The sender's own comparison does not include the delay of the heartbeat.
     const reported = vote.system - vote.time;
@@ -129,17 +138,19 @@ export class ClockVote {
 
   /** What the leader tells a server. */
   verdict(machine: Now): ClockVerdict {
-    if (this.#state === "open") return { time: undefined, delay: undefined };
+    const isDisputed = this.#isDisputed;
+    if (this.#state === "open") return { time: undefined, delay: undefined, isDisputed };
     const { wall, deletion = wall } = this.time.read(machine);
     const time = Math.max(0, Math.floor(wall));
-    if (this.#state === "tentative") return { time, delay: { time: 0, ageMs: 0 } };
+    if (this.#state === "tentative") return { time, delay: { time: 0, ageMs: 0 }, isDisputed };
     const delay = this.#delay &&
       { time: Math.floor(deletion), ageMs: Math.floor(machine.mono - this.#delay.since) };
-    return { time, delay };
+    return { time, delay, isDisputed };
   }
 
   /** The time that goes with routes. */
   timeForClients(machine: Now): number | undefined {
+    if (this.#isDisputed) return TIME_UNDECIDED;
     if (!this.time.isKnown) return undefined;
     if (this.#isAfterStep || !this.time.isConfirmed(machine)) return TIME_UNDECIDED;
     return Math.max(1, Math.floor(this.time.read(machine).wall));
@@ -172,11 +183,34 @@ export class ClockVote {
     const rounds = heard > this.#votes.size ? 2 : 1;
     const hasListened = mono - this.#openSince >= rounds * this.#listenMs;
     if (servers !== undefined && this.#votes.size > 0) this.#decide(machine, voters, hasListened);
+    this.#noteDispute(machine, hasListened && servers !== undefined);
     const isAlone = heard === 0 && (voters === 0 || this.#abstainers.size > 0);
     if (!this.time.isKnown && isAlone && servers !== undefined) this.time.useSystemClock();
     if (this.#state !== "open" || hasListened || servers === undefined) this.#isAfterStep = false;
-    this.#isPending = !this.time.isKnown && !isAlone && !hasListened;
+    this.#isPending = this.#isDisputed || (!this.time.isKnown && !isAlone && !hasListened);
     this.#updateDelay(machine);
+  }
+
+  /** The offset of each reported clock from this server's own, in ms, including those that await their confirmation. */
+  #offsets({ wall, mono }: Now): Map<NodeId, number> {
+    const reports = [...this.#votes, ...this.#doubts];
+    return new Map(reports.map(([node, { system }]) => [node, Math.round(system - wall + mono)]));
+  }
+
+  /** Whether nothing backs the time and some clocks contradict each other. */
+  #isContested(machine: Now): boolean {
+    if (this.#isBacked) return false;
+    const offsets = [0, ...this.#offsets(machine).values()];
+    return !agree(Math.min(...offsets), Math.max(...offsets));
+  }
+
+  /** A write that finds a row expired replaces it for good, so a guess is withdrawn as soon as one clock contradicts it. */
+  #noteDispute(machine: Now, hasListened: boolean): void {
+    const wasDisputed = this.#isDisputed;
+    this.#isDisputed = (hasListened || this.#state === "tentative") && this.#isContested(machine);
+    if (!this.#isDisputed) return;
+    this.#state = "open";
+    if (!wasDisputed) this.#onEvent("clocksDisputed", Object.fromEntries(this.#offsets(machine)));
   }
 
   #reopen(mono: number): void {
@@ -189,6 +223,7 @@ export class ClockVote {
   #adoptKeptTime(machine: Now): void {
     const kept = [...this.#votes.values()].flatMap(({ time }) => time ?? []);
     if (kept.length === 0) return;
+    this.#isBacked = true;
     const base = this.#base(machine);
     const median = medianNear(kept, base);
     // Heartbeats that were delayed make the kept time look earlier than it is.
@@ -203,12 +238,14 @@ export class ClockVote {
     const majority = Math.floor((voters + 1) / 2) + 1;
     let base = this.#base(machine);
     // After a power failure, the machine with the wrong clock may be the first one back.
-    const mayGuess = this.time.isKnown || machine.mono - this.#openSince! >= this.#settings.graceMs;
+    const mayGuess = !this.#isContested(machine) &&
+      (this.time.isKnown || machine.mono - this.#openSince! >= this.#settings.graceMs);
     if (clocks.length < majority) {
       if (this.#state === "agreed") return;
       const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
       if (!hasListened || !mayGuess || !(isUnanimous || this.time.isKnown)) return;
       this.#state = "tentative";
+      if (isUnanimous && !agree(own, base)) this.#isBacked = false;
       // After a suspend, the kept time is behind every clock.
       return this.#move(machine, isUnanimous ? own : Math.max(base, clocks[0]!));
     }
@@ -219,6 +256,8 @@ export class ClockVote {
       const isBacked = clocks.filter((clock) => agree(clock, wanted)).length >= majority;
       if (!isBacked && !hasListened) return;
       if (!isBacked) {
+        // Nothing can decide between the only two clocks of a cluster.
+        if (voters === 1 && this.#isContested(machine)) return;
         // The replica servers decide a tie, because a meta server often shares its machine with one of them.
         const times = votes.map(({ time, system }) => time ?? system);
         const median = medianNear(times, base);
@@ -236,6 +275,7 @@ export class ClockVote {
         }
       }
       this.#state = "agreed";
+      this.#isBacked = true;
     }
     if (earliest - base > CLOCK_TOLERANCE_MS) base = earliest;
     this.#move(machine, this.#movedBack(machine.mono, base, latest));

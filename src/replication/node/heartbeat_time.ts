@@ -2,7 +2,7 @@
 // leader's response. docs/internals/time.md.
 
 import { deletionTime, type Now } from "../../base/clock.ts";
-import type { ClusterTime } from "../../base/cluster_time.ts";
+import { CLOCK_TOLERANCE_MS, type ClusterTime } from "../../base/cluster_time.ts";
 import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
 
 /** See the file comment. Every parameter of the type `Now` is a reading of the machine's own clocks. */
@@ -12,11 +12,17 @@ export class HeartbeatTime {
   #delayedSince: number | undefined;
   /** When the heartbeat with the newest verdict was sent, in monotonic ms. */
   #newestAt = -Infinity;
-  /** Whether a majority has ever backed the time. A tentative time must not come back to the leader as evidence. */
+  /** Whether a majority has backed the time. A tentative time must not come back to the leader as evidence. */
   #isBacked = false;
+  #isDisputed = false;
 
   constructor(time: ClusterTime) {
     this.time = time;
+  }
+
+  /** Whether this server must not serve, because the clocks disagree and no majority has backed its time. */
+  get isDisputed(): boolean {
+    return this.#isDisputed;
   }
 
   report(machine: Now): ClockReport {
@@ -40,13 +46,22 @@ export class HeartbeatTime {
   hear(machine: Now, sent: Now, verdict: ClockVerdict | undefined): void {
     if (sent.mono < this.#newestAt) return;
     this.#newestAt = sent.mono;
-    if (verdict === undefined) return this.time.useSystemClock();
+    if (verdict === undefined) {
+      this.#isDisputed = false;
+      return this.time.useSystemClock();
+    }
+    this.#isDisputed ||= verdict.isDisputed === true && !this.#isBacked;
     const { time, delay } = verdict;
     if (time === undefined) return;
     // First the delay, so that no other thread sees the new time without it.
     if (delay !== undefined) this.time.delayDeletion(machine, delay.time);
+    const before = this.time.read(machine).wall;
     if (!this.time.hear(machine, sent, time)) return;
+    this.#isDisputed = false;
     if (delay === undefined) this.time.delayDeletion(machine, Infinity);
+    if (Math.abs(this.time.read(machine).wall - before) > CLOCK_TOLERANCE_MS) {
+      this.#isBacked = false;
+    }
     this.#isBacked ||= delay?.time !== 0;
     this.#delayedSince = delay?.time ? machine.mono - delay.ageMs : undefined;
   }

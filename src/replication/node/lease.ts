@@ -1,10 +1,10 @@
 // A replica server's right to serve, granted by meta's answers to beacons. The server must have stopped
 // before meta, which waits for the longer grace period, gives its partitions to others. Invariant: the
 // deadline counts from when a beacon was *sent*, never from when its answer came, and the lease is over
-// as soon as either clock says so: the monotonic clock stands still while a machine is suspended, the
+// as soon as either clock says so: the uptime can miss the pause of a virtual machine, and the
 // wall clock steps. Rules: docs/internals/replication.md, "Reads" (§8); docs/internals/meta.md, "Failure detector".
 
-import type { Now } from "../../base/clock.ts";
+import { type Now, uptime } from "../../base/clock.ts";
 
 /** Until when a server may serve, on both clocks. */
 export class Lease {
@@ -27,7 +27,7 @@ export class Lease {
     return this.#sent;
   }
 
-  /** Monotonic ms from which on nothing may be served; -Infinity before the first acknowledged beacon. */
+  /** The uptime in ms from which on nothing may be served; -Infinity before the first acknowledged beacon. */
   get deadlineMono(): number {
     return this.#deadlineMono;
   }
@@ -45,13 +45,13 @@ export class Lease {
   acknowledge(sent: Now): boolean {
     if (sent.mono <= this.#sent.mono) return false;
     this.#sent = sent;
-    this.#deadlineMono = sent.mono + this.#validMs;
+    this.#deadlineMono = uptime(sent) + this.#validMs;
     this.#deadlineWall = sent.wall + this.#validMs;
     return true;
   }
 
   /** Whether the lease holds now and for `aheadMs` more. */
   holds(now: Now, aheadMs: number): boolean {
-    return now.mono + aheadMs < this.#deadlineMono && now.wall + aheadMs < this.#deadlineWall;
+    return uptime(now) + aheadMs < this.#deadlineMono && now.wall + aheadMs < this.#deadlineWall;
   }
 }

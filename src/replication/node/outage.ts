@@ -2,7 +2,7 @@
 // one that the others heard. Invariants: the lease counts from when a poll was sent, and no vote counts whose sender had
 // contact more than one lease after this server's last one. Rules: docs/internals/replication.md, "Meta outages" (§21).
 
-import type { Now } from "../../base/clock.ts";
+import { type Now, uptime } from "../../base/clock.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { touchMs } from "../../schema/messages/meta_rpc.ts";
 import {
@@ -162,7 +162,7 @@ export class OutageWatch {
       stamp.reign === vote.stamp?.reign;
     if (isSameReign && vote.stamp!.at - stamp.at <= leaseMs) return false;
     // The monotonic clock stops while a virtual machine sleeps.
-    const silentMs = Math.max(now.mono - sent.mono, now.wall - sent.wall);
+    const silentMs = Math.max(uptime(now) - uptime(sent), now.wall - sent.wall);
     return silentMs * CLOCK_RATE_MAX - vote.silentMs > leaseMs;
   }
 

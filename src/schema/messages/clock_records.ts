@@ -1,6 +1,6 @@
 // What heartbeats and their responses say about time. All times are Unix ms. docs/internals/time.md.
 
-import { type Of, optional, struct, u53 } from "../codec/field.ts";
+import { bool, type Of, optional, struct, u53 } from "../codec/field.ts";
 
 /** After a large step of the cluster time: the earlier time that deletions still use, and how long ago the step was. */
 const deletionDelay = struct({ time: u53, ageMs: u53 });
@@ -21,5 +21,7 @@ export const clockVerdict = struct({
   time: optional(u53),
   /** Its time is 0 while too few servers are up to back the cluster time. */
   delay: optional(deletionDelay),
+  /** The clocks disagree without a majority, so a tentative time is withdrawn. */
+  isDisputed: optional(bool),
 });
 export type ClockVerdict = Of<typeof clockVerdict>;

@@ -391,6 +391,8 @@ export const nodeInfo = struct({
   clockOffsetMs: optional(i53),
   /** Absent if the server is neither suspected nor excluded. */
   degradation: optional(degradation),
+  /** The cluster has no time because its clocks disagree, and `clockOffsetMs` is relative to the meta leader's clock. */
+  isClockDisputed: optional(bool),
 });
 export type NodeInfo = Of<typeof nodeInfo>;
 

@@ -290,3 +290,14 @@ Deno.test("a withdrawn removal that meta has stored loses no write, whoever lead
     assert.equal(serves(group), false);
   }
 });
+
+Deno.test("a suspend ends the group lease although the system clock does not show it", () => {
+  const group = new Group(["A", "B", "C"], SETTINGS, LEASE);
+  const time = group.time.bind(group);
+  let suspended = 60_000;
+  group.time = () => ({ ...time(), suspended });
+  group.form();
+  assert.ok(serves(loseMeta(group)));
+  suspended += LEASE.leaseMs;
+  assert.equal(serves(group), false);
+});

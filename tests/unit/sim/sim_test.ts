@@ -115,13 +115,13 @@ Deno.test("NodeClock stands still while suspended, its wall does not", () => {
   let virtual = 0;
   const clock = new NodeClock(() => virtual, 100, 1000);
   virtual = 10;
-  assert.deepEqual(clock.now(), { mono: 110, wall: 1010 });
+  assert.deepEqual(clock.now(), { mono: 110, wall: 1010, suspended: 0 });
   clock.suspend();
   virtual = 60;
-  assert.deepEqual(clock.now(), { mono: 110, wall: 1060 });
+  assert.deepEqual(clock.now(), { mono: 110, wall: 1060, suspended: 50 });
   clock.wake();
   virtual = 70;
-  assert.deepEqual(clock.now(), { mono: 120, wall: 1070 });
+  assert.deepEqual(clock.now(), { mono: 120, wall: 1070, suspended: 50 });
   clock.step(-500);
-  assert.deepEqual(clock.now(), { mono: 120, wall: 570 });
+  assert.deepEqual(clock.now(), { mono: 120, wall: 570, suspended: 50 });
 });

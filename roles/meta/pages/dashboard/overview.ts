@@ -206,6 +206,7 @@ function nodeView(info: NodeInfo, watching: WatchedLoad): NodeView {
     draining: stats?.draining === true,
     degradation: info.degradation,
     clockOffsetMs: info.clockOffsetMs ?? null,
+    isClockDisputed: info.isClockDisputed,
     replicas: info.replicas,
     primaries: info.primaries,
     learners: told?.learning.length ?? 0,

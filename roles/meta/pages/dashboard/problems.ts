@@ -59,8 +59,10 @@ function ofNode(node: NodeView): Problem[] {
     const text = `Server ${node.node} is ${state}: ${evidence}. Action: ${action}`;
     problems.push({ level: "warning", text });
   }
-  const wrongClock = wrongClockText(node.node, node.clockOffsetMs ?? 0);
-  if (wrongClock !== undefined) problems.push({ level: "warning", text: wrongClock });
+  const wrongClock = wrongClockText(node.node, node.clockOffsetMs ?? 0, node.isClockDisputed);
+  if (wrongClock !== undefined) {
+    problems.push({ level: node.isClockDisputed ? "critical" : "warning", text: wrongClock });
+  }
   if (draining) {
     const left = node.replicas === 0
       ? "no replicas are left on it"

@@ -54,6 +54,8 @@ export interface NodeView {
   readonly degradation?: Degradation | undefined;
   /** By how much its system clock is ahead of the cluster time; null = not reported. */
   readonly clockOffsetMs: number | null;
+  /** The cluster has no time, and the offset is from the meta leader's clock. */
+  readonly isClockDisputed?: boolean | undefined;
   readonly replicas: number;
   readonly primaries: number;
   readonly learners: number;

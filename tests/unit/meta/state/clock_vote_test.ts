@@ -397,3 +397,57 @@ Deno.test("The first prompt heartbeat corrects a time that came from equally del
   world.beat(1);
   assert.equal(world.errors(1).wall, 0);
 });
+
+/** The replica servers that have a time to serve by. */
+function serving(world: World): number[] {
+  return world.up.filter((i) => i > 0 && world.time(i).isKnown && !world.servers[i].isDisputed);
+}
+
+Deno.test("Nobody serves while clocks disagree without a majority after a restart", () => {
+  const remedies = [(world) => world.down.clear(), (world) => world.offsets.fill(0)];
+  for (const ms of [YEAR, -YEAR, 2000]) {
+    // The host with the meta server may have been alone for long enough to guess.
+    for (const [aloneMs, remedy] of [0, 20_000].flatMap((ms) => remedies.map((r) => [ms, r]))) {
+      const world = new World([ms, ms, 0, 0]);
+      world.down.add(2).add(3);
+      world.pass(aloneMs);
+      world.down.delete(2);
+      world.pass(30_000, () => assert.equal(world.time(2).isKnown, false));
+      assert.deepEqual(serving(world), []);
+      assert.deepEqual([world.meta.isDisputed, world.meta.isPending], [true, true]);
+      assert.equal(world.meta.offsetMs("r2", world.time(0).read(world.machine(0))), -ms);
+      assert.deepEqual(world.events[0], ["clocksDisputed"]);
+      remedy(world);
+      world.pass(
+        10_000,
+        () => serving(world).forEach((i) => assert.equal(world.errors(i).wall, 0)),
+      );
+      assert.deepEqual(serving(world), world.up.slice(1));
+      assert.equal(world.meta.isPending, false);
+    }
+  }
+});
+
+Deno.test("A single replica server waits if its clock and the meta server's disagree at the start", () => {
+  for (const offsets of [[YEAR, 0], [0, YEAR]]) {
+    const world = new World(offsets);
+    world.pass(20_000);
+    assert.deepEqual([serving(world), world.meta.isDisputed], [[], true]);
+    world.offsets.fill(0);
+    world.pass(5000, world.assertSafe);
+    assert.deepEqual(serving(world), [1]);
+  }
+});
+
+Deno.test("A host whose clock steps while it is alone does not pass that time on", () => {
+  for (const restarts of [false, true]) {
+    const world = running();
+    world.down.add(2).add(3);
+    world.offsets[0] = world.offsets[1] = YEAR;
+    world.pass(20_000);
+    if (restarts) world.restart(2);
+    world.down.delete(2);
+    world.pass(20_000, () => assert.equal(world.errors(2).wall, 0));
+    assert.deepEqual(serving(world).map((i) => world.errors(i).wall), restarts ? [] : [0, 0]);
+  }
+});

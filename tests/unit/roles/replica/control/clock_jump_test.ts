@@ -13,7 +13,8 @@ const HOUR_MS = 3_600_000;
 class Story {
   mono = 1000;
   wall = 1_700_000_000_000;
-  readonly clock = { now: () => ({ mono: this.mono, wall: this.wall }) };
+  suspended = 7000;
+  readonly clock = { now: () => ({ mono: this.mono, wall: this.wall, suspended: this.suspended }) };
   readonly gate = new LeaseGate(this.clock);
   readonly core = new NodeCore({
     self: "r1",
@@ -80,4 +81,15 @@ Deno.test("A server whose wall clock jumps back never serves longer for it", () 
   assert.equal(story.gate.held, true, "the monotonic clock still knows");
   story.mono += NODE_DEFAULTS.leaseMs;
   assert.equal(story.gate.held, false);
+});
+
+Deno.test("A suspend ends the lease even if the system clock is set back by its length", () => {
+  const story = new Story();
+  story.pass(2000);
+  assert.equal(story.gate.held, true);
+  story.suspended += NODE_DEFAULTS.leaseMs;
+  assert.deepEqual([story.gate.held, story.gate.remainingMs], [false, 0]);
+  story.pass(NODE_DEFAULTS.beaconIntervalMs + 100);
+  assert.equal(story.gate.held, true);
+  assert.deepEqual(story.contacts, [true, false, true]);
 });

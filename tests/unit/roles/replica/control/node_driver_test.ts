@@ -214,3 +214,22 @@ Deno.test("NodeDriver does not serve before it has loaded the users", () => {
   call(SyncUsers).done(Err.OK, { access: { version: 1, digest: "a", users: [] } }, "");
   assert.deepEqual([driver.state, commands[0].kind], ["connected", "access"]);
 });
+
+Deno.test("NodeDriver stops serving while its tentative time is disputed", () => {
+  const { time, driver, lease, shardTurns, sync, call } = fixture(undefined, new ClusterTime());
+  const beat = (clock) => {
+    time.mono += 1000;
+    time.wall += 1000;
+    driver.tick();
+    call(Beacon).done(Err.OK, { ...ACK, clock }, "");
+    shardTurns();
+  };
+  beat({ time: 9_000_000, delay: { time: 0, ageMs: 0 } });
+  sync();
+  assert.equal(lease.held, true);
+  beat({ isDisputed: true });
+  assert.equal(lease.held, false);
+  assert.match(driver.trouble, /clocks of the servers disagree/);
+  beat({ time: 5_000_000 });
+  assert.deepEqual([lease.held, driver.trouble], [true, ""]);
+});
