@@ -17,15 +17,17 @@ const REPLICAS_PART = 0.2;
 /** Parts of the usable memory in a process that stores data. */
 const STORAGE_PARTS = {
   memtables: 0.2,
-  block_cache: 0.1,
-  row_cache: 0.05,
+  block_cache: 0.09,
+  row_cache: 0.04,
   write_behind: 0.03,
   mutation_cache: 0.03,
   sessions: 0.01,
-  scans: 0.05,
-  feeds: 0.03,
+  scans: 0.03,
+  feeds: 0.02,
   requests: 0.04,
   responses: 0.05,
+  scripts: 0.03,
+  caches: 0.03,
 } as const;
 
 /** The additional parts of a thread that serves Redis clients. Its other parts shrink to make room for them. */
@@ -41,6 +43,8 @@ export type Consumer = keyof typeof STORAGE_PARTS | keyof typeof GATEWAY_PARTS;
 const NETWORK_PARTS: Readonly<Partial<Record<Consumer, number>>> = {
   requests: 0.1,
   responses: 0.1,
+  scripts: 0.1,
+  caches: 0.15,
 };
 
 const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as const;
@@ -49,7 +53,12 @@ const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as
 const SHARE_BYTES_MIN = 4 * MIB;
 
 /** Consumers that cannot give memory back. */
-const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache"]);
+const FIXED: ReadonlySet<string> = new Set<Consumer>([
+  "block_cache",
+  "row_cache",
+  "scripts",
+  "caches",
+]);
 
 const TRAFFIC_BYTES = 4 * MIB;
 

@@ -1,21 +1,23 @@
 // A map that stays small: what was used longest ago is forgotten when all of it takes more memory than it may.
 
+import { type CacheEntry, CacheShare } from "./cache_shares.ts";
+import { MemoryAccount } from "./memory_budget.ts";
+
 /** Keys, wrappers and places in maps: about so many bytes for each entry, however small it is. */
 const ENTRY_BYTES = 400;
 
-interface Entry<V> {
+interface Entry<V> extends CacheEntry {
   readonly value: V;
-  readonly bytes: number;
 }
 
 /** See the file comment. */
 export class RecentMap<K, V> {
   readonly #entries = new Map<K, Entry<V>>();
-  readonly #bytesMax: number;
-  #bytes = 0;
+  readonly #share: CacheShare;
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+  /** @param memory A share of the budget, which several maps may have in common, or, outside of servers, a size in bytes. */
+  constructor(memory: CacheShare | number) {
+    this.#share = typeof memory === "number" ? new CacheShare(new MemoryAccount(memory)) : memory;
   }
 
   get size(): number {
@@ -29,30 +31,27 @@ export class RecentMap<K, V> {
   get(key: K): V | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;
-    this.#entries.delete(key);
-    this.#entries.set(key, entry);
+    this.#share.touch(entry);
     return entry.value;
   }
 
   /** @param bytes That the value takes, and nothing else keeps; what takes more than all may is not kept. */
   set(key: K, value: V, bytes: number): void {
     this.delete(key);
-    const entry = { value, bytes: bytes + ENTRY_BYTES };
+    const entry = { value, bytes: bytes + ENTRY_BYTES, evict: () => this.delete(key) };
+    if (entry.bytes > this.#share.limitBytes) return;
     this.#entries.set(key, entry);
-    this.#bytes += entry.bytes;
-    for (const oldest of this.#entries.keys()) {
-      if (this.#bytes <= this.#bytesMax) break;
-      this.delete(oldest);
-    }
+    this.#share.add(entry);
   }
 
   delete(key: K): void {
-    this.#bytes -= this.#entries.get(key)?.bytes ?? 0;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
     this.#entries.delete(key);
+    this.#share.remove(entry);
   }
 
   clear(): void {
-    this.#entries.clear();
-    this.#bytes = 0;
+    for (const key of this.#entries.keys()) this.delete(key);
   }
 }

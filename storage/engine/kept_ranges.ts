@@ -5,6 +5,7 @@
 // through `note`; a packed one is forgotten with the first change of its hash key; a span that is in use stays until its
 // user gives it back.
 
+import { cacheShares } from "../../src/base/cache_shares.ts";
 import { Semaphore } from "../../src/base/async.ts";
 import { compareBytes, EMPTY, equalBytes, successor } from "../../src/base/bytes.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
@@ -26,7 +27,7 @@ import { batchOpAt, PackedOps } from "./packed_ops.ts";
 import { RecentRows } from "./recent_rows.ts";
 
 /** Of all databases of a thread: beyond it, spans that are not in use go, the oldest first. */
-const KEPT_BYTES_MAX = 8 * 1024 * 1024;
+const memory = cacheShares.rowRanges;
 /** So much of it stays when some go: to find the oldest of a set takes as long as many have gone. */
 const ROOM_SHARE = 7 / 8;
 /** Spans of one hash key. */
@@ -89,7 +90,6 @@ interface Watcher {
 
 /** Spans of all databases of this thread, those used last at the end. */
 const spans = new Set<Span>();
-let keptBytes = 0;
 
 /** See the file comment. One per database. */
 export class KeptRanges implements RowMemory {
@@ -210,7 +210,7 @@ export class KeptRanges implements RowMemory {
     // Cleared meanwhile: a reader finds nothing, and asks again.
     if (!spans.has(span)) return { identity: span, bytes: 0, release: () => {} };
     span.bytes = span.rows.reduce((sum, row) => sum + bytesOf(row), 0);
-    keptBytes += span.bytes;
+    memory.charge(span.bytes);
     changeRows(span, changes);
     this.#forgetCovered(span);
     return loadedRowsOf(span);
@@ -221,7 +221,7 @@ export class KeptRanges implements RowMemory {
     const leave = () => span.isAsked ? this.#pack(span) : this.#drop(span);
     const span = spanOf(hashOfGroup(from), from, behindAll(from), leave);
     span.bytes = ROW_BYTES;
-    keptBytes += span.bytes;
+    memory.charge(span.bytes);
     this.#add(span);
     this.#forgetCovered(span);
     evictRanges();
@@ -375,7 +375,7 @@ export class KeptRanges implements RowMemory {
   #drop(span: Span): void {
     const group = this.#groups.get(span.group);
     if (!spans.delete(span) || group === undefined) return;
-    keptBytes -= span.bytes;
+    memory.charge(-span.bytes);
     group.delete(span);
     if (group.size === 0) this.#groups.delete(span.group);
   }
@@ -397,9 +397,9 @@ export class KeptRanges implements RowMemory {
 
 /** Evicts unused spans of this thread while they exceed their limit. @param spared A span that stays in any case. */
 export function evictRanges(spared?: object): void {
-  if (keptBytes <= KEPT_BYTES_MAX) return;
+  if (!memory.isExceeded) return;
   for (const span of spans) {
-    if (keptBytes <= ROOM_SHARE * KEPT_BYTES_MAX) return;
+    if (memory.usedBytes <= ROOM_SHARE * memory.limitBytes) return;
     if (span.users === 0 && span !== spared) span.leave();
   }
 }
@@ -477,7 +477,7 @@ function changeRows(span: Span, ops: readonly BatchOp[]): void {
   const before = span.bytes;
   if (own.length < MERGED_MIN) { for (const op of own) changeRow(span, op); }
   else mergeRows(span, own);
-  keptBytes += span.bytes - before;
+  memory.charge(span.bytes - before);
 }
 
 function changeRow(span: Span, op: BatchOp): void {

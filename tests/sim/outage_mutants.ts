@@ -33,7 +33,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
     name: "M402 the age of the last contact ignores a suspend",
     file: OUTAGE,
     often,
-    edits: [["Math.max(now.mono - sent.mono, now.wall - sent.wall)", "now.mono - sent.mono"]],
+    edits: [["Math.max(uptime(now) - uptime(sent), now.wall - sent.wall)", "now.mono - sent.mono"]],
   },
   {
     name: "M403 a minority of voters grants the outage lease",

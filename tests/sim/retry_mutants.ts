@@ -1,4 +1,4 @@
-// Bugs in the results that are kept for retries.
+// Bugs in the results that are kept for retries, and in the memory of caches.
 
 import type { Mutant } from "./mutant.ts";
 
@@ -40,5 +40,17 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
     name: "M626 a result row is never written",
     file: RETENTION,
     edits: [["ops.push({ key: resultKey(record), value: result });", ""]],
+  },
+  {
+    name: "M630 caches do not count against the memory budget",
+    file: "src/base/cache_shares.ts",
+    test: "tests/unit/redis/gateway/cache_memory_test.ts",
+    edits: [["this.#account.usedBytes += bytes;", ""]],
+  },
+  {
+    name: "M631 the text of a script keeps its evicted code",
+    file: "src/redis/evaluator/scripts/scripts.ts",
+    test: "tests/unit/redis/gateway/cache_memory_test.ts",
+    edits: [["scripts.set(name, script,", "scripts.set(name, text.script = script,"]],
   },
 ];

@@ -4,6 +4,7 @@
 // kept is bounded in number, bytes and time; a task
 // ends with its meta server, and says so where the work goes on without it. docs/reference/admin-api.md, "Background tasks".
 
+import { cacheShares } from "../../../src/base/cache_shares.ts";
 import { unlessAborted } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
@@ -18,7 +19,7 @@ const OF_USER_MAX = 16;
 const KEPT_MS = 3_600_000;
 const KEPT_MAX = 1000;
 /** Characters of the results that are kept. */
-const KEPT_CHARACTERS_MAX = 64 * 1024 * 1024;
+const memory = cacheShares.adminResults;
 const NOTES_MAX = 100;
 /** An operation that is told to stop has so long to end in good order, ms. */
 const STOP_MS = 5000;
@@ -200,11 +201,12 @@ export class Tasks {
     let count = over.length;
     for (const task of over) {
       const isOld = task.keptUntil < performance.now();
-      if (!isOld && count <= KEPT_MAX && characters <= KEPT_CHARACTERS_MAX) break;
+      if (!isOld && count <= KEPT_MAX && characters <= memory.limitBytes) break;
       characters -= task.size;
       count--;
       this.forget(task);
     }
+    memory.charge(characters - memory.usedBytes);
   }
 }
 

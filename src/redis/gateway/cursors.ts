@@ -2,6 +2,7 @@
 // each number. A number of another front, or from before a restart, still names its partition, which begins again: a scan
 // may give keys twice, and never leaves one out that lived all the time. docs/develop/redis-compatibility.md, "Scans".
 
+import { cacheShares } from "../../base/cache_shares.ts";
 import { RecentMap } from "../../base/recent_map.ts";
 import type { PlaceNumbers } from "../evaluator/members.ts";
 
@@ -15,11 +16,10 @@ export interface ScanPlace {
 const CHANCE_BITS = 49n;
 const CHANCE_MAX = 2 ** 49;
 const PARTITION_MAX = 2 ** 14;
-const BYTES_MAX = 64 * 1024 * 1024;
 
 /** See the file comment. */
 export class Cursors implements PlaceNumbers {
-  readonly #places = new RecentMap<string, ScanPlace>(BYTES_MAX);
+  readonly #places = new RecentMap<string, ScanPlace>(cacheShares.scanCursors);
   readonly #chance: () => number;
 
   /** @param chance 0 to below 1. */

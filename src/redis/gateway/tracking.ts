@@ -4,6 +4,7 @@
 // key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
 // docs/develop/redis-compatibility.md, "Client-side caching".
 
+import { type CacheEntry, cacheShares } from "../../base/cache_shares.ts";
 import { sleep, withTimeout } from "../../base/async.ts";
 import { latin, startsWithBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
@@ -23,6 +24,8 @@ import type { Keyspace } from "./host.ts";
 
 /** Keys that are followed for all clients of a user; for one more the oldest is told as if it had changed. */
 const KEYS_MAX = 1_000_000;
+/** The memory of a tracked key, besides two copies of its name. */
+const KEY_BYTES = 700;
 /** Ends of keys are noticed so exactly, ms. */
 const TICK_MS = 50;
 const PAUSE_MS = 100;
@@ -193,7 +196,9 @@ export function clientOf({ others }: Client, id: number): Client | undefined {
 }
 
 /** A key that clients have read. */
-interface Followed {
+interface Followed extends CacheEntry {
+  /** The tick in which its expiry is due to be announced, if it has one. */
+  tick?: number;
   readonly key: Uint8Array;
   readonly followers: Set<Follower>;
   /** When the key expires, in monotonic ms; Infinity if it has no TTL. */
@@ -209,7 +214,7 @@ class Tracker {
   /** The one that was read first is the first. */
   readonly #keys = new Map<string, Followed>();
   /** Names of keys by the tick in which they end. */
-  readonly #ends = new Map<number, string[]>();
+  readonly #ends = new Map<number, Set<string>>();
   /** Every change comes that is made from now on. */
   #isLive = false;
   #starting: Promise<void> | undefined;
@@ -249,9 +254,13 @@ class Tracker {
       follower.reads(name);
       let followed = this.#keys.get(name);
       if (followed === undefined) {
-        followed = { key: new Uint8Array(view), followers: new Set(), endsAt: Infinity };
+        const key = new Uint8Array(view);
+        const bytes = KEY_BYTES + 2 * key.length;
+        const evict = () => this.#changed(key);
+        followed = { key, followers: new Set([follower]), endsAt: Infinity, bytes, evict };
         this.#keys.set(name, followed);
         fresh.push(followed.key);
+        cacheShares.trackedKeys.add(followed);
       }
       followed.followers.add(follower);
       if (!this.#isLive) this.#changed(followed.key);
@@ -276,9 +285,9 @@ class Tracker {
     // Answers may overtake each other: a message too early does no harm.
     followed.endsAt = Math.min(followed.endsAt, expiresAt);
     const tick = Math.max(Math.ceil(followed.endsAt / TICK_MS), tickNow() + 1);
-    const others = this.#ends.get(tick);
-    if (others === undefined) this.#ends.set(tick, [name]);
-    else others.push(name);
+    this.#unschedule(name, followed);
+    followed.tick = tick;
+    this.#ends.set(tick, (this.#ends.get(tick) ?? new Set<string>()).add(name));
   }
 
   /**
@@ -316,15 +325,27 @@ class Tracker {
 
   /** All clients forget all copies. */
   changedAll(): void {
-    this.#keys.clear();
-    this.#ends.clear();
+    for (const name of this.#keys.keys()) this.#forget(name);
     for (const follower of this.#followers) follower.changedAll();
+  }
+
+  #forget(name: string): void {
+    const followed = this.#keys.get(name);
+    if (followed === undefined) return;
+    this.#keys.delete(name);
+    this.#unschedule(name, followed);
+    cacheShares.trackedKeys.remove(followed);
+  }
+
+  #unschedule(name: string, { tick = -1 }: Followed): void {
+    const names = this.#ends.get(tick);
+    if (names?.delete(name) === true && names.size === 0) this.#ends.delete(tick);
   }
 
   #changed(key: Uint8Array): void {
     const name = latin(key);
     const followers = this.#keys.get(name)?.followers;
-    this.#keys.delete(name);
+    this.#forget(name);
     for (const follower of followers ?? []) follower.changed(name, key);
     for (const follower of this.#broadcasts) {
       if (follower.hearsAll(key) && followers?.has(follower) !== true) follower.changed(name, key);
@@ -351,7 +372,8 @@ class Tracker {
     clearInterval(this.#timer);
     this.#isLive = false;
     this.#starting = undefined;
-    for (const all of [this.#followers, this.#broadcasts, this.#keys, this.#ends]) all.clear();
+    for (const all of [this.#followers, this.#broadcasts]) all.clear();
+    for (const name of this.#keys.keys()) this.#forget(name);
   }
 
   async #follow(live: () => void, failed: (error: unknown) => void): Promise<void> {

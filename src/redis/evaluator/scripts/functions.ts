@@ -2,6 +2,7 @@
 // beginning each time, which registers the functions, and then the one that is meant. So a call finds nothing that an
 // earlier one left behind, and every server does the same. docs/develop/redis-compatibility.md, "Functions".
 
+import { cacheShares } from "../../../base/cache_shares.ts";
 import { latin } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { type Args, type Command, commandsOf, NO_KEYS, Refusal, type Scene } from "../command.ts";
@@ -18,8 +19,8 @@ import {
 } from "../lua/values.ts";
 import {
   answerOf,
-  BYTES_PER_BYTE,
   checkScriptSize,
+  compiledBytes,
   errorText,
   keysBehind,
   LIBRARIES,
@@ -133,7 +134,7 @@ interface Library {
 }
 
 /** Libraries that were used lately, by their text. */
-const libraries = new RecentMap<string, Library>(64 * 1024 * 1024);
+const libraries = new RecentMap<string, Library>(cacheShares.compiledScripts);
 
 /** The name that stands in the first line. @throws {Refusal} */
 function nameIn(head: string | undefined): string {
@@ -172,7 +173,7 @@ function libraryOf(text: Uint8Array): Library {
     const problem = oneLine(textOf(error.value)).replace(/^user_script/, "user_function");
     throw new Refusal(`ERR Error compiling function: ${problem}`);
   }
-  libraries.set(code, found, code.length * BYTES_PER_BYTE);
+  libraries.set(code, found, compiledBytes(code));
   return found;
 }
 

@@ -2,6 +2,7 @@
 // done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
 // says so itself with `redis.error_reply`, as programs written for Redis expect. docs/develop/redis-compatibility.md, "Scripts".
 
+import { cacheShares } from "../../../base/cache_shares.ts";
 import { concatBytes, EMPTY, equalBytes, latin, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
@@ -72,7 +73,7 @@ const GRANTED_STEPS_MAX = 8_000_000;
 const STEPS_PER_ITEM = 200;
 const COUNTED_KEY_CHARS_MAX = 1024;
 const BYTES_PER_GRANTED_STEP = 8;
-/** Compiling takes {@link BYTES_PER_BYTE} times as much memory. */
+/** Compiling takes up to 300 times as much memory. */
 const SCRIPT_BYTES_MAX = 1024 * 1024;
 /** A command costs more than an addition. */
 const STEPS_PER_COMMAND = 20;
@@ -113,7 +114,7 @@ const CURSOR_DIGITS = 13;
  * again. On another server, or after many others, a scan begins with the first member.
  */
 class ScriptPlaces implements PlaceNumbers {
-  readonly #places = new RecentMap<string, Uint8Array>(4 * 1024 * 1024);
+  readonly #places = new RecentMap<string, Uint8Array>(cacheShares.scriptCursors);
 
   numberOf(place: Uint8Array): string {
     const cursor = String(parseInt(sha1(place).slice(0, CURSOR_DIGITS), 16) + 1);
@@ -472,13 +473,21 @@ interface Script {
   readonly isReading: boolean;
 }
 
-/** What a script takes for each byte of its text when it was read: 75 to 170, measured. */
-export const BYTES_PER_BYTE = 170;
-/** Scripts that were run lately, by their text. */
-const scripts = new RecentMap<string, Script>(128 * 1024 * 1024);
+/** The memory of compiled code for each word or sign of its text: 170 to 330 bytes were measured. */
+const BYTES_PER_TOKEN = 250;
 
-/** The same by the object, where a server has kept it: to look for a text takes as long as a short script. */
-const scriptOf = memoize(readOrFind);
+/** An estimate of the memory of a compiled script or library. */
+export function compiledBytes(code: string): number {
+  let tokens = 0;
+  for (const token = /\w+|\S/g; token.test(code);) tokens++;
+  return 2 * code.length + tokens * BYTES_PER_TOKEN;
+}
+
+/** Scripts that were run lately, by their text. */
+const scripts = new RecentMap<string, Script>(cacheShares.compiledScripts);
+
+/** Converting a text takes as long as a short script. Only the key is remembered, so that an evicted script is freed. */
+const keyOf = memoize((text: Uint8Array) => latin(text));
 
 /** The flags of a script's first line, given without its "#!". @throws {Refusal} */
 function flagsIn(shebang: string): readonly string[] {
@@ -503,9 +512,9 @@ export function checkScriptSize({ length }: Uint8Array): void {
   throw new Refusal(`ERR the script exceeds the size limit (${SCRIPT_BYTES_MAX} bytes)`);
 }
 
-function readOrFind(text: Uint8Array): Script {
+function scriptOf(text: Uint8Array): Script {
   checkScriptSize(text);
-  const name = latin(text);
+  const name = keyOf(text);
   let script = scripts.get(name);
   if (script !== undefined) return script;
   const head = /^#!([^\n]*)/.exec(name)?.[1];
@@ -519,7 +528,7 @@ function readOrFind(text: Uint8Array): Script {
     if (!(error instanceof LuaError)) throw error;
     throw new Refusal(`ERR Error compiling script (new function): ${oneLine(textOf(error.value))}`);
   }
-  scripts.set(name, script, name.length * BYTES_PER_BYTE);
+  scripts.set(name, script, compiledBytes(name));
   return script;
 }
 

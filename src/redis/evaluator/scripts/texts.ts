@@ -2,6 +2,7 @@
 // requests name in its place. Invariant: a request with names begins its keys with an empty one, so that a server that knows no
 // names refuses all of it. docs/internals/redis-format.md, "How a command runs".
 
+import { cacheShares } from "../../../base/cache_shares.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
@@ -10,8 +11,8 @@ import type { CommandCall } from "../command.ts";
 
 /** Shorter ones travel with each command. */
 const NAMED_MIN = 200;
-/** What a server, or a shard of one, keeps. */
-const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/** The number of names that a client remembers for each server. After that it sends the texts again. */
+const SENT_MAX = 1000;
 /** Commands whose first argument is such a text. */
 const SCRIPTED = /^(eval|fcall)(_ro)?(@\d+)?$/;
 /** A server that knows no names is asked again after so long, ms: it may have been upgraded. */
@@ -69,7 +70,7 @@ export class RequestForm {
     this.#form = "plain";
     if ((this.#plain.get(server) ?? -Infinity) > now) return request;
     let sent = this.#sent.get(server);
-    if (sent === undefined) this.#sent.set(server, sent = new Set());
+    if (sent === undefined || sent.size >= SENT_MAX) this.#sent.set(server, sent = new Set());
     const scripts = new Map<string, ScriptText>();
     this.#form = "texts";
     const commands = request.commands.map((command) => {
@@ -99,7 +100,7 @@ export class RequestForm {
 
 /** What a server was sent. */
 export class KeptTexts {
-  readonly #texts = new RecentMap<string, Uint8Array>(KEPT_BYTES_MAX);
+  readonly #texts = new RecentMap<string, Uint8Array>(cacheShares.receivedScripts);
 
   /** A request with texts in place of names; `undefined`: one is not here. */
   wholeOf<Q extends Request>(request: Q): Q | undefined {
@@ -123,7 +124,8 @@ export class KeptTexts {
     // Others would run it under this name.
     if (text.length === 0 || sha1(text) !== name) return undefined;
     const kept = new Uint8Array(text);
-    this.#texts.set(name, kept, kept.length);
+    // A script that has run is also held as a string.
+    this.#texts.set(name, kept, 2 * kept.length);
     return kept;
   }
 }

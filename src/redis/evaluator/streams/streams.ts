@@ -1,5 +1,6 @@
 // Commands on streams: entries that are added at the end, read in their order, and cut off at the start.
 
+import { cacheShares } from "../../../base/cache_shares.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import {
@@ -120,7 +121,7 @@ function oldestNodes(
  * out: to cut fewer nothing has to be read.
  */
 const nodeSizes = new RecentMap<bigint, { readonly size: number; readonly added: bigint }>(
-  4 * 1024 * 1024,
+  cacheShares.streamNodes,
 );
 
 /**

@@ -2,6 +2,7 @@
 // (src/redis/evaluator/scripts/texts.ts); which name means which script is known to this process only, and a client that is told NOSCRIPT
 // sends it again.
 
+import { cacheShares } from "../../../base/cache_shares.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
@@ -23,13 +24,13 @@ const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
 export const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
 /** By name; those that were not asked for longest are forgotten. */
-const known = new RecentMap<string, Uint8Array>(32 * 1024 * 1024);
+const known = new RecentMap<string, Uint8Array>(cacheShares.loadedScripts);
 
 function keep(script: Uint8Array): string {
   const name = sha1(script);
   if (known.get(name) !== undefined) return name;
-  // It is a part of what was read from the client.
-  known.set(name, new Uint8Array(script), script.length);
+  // It is a part of what was read from the client. Once compiled, it is also held as a string.
+  known.set(name, new Uint8Array(script), 2 * script.length);
   return name;
 }
 

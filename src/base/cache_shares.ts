@@ -1,0 +1,90 @@
+// Divides the memory for the small caches of a thread. Each kind has a part of its own, because the entries of some are visible to
+// clients: a flood of scripts must not evict the cursor of a scan. docs/operate/capacity-planning.md, "Memory budget".
+
+import { type MemoryAccount, threadMemory } from "./memory_budget.ts";
+
+const MIB = 1024 * 1024;
+
+/** An entry that its share can evict. */
+export interface CacheEntry {
+  readonly bytes: number;
+  /** Removes it from its cache, which calls {@link CacheShare.remove}. */
+  readonly evict: () => void;
+}
+
+/** The memory of all caches of one kind. A cache either hands its entries over, or reports its size and evicts by itself. */
+export class CacheShare {
+  readonly #account: MemoryAccount;
+  readonly #part: number;
+  readonly #bytesMax: number;
+  readonly #bytesMin: number;
+  /** The least recently used comes first. */
+  readonly #entries = new Set<CacheEntry>();
+  #usedBytes = 0;
+
+  /** @param part Of the account's limit. @param bytesMax More would not be useful, however much memory there is. */
+  constructor(account: MemoryAccount, part = 1, bytesMax = Infinity, bytesMin = 0) {
+    this.#bytesMin = bytesMin;
+    this.#account = account;
+    this.#part = part;
+    this.#bytesMax = bytesMax;
+  }
+
+  get limitBytes(): number {
+    return Math.min(
+      this.#bytesMax,
+      Math.max(this.#bytesMin, this.#part * this.#account.limitBytes),
+    );
+  }
+
+  get usedBytes(): number {
+    return this.#usedBytes;
+  }
+
+  get isExceeded(): boolean {
+    return this.#usedBytes > this.limitBytes;
+  }
+
+  /** Accounts for memory that was taken or, if negative, released. */
+  charge(bytes: number): void {
+    this.#usedBytes += bytes;
+    this.#account.usedBytes += bytes;
+  }
+
+  /** Adds an entry, and evicts the least recently used ones that no longer fit. */
+  add(entry: CacheEntry): void {
+    this.#entries.add(entry);
+    this.charge(entry.bytes);
+    for (const oldest of this.#entries) {
+      if (!this.isExceeded) break;
+      oldest.evict();
+    }
+  }
+
+  touch(entry: CacheEntry): void {
+    this.#entries.delete(entry);
+    this.#entries.add(entry);
+  }
+
+  remove(entry: CacheEntry): void {
+    if (this.#entries.delete(entry)) this.charge(-entry.bytes);
+  }
+}
+
+const { scripts, caches } = threadMemory.accounts;
+
+/** The shares of this thread. */
+export const cacheShares = {
+  compiledScripts: new CacheShare(scripts, 1, 192 * MIB),
+  rowRanges: new CacheShare(caches, 0.25, 8 * MIB),
+  /** The largest script must fit, or EVALSHA could never run it. */
+  loadedScripts: new CacheShare(caches, 0.25, 64 * MIB, 2.5 * MIB),
+  receivedScripts: new CacheShare(caches, 0.1, 64 * MIB),
+  trackedKeys: new CacheShare(caches, 0.2),
+  scanCursors: new CacheShare(caches, 0.1, 64 * MIB),
+  scannedKeys: new CacheShare(caches, 0.05, 16 * MIB),
+  scriptCursors: new CacheShare(caches, 0.025, 4 * MIB),
+  streamNodes: new CacheShare(caches, 0.025, 4 * MIB),
+  /** A meta server has none of the others. */
+  adminResults: new CacheShare(caches, 1, 64 * MIB),
+} as const;

@@ -1,0 +1,72 @@
+// The caches behind Redis commands count against the memory budget, and stay within it.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../src/base/bytes.ts";
+import { cacheShares } from "../../../../src/base/cache_shares.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
+import { sha1 } from "../../../../src/base/sha1.ts";
+import { Cursors } from "../../../../src/redis/gateway/cursors.ts";
+import { MapHost } from "./map_keyspace.ts";
+import { Talk } from "./talk.ts";
+
+function smallBudget() {
+  const { plan } = threadMemory;
+  threadMemory.configure({ ...plan, limitBytes: 128 << 20 });
+  return { [Symbol.dispose]: () => threadMemory.configure(plan) };
+}
+
+function assertFull({ usedBytes, limitBytes }) {
+  assert(usedBytes > 0.8 * limitBytes && usedBytes <= limitBytes, `${usedBytes} of ${limitBytes}`);
+}
+
+Deno.test("Compiled scripts fill their share, and evicted ones still run", async () => {
+  using _ = smallBudget();
+  const talk = new Talk(new MapHost());
+  const script = (i) => `return(${i}+#{${"1,".repeat(200)}})`;
+  for (let i = 0; i < 80; i++) assert.equal(await talk.say(`EVAL ${script(i)} 1 k`), `:${200 + i}`);
+  assertFull(threadMemory.accounts.scripts);
+  assert.equal(await talk.say(`EVALSHA ${sha1(utf8(script(0)))} 1 k`), ":200");
+});
+
+Deno.test("The text of a script does not keep its evicted code in memory", async () => {
+  const url = (path) => JSON.stringify(import.meta.resolve(`../../../../src/${path}`));
+  const code = `import { scriptProblem } from ${url("redis/evaluator/scripts/scripts.ts")};
+    import { threadMemory } from ${url("base/memory_budget.ts")};
+    threadMemory.configure({ ...threadMemory.plan, limitBytes: 128 << 20 });
+    const heap = () => (gc(), Deno.memoryUsage().heapUsed);
+    const text = (i) => new TextEncoder().encode("local a = " + i + " a = a + 1".repeat(100));
+    globalThis.texts = Array.from({ length: 200 }, (_, i) => text(i));
+    const before = heap();
+    texts.forEach(scriptProblem);
+    console.log(String((heap() - before) / threadMemory.accounts.scripts.usedBytes));`;
+  const args = ["eval", "--v8-flags=--expose-gc", code];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
+  const ratio = parseFloat(new TextDecoder().decode(stdout));
+  assert(ratio > 0.4 && ratio < 1.6, `The heap grew by ${ratio} times the accounted memory`);
+});
+
+Deno.test("Cursors share one limit, and evict no loaded script", async () => {
+  using _ = smallBudget();
+  const talk = new Talk(new MapHost());
+  await talk.say("SCRIPT LOAD return(7)");
+  let n = 0;
+  const [one, other] = [0, 1].map(() => new Cursors(() => ++n / 1e6));
+  const first = one.numberOf(utf8("key"));
+  for (let i = 0; i < 5000; i++) other.numberOf(new Uint8Array(1000));
+  assertFull(cacheShares.scanCursors);
+  assert(threadMemory.accounts.caches.usedBytes > cacheShares.scanCursors.usedBytes);
+  assert.equal(one.placeBehind(first), undefined);
+  assert.equal(await talk.say(`EVALSHA ${sha1(utf8("return(7)"))} 1 k`), ":7");
+});
+
+Deno.test("Tracked keys beyond their share are invalidated, and their memory is released", async () => {
+  using _ = smallBudget();
+  const talk = new Talk(new MapHost());
+  await talk.say("HELLO 3", "CLIENT TRACKING ON", "GET first");
+  let heard = "";
+  for (let i = 0; i < 500; i++) heard += await talk.say(`GET ${String(i).padEnd(1000, "k")}`);
+  assert.match(heard, /invalidate \*1 \$5 first/);
+  assertFull(cacheShares.trackedKeys);
+  await talk.say("FLUSHALL", "CLIENT TRACKING OFF");
+  assert.equal(cacheShares.trackedKeys.usedBytes, 0);
+});
