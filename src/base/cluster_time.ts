@@ -10,9 +10,11 @@ export const CLOCK_TOLERANCE_MS = 500;
 const STEP_MS_MIN = 100;
 
 /** Size of the state that the threads of a server share. */
-export const CLUSTER_TIME_BYTES = 24;
+export const CLUSTER_TIME_BYTES = 32;
 /** Indexes into that state. The bases are Unix ms minus the writer's monotonic ms. */
-const [MODE, BASE, DELETION_BASE] = [0, 1, 2];
+const [MODE, BASE, DELETION_BASE, SUSPENDED] = [0, 1, 2, 3];
+/** A lease can outlast a short suspend, so that counts at once, in ms. A longer one needs the word of another server. */
+const COUNTED_SUSPEND_MS_MAX = 30_000;
 
 const Mode = {
   /** Nothing has been heard yet: the system clock is used, but nothing is deleted by it. */
@@ -106,7 +108,9 @@ export class ClusterTime {
     const mode = state[MODE];
     if (mode === Mode.UNKNOWN) return { mono, wall: system, system, deletion: 0, suspended };
     if (mode === Mode.UNCHECKED) return { mono, wall: system, system, deletion: system, suspended };
-    const counted = mono + this.#aheadMs + state[BASE]!;
+    const base = state[BASE]!;
+    const suspendMs = Math.min((suspended ?? 0) - state[SUSPENDED]!, COUNTED_SUSPEND_MS_MAX);
+    const counted = mono + this.#aheadMs + base + Math.max(0, suspendMs);
     // Every reading is checked, because requests run before the timer that would notice a step.
     const isRight = mode === Mode.SYSTEM && Math.abs(system - counted) <= STEP_MS_MIN;
     const wall = isRight ? system : Math.floor(counted);
@@ -136,7 +140,7 @@ export class ClusterTime {
     this.#observed = machine;
     const isSystem = this.#state[MODE] === Mode.SYSTEM;
     if (!isStep) {
-      if (isSystem) this.#state[BASE] = machine.wall - machine.mono;
+      if (isSystem) this.#store(machine, machine.wall);
       return "steady";
     }
     if (isSystem) this.#state[MODE] = Mode.MONOTONIC;
@@ -153,13 +157,13 @@ export class ClusterTime {
     const { isKnown } = this;
     const wasIgnored = state[MODE] === Mode.MONOTONIC;
     const before = this.read(machine).wall;
-    const { wall: system, mono } = machine;
+    const { wall: system } = machine;
     const isRight = wasIgnored
       ? Math.max(system - earliest, latest - system) <= CLOCK_TOLERANCE_MS / 2
       : Math.max(system - latest, earliest - system) <= CLOCK_TOLERANCE_MS;
     const wall = isRight ? system : Math.min(Math.max(before, earliest), latest);
     // Readings are rounded down, so the time would fall behind if each were stored again.
-    if (isRight || !wasIgnored || Math.abs(wall - before) >= 1) state[BASE] = wall - mono;
+    if (isRight || !wasIgnored || Math.abs(wall - before) >= 1) this.#store(machine, wall);
     state[MODE] = isRight ? Mode.SYSTEM : Mode.MONOTONIC;
     this.#confirmed = machine;
     this.#confirmedAheadMs = wall - system;
@@ -198,9 +202,15 @@ export class ClusterTime {
     const byMs = Math.round(wall - this.read(machine).wall);
     if (byMs <= CLOCK_TOLERANCE_MS) return;
     if (this.observe(machine) === "unsure") this.observe(machine);
-    this.#state[BASE] = wall - machine.mono;
+    this.#store(machine, wall);
     this.#state[MODE] = Mode.MONOTONIC;
     this.#onEvent("timeMoved", { byMs });
+  }
+
+  #store(machine: Now, wall: number): void {
+    // In this order, so that no other thread counts a suspend twice.
+    this.#state[SUSPENDED] = machine.suspended ?? 0;
+    this.#state[BASE] = wall - machine.mono;
   }
 
   /** Makes irreversible deletions count from an earlier time, in Unix ms. 0 stops them, and `Infinity` ends the delay. */

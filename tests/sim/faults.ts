@@ -253,8 +253,10 @@ export class Faults {
     if (process === undefined || this.#stopped.has(machine)) return;
     this.#stopped.set(machine, process);
     this.#env.scheduler.hold(process);
-    if (suspend && this.#env.wrongClocks!.maySuspend(machine.clock)) machine.clock.suspend();
+    if (suspend) machine.clock.suspend();
     const [ms, order] = draw();
+    // The worst step is the one that hides the suspend from the system clock.
+    if (suspend && this.#env.swarm.faults.clockStepMs > 0) machine.clock.step(-ms);
     this.#later(ms, () => {
       if (this.#stopped.get(machine) === process) this.#resume(machine, order);
     });

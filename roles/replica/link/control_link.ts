@@ -4,7 +4,7 @@
 
 import type { ReplicaEffect, ReplicaMachine } from "../../../src/replication/io.ts";
 import type { NodeEffect, NodeEvent } from "../../../src/replication/node/node_io.ts";
-import { type Clock, machineWall, type Now } from "../../../src/base/clock.ts";
+import { type Clock, machineWall, type Now, uptime } from "../../../src/base/clock.ts";
 import type { PartitionId, TableId } from "../../../src/base/ids.ts";
 import type { TlsMaterial } from "../../../src/rpc/identity/certificates.ts";
 import type { AccessState } from "../../../src/schema/access.ts";
@@ -106,7 +106,7 @@ export class LeaseGate {
     this.#aheadMs = aheadMs;
   }
 
-  /** Sets both deadlines: monotonic ms and Unix ms. */
+  /** Sets both deadlines: uptime in ms and Unix ms. */
   set(deadlineMono: number, deadlineWall: number): void {
     this.#deadlines[MONO] = deadlineMono;
     this.#deadlines[WALL] = deadlineWall;
@@ -136,7 +136,7 @@ export class LeaseGate {
   }
 
   #leftMs(offset: number, now: Now): number {
-    const mono = this.#deadlines[offset + MONO]! - this.#aheadMs - now.mono;
+    const mono = this.#deadlines[offset + MONO]! - this.#aheadMs - uptime(now);
     return Math.min(mono, this.#deadlines[offset + WALL]! - machineWall(now));
   }
 
@@ -151,7 +151,7 @@ export class LeaseGate {
   }
 
   #holds(offset: number, now: Now): boolean {
-    return now.mono + this.#aheadMs < this.#deadlines[offset + MONO]! &&
+    return uptime(now) + this.#aheadMs < this.#deadlines[offset + MONO]! &&
       machineWall(now) < this.#deadlines[offset + WALL]!;
   }
 }

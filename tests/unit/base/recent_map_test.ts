@@ -28,7 +28,7 @@ Deno.test("recent map: many small ones are bounded too, and one that is too larg
   map.clear();
   map.set(1, "", 90_000);
   map.set(2, "", 100_000);
-  assertEquals(map.size, 0);
+  assertEquals([map.has(1), map.has(2)], [true, false]);
   map.set(3, "", 99_000);
   assertEquals(map.size, 1);
 });
