@@ -1,6 +1,7 @@
 // A table of the cluster as keys of Redis, by the client library: its routes, its repeated tries, its exactly-once writes.
 // docs/develop/redis.md.
 
+import { cacheShares } from "../../src/base/cache_shares.ts";
 import { withTimeout } from "../../src/base/async.ts";
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
@@ -51,7 +52,6 @@ import type { ServedTable } from "../../src/client/routes/known_servers.ts";
 const PAGE = 1000;
 /** How long they wait since they were read, ms, as rights may be taken away (docs/SECURITY.md); and their bytes at most. */
 const AHEAD_MS = 1000;
-const AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 /** A key of a few bytes takes about so many. */
 const KEY_COST = 200;
 /** What servers keep for their answer, when they wait for a key. */
@@ -137,7 +137,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   readonly #cluster: Cluster;
   readonly #shard: OwnShard | undefined;
   /** By {@link aheadOf}. */
-  readonly #ahead = new RecentMap<string, Ahead>(AHEAD_BYTES_MAX);
+  readonly #ahead = new RecentMap<string, Ahead>(cacheShares.scannedKeys);
   /** By database within the table. */
   #counted: readonly TableSize[] | undefined;
   #counting: Promise<readonly TableSize[]> | undefined;
