@@ -110,6 +110,24 @@ async function stepAllAndBack(cluster: ClockedCluster): Promise<void> {
   });
 }
 
+/** Two hosts return, and the clock of the one with the meta server is a year ahead. */
+async function startWithoutMajority(cluster) {
+  const { servers, client: { admin } } = cluster;
+  await Promise.all(["m1", "r1", "r2"].map((name) => servers.start(name)));
+  await waitFor(
+    "the dispute",
+    () => cluster.logged("m1", "disagree without a majority").length > 0,
+  );
+  const nodes = await admin.listNodes();
+  const texts = nodes.map((one) =>
+    wrongClockText(one.node, one.clockOffsetMs ?? 0, one.isClockDisputed)
+  );
+  assert.match(texts.join(), /365 days behind that of the meta leader, and no majority/);
+  await assert.rejects(
+    cluster.client.table("t").set("disputed", "s", "v", { timeoutMs: 5000 }),
+  );
+}
+
 Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), async (t) => {
   const flagsOf = (name: string) => name === "r1" ? ["--shards=2"] : [];
   await withClocks({ flagsOf }, async (cluster) => {
@@ -138,19 +156,7 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
 
     await t.step("both start with that clock after a power failure", async () => {
       await servers.killAll();
-      await Promise.all(["m1", "r1", "r2"].map((name) => servers.start(name)));
-      await waitFor(
-        "the dispute",
-        () => cluster.logged("m1", "disagree without a majority").length > 0,
-      );
-      const nodes = await admin.listNodes();
-      const texts = nodes.map((one) =>
-        wrongClockText(one.node, one.clockOffsetMs ?? 0, one.isClockDisputed)
-      );
-      assert.match(texts.join(), /365 days behind that of the meta leader, and no majority/);
-      await assert.rejects(
-        cluster.client.table("t").set("disputed", "s", "v", { timeoutMs: 5000 }),
-      );
+      await startWithoutMajority(cluster);
       await servers.start("r3");
       for (const name of ALL) {
         const seconds = name.endsWith("1") ? YEAR : 0;
