@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { toHex, utf8 } from "../../../../src/base/bytes.ts";
 import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { fingerprintOf } from "../../../../storage/rows/ops.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
 
 const key = utf8("k");
 const row = { key, value: utf8("v"), expireTs: 0 };
@@ -31,7 +32,9 @@ Deno.test("fingerprints are those that logs and images of earlier versions hold"
 
 Deno.test("equal puts have equal fingerprints, and other ones differ", () => {
   const bytes = fc.uint8Array({ maxLength: 3, max: 1 });
-  const rows = fc.array(fc.record({ key: bytes, value: bytes, expireTs: fc.nat(1) }), {
+  // A stored key starts with the length of its hash key, so it is never empty.
+  const keys = bytes.map((sortKey) => encodeKey(utf8("hash"), sortKey));
+  const rows = fc.array(fc.record({ key: keys, value: bytes, expireTs: fc.nat(1) }), {
     minLength: 1,
     maxLength: 3,
   });
