@@ -1,6 +1,7 @@
 // A table of the cluster as keys of Redis, by the client library: its routes, its repeated tries, its exactly-once writes.
 // docs/develop/redis.md.
 
+import { partlyApplied } from "../../src/redis/gateway/errors.ts";
 import { cacheShares } from "../../src/base/cache_shares.ts";
 import { withTimeout } from "../../src/base/async.ts";
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
@@ -653,16 +654,21 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const { tableId } = await this.routes();
     // A table without keys asks for the right, too: this row is nowhere.
     await this.rows.del(await this.#hashKeyOf(EMPTY), BEHIND_MEMBERS);
+    let hasBegun = false;
     const clear = async (partition: number) => {
       const first = { partition, after: undefined };
       for await (const { heads } of this.#heads(first, isWholeTable ? undefined : database)) {
+        hasBegun ||= heads.length > 0;
         await Promise.all(heads.map(({ hashKey }) => this.rows.del(hashKey, "")));
       }
       this.#wrote(partitionId(tableId, partition));
     };
-    await Promise.all((await this.partitions()).map(clear));
+    // No partition may go on deleting after the reply.
+    const results = await Promise.allSettled((await this.partitions()).map(clear));
     this.#ahead.clear();
     this.#counted = undefined;
     this.#countedAt = -Infinity;
+    const failed = results.find((result) => result.status === "rejected");
+    if (failed !== undefined) throw hasBegun ? partlyApplied(failed.reason) : failed.reason;
   }
 }

@@ -53,4 +53,10 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/redis/gateway/cache_memory_test.ts",
     edits: [["scripts.set(name, script,", "scripts.set(name, text.script = script,"]],
   },
+  {
+    name: "M632 a large RESTORE removes the old value first",
+    file: "src/redis/gateway/solo_commands.ts",
+    test: "tests/unit/redis/gateway/partial_writes_test.ts",
+    edits: [["args: creating", "args: first.args"]],
+  },
 ];

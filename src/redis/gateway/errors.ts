@@ -68,6 +68,12 @@ export function failureReply(error: unknown, isWrite: boolean): Reply {
   }
 }
 
+/** The error for a command that has failed after some of its writes, whatever the outcome of the last one. */
+export function partlyApplied(error: unknown): unknown {
+  if (!(error instanceof StoreError || error instanceof Refusal)) return error;
+  return new StoreError(Err.OUTCOME_UNKNOWN, `the command was interrupted: ${error.message}`);
+}
+
 /** Whether it is of no use to try again: the user may not read any more, or there is nothing to read. */
 export function isFinal(error: unknown): boolean {
   if (!(error instanceof StoreError)) return true;

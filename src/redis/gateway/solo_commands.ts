@@ -1,10 +1,18 @@
 // Data commands that may need several requests, and therefore run alone instead of together with their neighbours in a pipeline:
 // scripts with calls that the gateway answers, such as KEYS and SELECT, and RESTORE of a large value.
 
-import type { Args, Command } from "../evaluator/command.ts";
+import { Err, StoreError } from "../../base/errors.ts";
+import {
+  type Args,
+  type Command,
+  type CommandCall,
+  Refusal,
+  wordOf,
+} from "../evaluator/command.ts";
 import { planRestore } from "../evaluator/dump/staged_restore.ts";
 import type { Reply } from "../evaluator/reply.ts";
 import type { Client } from "./client.ts";
+import { partlyApplied } from "./errors.ts";
 import { mayList, runListing } from "./script_listings.ts";
 
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */
@@ -27,10 +35,28 @@ export function soloRunOf(
 async function restore({ keyspace }: Client, args: Args): Promise<Reply> {
   // As for transactions: the first bit keeps it apart from the generations that servers choose.
   const generation = () => 2n ** 63n | crypto.getRandomValues(new BigUint64Array(1))[0]! >> 2n;
-  let reply: Reply | undefined;
-  for (const call of planRestore(args, generation)) {
-    reply = (await keyspace.run(args[0]!, [call]))![0]!;
-    if (reply.kind === "error") break;
+  const run = async (call: CommandCall) => (await keyspace.run(args[0]!, [call]))![0]!;
+  const [first, ...rest] = planRestore(args, generation);
+  if (rest.length === 0) return await run(first!);
+  // The first batch would remove an old value, so it is sent without REPLACE.
+  const creating = first!.args.filter((arg, i) => i < 3 || wordOf(arg) !== "REPLACE");
+  let reply = await run({ ...first!, args: creating });
+  const replaces = reply.kind === "error" && creating.length < args.length;
+  if (replaces) {
+    const whole = await run({ name: "restore", args }).catch((error) => {
+      if (!(error instanceof StoreError) || error.code !== Err.INVALID_DATA) throw error;
+    });
+    if (whole !== undefined && whole.kind !== "error") return whole;
+    reply = await run(first!);
   }
-  return reply!;
+  if (reply.kind === "error") return reply;
+  try {
+    for (const call of rest) {
+      reply = await run(call);
+      if (reply.kind === "error") throw new Refusal(reply.text);
+    }
+  } catch (error) {
+    throw replaces ? partlyApplied(error) : error;
+  }
+  return reply;
 }

@@ -12,7 +12,7 @@ import {
   textReply,
 } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { NO_INTEGER, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
+import { NO_INTEGER, partlyApplied, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
 import {
   type Args,
   type CommandCall,
@@ -122,8 +122,10 @@ async function flushDatabase({ keyspace }: Client, args: Args): Promise<Reply> {
 
 async function flushAll(client: Client, args: Args): Promise<Reply> {
   if (!areFlushOptions(args)) return SYNTAX_ERROR;
-  for (const table of await allTables(client)) {
-    await table.clear(true).finally(() => {
+  for (const [i, table] of (await allTables(client)).entries()) {
+    await table.clear(true).catch((error) => {
+      throw i === 0 ? error : partlyApplied(error);
+    }).finally(() => {
       const cleared = databasesOf(client).filter((one) => (one.base ?? one) === table);
       for (const database of cleared) trackerOf(database).changedAll();
     });

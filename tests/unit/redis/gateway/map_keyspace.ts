@@ -25,6 +25,7 @@ import type {
 import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
 import { hashKeyFor, keyFrom } from "../../../../src/redis/evaluator/heads.ts";
 import { isHidden } from "../../../../src/redis/gateway/kept/hidden_keys.ts";
+import { RESTORE_ROWS } from "../../../../src/redis/evaluator/dump/staged_restore.ts";
 import { COMMANDS, keysOf } from "../../../../src/redis/evaluator/command_table.ts";
 import { transferKey } from "../../../../src/redis/evaluator/keys.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
@@ -145,7 +146,7 @@ class MapKeyspace implements Keyspace {
   #evaluate(call: CommandCall): Reply {
     this.#scene.nowMs = this.#now();
     const reply = this.#scene.run(call);
-    const command = COMMANDS.get(call.name)!;
+    const command = call.name === RESTORE_ROWS.name ? RESTORE_ROWS : COMMANDS.get(call.name)!;
     if (command.access === "write" && reply.kind !== "error") {
       for (const key of keysOf(command, call.args)) {
         const head = this.#scene.rows.get(toHex(hashKeyFor(key)))?.get("");

@@ -146,3 +146,23 @@ Deno.test("size: keys are counted again after the system clock steps back, and d
   await keys.size(10_000);
   assertEquals(reads, 2);
 });
+
+Deno.test("A flush that fails has an unknown outcome if another partition has deleted keys", async () => {
+  for (const [names, outcome] of [[[], "not done"], [["k"], "unknown"]]) {
+    const deleted = [];
+    const table = {
+      routes: { tableId: 1, partitionCount: 2, isSlotted: false },
+      loadRoutes: () => ({ routes: [{}, {}] }),
+      del: (hashKey, sortKey) => sortKey === "" && deleted.push(hashKey),
+      scanKnownPartitions: ({ partitions: [index] }) => ({
+        async *batches() {
+          if (index === 0) throw new StoreError(Err.BUSY);
+          await turn();
+          for (const name of names) yield [{ hashKey: utf8(name), sortKey: utf8("") }];
+        },
+      }),
+    };
+    const error = await assertRejects(() => new ClusterKeyspace({}, table).clear(), StoreError);
+    assertEquals([error.outcome, deleted], [outcome, names.map(utf8)]);
+  }
+});
