@@ -17,8 +17,8 @@ import {
 import { jsonFields, jsonParts, looksLikeJson, plainRow } from "./json_text.ts";
 import { ldbRecords, looksLikeLdb } from "./ldb_rows.ts";
 import {
-  LINE_BYTES_MAX,
   linesOf,
+  OPEN_FIELD_MAX,
   openText,
   type TextLine,
   type TextSource,
@@ -140,10 +140,10 @@ async function* csvRecords(
       if (++line <= layout.headLine) continue;
       const record = reader.take(read, line);
       if (record !== undefined) records.push(record);
-      if (reader.openLength > LINE_BYTES_MAX) break;
+      if (reader.openLength > OPEN_FIELD_MAX) break;
     }
     yield records;
-    if (reader.openLength > LINE_BYTES_MAX) break;
+    if (reader.openLength > OPEN_FIELD_MAX) break;
   }
   if (reader.openLength < 0) return;
   const extent = line > reader.line ? "; nothing from this line onward was stored" : "";

@@ -9,8 +9,10 @@ import { savedAs } from "../process/saved_text.ts";
 
 /** How much of a text is looked at before it is read. */
 const HEAD_BYTES = 64 * 1024;
-/** Far more than a row has, however its bytes are written: with 1 MiB each as \u0000. */
-export const LINE_BYTES_MAX = 16 * 1024 * 1024;
+/** More than the largest row needs in JSON: a Redis value of 16 MiB and its name, with every byte as \u0000. */
+export const LINE_BYTES_MAX = 128 * 1024 * 1024;
+/** A CSV field that spans lines is text without such escapes. */
+export const OPEN_FIELD_MAX = 17 * 1024 * 1024;
 const [LINE_FEED, CARRIAGE_RETURN, QUOTE] = [10, 13, 34];
 
 /** A text whose lines are yet to be read. Line ends, quotes and separators are bytes of ASCII in its encoding. */

@@ -171,7 +171,7 @@ Deno.test("a quote that is never closed, and a line without an end, take no more
   async function* endless(begin: string, filler: string) {
     yield utf8(begin);
     const filled = utf8(filler.padEnd(1 << 20, "x"));
-    for (read = 0; read < 30; read++) yield filled;
+    for (read = 0; read < 130; read++) yield filled;
   }
   const said = [];
   for await (const record of (await openRows(endless('h1,s,a\nh2,s,"', "\n"))).records) {
@@ -183,7 +183,7 @@ Deno.test("a quote that is never closed, and a line without an end, take no more
   for await (const { problem } of (await openRows(endless("h1,s,a\nh2,s,", ""))).records) {
     problems.push(problem);
   }
-  assert.deepEqual(problems, ["", "The line is longer than 16 MiB, which exceeds any row"]);
+  assert.deepEqual(problems, ["", "The line is longer than 128 MiB, which exceeds any row"]);
 });
 
 Deno.test("records may go on over lines, and keep the line ends inside of their fields", async () => {
