@@ -490,6 +490,8 @@ export interface Translation {
 export interface GroupView {
   /** A backup cut or an ingestion waits until the translator is settled. */
   readonly isDraining: boolean;
+  /** The disk of some member is full, so only writes that free space are admitted. */
+  readonly isDiskFull: boolean;
   /** The lowest version of the members (cluster_version.ts); `undefined` = some have yet to respond, and were asked. */
   lowestVersion(): number | undefined;
 }

@@ -6,6 +6,7 @@
 import { RIGHT_ENVS, type TableRights, tableRights, USER_NAME } from "./access.ts";
 import { type DupRole, tableDups } from "./dup_records.ts";
 import { NO_ROW_RULES, readRowRules, type RowRules } from "./row_rules.ts";
+import { type RedisLayout, redisLayoutOf } from "./redis_layout.ts";
 
 /**
  * Characters of a value, whatever its pattern: 200 names of users fit. All values of a table together are some
@@ -183,6 +184,8 @@ export interface TableEnvs {
   readonly hasPlainExpiry: boolean;
   /** Keys of Redis' clients are placed by slots. */
   readonly isSlotted: boolean;
+  /** Present in a Redis table, whose keys the row tools treat as wholes. */
+  readonly redis: RedisLayout | undefined;
   /** The flags of keyspace notifications; "" if they are off. */
   readonly keyspaceEvents: string;
   readonly rights: TableRights;
@@ -259,6 +262,7 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     hasCollections: valid("redis.types") === "all",
     hasPlainExpiry: valid("redis.plain_expiry") === "true",
     isSlotted: isSlotted(envs),
+    redis: redisLayoutOf(envs),
     rights: tableRights(envs),
     deny: parseDeny(valid("replica.deny_client_request")),
     reads: limit("replica.read_throttling"),

@@ -16,6 +16,7 @@ import { decodeKey, encodeKey, isUserKey } from "../../src/schema/key_format.ts"
 import { rulePass } from "../../src/schema/rule_pass.ts";
 import {
   EXPIRE_TS_MAX,
+  expireTsOf,
   isExpired,
   timestampUsOf,
   userDataOf,
@@ -24,6 +25,9 @@ import { decodeHead, generationOf, isLeftOver } from "../../src/redis/evaluator/
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import type { LiveRow, WriteContext } from "./write_context.ts";
+import { withExpiry } from "../../src/redis/evaluator/key_rows/head_row.ts";
+import { headName } from "../../src/redis/evaluator/key_rows/names.ts";
+import { FULL_DISK_TTL_BYTES_MAX } from "../../src/schema/messages/write_size.ts";
 
 export const DONE: Translation = { error: Err.OK, result: undefined };
 export const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
@@ -68,6 +72,9 @@ export function evaluateExpire(
   if (row === undefined) return { error: Err.OK, result };
   if (hasRedisHeader(key, row)) return INVALID;
   if (row.expireTs === expireTs) return { error: Err.OK, result };
+  if (context.isDiskFull && row.userData.length > FULL_DISK_TTL_BYTES_MAX) {
+    return { error: Err.DISK_INSUFFICIENT, result: undefined };
+  }
   context.put(key, row.userData, expireTs || EXPIRE_TS_MAX);
   return { error: Err.OK, result, bytes: key.length + row.userData.length };
 }
@@ -135,7 +142,11 @@ export function evaluateAmend({ rows, pass }: OpOf<"amend">, context: WriteConte
       context.remove(key, stored);
       removed++;
     } else {
-      context.put(key, userDataOf(stored), expireTs);
+      const old = { value: userDataOf(stored), expireTs: expireTsOf(stored) };
+      const row = headName(decodeKey(key)!) === undefined
+        ? { value: old.value, expireTs }
+        : withExpiry(old, expireTs, context.state.envs.redis !== undefined);
+      context.put(key, row.value, row.expireTs);
       changed++;
     }
   }

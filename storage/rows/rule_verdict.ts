@@ -9,8 +9,12 @@ import {
   isExpired,
   nextSecondSince2016,
   secondsSince2016,
+  userDataOf,
 } from "../../src/schema/value_format.ts";
 import { containsBytes, endsWithBytes } from "./match.ts";
+import type { RedisLayout } from "../../src/schema/redis_layout.ts";
+import { keyExpireTs } from "../../src/redis/evaluator/key_rows/head_row.ts";
+import { headName, isInternal, isMemberRow } from "../../src/redis/evaluator/key_rows/names.ts";
 
 /** The last moment there is would mean never. */
 const LAST_END = EXPIRE_TS_MAX - 1;
@@ -20,21 +24,28 @@ const LAST_END = EXPIRE_TS_MAX - 1;
  * counts, and every operation looks at the end the row has.
  *
  * @param stored A version 1 value. @param wallMs Now, Unix ms.
+ * @param redis In a Redis table, the rules see a key as one row with the key's name and TTL.
  */
 export function verdictOn(
   operations: readonly RowOperation[],
   key: Uint8Array,
   stored: Uint8Array,
   wallMs: number,
+  redis?: RedisLayout,
 ): "remove" | number | undefined {
   const now = secondsSince2016(wallMs);
   const row = decodeKey(key);
   // Sweeps delete expired rows.
   if (row === undefined || isExpired(stored, now)) return undefined;
-  const expireTs = expireTsOf(stored);
+  const name = redis && headName(row);
+  if (redis !== undefined && (name ? isInternal(name) : isMemberRow(redis, row))) return undefined;
+  const own = expireTsOf(stored);
+  const expireTs = name ? keyExpireTs({ value: userDataOf(stored), expireTs: own }, wallMs) : own;
+  if (expireTs === undefined) return undefined;
+  const named = name ? { ...row, hashKey: name.key } : row;
   let end = expireTs;
   for (const { rules, action } of operations) {
-    if (!rules.every((rule) => isMatch(rule, row, expireTs, now))) continue;
+    if (!rules.every((rule) => isMatch(rule, named, expireTs, now))) continue;
     if (action.kind === "remove") return "remove";
     end = endAfter(action, expireTs, wallMs) ?? end;
   }

@@ -15,6 +15,7 @@ import {
 } from "../../src/redis/evaluator/context.ts";
 import type { WriteContext } from "./write_context.ts";
 import { INVALID } from "./evaluate.ts";
+import { withinReserve } from "./full_disk.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
@@ -44,14 +45,13 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
+  const evaluate = context.isDiskFull ? withinReserve(op.evaluate, ops) : op.evaluate;
   try {
-    const replies = op.pipelined === undefined
-      ? scene.run(commands, op.evaluate)
-      : scene.runPipeline(
-        commands,
-        Math.min(op.pipelined, unlockedCommands(op, isLocked)),
-        op.evaluate,
-      );
+    const replies = op.pipelined === undefined ? scene.run(commands, evaluate) : scene.runPipeline(
+      commands,
+      Math.min(op.pipelined, unlockedCommands(op, isLocked)),
+      evaluate,
+    );
     if (replies === undefined) throw new RowsMissing();
     if (
       !state.locks.isIdle && (hasReadLocked || ops.slice(first).some(({ key }) => isLocked(key)))

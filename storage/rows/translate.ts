@@ -133,7 +133,8 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     }
     locks.begin();
     this.expiringRows.begin(pending.appliedUs ?? Infinity);
-    const translation = this.#evaluate(op, new WriteContext(this, timestampUs, pending, ops));
+    const context = new WriteContext(this, timestampUs, pending, ops, group?.isDiskFull);
+    const translation = this.#evaluate(op, context);
     const bytes = effectBytes(ops, first);
     const refusal = specOf(op).isUserWrite(op)
       ? sizeRefusal(bytes, this.effectBytesMax, group, translation.result?.length)

@@ -28,6 +28,7 @@ import { hashOf } from "../engine/row_layer.ts";
 import { type ExpiringRows, expiryMsOf } from "./expiring_rows.ts";
 import type { Locks } from "./locks.ts";
 import type { Versions, VersionScope } from "./versions.ts";
+import type { TableEnvs } from "../../src/schema/table_envs.ts";
 
 /** Where a replica's rows are; ranges of them are needed by data structures only. */
 export interface RowSource extends Pick<Engine, "get" | "isCold"> {
@@ -37,7 +38,7 @@ export interface RowSource extends Pick<Engine, "get" | "isCold"> {
 /** What a primary keeps between writes, and the table's settings. */
 export interface RowState {
   readonly engine: RowSource;
-  readonly envs: Omit<StructureRules, "defaultTtlSeconds">;
+  readonly envs: Omit<StructureRules, "defaultTtlSeconds"> & Pick<TableEnvs, "redis">;
   readonly defaultTtlSeconds: number;
   readonly isWhole: () => boolean;
   /** Mutations include the values that they replace. */
@@ -84,6 +85,7 @@ export class WriteContext {
     readonly timestampUs: number,
     readonly pending: PendingView,
     readonly ops: PhysicalOp[],
+    readonly isDiskFull = false,
   ) {
     const mutationMs = Math.floor(timestampUs / 1000);
     const { wallMs = mutationMs } = pending;

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { inParallel } from "../../src/base/async.ts";
-import { fromUtf8 } from "../../src/base/bytes.ts";
+import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
 import { Ext4Disk, ext4DiskMissing } from "../support/faults/ext4_disk.ts";
@@ -14,6 +14,7 @@ import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { waitFor, waitForSuccess } from "../support/wait.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
 
 const SERVERS = ["r1", "r2", "r3"];
 const MIB = 1024 * 1024;
@@ -89,6 +90,9 @@ Deno.test(
         const spread = ["s1", "s2", "s3", "s4", "s5", "s6"];
         for (const key of ["a", "b", "c", ...spread]) await redis.set(key, "v");
         for (const key of ["h", "g"]) await redis.hset(key, { f: "v", other: "w" });
+        const large = "x".repeat(MIB / 2);
+        await redis.mset("{k}large", large, "{k}small", "v");
+        await redis.rpush("{k}list", large, "middle", large);
         const disk = cluster.smallDisks.get("r1")!;
         await waitFor("the ballast", () => fileBytes(disk.path, /^ballast$/) > 25 * MIB);
         disk.fill();
@@ -109,6 +113,23 @@ Deno.test(
         assert.deepEqual(
           await replies(redis.pipeline().get("c").set("c", "w").del("c")),
           ["v", "MISCONF", 1],
+        );
+
+        // Commands that would rewrite or log a large value must leave the reserve to deletes.
+        const rewrites = redis.pipeline().expire("{k}large", 900).lrem("{k}list", 1, "middle").lpop(
+          "{k}list",
+        );
+        assert.deepEqual(
+          await replies(rewrites.expire("{k}small", 900).ttl("{k}large").llen("{k}list")),
+          ["MISCONF", "MISCONF", "MISCONF", 1, -1, 3],
+        );
+        await assert.rejects(
+          client.table("r").expire(hashKeyFor(utf8("{k}large")), "", 900),
+          { code: Err.DISK_INSUFFICIENT },
+        );
+        assert.deepEqual(
+          await replies(redis.pipeline().expire("{k}large", 0).ltrim("{k}list", 1, 1)),
+          [1, "OK"],
         );
       } finally {
         redis.disconnect();

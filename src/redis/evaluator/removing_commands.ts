@@ -3,6 +3,7 @@
 
 import type { CommandCall } from "./command.ts";
 import { splitName } from "./databases.ts";
+import { FULL_DISK_TTL_BYTES_MAX } from "../../schema/messages/write_size.ts";
 
 const REMOVING_COMMANDS: ReadonlySet<string> = new Set([
   ...["del", "unlink", "getdel", "delex", "delifeq", "cad"],
@@ -15,5 +16,20 @@ const REMOVING_COMMANDS: ReadonlySet<string> = new Set([
 
 /** Whether a command, in any database, only removes data or changes its TTL. */
 export function onlyRemoves({ name }: Pick<CommandCall, "name">): boolean {
-  return REMOVING_COMMANDS.has((splitName(name)?.name ?? name).toLowerCase());
+  return REMOVING_COMMANDS.has(plainName(name));
+}
+
+/** For elements that a command moves, and for its reply, which is logged for retries. */
+const STORED_BYTES_MAX = 64 * 1024;
+
+/** How many bytes such a command may store on a full disk. */
+export function fullDiskBytesMax({ name }: Pick<CommandCall, "name">): number {
+  const plain = plainName(name);
+  // DEL stores only event rows. The others rewrite the remaining elements only instead of deleting many more.
+  if (/^(del$|unlink$|xtrim$|zremrange)/.test(plain)) return Infinity;
+  return /^p?expire/.test(plain) ? FULL_DISK_TTL_BYTES_MAX : STORED_BYTES_MAX;
+}
+
+function plainName(name: string): string {
+  return (splitName(name)?.name ?? name).toLowerCase();
 }

@@ -26,6 +26,10 @@ class Group implements GroupView {
     return this.s.hold !== undefined || this.s.now < this.s.primary!.drainsUntil;
   }
 
+  get isDiskFull(): boolean {
+    return this.s.diskFull || this.s.primary!.fullMembers.size > 0;
+  }
+
   lowestVersion(): number | undefined {
     const { primary, incarnations } = this.s;
     let isKnown = true;
@@ -67,7 +71,9 @@ export function translated(
   try {
     const translation = s.translator.translate(request.op, timestampUs, pending, ops, group);
     const { error } = translation;
-    if (error !== Err.WRONG_CLUSTER && error !== Err.TRY_AGAIN) return translation;
+    const isRefused = error === Err.WRONG_CLUSTER || error === Err.TRY_AGAIN ||
+      error === Err.DISK_INSUFFICIENT;
+    if (!isRefused) return translation;
     // Not an outcome: the same request may be sent again, when this cluster takes writes.
     s.out.push(refusal(request, error));
     return undefined;

@@ -21,6 +21,9 @@ export const STRUCTURE_BYTES_MAX: number = TRANSACTION_BYTES_MAX;
 /** Largest Redis string, hash value or list element. Such a value is one row. */
 export const REDIS_VALUE_BYTES_MAX: number = 16 * 1024 * 1024;
 
+/** A TTL change rewrites the value and frees nothing, so a full disk accepts it only up to this size. */
+export const FULL_DISK_TTL_BYTES_MAX = 1024;
+
 /** What a row of a transaction takes in messages and logs besides its key and value. */
 export const TRANSACTION_ROW_BYTES = 16;
 

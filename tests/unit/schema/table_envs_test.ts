@@ -87,6 +87,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
     }),
     {
       defaultTtlSeconds: 60,
+      redis: { hasCollections: true, hasPlainExpiry: true, isSlotted: false },
       hasCollections: true,
       hasPlainExpiry: true,
       isSlotted: false,

@@ -249,7 +249,7 @@ export class RulePasses {
 
   async #take(walk: Walk, rowsMax: number, now: Now): Promise<void> {
     const { driver, engine, pass } = walk;
-    const { rowRules, compaction } = driver.guard.envs;
+    const { rowRules, compaction, redis } = driver.guard.envs;
     const isStopped = rowRules.signature !== pass.signature || compaction.disabled;
     const after = walk.after.length === 0 ? undefined : walk.after;
     const rows: Amendment[] = [];
@@ -260,7 +260,7 @@ export class RulePasses {
       walk.after = key;
       const timestampUs = timestampUsOf(stored);
       if (timestampUs >= pass.beganUs || !driver.guard.ownsKey(key)) return true;
-      const verdict = verdictOn(rowRules.operations, key, stored, now.wall);
+      const verdict = verdictOn(rowRules.operations, key, stored, now.wall, redis);
       if (verdict === undefined) return true;
       const expireTs = verdict === "remove" ? undefined : verdict;
       rows.push({ key, timestampUs, expireTs });
