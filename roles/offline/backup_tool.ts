@@ -20,6 +20,8 @@ import { doPart, type PartOrder } from "../replica/services/restore/part_work.ts
 import { ParquetFolder } from "../rows/parquet_folder.ts";
 import { writeRow } from "../rows/write_rows.ts";
 import { manifestsOf, pick, type Shelf } from "./backup_shelf.ts";
+import { hashKeysNamed } from "../../src/redis/evaluator/key_rows/names.ts";
+import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
 
 /** The flags of `pegasus backup`. */
 export const FLAGS = {
@@ -192,6 +194,8 @@ class BackupReader {
           hashKeys: [],
           ttl: "keep",
           shiftMs: 0,
+          asOfMs: undefined,
+          redis: undefined,
         };
         try {
           await doPart(order, {
@@ -220,7 +224,9 @@ class BackupReader {
 
   async get(hashKey: string): Promise<number> {
     if (this.#tables.length !== 1) throw new Usage("get requires a table: -a TABLE");
-    const hashKeys = [utf8(hashKey)];
+    const hashKeys = hashKeysNamed(redisLayoutOf(Object.entries(this.#tables[0]!.envs)), [
+      utf8(hashKey),
+    ]);
     let rows = 0;
     for (const part of this.#tables[0]!.parts) {
       if (!mayHold(this.#tables[0]!, part.index, hashKeys)) continue;

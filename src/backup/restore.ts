@@ -23,6 +23,7 @@ import {
   type RestoreSource,
   tablesOf,
 } from "./restore_plan.ts";
+import { type RedisLayout, redisLayoutOf } from "../schema/redis_layout.ts";
 
 /** A partition of the backup on its way. */
 export interface RestorePart {
@@ -358,6 +359,10 @@ export function onAnswer(
   if (answer.state === "finished" && isTooOld) {
     return fail(run, `Upgrade ${node} first: it cannot restore to a restore point after a split`);
   }
+  const needsKeys = record.ttl !== "keep" || record.hashKeys.length > 0;
+  if (answer.state === "finished" && !answer.knowsRedis && needsKeys && layoutOfRun(run)) {
+    return fail(run, `Upgrade ${node} first: it cannot select Redis keys or change their TTLs`);
+  }
   if (answer.state === "finished") {
     part.state = "done";
     const { lacksSince = 0, transactions } = record;
@@ -380,6 +385,11 @@ export function onAnswer(
     part.state = "skipped";
     change(run, { skipped: [...record.skipped, part.name], detail: text });
   } else fail(run, text);
+}
+
+/** Present if the table that is restored or read is a Redis table. */
+export function layoutOfRun({ tables }: RestoreRun): RedisLayout | undefined {
+  return redisLayoutOf(Object.entries(tables[0]?.envs ?? {}));
 }
 
 /** A server has not answered. */

@@ -27,6 +27,8 @@ import { minMembers } from "../schema/partition_config.ts";
 import { nameProblem } from "../meta/state/table_rules.ts";
 import { isSame, type Known, type Sighting } from "./names.ts";
 import { lacksPartition } from "./runs/cut.ts";
+import { redisLayoutOf } from "../schema/redis_layout.ts";
+import { hashKeysNamed } from "../redis/evaluator/key_rows/names.ts";
 
 export type RestoreRequest = RequestOf<typeof StartRestore>;
 
@@ -405,12 +407,13 @@ function targetProblem(target: string, replace: boolean, view: PlanView): string
 
 /** Whether a partition of a table may have rows of these hash keys. While it is split there are two counts. */
 export function mayHold(
-  { partitionCount }: BackupTable,
+  { partitionCount, envs }: BackupTable,
   index: number,
   hashKeys: readonly Uint8Array[],
 ): boolean {
   if (hashKeys.length === 0) return true;
-  return hashKeys.some((hashKey) => {
+  const layout = redisLayoutOf(Object.entries(envs));
+  return hashKeys.values().flatMap((name) => hashKeysNamed(layout, [name])).some((hashKey) => {
     if (hashKey.length === 0) return true;
     const key = encodeKey(hashKey, new Uint8Array(0));
     return [partitionCount / 2, partitionCount, partitionCount * 2].some((count) =>

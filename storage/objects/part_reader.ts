@@ -146,6 +146,8 @@ async function* rowsIn(
 ): AsyncGenerator<PartRow[], void> {
   const index = indexOf(parsePartition(part.partition)!);
   for (const { from, to } of ranges) {
+    // The range of a hash key that another partition has.
+    if (from.length > 2 && !ownsKey(from, index, part.count)) continue;
     const iterator = engine.range({ gte: from, lt: to });
     try {
       for (;;) {

@@ -11,6 +11,7 @@ import {
   cancel,
   infoOf,
   infoOfRecord,
+  layoutOfRun,
   lockOutcomesOf,
   newRun,
   onAnswer,
@@ -607,6 +608,8 @@ export class RestoreTask implements LeaderTask {
       createdAt: run.tables[0]?.createdAt ?? 0,
       ends: part.ends,
       outcomes: lockOutcomesOf(run),
+      redis: layoutOfRun(run),
+      asOfMs: Math.floor(run.record.at),
     };
     const isHeard = () => step !== "cancel" && this.#isKnown && this.#runs.has(restore);
     client.call(node, RestorePartition, order, ANSWER_MS).then((answer) => {

@@ -3,6 +3,7 @@
 // the shard that has them (`shardAddress`): another one says that they are not there. docs/operate/backup-restore.md.
 
 import {
+  bool,
   bytes,
   choice,
   list,
@@ -168,6 +169,10 @@ export const RestorePartition = defineRpc({
     ends: withDefault(list(struct({ index: u32, untilUs: u53, decree: u53 }), 65_536), []),
     /** What becomes of the locks that are open at the end of the log (storage/objects/open_locks.ts). */
     outcomes: optional(struct({ committed: list(str), aborted: list(str), defaultExpireTs: u32 })),
+    /** Present for a Redis table, whose keys are restored as wholes. `hashKeys` then also select keys by name. */
+    redis: optional(struct({ hasCollections: bool, hasPlainExpiry: bool, isSlotted: bool })),
+    /** The time that the rows are restored to, in Unix ms. If it is absent, `shiftMs` gives it. */
+    asOfMs: optional(u53),
   },
   response: {
     state: choice("working", "finished", "failed"),
@@ -181,5 +186,7 @@ export const RestorePartition = defineRpc({
     lacksSince: withDefault(u53, 0),
     /** Open locks that `outcomes` does not decide. Absent: the server is too old to know `ends` and `outcomes`. */
     undecided: optional(u32),
+    /** False: the server ignores `redis`. */
+    knowsRedis: withDefault(bool, false),
   },
 });

@@ -58,6 +58,7 @@ class PartRestore implements Job {
     bytesDone: 0,
     lacksSince: 0,
     undecided: 0,
+    knowsRedis: true,
     found: new RowBlock(),
   };
   /** While it runs. */

@@ -12,8 +12,7 @@ import {
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { RestorePartition } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { RequestOf } from "../../../../src/schema/messages/rpc.ts";
-import { decodeKey } from "../../../../src/schema/key_format.ts";
-import { EXPIRE_TS_MAX, secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { corruptionIn } from "../../../../storage/leveldb/level_tables.ts";
 import type { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
 import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
@@ -24,6 +23,10 @@ import {
   readPart,
   rebuildPart,
 } from "../../../../storage/objects/part_reader.ts";
+import { hashKeysNamed, isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
+import { type RestoredBlock, RestoredRows } from "./restored_rows.ts";
+import { decodeKey } from "../../../../src/schema/key_format.ts";
+import { SortedGrouper } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
 
 /** What is asked for. */
 export type PartOrder = Omit<RequestOf<typeof RestorePartition>, "step" | "metas">;
@@ -59,6 +62,9 @@ export interface PartTools {
   /** See PartOrder of part_reader.ts. */
   readonly openTables?: OpenTables;
 }
+
+/** With the bytes of the backup that it stands for. */
+type SizedBlock = RestoredBlock & { readonly bytes: number };
 
 /** Objects that are looked at, or read, at a time. */
 const LOOKS = 8;
@@ -123,12 +129,13 @@ class PartWork {
   }
 
   async #rebuild(): Promise<RowBlock> {
-    const { object, sha256, decree, untilUs, shiftMs } = this.#order;
+    const { object, sha256, decree, untilUs, shiftMs, redis, hashKeys } = this.#order;
     const { store, archive, dir, roomBytes, signal, wall, openTables } = this.#tools;
     const goesOn = decree !== 0 || untilUs !== 0;
     let fetched = 0;
     const part = await rebuildPart({
       ...this.#order,
+      hashKeys: hashKeysNamed(redis, hashKeys),
       store,
       ref: { object, sha256 },
       dir,
@@ -151,8 +158,9 @@ class PartWork {
     this.#progress.undecided = part.undecided;
     const found = new RowBlock();
     try {
-      const blocks = part.rows(secondsSince2016(wall() - shiftMs));
-      if (this.#order.work === "restore") await this.#write(blocks);
+      const asOfMs = Math.min(this.#order.asOfMs ?? Infinity, wall() - shiftMs);
+      const blocks = part.rows(secondsSince2016(asOfMs));
+      if (this.#order.work === "restore") await this.#write(this.#restored(blocks, asOfMs));
       else await this.#show(blocks, found);
     } finally {
       await part.close();
@@ -162,10 +170,16 @@ class PartWork {
   }
 
   async #show(blocks: AsyncIterable<PartRow[]>, found: RowBlock): Promise<void> {
+    const { redis } = this.#order;
+    const keys = redis && new SortedGrouper(redis, false, () => {});
     for await (const rows of blocks) {
       this.#tools.signal.throwIfAborted();
       if (this.#order.work === "read") {
-        for (const { key, value, expireTs } of rows) found.add(key, value, expireTs);
+        for (const { key, value, expireTs } of rows) {
+          const row = { ...decodeKey(key)!, value, expireTs };
+          const isOrphan = keys && keys.add(row) === undefined && isMemberRow(redis, row);
+          if (!isOrphan) found.add(key, value, expireTs);
+        }
         if (found.dataBytes > FOUND_BYTES_MAX) {
           const text =
             `There are more than ${FOUND_BYTES_MAX} bytes of rows: restore them into a table`;
@@ -176,19 +190,22 @@ class PartWork {
     }
   }
 
-  async #write(blocks: AsyncIterable<PartRow[]>): Promise<void> {
+  async #write(blocks: AsyncIterable<SizedBlock>): Promise<void> {
     const writing = new Set<Promise<void>>();
     const window = new WriteWindow();
     let pauseMs = 0;
     let failure: { readonly error: unknown } | undefined;
-    for await (const rows of blocks) {
+    for await (const { rows, count, bytes } of blocks) {
       this.#tools.signal.throwIfAborted();
-      const bytes = sizeOf(rows);
+      if (rows.length === 0) {
+        this.#advance(bytes, 0);
+        continue;
+      }
       await this.#wait(bytes);
       const startedAt = performance.now();
-      const done = this.#tools.write(rows.map((row) => this.#rowOf(row))).then(
+      const done = this.#tools.write(rows).then(
         () => {
-          this.#advance(bytes, rows.length);
+          this.#advance(bytes, count);
           pauseMs = window.took(performance.now() - startedAt);
         },
         (error) => void (failure ??= { error }),
@@ -202,12 +219,12 @@ class PartWork {
     if (failure !== undefined) throw failure.error;
   }
 
-  #rowOf({ key, value, expireTs }: PartRow): BatchRow {
-    const { ttl, shiftMs } = this.#order;
-    const { hashKey, sortKey } = decodeKey(key)!;
-    if (expireTs === 0 || ttl === "none") return { hashKey, sortKey, value, expireTs: 0 };
-    const later = ttl === "shift" ? Math.round(shiftMs / 1000) : 0;
-    return { hashKey, sortKey, value, expireTs: Math.min(expireTs + later, EXPIRE_TS_MAX) };
+  async *#restored(blocks: AsyncIterable<PartRow[]>, asOfMs: number): AsyncGenerator<SizedBlock> {
+    const { ttl, redis, shiftMs: ageMs } = this.#order;
+    const shiftMs = { keep: 0, shift: Math.round(ageMs / 1000) * 1000, none: Infinity }[ttl];
+    const restored = new RestoredRows(redis, { asOfMs, shiftMs }, this.#tools.wall);
+    for await (const rows of blocks) yield { ...restored.take(rows), bytes: sizeOf(rows) };
+    yield { ...restored.end(), bytes: 0 };
   }
 
   #advance(bytes: number, rows: number): void {

@@ -38,6 +38,8 @@ export interface RewriteOptions {
 
 /** See the file comment. */
 export class KeyRewriter {
+  /** The number of rows of the new key so far, including the head. */
+  rows = 1;
   readonly #key: StoredKey;
   readonly #options: RewriteOptions;
   readonly #ttls = { count: 0, firstMs: Infinity, lastMs: 0 };
@@ -66,6 +68,7 @@ export class KeyRewriter {
       ttls.firstMs = Math.min(ttls.firstMs, ms);
       ttls.lastMs = Math.max(ttls.lastMs, ms);
     }
+    this.rows++;
     return { sortKey, value, expireTs: 0 };
   }
 
