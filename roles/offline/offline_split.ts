@@ -37,6 +37,7 @@ import {
 } from "../../storage/replicas/stored_info.ts";
 import { absolutePath } from "../process/paths.ts";
 import { openOffline, recordsOf, shownIn } from "./offline.ts";
+import { isSlotted } from "../../src/schema/table_envs.ts";
 
 /** What to make of which table. */
 export interface SplitRequest {
@@ -127,7 +128,13 @@ function sourcesIn(dataDir: string, request: SplitRequest): ReplicaDir[] {
   if (sources.length === 0) {
     throw new Error(`There are no replicas of table ${tableId} in "${dataDir}"`);
   }
-  for (const { manifest: { partitionCount, tableName } } of sources) {
+  for (const { manifest } of sources) {
+    const { partitionCount, tableName } = manifest;
+    if (isSlotted(tableOfManifest(manifest).envs) && !Number.isInteger(Math.log2(newCount))) {
+      throw new Error(
+        `Table "${tableName}" has redis.slots: expected a power of two, not ${newCount}`,
+      );
+    }
     if (newCount <= partitionCount || newCount % partitionCount !== 0) {
       throw new Error(
         `Table "${tableName}" has ${partitionCount} partitions: expected a multiple of that, not ${newCount}`,

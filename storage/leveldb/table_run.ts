@@ -36,6 +36,8 @@ export class RunProblem extends Error {
   override readonly name = "RunProblem";
 }
 
+type RowListener = (key: Uint8Array, stored: Uint8Array) => void;
+
 /** Rows between two looks whether other work wants a turn. */
 const ROWS_AT_ONCE = 2000;
 /** Blocks of rows are read apart from the ends of a table. */
@@ -46,6 +48,7 @@ const ROW_PIECE_BYTES = 256 * 1024;
  *
  * @param names Of the tables in `dir`, in the order of their keys.
  * @param owns Whether a row belongs where the run shall go.
+ * @param onRow Sees every intact row in key order.
  * @yields Rows read so far, now and then.
  * @throws {RunProblem} What is wrong, with the name of the table.
  */
@@ -53,6 +56,7 @@ export function* inspectRun(
   dir: string,
   names: readonly string[],
   owns: (key: Uint8Array) => boolean,
+  onRow?: RowListener,
 ): Generator<number, TableRun> {
   const check = new RowCheck(true);
   const tables: RunTable[] = [];
@@ -72,11 +76,13 @@ export function* inspectRun(
       if (stored === undefined) fail("it contains a tombstone");
       if (!isUserKey(key)) fail("a key is not a valid row key");
       if (!owns(key)) fail("a row belongs to another partition");
+      let opened: Uint8Array | undefined;
       try {
-        check.open(key, stored);
+        opened = check.open(key, stored);
       } catch (error) {
         fail((error as Error).message);
       }
+      onRow?.(key, opened!);
       before = key;
       last = internalKey(key, sequence);
       first ??= last;
@@ -96,8 +102,9 @@ export async function inspectSlowly(
   names: readonly string[],
   owns: (key: Uint8Array) => boolean,
   onRows: (rows: number) => void = () => {},
+  onRow?: RowListener,
 ): Promise<TableRun> {
-  const steps = inspectRun(dir, names, owns);
+  const steps = inspectRun(dir, names, owns, onRow);
   for (let step = steps.next();; step = steps.next()) {
     if (step.done) return step.value;
     onRows(step.value);

@@ -1,23 +1,18 @@
 // The part of an import that concerns Redis keys. Invariant: a key is written only after all of its rows have been read and
 // agree with each other, so a truncated or edited file cannot corrupt the table.
 
-import { EMPTY } from "../../../src/base/bytes.ts";
 import { counted } from "../../../src/base/format.ts";
 import { type Unit, UnsortedGrouper } from "../../../src/redis/evaluator/key_rows/grouping.ts";
-import { headFromFile, stringRow } from "../../../src/redis/evaluator/key_rows/head_row.ts";
-import { hashKeyIn, headName, isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { repaired } from "../../../src/redis/evaluator/key_rows/repair.ts";
 import { type FullRow, StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
-import {
-  EPOCH_2016_SECONDS,
-  EXPIRE_TS_MAX,
-  nextSecondSince2016,
-} from "../../../src/schema/value_format.ts";
-import type { FileRecord, FileRow } from "../../rows/fields.ts";
+import type { FileRecord } from "../../rows/fields.ts";
 import type { Context } from "../context.ts";
 import { showKey, warnOfInternalKey } from "./key_report.ts";
 import { KeyWriter } from "./key_writer.ts";
+import { isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { rowFromFile } from "../../../src/redis/evaluator/key_rows/file_rows.ts";
+import { expiryOf } from "../../rows/expiry.ts";
 
 /** The counters of an import. */
 export interface ImportTally {
@@ -63,13 +58,16 @@ export class KeyImport {
   /** Writes the keys that these records complete. @returns The records that are not a part of a Redis key. */
   async take(records: readonly FileRecord[]): Promise<FileRecord[]> {
     const nowMs = this.#context.table.now();
+    const defaultExpireTs = expiryOf({ ttl: this.#options.defaultTtl, expiresAt: 0 }, nowMs);
+    const options = { ...this.#options, nowMs, defaultExpireTs };
     const others = records.filter(({ rows: [first], line }) => {
       if (first === undefined) return true;
-      if (this.#options.database !== undefined && first.sortKey.length > 0) {
-        this.#tally.fail(line, "With --database, a row is a Redis string and has no sort key");
+      const stored = rowFromFile({ ...first, expireTs: expiryOf(first, nowMs) }, options);
+      if (typeof stored === "string") {
+        this.#tally.fail(line, stored);
         return false;
       }
-      const row: PlacedRow = { ...this.#storedRow(first, nowMs), line, file: this.#tally.file };
+      const row: PlacedRow = { ...stored, line, file: this.#tally.file };
       this.#grouper.add(row);
       if (this.#ready.at(-1) !== row) return false;
       if (row.sortKey.length === 0) this.#unreachable++;
@@ -95,23 +93,6 @@ export class KeyImport {
       `Redis clients cannot address ${counted(this.#unreachable, "row")} without a sort key. ` +
         "If hash_key holds the names of Redis strings, import the file with --database 0",
     );
-  }
-
-  #storedRow({ hashKey, sortKey, value, ttl, expiresAt }: FileRow, nowMs: number): FullRow {
-    const { database, layout, defaultTtl } = this.#options;
-    const after = (seconds: number): number =>
-      seconds > 0 ? nextSecondSince2016(nowMs) + seconds : 0;
-    const given = expiresAt > 0 ? Math.max(1, expiresAt - EPOCH_2016_SECONDS) : after(ttl);
-    const expireTs = given < EXPIRE_TS_MAX ? given : 0;
-    const row = database === undefined ? { hashKey, sortKey, value, expireTs } : {
-      hashKey: hashKeyIn(layout, { database, key: hashKey }),
-      sortKey: EMPTY,
-      value: stringRow(value).value,
-      expireTs,
-    };
-    const name = headName(row);
-    if (name === undefined) return row;
-    return { ...row, ...headFromFile(row, nowMs, isInternal(name) ? 0 : after(defaultTtl)) };
   }
 
   async #flush(repairs: boolean): Promise<void> {

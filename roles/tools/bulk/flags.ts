@@ -15,6 +15,7 @@ import { renamesOf } from "../../rows/fields.ts";
 import { isLocal, setFolder } from "./places.ts";
 import { READ_FORMATS, type ReadOptions } from "../../rows/read_rows.ts";
 import type { SetPlan } from "./make_set.ts";
+import { DEFAULT_LAYOUT } from "../../../src/schema/redis_layout.ts";
 
 const PARTITIONS_MAX = 65_536;
 const TTL_MAX = 2 ** 31 - 1;
@@ -69,6 +70,16 @@ export const FLAGS = {
     min: 0,
     max: TTL_MAX,
     doc: "TTL in seconds for rows that have none; 0 means no expiry",
+  }),
+  redis: choice(["no", "tags", "slots"], {
+    default: "no",
+    doc: "Build for a Redis table: slots if it has redis.slots, and otherwise tags",
+  }),
+  database: text({
+    default: "",
+    pattern: /^(\d|1[0-5])?$/,
+    expected: "a number from 0 to 15",
+    doc: "With --redis: hash_key and value are the name and value of a string in this database",
   }),
   duplicates: choice(["refuse", "newest"], {
     default: "refuse",
@@ -130,6 +141,7 @@ export function readMakeFlags(
   }
   const duplicates = valueOf("duplicates");
   const read = readOptions(valueOf, problems);
+  const redis = redisPlan(valueOf("redis"), valueOf("database"), problems);
   const workers = valueOf("workers");
   const request = {
     inputs,
@@ -146,6 +158,7 @@ export function readMakeFlags(
         isVersioned: duplicates === "newest",
       },
       ttl: valueOf("ttl"),
+      ...redis && { redis },
       duplicates,
       threads: workers === 0 ? cores : workers,
       memoryBytes: valueOf("memory"),
@@ -153,6 +166,15 @@ export function readMakeFlags(
     },
   };
   return problems.length > 0 ? problems : request;
+}
+
+function redisPlan(placement: string, database: string, problems: string[]): SetPlan["redis"] {
+  const layout = { ...DEFAULT_LAYOUT, isSlotted: placement === "slots" };
+  if (placement !== "no") {
+    return database === "" ? { layout } : { layout, database: Number(database) };
+  }
+  if (database !== "") problems.push("--database requires --redis tags or --redis slots");
+  return undefined;
 }
 
 function readOptions(

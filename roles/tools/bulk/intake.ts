@@ -1,18 +1,18 @@
 // A file of rows on its way into a set: each row as the engine will store it, given to its partition. docs/develop/bulk-load.md
 
 import { HASH_KEY_BYTES_MAX, partitionIndexOf } from "../../../src/schema/key_format.ts";
-import { sizeProblem } from "../../../src/schema/messages/write_size.ts";
-import {
-  EPOCH_2016_SECONDS,
-  EXPIRE_TS_MAX,
-  nextSecondSince2016,
-} from "../../../src/schema/value_format.ts";
+import { sizeProblem, TRANSACTION_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import type { FileRecord, FileRow, PlacedFile } from "../../rows/fields.ts";
 import { placedFile } from "../../rows/input_files.ts";
 import { openRows, type ReadOptions } from "../../rows/read_rows.ts";
 import { openSource } from "./places.ts";
 import { linesIn, type Share } from "./shares.ts";
 import type { RowSink, SpillWriter } from "./spill.ts";
+import {
+  type FileRowOptions,
+  rowFromFile,
+} from "../../../src/redis/evaluator/key_rows/file_rows.ts";
+import { expiryOf } from "../../rows/expiry.ts";
 
 /** A share with its number in the set's making. */
 export interface InputShare extends Share {
@@ -27,6 +27,8 @@ export interface RowPlan {
   /** Unix microseconds; lives count from here. */
   readonly madeAtUs: number;
   readonly read: ReadOptions;
+  /** Present if the dataset is for a Redis table. */
+  readonly redis?: Pick<FileRowOptions, "layout" | "database"> | undefined;
 }
 
 /** What was found in a file. */
@@ -106,22 +108,27 @@ export class Intake {
 export function addRow(
   sink: RowSink,
   plan: Omit<RowPlan, "read">,
-  { hashKey, sortKey, value, ttl, expiresAt, version = 0 }: FileRow,
+  given: FileRow,
   file: number,
   row: number,
 ): string {
+  const nowMs = plan.madeAtUs / 1000;
+  const defaultExpireTs = expiryOf({ ttl: plan.ttl, expiresAt: 0 }, nowMs);
+  const own = expiryOf(given, nowMs);
+  const converted = plan.redis &&
+    rowFromFile({ ...given, expireTs: own }, { ...plan.redis, nowMs, defaultExpireTs });
+  if (typeof converted === "string") return converted;
+  const { hashKey, sortKey, value } = converted ?? given;
+  const expireTs = converted?.expireTs ?? (own || defaultExpireTs);
+  const { version = 0 } = given;
   if (hashKey.length > HASH_KEY_BYTES_MAX) {
     return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`;
   }
-  const problem = sizeProblem(hashKey.length + sortKey.length + value.length);
+  const problem = sizeProblem(
+    hashKey.length + sortKey.length + value.length,
+    plan.redis && TRANSACTION_BYTES_MAX,
+  );
   if (problem !== undefined) return problem;
-  const life = ttl > 0 ? ttl : plan.ttl;
-  // What ended before 2016 has ended.
-  const expireTs = expiresAt > 0
-    ? Math.max(1, expiresAt - EPOCH_2016_SECONDS)
-    : life > 0
-    ? Math.min(EXPIRE_TS_MAX, nextSecondSince2016(plan.madeAtUs / 1000) + life)
-    : 0;
   const partition = partitionIndexOf(hashKey, sortKey, plan.partitions);
   const timestampUs = plan.madeAtUs;
   const stored = { hashKey, sortKey, value, expireTs, timestampUs, file, row, version };

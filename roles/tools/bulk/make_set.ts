@@ -41,6 +41,7 @@ export interface SetPlan {
   readonly read: ReadOptions;
   /** Seconds, for rows that say nothing; 0 = for ever. */
   readonly ttl: number;
+  readonly redis?: RowPlan["redis"];
   readonly duplicates: Duplicates;
   readonly threads: number;
   /** For all threads together. */
@@ -161,8 +162,8 @@ class SetMaker {
     const within = (low: number, bytes: number, high: number) =>
       Math.floor(Math.min(high, Math.max(low, bytes)));
     this.#pieceBytes = within(PIECE_BYTES_MIN, own / 2, PIECE_BYTES_MAX);
-    const { partitions, ttl, read } = plan;
-    const rows: RowPlan = { partitions, ttl, read, madeAtUs: this.#madeAt * 1000 };
+    const { partitions, ttl, read, redis } = plan;
+    const rows: RowPlan = { partitions, ttl, read, redis, madeAtUs: this.#madeAt * 1000 };
     const blockBytes = within(BLOCK_BYTES_MIN, own / 2 / partitions, BLOCK_BYTES_MAX);
     const open = () =>
       new Worker(new URL("./bulk_worker.ts", import.meta.url), { type: "module", name: "sets" });

@@ -20,6 +20,7 @@ import { sha256Hex } from "../../../../storage/objects/record_text.ts";
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
 import { ownsKey } from "../../../../src/schema/key_format.ts";
+import type { RedisTarget } from "./redis_check.ts";
 
 /** What is fetched, and for which replica. */
 export interface PartJob {
@@ -35,6 +36,7 @@ export interface PartJob {
   readonly engine: string;
   /** So much of the disk stays free. */
   readonly reserveBytes: number;
+  readonly redis?: RedisTarget | undefined;
 }
 
 /** How far it is, in bytes. */
@@ -150,7 +152,7 @@ export async function fetchPart(
   for (const name of diskFiles.list(job.to)) {
     if (!names.includes(name)) diskFiles.remove(`${job.to}/${name}`);
   }
-  const run = await inspect(job.to, names, part.index, parts, signal);
+  const run = await inspect(job.to, names, part.index, parts, signal, job.redis);
   if (run.rows !== part.rows) {
     throw new PartProblem(`Part ${part.index} has ${run.rows} rows, but declares ${part.rows}`);
   }
@@ -267,10 +269,15 @@ async function inspect(
   index: number,
   count: number,
   signal: AbortSignal,
+  redis?: RedisTarget,
 ): Promise<TableRun> {
+  // Shards import this file too, and only the thread needs the check.
+  const check = redis && new (await import("./redis_check.ts")).RedisCheck(redis);
   const owns = (key: Uint8Array) => ownsKey(key, index, count);
   try {
-    return await inspectSlowly(to, names, owns, () => signal.throwIfAborted());
+    const run = await inspectSlowly(to, names, owns, () => signal.throwIfAborted(), check?.add);
+    check?.end();
+    return run;
   } catch (error) {
     if (!(error instanceof RunProblem)) throw error;
     throw new PartProblem(`Part ${index}: ${error.message}`, { cause: error });

@@ -20,6 +20,7 @@ import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable } from "../../orders.ts";
 import { type FetchPart, type PartProgress, PartThreads } from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
+import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 
 type Order = RequestOf<typeof TakePart>;
 type Report = ResponseOf<typeof TakePart>;
@@ -116,6 +117,8 @@ class Copy implements Job {
       this.#options.copied(fresh);
       this.report = { ...WAITING, bytesAll: all, bytesDone: done };
     };
+    const layout = guard.envs.redis;
+    const isMerged = layout !== undefined && !this.#order.replace && await hasRows(driver);
     this.#fetching = this.#options.fetch({
       store,
       folder,
@@ -125,6 +128,7 @@ class Copy implements Job {
       to,
       engine: isReplacing ? "" : enginePath,
       reserveBytes: this.#options.reserveBytes,
+      ...layout && { redis: { layout, isMerged, nowMs: this.#options.clock.now().wall } },
     }, { signal, progress });
     const run = await this.#fetching;
     signal.throwIfAborted();
@@ -237,6 +241,16 @@ async function forget(driver: Replica, load: number, ended: Promise<void>): Prom
   if (driver.core.takesIn === true) return;
   await ended;
   await driver.store.dropParts((number) => number <= load);
+}
+
+async function hasRows({ engine }: Replica): Promise<boolean> {
+  if (engine === undefined) throw new Error("The replica was closed");
+  const rows = engine.range({ gte: USER_KEYS_START, lt: USER_KEYS_END });
+  try {
+    return (await rows.next(1, 1)).length > 0;
+  } finally {
+    await rows.close();
+  }
 }
 
 /** Rows of before that other clusters have are deleted one by one instead, or they would come back. */

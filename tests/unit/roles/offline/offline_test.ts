@@ -15,7 +15,11 @@ import { encodeBallot, RECONCILE_END_NONE } from "../../../../storage/wal/log_fo
 import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { encodeChecked, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { appliedOp, readApplied, readSessions } from "../../../../storage/rows/apply.ts";
-import { imageBallotOf } from "../../../../storage/replicas/stored_info.ts";
+import {
+  describeTable,
+  imageBallotOf,
+  tableOfManifest,
+} from "../../../../storage/replicas/stored_info.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { runOn, type ShellRun } from "../shell/fake_shell.ts";
 
@@ -197,6 +201,30 @@ Deno.test("local_partition_split makes whole replicas of a new table, and refuse
       await made.close();
     }
     assert.equal(diskFiles.exists(`${dataDir}/split.tmp`), false);
+  } finally {
+    Deno.removeSync(dataDir, { recursive: true });
+  }
+});
+
+Deno.test("local_partition_split keeps the partition count of a redis.slots table a power of two", async () => {
+  const dataDir = Deno.makeTempDirSync({ prefix: "pegasus-offline-" });
+  try {
+    const { manifest } = await makeReplica(dataDir);
+    const table = {
+      ...tableOfManifest(manifest),
+      tableId: 2,
+      envs: new Map([["redis.slots", "true"]]),
+    };
+    await ReplicaDir.create(diskFiles, dataDir, {
+      ...manifest,
+      partition: partitionId(2, 0),
+      ...describeTable(table, 0),
+    });
+    Deno.writeFileSync(`${dataDir}/node`, encodeChecked({ incarnation: 1, clean: true }));
+    assert.match(
+      (await run("-e", `local_partition_split ${dataDir} 2 9 24 many`))[2],
+      /power of two/,
+    );
   } finally {
     Deno.removeSync(dataDir, { recursive: true });
   }

@@ -1,0 +1,64 @@
+// Checks a part of a dataset before a Redis table ingests it. Ingestion cannot rewrite rows, so a part that would leave an
+// inconsistent or unreachable key fails the load. docs/operate/redis-tables.md, "Bulk load".
+
+import { fromUtf8 } from "../../../../src/base/bytes.ts";
+import { SortedGrouper } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
+import { hasMemberRows } from "../../../../src/redis/evaluator/key_rows/head_row.ts";
+import { isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
+import { StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
+import { decodeKey } from "../../../../src/schema/key_format.ts";
+import type { RedisLayout } from "../../../../src/schema/redis_layout.ts";
+import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
+import { RunProblem } from "../../../../storage/leveldb/table_run.ts";
+
+/** The Redis table that a part is for. */
+export interface RedisTarget {
+  readonly layout: RedisLayout;
+  /** The partition has rows that the load keeps. */
+  readonly isMerged: boolean;
+  readonly nowMs: number;
+}
+
+const NAME_BYTES_SHOWN = 100;
+
+/** Takes the rows of a part in key order. Its methods throw {@link RunProblem}. */
+export class RedisCheck {
+  readonly #target: RedisTarget;
+  readonly #grouper: SortedGrouper;
+
+  constructor(target: RedisTarget) {
+    this.#target = target;
+    this.#grouper = new SortedGrouper(target.layout, false, (unit) => {
+      if (unit instanceof StoredKey) this.#check(unit);
+    });
+  }
+
+  readonly add = (rawKey: Uint8Array, stored: Uint8Array): void => {
+    const row = { ...decodeKey(rawKey)!, value: userDataOf(stored), expireTs: expireTsOf(stored) };
+    const key = this.#grouper.add(row);
+    const { layout, isMerged } = this.#target;
+    if (
+      !isMerged || !(key === undefined ? isMemberRow(layout, row) : hasMemberRows(key.row.value))
+    ) return;
+    throw new RunProblem(
+      "the dataset has Redis collections, whose rows could mix with those of the table's keys. " +
+        "Load it with --replace, or merge its input files with import",
+    );
+  };
+
+  end(): void {
+    this.#grouper.end();
+  }
+
+  #check(key: StoredKey): void {
+    const { layout, nowMs } = this.#target;
+    if (!key.existsAt(nowMs) && key.expiryProblem === undefined) return;
+    const problem = key.problem ?? key.expiryProblem ?? key.placementProblem(layout);
+    if (problem === undefined) return;
+    const name = JSON.stringify(fromUtf8(key.name.key.subarray(0, NAME_BYTES_SHOWN)));
+    const remedy = key.problem === undefined
+      ? `Build the dataset with --redis ${layout.isSlotted ? "slots" : "tags"}`
+      : "Build the dataset from a complete export";
+    throw new RunProblem(`Redis key ${name} cannot be loaded: ${problem}. ${remedy}`);
+  }
+}
