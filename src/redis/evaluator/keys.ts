@@ -85,7 +85,9 @@ function lifeOf(answer: (expireMs: number, nowMs: number) => number): Command["e
   return (scene, [name]): Reply => {
     const head = new StructureKey(scene, name!).head();
     if (head === undefined) return integer(-2);
-    return integer(head.expireMs === 0 ? -1 : answer(head.expireMs, scene.nowMs));
+    const time = head.expireMs === 0 ? -1 : answer(head.expireMs, scene.nowMs);
+    // The latest expiry times round up to 2^63, which a reply cannot hold.
+    return integer(time < 2 ** 63 ? time : 2n ** 63n - 1n);
   };
 }
 
