@@ -11,7 +11,7 @@ import {
   textOf,
   TransientError,
 } from "./resp.ts";
-import { connectTcp, connectTls, type TlsOptions, type Transport } from "./transport.ts";
+import { connect, type TlsOptions, type Transport } from "./transport.ts";
 
 export interface Endpoint {
   /** For messages, such as "the source 10.0.0.1:6379". It has no password. */
@@ -64,10 +64,9 @@ export class Socket implements Disposable {
   static async open(endpoint: Endpoint): Promise<Socket> {
     const { name, hostname, port, tls, user, password } = endpoint;
     const signal = AbortSignal.timeout(CONNECT_MS);
-    const connecting = tls
-      ? connectTls(hostname, port, tls, signal)
-      : connectTcp(hostname, port, signal);
-    const conn = await connecting.catch((error) => signal.aborted ? "timeout" : messageOf(error));
+    const conn = await connect(hostname, port, tls, signal).catch((error) =>
+      signal.aborted ? "timeout" : messageOf(error)
+    );
     if (typeof conn === "string") throw new TransientError(`Cannot connect to ${name}: ${conn}`);
     const socket = new Socket(endpoint, conn);
     if (password !== "") await socket.must(["AUTH", ...user === "" ? [] : [user], password]);

@@ -1,9 +1,9 @@
-// A TCP or TLS byte stream. TLS uses node:tls, because Deno.startTls has no client certificates, and refuses the self-signed
-// certificates that `openssl req -x509` creates.
+// A TCP or TLS byte stream.
 
 import { once } from "node:events";
 import { isIP } from "node:net";
 import tls from "node:tls";
+import { unlessAborted } from "../../../src/base/async.ts";
 
 const READ_BYTES = 64 * 1024;
 
@@ -21,13 +21,40 @@ export interface Transport {
   close(): void;
 }
 
-export async function connectTcp(
-  hostname: string,
+/** Deno.startTls has no client certificates, and refuses the self-signed ones of `openssl req -x509`, so those use node:tls. */
+export function connect(
+  host: string,
   port: number,
+  options: TlsOptions | undefined,
   signal: AbortSignal,
 ): Promise<Transport> {
-  const conn = await Deno.connect({ hostname, port, signal });
-  conn.setNoDelay(true);
+  const hasIdentity = options?.cert !== undefined;
+  const first = hasIdentity
+    ? openNodeTls(host, port, { ...options, ca: undefined }, signal)
+    : openNative(host, port, options, signal);
+  // In node:tls a given CA replaces the public ones, so it gets an attempt of its own.
+  return options?.ca === undefined
+    ? first
+    : first.catch(() => openNodeTls(host, port, options, signal));
+}
+
+async function openNative(
+  hostname: string,
+  port: number,
+  options: TlsOptions | undefined,
+  signal: AbortSignal,
+): Promise<Transport> {
+  const tcp = await Deno.connect({ hostname, port, signal });
+  tcp.setNoDelay(true);
+  const secure = options &&
+    await Deno.startTls(tcp, { hostname, caCerts: options.ca ? [options.ca] : [] });
+  if (secure !== undefined) {
+    await unlessAborted(secure.handshake(), signal, 0, () => signal.reason).catch((error) => {
+      secure.close();
+      throw error;
+    });
+  }
+  const conn = secure ?? tcp;
   const buffer = new Uint8Array(READ_BYTES);
   return {
     read: async () => {
@@ -41,22 +68,7 @@ export async function connectTcp(
   };
 }
 
-/** A given CA replaces the public ones, whose list needs the `sys` permission, so they get an attempt of their own. */
-export function connectTls(
-  host: string,
-  port: number,
-  options: TlsOptions,
-  signal: AbortSignal,
-): Promise<Transport> {
-  return openTls(host, port, options, signal).catch((error) => {
-    if (options.ca === undefined || signal.aborted) throw error;
-    return openTls(host, port, { ...options, ca: undefined }, signal).catch(() =>
-      Promise.reject(error)
-    );
-  });
-}
-
-async function openTls(
+async function openNodeTls(
   host: string,
   port: number,
   { ca, cert, key }: TlsOptions,

@@ -105,7 +105,10 @@ Deno.test(
           sizes,
         );
       }
-      for (const key of ["far", "hash"]) assert.ok(await target.one("PEXPIRETIME", key) > 2 ** 62);
+      await target.one("SET", "direct", 1, "PXAT", 2n ** 63n - 1n);
+      for (const key of ["far", "hash", "direct"]) {
+        assert.ok(await target.one("PEXPIRETIME", key) > 2 ** 62);
+      }
       if (program === "redis") assert.equal(await target.one("XLEN", "large"), "1");
       else assert.ok(await source.one("OBJECT", "IDLETIME", "cold") > 80_000);
     }
@@ -150,5 +153,7 @@ Deno.test(
     await test.source.all(["CONFIG SET rdbcompression no", "SETRANGE long 999999 x"]);
     await migrate(own.cert, ...identity).exit(0);
     assert.equal(await test.target.one("STRLEN", "long"), "1000000");
+    await test.source.one("CONFIG", "SET", "tls-auth-clients", "no");
+    await migrate(own.cert, "--replace").exit(0);
   },
 );
