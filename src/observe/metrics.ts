@@ -609,7 +609,8 @@ const MEMORY = {
   usedBytes: gauge({
     name: "pegasus_memory_used_bytes",
     labels: ["consumer"],
-    doc: "Memory used by each consumer; for caches, the size allocated to them",
+    doc:
+      "Memory used by each consumer; how it divides between memtables and block_cache is estimated",
   }),
   forcedFlushes: counter({
     name: "pegasus_memory_forced_flushes_total",

@@ -33,6 +33,8 @@ import { RESTORE_COMMANDS } from "./restore.ts";
 import { USER_COMMANDS } from "./users.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { PAGE_COMMAND } from "./page.ts";
+import { REDIS_KEYS_COMMAND } from "./redis_keys.ts";
+import { REDIS_VALUE_COMMAND } from "./redis_value.ts";
 import { SHARD_COMMAND } from "./shards.ts";
 import { PARTITION_SPLIT_COMMANDS } from "./partition_split.ts";
 import { SLOW_COMMAND } from "./slow.ts";
@@ -129,6 +131,8 @@ export const COMMANDS: readonly Command[] = [
   ...TRANSACTION_COMMANDS,
   ...RANGE_COMMANDS,
   PAGE_COMMAND,
+  REDIS_KEYS_COMMAND,
+  REDIS_VALUE_COMMAND,
   CHANGES_COMMAND,
   ...BULK_COMMANDS,
   IMPORT_CLUSTER_COMMAND,

@@ -32,12 +32,12 @@ interface Mark {
   readonly sortKey: Uint8Array;
 }
 
-function writeMark({ count, index, hashKey, sortKey }: Mark): string {
+export function writeMark({ count, index, hashKey, sortKey }: Mark): string {
   return toBase64(utf8(JSON.stringify([count, index, toBase64(hashKey), toBase64(sortKey)])));
 }
 
 /** @throws {UsageProblem} */
-function readMark(text: string): Mark {
+export function readMark(text: string): Mark {
   try {
     const [count, index, ...keys] = JSON.parse(fromUtf8(fromBase64(text)!));
     const [hashKey, sortKey] = keys.map(fromBase64);
@@ -58,7 +58,7 @@ interface MarkedRow {
 }
 
 /** What is read of a table, whatever the page. */
-type Choice = Pick<FullScanOptions, "hashKeyFilter" | "batchSize">;
+type Choice = Pick<FullScanOptions, "hashKeyFilter" | "sortKeyFilter" | "batchSize">;
 
 /** Rows of a hash key behind a mark. */
 async function* hashKeyRows(
@@ -84,7 +84,7 @@ async function* hashKeyRows(
  * Rows of a table behind a mark, partition by partition as they were when the first page was read. One that was split
  * since is read as all that became of it, in one order: partition p of c has become those whose index is p modulo c.
  */
-async function* tableRows(
+export async function* tableRows(
   table: Table,
   partitionCount: number,
   mark: Mark | undefined,
@@ -111,7 +111,7 @@ function keyOf({ hashKey, sortKey }: TableRow): Uint8Array {
 }
 
 /** The first bytes of a value; text ends between two characters. */
-function beginningOf(value: Uint8Array, most: number): Uint8Array {
+export function beginningOf(value: Uint8Array, most: number): Uint8Array {
   if (value.length <= most) return value;
   let end = most;
   while (end > most - 4 && end > 0 && (value[end]! & 0xc0) === 0x80) end--;

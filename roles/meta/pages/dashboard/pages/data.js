@@ -13,10 +13,12 @@ import {
   input,
   labelled,
   link,
+  quiet,
   submitButton,
   tableOf,
 } from "./dom.js";
 import { formButton, openForm } from "./forms.js";
+import { showKeys } from "./redis_keys.js";
 import {
   bestForm,
   FORMS,
@@ -37,7 +39,7 @@ const KEY_FIELD = { type: "text", autocomplete: "off", spellcheck: "false" };
 
 const life = (ttl) => ttl < 0 ? "no expiry" : duration(ttl);
 
-/** Shows the rows of the table that the address names: #data/TABLE?key=...&from=...&to=...&prefix=... */
+/** Shows the table that the address names: #data/TABLE?view=rows or keys. A Redis table is shown as keys by default. */
 export async function show(holder, [name = ""], query) {
   const tables = (await run("ls")).result.map((one) => one.app_name);
   if (tables.length === 0) {
@@ -52,6 +54,28 @@ export async function show(holder, [name = ""], query) {
     "change",
     () => location.hash = `#data/${encodeURIComponent(choose.value)}`,
   );
+  const { result: settings } = await run("get_app_envs", { table });
+  const isRedis = Object.keys(settings).some((name) => name.startsWith("redis."));
+  const showsKeys = query.has("view")
+    ? query.get("view") === "keys"
+    : isRedis && !query.has("key") && !query.has("prefix");
+  const path = encodeURIComponent(table);
+  const tools = [
+    button("Download…", () => void download(table)),
+    showsKeys
+      ? link("Show stored rows", `#data/${path}?view=rows`)
+      : link("Show as Redis keys", `#data/${path}?view=keys`),
+    link(`About ${table}`, `#table/${path}`),
+  ];
+  await (showsKeys ? showKeys : showRows)(holder, table, query, {
+    chooser: choose,
+    tools,
+    isRedis,
+  });
+}
+
+/** Shows the rows that the address selects: #data/TABLE?key=...&from=...&to=...&prefix=... */
+async function showRows(holder, table, query, { chooser, tools: common, isRedis }) {
   const field = (key) => input(KEY_FIELD, query.get(key) ?? "");
   const fields = {
     key: field("key"),
@@ -135,7 +159,7 @@ export async function show(holder, [name = ""], query) {
 
   function look(event) {
     event?.preventDefault();
-    const address = new URLSearchParams();
+    const address = new URLSearchParams(isRedis ? { view: "rows" } : {});
     for (const [key, { value }] of Object.entries(fields)) {
       if (value !== "") address.set(key, value);
     }
@@ -154,7 +178,7 @@ export async function show(holder, [name = ""], query) {
   form.addEventListener("change", draw);
   count.addEventListener("change", () => look());
   const search = element("form", { className: "tools", on: { submit: look } }, [
-    labelled("Table", choose),
+    labelled("Table", chooser),
     labelled("Hash key", fields.key),
     labelled("Sort keys from", fields.from),
     labelled("up to", fields.to),
@@ -167,10 +191,14 @@ export async function show(holder, [name = ""], query) {
     button("New row…", () => void openRow(table, undefined, load)),
     formButton("Largest rows", "top_rows", { preset: { table, order: "largest" }, isReady: true }),
     formButton("Oldest rows", "top_rows", { preset: { table, order: "oldest" }, isReady: true }),
-    button("Download…", () => void download(table)),
-    link(`About ${table}`, `#table/${encodeURIComponent(table)}`),
+    ...common,
   ]);
   const turning = element("div", { className: "buttons" }, [back, next]);
+  if (isRedis) {
+    tools.append(
+      quiet("Several rows form one Redis key, and changing one of them can corrupt it."),
+    );
+  }
   holder.append(search, tools, status, list, turning);
   await load();
 }

@@ -109,20 +109,21 @@ const DRAWN_MAX = 200;
 
 /**
  * A table of rows of cells: strings or elements. Of many it shows the first ones that have the words a user looks for;
- * of none the text `none`, if there is one.
+ * of none the text `none`, if there is one. `filter` names a search field that it has however short it is.
  */
-export function tableOf(headings, rows, none) {
+export function tableOf(headings, rows, none, { drawnMax = DRAWN_MAX, filter } = {}) {
   if (rows.length === 0 && none !== undefined) return quiet(none);
-  if (rows.length <= DRAWN_MAX) return drawn(headings, rows);
+  if (rows.length <= drawnMax && filter === undefined) return drawn(headings, rows);
   const textOf = (cell) => cell instanceof Node ? cell.textContent : String(cell ?? "");
   const texts = rows.map(({ cells }) => cells.map(textOf).join(" ").toLowerCase());
-  const find = input({ type: "search", placeholder: "Find a row", "aria-label": "Find a row" });
+  const name = filter ?? "Find a row";
+  const find = input({ type: "search", placeholder: name, "aria-label": name });
   const count = element("span", { className: "quiet" });
   const table = element("div");
   const draw = () => {
     const words = find.value.toLowerCase().split(/\s+/);
     const found = rows.filter((_, at) => words.every((word) => texts[at].includes(word)));
-    const some = found.slice(0, DRAWN_MAX);
+    const some = found.slice(0, drawnMax);
     count.textContent = ` ${some.length} of ${counted(rows.length, "row")}`;
     table.replaceChildren(drawn(headings, some));
   };

@@ -87,7 +87,7 @@ export async function show(holder, [node = ""]) {
           })),
         ),
     ),
-    metrics("pegasus_memory_", memoryOf),
+    metrics("_memory_", memoryOf),
     metrics("pegasus_shed_", shedOf),
     part("remote_command", { command: "log", arguments: ["200"], list: node }, logOf),
     part("server_config", { list: node, words: ["list"] }, settingsOf),
@@ -156,9 +156,12 @@ function memoryOf(series) {
       : number(percent);
     return { cells: [consumer, number(bytes(used[consumer])), number(bytes(budget)), share] };
   });
+  const resident = bytes(series.process_resident_memory_bytes[""]);
   const limit = bytes(series.pegasus_memory_limit_bytes[""]);
   return element("div", {}, [
-    element("p", { text: `The memory limit is ${limit}.` }),
+    element("p", {
+      text: `The process uses ${resident} of its limit of ${limit}, including the runtime.`,
+    }),
     tableOf(["consumer", "used", "budget", "of budget"], rows),
   ]);
 }
@@ -190,5 +193,8 @@ function settingsOf(result) {
     .map(([name, ...value]) => ({
       cells: [name, wordsCell(value.join(" = "))],
     }));
-  return tableOf(["setting", "value"], rows);
+  return tableOf(["setting", "value"], rows, undefined, {
+    drawnMax: Infinity,
+    filter: "Filter settings",
+  });
 }
