@@ -71,8 +71,12 @@ const ROLES: Readonly<Record<string, Role>> = {
     load: async () => (await import("./tools/setup/init.ts")).runInit,
   },
   cert: {
-    brief: "List, issue and renew certificates",
+    brief: "List, issue, renew and revoke certificates",
     load: async () => (await import("./tools/setup/cert.ts")).runCert,
+  },
+  cluster: {
+    brief: "Install, restart and remove hosts, and rotate the cluster secret",
+    load: async () => (await import("./tools/setup/cluster.ts")).runCluster,
   },
   backup: {
     brief: "Read a backup repository without a cluster",

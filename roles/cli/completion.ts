@@ -12,6 +12,7 @@ import { COMMANDS as ONEBOX_COMMANDS } from "../tools/onebox/main_onebox.ts";
 import { FLAGS as ONEBOX_FLAGS } from "../tools/onebox/options.ts";
 import { FLAGS as HEALTH_FLAGS } from "../server/health.ts";
 import { ACTIONS as CERT_COMMANDS, FLAGS as CERT_FLAGS } from "../tools/setup/cert.ts";
+import { ACTIONS as CLUSTER_COMMANDS, FLAGS as CLUSTER_FLAGS } from "../tools/setup/cluster.ts";
 import { FLAGS as INIT_FLAGS } from "../tools/setup/init.ts";
 import { BOOLEAN_FLAGS, VALUE_FLAGS } from "../shell/flags.ts";
 
@@ -87,6 +88,7 @@ function commandsOf(described: readonly Described[]): Command[] {
     onebox: optionsOf(ONEBOX_FLAGS),
     init: optionsOf(INIT_FLAGS),
     cert: optionsOf(CERT_FLAGS),
+    cluster: optionsOf(CLUSTER_FLAGS),
     backup: optionsOf(BACKUP_FLAGS),
     bench: optionsOf(BENCH_FLAGS),
     bulk: optionsOf(BULK_FLAGS),
@@ -99,6 +101,7 @@ function commandsOf(described: readonly Described[]): Command[] {
   const words: Readonly<Record<string, readonly string[]>> = {
     onebox: Object.keys(ONEBOX_COMMANDS),
     cert: Object.keys(CERT_COMMANDS),
+    cluster: Object.keys(CLUSTER_COMMANDS),
     spark: ["adapter"],
     completion: Object.keys(SHELLS),
     help: described.map(([name]) => name),

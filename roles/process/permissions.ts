@@ -24,6 +24,7 @@ const KEPT: Readonly<Record<string, readonly Optional[]>> = {
   bulk: ["ffi"],
   spark: ["ffi"],
   init: ["run"],
+  cluster: ["run"],
   completion: ["ffi"],
 };
 

@@ -93,6 +93,28 @@ async function certify(subject: Subject, keys: CryptoKeyPair, issuer?: KeyPair):
   return pem("CERTIFICATE", certificate.toSchema(true).toBER());
 }
 
+/** Signs a certificate revocation list that is valid as long as its CA. `serial` is hexadecimal, and `revokedAt` in Unix ms. */
+export async function revocationList(
+  issuer: KeyPair,
+  revoked: readonly { readonly serial: string; readonly revokedAt: number }[],
+): Promise<string> {
+  const ca = pki.Certificate.fromBER(new Uint8Array(new X509Certificate(issuer.cert).raw));
+  const list = new pki.CertificateRevocationList({
+    version: 1,
+    issuer: ca.subject,
+    thisUpdate: timeOf(Date.now() - BACKDATE_MS),
+    nextUpdate: ca.notAfter,
+    revokedCertificates: revoked.map(({ serial, revokedAt }) =>
+      new pki.RevokedCertificate({
+        userCertificate: asn1.Integer.fromBigInt(BigInt(`0x${serial}`)),
+        revocationDate: timeOf(revokedAt),
+      })
+    ),
+  });
+  await list.sign(await signingKey(issuer), "SHA-256");
+  return pem("X509 CRL", list.toSchema(true).toBER());
+}
+
 function usageOf({ kind, hosts = [] }: Subject): pki.Extension[] {
   const isCa = kind === "ca";
   const common = [

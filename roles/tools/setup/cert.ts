@@ -7,11 +7,14 @@ import { renderTable } from "../../shell/render.ts";
 import {
   authoritiesOf,
   CERTIFICATE_DAYS,
+  checkHosts,
   ClusterDirectory,
   DIR_FLAG,
   type Plan,
   zooKeeperHosts,
 } from "./cluster_directory.ts";
+import { USER_NAME } from "../../../src/schema/access.ts";
+import { writeBundles } from "./init.ts";
 import { runCommand, UsageError } from "../../process/command_line.ts";
 
 /** The flags of `pegasus cert`. */
@@ -29,13 +32,21 @@ type Action = (
 ) => Promise<void>;
 
 /** The subcommands of `pegasus cert`. */
-export const ACTIONS: Readonly<Record<string, Action>> = { list, renew, "renew-ca": renewCa, user };
+export const ACTIONS: Readonly<Record<string, Action>> = {
+  list,
+  renew,
+  "renew-ca": renewCa,
+  revoke,
+  user,
+};
 
-const USAGE = `Usage: pegasus cert list | renew [HOST...] | renew-ca | user NAME [flags]
+const USAGE =
+  `Usage: pegasus cert list | renew [HOST...] | renew-ca | revoke NAME | user NAME [flags]
 
   list             Print every certificate with its expiry date
   renew [HOST...]  Issue new keys and certificates into the bundles of these hosts, or of all
   renew-ca         Extend the CAs by ten years; they keep their keys, so all certificates stay valid
+  revoke NAME      Revoke all certificates of a user or a host; a host gets a new one
   user NAME        Issue or renew the client certificate of a user`;
 
 /** Runs the command. @returns The exit code. */
@@ -47,13 +58,7 @@ export function runCert(args: readonly string[]): Promise<number> {
       );
     }
     const dir = new ClusterDirectory(flags.dir);
-    const { plan } = dir;
-    if (plan === undefined) {
-      throw new UsageError(
-        `"${flags.dir}" was not written by "pegasus init"; name the directory with --dir`,
-      );
-    }
-    await ACTIONS[name]!(dir, plan, flags, names);
+    await ACTIONS[name]!(dir, dir.needPlan(), flags, names);
   });
 }
 
@@ -87,21 +92,13 @@ async function renew(
   { days }: Values<typeof FLAGS>,
   names: readonly string[],
 ): Promise<void> {
-  const unknown = names.find((name) => !plan.hosts.includes(name));
-  if (unknown !== undefined) {
-    throw new UsageError(
-      `"${unknown}" is not a host of this cluster; "pegasus init ${unknown}" adds it`,
-    );
-  }
-  const hosts = names.length > 0 ? names : plan.hosts;
+  const hosts = checkHosts(plan, names);
   const restart = zooKeeperHosts(plan).length > 0
     ? '; ZooKeeper needs "systemctl restart pegasus-zookeeper"'
     : "";
   for (const host of hosts) await dir.issueForHost(plan, host, days);
   console.log(
-    `Renewed the certificates of ${
-      hosts.join(", ")
-    }. Copy each bundle and run its install.sh, one host at a time.\n` +
+    `Renewed the certificates of ${hosts.join(", ")}. Run "pegasus cluster install".\n` +
       `The servers reload their certificates by themselves${restart}.`,
   );
 }
@@ -111,6 +108,39 @@ async function renewCa(dir: ClusterDirectory, plan: Plan): Promise<void> {
   console.log(
     'Renewed the CAs. Run "pegasus cert renew" and "pegasus init", install the bundles, and give ' +
       `clients the new ${dir.path("ca/ca.pem")}.`,
+  );
+}
+
+async function revoke(
+  dir: ClusterDirectory,
+  plan: Plan,
+  { days }: Values<typeof FLAGS>,
+  names: readonly string[],
+): Promise<void> {
+  const [name = ""] = names;
+  const isHost = plan.hosts.includes(name);
+  const isUser = USER_NAME.test(name) && dir.hasIssued(`users/${name}`);
+  if (names.length !== 1 || !(isHost || isUser)) {
+    throw new UsageError(
+      'Expected one host or user; "pegasus cert list" prints their certificates',
+    );
+  }
+  dir.checkAuthorities(plan);
+  if (isUser) {
+    dir.revoke(`users/${name}`);
+    for (const suffix of ["pem", "key"]) dir.remove(`users/${name}.${suffix}`);
+    console.log(`Revoked the certificates of the user ${name}.`);
+  }
+  if (isHost) {
+    dir.revoke(`hosts/${name}/etc/server`);
+    await dir.issueForHost(plan, name, days);
+    console.log(`Revoked the certificates of the host ${name}, and issued a new one.`);
+  }
+  await writeBundles(dir, plan);
+  console.log(
+    isHost
+      ? `The old ones work until you run "pegasus cluster install ${name}" and "pegasus cluster rotate-secret".`
+      : 'They work until you run "pegasus cluster install" and, after the first revocation, "pegasus cluster restart".',
   );
 }
 

@@ -2,10 +2,13 @@
 // one bundle for each host. Invariant: a CA's key or a secret that exists is never replaced, so every command can be repeated.
 
 import { randomBytes, X509Certificate } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { path } from "../../../src/config/field.ts";
-import { issue, type KeyPair, reissue, type Subject } from "../../process/x509.ts";
+import { canRenewCertificates } from "../../../src/rpc/tcp_transport.ts";
+import { UsageError } from "../../process/command_line.ts";
+import { readText } from "../../process/saved_text.ts";
+import { issue, type KeyPair, reissue, revocationList, type Subject } from "../../process/x509.ts";
 
 /** The flag that names the directory. */
 export const DIR_FLAG = path({
@@ -18,6 +21,19 @@ export const CERTIFICATE_DAYS = 825;
 const CA_DAYS = 3650;
 const DAY_MS = 86_400_000;
 const PLAN = "cluster.json";
+const LEDGER = "ca/issued.json";
+const SETTINGS = "pegasus.toml";
+/** The revocation list, which exists once a certificate has been revoked. */
+export const CRL = "ca/revoked.pem";
+const INSTALLED_CRL = "/etc/pegasus/revoked.pem";
+
+/** A certificate that the main CA has issued. It stays valid after a renewal, so a revocation must find it. */
+interface Issued {
+  readonly stem: string;
+  readonly serial: string;
+  /** Unix ms; 0 while it is valid. */
+  readonly revokedAt: number;
+}
 
 /** What the operator has chosen. */
 export interface Plan {
@@ -28,6 +44,20 @@ export interface Plan {
   /** The one of them that runs the meta server on the embedded store. Absent: all three run a meta server and ZooKeeper. */
   readonly embeddedHost?: string;
   readonly backupDirectory: string;
+  /** A former host whose removal is not complete. */
+  readonly removing?: string;
+}
+
+/** The hosts that run a meta server. */
+export function metaHosts({ coordinators, embeddedHost }: Plan): readonly string[] {
+  return embeddedHost === undefined ? coordinators : [embeddedHost];
+}
+
+/** Returns the named hosts, or all if none is named. @throws {UsageError} If one is unknown. */
+export function checkHosts({ hosts }: Plan, names: readonly string[]): readonly string[] {
+  const unknown = names.find((name) => !hosts.includes(name));
+  if (unknown === undefined) return names.length > 0 ? names : hosts;
+  throw new UsageError(`"${unknown}" is not a host of this cluster, which has ${hosts.join(", ")}`);
 }
 
 /** The hosts that run ZooKeeper. */
@@ -80,6 +110,90 @@ export class ClusterDirectory {
   /** `undefined` before the first `pegasus init`. */
   get plan(): Plan | undefined {
     return this.has(PLAN) ? JSON.parse(this.read(PLAN)) : undefined;
+  }
+
+  /** @throws {UsageError} If there is none. */
+  needPlan(): Plan {
+    const { plan } = this;
+    if (plan !== undefined) return plan;
+    throw new UsageError(
+      `"${this.root}" was not written by "pegasus init"; name the directory with --dir`,
+    );
+  }
+
+  /** Deletes a file or a directory, if it exists. */
+  remove(name: string): void {
+    rmSync(this.path(name), { recursive: true, force: true });
+  }
+
+  /** The line of the hosts' settings that sets a key. */
+  settingLine(key: string): string | undefined {
+    return new RegExp(`^[ \\t]*["']?${key}["']?[ \\t]*=.*\\r?\\n?`, "m").exec(
+      readText(this.path(SETTINGS)),
+    )?.[0];
+  }
+
+  /** Sets or removes one of the hosts' settings, and leaves the other lines alone. */
+  setSetting(key: string, value: string | undefined): void {
+    const text = readText(this.path(SETTINGS));
+    const old = this.settingLine(key);
+    const others = text.split(/(?<=\n)/).filter((line) => line !== old).join("").trimEnd();
+    this.write(
+      SETTINGS,
+      `${others}\n${value === undefined ? "" : `${key} = ${JSON.stringify(value)}\n`}`,
+    );
+  }
+
+  /** Revokes every certificate that was issued as `stem`.pem. @throws {Error} If the operator keeps another revocation list. */
+  revoke(stem: string): void {
+    if (this.settingLine("tls-crl")?.includes(INSTALLED_CRL) === false) {
+      throw new Error(
+        `${SETTINGS} sets "tls-crl" to a list of your own: copy that list to "${
+          this.path("ca/own-crl.pem")
+        }", ` +
+          "where it is included, and remove the setting",
+      );
+    }
+    const revokedAt = Date.now();
+    const ledger = this.#ledgerWith(stem).map((one) =>
+      one.stem === stem && one.revokedAt === 0 ? { ...one, revokedAt } : one
+    );
+    this.write(LEDGER, JSON.stringify(ledger, null, 2));
+    if (canRenewCertificates()) return this.setSetting("tls-crl", INSTALLED_CRL);
+    console.error(
+      "Warning: this executable supports neither client certificates nor revocation lists. " +
+        `If the hosts run another one, add to ${SETTINGS}: tls-crl = "${INSTALLED_CRL}"`,
+    );
+  }
+
+  /** Signs the list of the revoked certificates, if there are any. */
+  async writeRevocationList(): Promise<void> {
+    const revoked = this.#ledger.filter(({ revokedAt }) => revokedAt > 0);
+    if (revoked.length === 0) return;
+    const list = await revocationList(
+      { cert: this.read("ca/ca.pem"), key: this.read("ca/ca.key") },
+      revoked,
+    );
+    this.write(CRL, list + (this.has("ca/own-crl.pem") ? this.read("ca/own-crl.pem") : ""), 0o644);
+  }
+
+  get #ledger(): Issued[] {
+    return this.has(LEDGER) ? JSON.parse(this.read(LEDGER)) : [];
+  }
+
+  /** The ledger, including the present `stem`.pem, which an earlier build may have issued. */
+  #ledgerWith(stem: string): Issued[] {
+    const ledger = this.#ledger;
+    if (!this.has(`${stem}.pem`)) return ledger;
+    const serial = new X509Certificate(this.read(`${stem}.pem`)).serialNumber;
+    return ledger.some((one) => one.serial === serial)
+      ? ledger
+      : [...ledger, { stem, serial, revokedAt: 0 }];
+  }
+
+  /** Whether a certificate was ever issued as `stem`.pem. */
+  hasIssued(stem: string): boolean {
+    return this.#ledgerWith(stem).some((one) => one.stem === stem);
   }
 
   savePlan(plan: Plan): void {
@@ -158,6 +272,10 @@ export class ClusterDirectory {
       );
     }
     const pair = await issue({ ...subject, days }, issuer);
+    if (authority === "ca") {
+      const issued = { stem, serial: new X509Certificate(pair.cert).serialNumber, revokedAt: 0 };
+      this.write(LEDGER, JSON.stringify([...this.#ledgerWith(stem), issued], null, 2));
+    }
     this.#writePair(stem, pair);
     return pair;
   }

@@ -6,6 +6,8 @@ import { type Plan, zooKeeperHosts } from "./cluster_directory.ts";
 
 /** The port of the meta servers, as in the systemd unit. */
 export const META_PORT = 34601;
+/** The port of the replica servers. */
+export const REPLICA_PORT = 34801;
 const ZOOKEEPER_PORT = 2281;
 const ZOOKEEPER_DIR = "/etc/pegasus-zookeeper";
 
@@ -26,7 +28,7 @@ zookeeper-tls-ca = "/etc/pegasus/zookeeper-ca.pem"
 zookeeper-tls-cert = "/etc/pegasus/zookeeper.pem"
 zookeeper-tls-key = "/etc/pegasus/zookeeper.key"
 `;
-  return `# Settings of all servers. Edit this file, run "pegasus init" again, and install the bundles.
+  return `# Settings of all servers. Edit this file, and run "pegasus cluster install" and "pegasus cluster restart".
 cluster = "${cluster}"
 log-format = "json"
 meta = "${list(META_PORT)}"

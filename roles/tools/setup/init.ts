@@ -12,6 +12,7 @@ import { readText } from "../../process/saved_text.ts";
 import {
   CERTIFICATE_DAYS,
   ClusterDirectory,
+  CRL,
   DIR_FLAG,
   type Plan,
   zooKeeperHosts,
@@ -53,6 +54,12 @@ export const FLAGS = {
     expected: "an absolute path without spaces",
     doc: `Shared file system for backups, mounted on every host [${BACKUP_DIRECTORY}]`,
   }),
+  redis: text({
+    default: "",
+    pattern: /^([\w.:-]+(,[\w.:-]+)*)?$/,
+    expected: "table names with commas",
+    doc: "Serve these tables to Redis clients on port 6379 of every host, with TLS",
+  }),
   executable: text({ default: "", doc: "Executable for the hosts; the default is this program" }),
 } as const;
 
@@ -75,12 +82,17 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   if (previous === undefined) await dir.createSecrets(plan);
   if (!dir.has("pegasus.toml")) dir.write("pegasus.toml", settingsFile(plan));
   if (!dir.has("stores.toml")) dir.write("stores.toml", storesFile(plan.backupDirectory));
-  const loaded = loadSettings("replica", [`--config=${dir.path("pegasus.toml")}`], readText);
-  if (loaded.kind === "invalid") throw new UsageError(loaded.problems.join("\n"));
+  if (flags.redis !== "") {
+    if (dir.settingLine("redis-listen") === undefined) {
+      dir.setSetting("redis-listen", "0.0.0.0:6379");
+    }
+    dir.setSetting("redis-tables", flags.redis);
+  }
+  checkSettings(dir);
   if (plan.hosts.length > (previous?.hosts.length ?? 0)) dir.checkAuthorities(plan);
   dir.savePlan(plan);
   await writeExecutable(dir.path("pegasus"), flags.executable);
-  for (const host of plan.hosts) await writeBundle(dir, plan, host);
+  await writeBundles(dir, plan);
   const variables = {
     PEGASUS_META: plan.coordinators.map((host) => `${host}:${META_PORT}`).join(","),
     PEGASUS_TLS_CA: dir.path("ca/ca.pem"),
@@ -91,6 +103,11 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   );
   dir.write("admin.env", lines.join(""));
   console.log(nextSteps(flags.dir, plan));
+  for (const table of flags.redis.split(",").filter((name) => name !== "")) {
+    console.log(
+      `For Redis clients, create the table: pegasus shell -e "create ${table} -e redis.types=all"`,
+    );
+  }
   if (previous !== undefined && previous.embeddedHost !== plan.embeddedHost) {
     console.error(
       `Warning: the meta server of ${previous.embeddedHost} must never run again, and that of ` +
@@ -117,6 +134,9 @@ function planOf(
       `"${wildcard}" is not the address of a host; give the one at which other hosts reach it`,
     );
   }
+  if (previous?.removing !== undefined && names.includes(previous.removing)) {
+    throw new UsageError(`Finish "pegasus cluster remove ${previous.removing}" first`);
+  }
   const hosts = [...new Set([...previous?.hosts ?? [], ...names])];
   if (hosts.length < COORDINATORS) {
     throw new UsageError(
@@ -138,12 +158,13 @@ function planOf(
       `The systemd units do not let the servers use "${backupDirectory}"; choose a --backup-dir such as ${BACKUP_DIRECTORY}`,
     );
   }
-  const coordinators = hosts.slice(0, COORDINATORS);
+  const coordinators = previous?.coordinators ?? hosts.slice(0, COORDINATORS);
   return {
+    ...previous,
     cluster,
     hosts,
     coordinators,
-    ...metaHostOf(previous, flags, coordinators),
+    ...metaHostOf(previous, flags, coordinators.filter((host) => hosts.includes(host))),
     backupDirectory,
   };
 }
@@ -187,6 +208,18 @@ async function writeExecutable(target: string, given: string): Promise<void> {
   Deno.renameSync(`${target}.part`, target);
 }
 
+function checkSettings(dir: ClusterDirectory): void {
+  const loaded = loadSettings("replica", [`--config=${dir.path("pegasus.toml")}`], readText);
+  if (loaded.kind === "invalid") throw new UsageError(loaded.problems.join("\n"));
+}
+
+/** Brings all bundles up to date with the directory's settings, secrets and executable. */
+export async function writeBundles(dir: ClusterDirectory, plan: Plan): Promise<void> {
+  checkSettings(dir);
+  await dir.writeRevocationList();
+  for (const host of plan.hosts) await writeBundle(dir, plan, host);
+}
+
 async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Promise<void> {
   const bundle = `hosts/${host}`;
   // These come and go: the meta server can move, and the alternate secret exists only during a rotation.
@@ -198,7 +231,7 @@ async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Pro
   }
   const isCoordinator = zooKeeperHosts(plan).includes(host);
   const shared = ["pegasus.toml", "stores.toml", "ca/ca.pem", "secrets/cluster.secret"];
-  if (dir.has("secrets/alternate.secret")) shared.push("secrets/alternate.secret");
+  shared.push(...["secrets/alternate.secret", CRL].filter((name) => dir.has(name)));
   if (isCoordinator) {
     shared.push("ca/zookeeper-ca.pem", "secrets/zookeeper.auth");
     dir.write(`${bundle}/zookeeper/truststore.pem`, dir.read("ca/zookeeper-ca.pem"));
@@ -214,7 +247,7 @@ function nextSteps(dir: string, { cluster, hosts, backupDirectory }: Plan): stri
   return [
     `Wrote the cluster "${cluster}" to ${dir}. Keep this directory private: it holds the CA's key.`,
     "",
-    "Install each host:",
+    `Install all hosts with "pegasus cluster install --dir ${shellWord(dir)}", or each by hand:`,
     ...hosts.map((host) =>
       `  scp -r ${
         shellWord(`${dir}/hosts/${host}`)

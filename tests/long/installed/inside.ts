@@ -11,7 +11,7 @@ import { waitFor } from "../../support/wait.ts";
 const [dir, scenario] = Deno.args as [string, string];
 const NAMES = ["db1", "db2", "db3"];
 const SLOW = { timeoutMs: 90_000 };
-const hosts = new Hosts(NAMES);
+const hosts = new Hosts([...NAMES, "db4"]);
 
 async function sh(lines: string): Promise<string> {
   const env = {
@@ -75,7 +75,10 @@ script(
   `[ "$1" != init ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
 exec ${Deno.execPath()} run --quiet -A ${ROOT}/roles/main.ts "$@"`,
 );
-script("scp", `rm -rf "${dir}/home/$(basename $2)"; mkdir -p ${dir}/home; cp -rl "$2" ${dir}/home`);
+script(
+  "scp",
+  `to=${dir}/home/\${3#*:}; rm -rf "$to/$(basename $2)"; mkdir -p $to; cp -rl "$2" $to`,
+);
 script(
   "ssh",
   `[ "$1" != -t ] || shift; host=$1; shift; [ "$1" != sudo ] || shift
@@ -97,8 +100,7 @@ assert.equal(
 assert.equal((await sh("ssh db1 ls /etc")).includes("pegasus-zookeeper"), !isEmbedded);
 await until('pegasus shell -e "nodes"', /3 alive/);
 await sh("echo a long password > password");
-const createUser = () => sh('pegasus shell -e "create_user root --admin --password_file password"');
-await createUser();
+await sh('pegasus shell -e "create_user root --admin --password_file password; backup_metadata"');
 await sh('pegasus shell --timeout 60000 -e "create t -p 4"');
 step("installed");
 
@@ -114,23 +116,30 @@ while (written < 100) await write();
 
 if (scenario === "rotation") {
   await sh("cp pegasus-cluster/secrets/cluster.secret old.secret");
-  for (
-    const block of blocksOf(
-      "docs/operate/security/authentication.md",
-      "Rotating the cluster secret",
-    )
-  ) {
-    await sh(`${block}\npegasus init`);
-    for (const name of NAMES) await install(name);
-    for (const name of NAMES) {
-      await sh(
-        `ssh ${name} systemctl try-restart pegasus-meta; ssh ${name} systemctl try-restart pegasus-replica`,
-      );
-      await until('pegasus shell --json -e "server_info"', /("error":"".*){4}/);
-      await isWhole();
-      await write();
-    }
-  }
+  await boot("db4");
+  await sh(
+    "pegasus init db4; pegasus cluster install db4; cp -r pegasus-cluster/hosts/db4/etc old",
+  );
+  await until('pegasus shell -e "app t -d"', /db4:34801/);
+  const asOldHost =
+    'env -u PEGASUS_CLUSTER_SECRET_FILE pegasus shell --tls-cert old/server.pem --tls-key old/server.key -e "list_users"';
+  assert.match(await sh(asOldHost), /root/);
+  const remove = blocksOf(DEPLOY, "Removing a host")[0]!.trim();
+  let isRemoved = false;
+  const removal = sh(
+    `${remove} --pause; pegasus shell --cluster-secret-file old.secret -e ls; ${remove}`,
+  )
+    .finally(() => isRemoved = true);
+  await waitFor("the removal", () => write().then(() => isRemoved), {
+    timeoutMs: 900_000,
+    intervalMs: 200,
+  });
+  await removal;
+  assert.match(await sh(`! ${asOldHost}`), /revoked/);
+  assert.doesNotMatch(
+    await sh('pegasus init; ls pegasus-cluster/hosts; pegasus shell -e "nodes"'),
+    /db4/,
+  );
   assert.match(
     await sh('pegasus shell --cluster-secret-file old.secret -e "ls" || true'),
     /UNAUTHENTICATED/,
@@ -144,7 +153,7 @@ if (scenario === "rotation") {
 }
 
 await destroy("db1");
-const [replace, move, recover] = blocksOf(
+const [replace, move, recover, restore] = blocksOf(
   "docs/operate/disaster-recovery.md",
   "The meta host is lost",
 );
@@ -152,7 +161,7 @@ if (isEmbedded) {
   await sh(move!);
   await until('pegasus shell -e "cluster_info"', /db2:34801.*db3:34801|db3:34801.*db2:34801/);
   await sh(recover!);
-  await createUser();
+  await sh(restore!);
 }
 await waitFor("a write without db1", () => write().catch(() => false), SLOW);
 step("writes continue without db1");
@@ -172,7 +181,7 @@ if (isEmbedded) {
   await sh("scp -r other/hosts/db3 db3: && ssh db3 sh db3/install.sh");
   await until('pegasus shell -e "cluster_info"', /(db\d:34801.*){3}/);
   await sh(recover!);
-  await createUser();
+  await sh(restore!);
 } else {
   // Only a replacement that has joined the ensemble lets the cluster survive this.
   await destroy("db2");

@@ -6,9 +6,11 @@ import { readdirSync } from "node:fs";
 import { runCert } from "../../../../../roles/tools/setup/cert.ts";
 import { ClusterDirectory } from "../../../../../roles/tools/setup/cluster_directory.ts";
 import { runInit } from "../../../../../roles/tools/setup/init.ts";
+import { runCluster } from "../../../../../roles/tools/setup/cluster.ts";
+import { readRevocations } from "../../../../../roles/process/revocations.ts";
 import { issue } from "../../../../../roles/process/x509.ts";
 import { loadSettings } from "../../../../../src/config/load.ts";
-import { tlsProblem } from "../../../../../src/rpc/identity/certificates.ts";
+import { revocationKey, tlsProblem } from "../../../../../src/rpc/identity/certificates.ts";
 
 Deno.test("init writes a complete bundle for each host, and can be repeated", async () => {
   const dir = new ClusterDirectory(Deno.makeTempDirSync({ prefix: "pegasus init " }));
@@ -126,4 +128,47 @@ Deno.test("A renewed CA accepts the certificates of the old one, and a foreign C
   assert(read("hosts/a/etc/server.pem").verify(old.publicKey));
   dir.write("ca/ca.pem", (await issue({ commonName: "other", kind: "ca", days: 1 })).cert);
   assert.equal(await cert("renew-ca"), 1);
+});
+
+Deno.test("A revocation covers renewed certificates, and reaches every bundle", async () => {
+  using setup = setUp();
+  const { dir, init, cert } = setup;
+  const keyOf = (stem) => {
+    const { issuer, serialNumber } = new X509Certificate(dir.read(`${stem}.pem`));
+    return revocationKey(issuer, serialNumber);
+  };
+  assert.equal(await init("a", "b", "c", "--coordinator=embedded", "--redis=cache"), 0);
+  // Earlier builds kept no ledger.
+  dir.remove("ca/issued.json");
+  const first = keyOf("hosts/c/etc/server");
+  assert.deepEqual([await cert("renew", "c"), await cert("user", "app")], [0, 0]);
+  const expected = new Set([first, keyOf("hosts/c/etc/server"), keyOf("users/app")]);
+  assert.deepEqual([
+    await cert("revoke", "c"),
+    await cert("revoke", "app"),
+    await cert("revoke", "../ca/ca"),
+  ], [0, 0, 2]);
+  const file = (name) => dir.read(`hosts/a/etc/${name}`);
+  assert.deepEqual((await readRevocations(file("revoked.pem"), file("ca.pem"))).keys, expected);
+  assert(!expected.has(keyOf("hosts/c/etc/server")));
+  const { settings } = loadSettings("replica", ["--config=f"], () => file("pegasus.toml"));
+  assert.deepEqual(
+    [
+      settings.security.tlsCrl,
+      settings.redisListener.redisListen,
+      settings.redisClients.redisTables,
+    ],
+    ["/etc/pegasus/revoked.pem", "0.0.0.0:6379", ["cache"]],
+  );
+});
+
+Deno.test("A meta host, an unknown host and one of the last three are not removed", async () => {
+  using setup = setUp();
+  const { dir, init } = setup;
+  assert.equal(await init("127.0.0.1", "127.0.0.2", "127.0.0.3", "--coordinator=embedded"), 0);
+  const { plan } = dir;
+  for (const host of ["127.0.0.1", "127.0.0.9", "127.0.0.3"]) {
+    assert.equal(await runCluster(["remove", host, `--dir=${dir.root}`]), 2);
+  }
+  assert.deepEqual(dir.plan, plan);
 });

@@ -1,0 +1,275 @@
+// `pegasus cluster`: procedures that span the hosts of a cluster that `pegasus init` has set up. Each records its progress in the
+// cluster's directory, so the same command continues after an interruption. Page: docs/operate/deploy-systemd.md.
+
+import { randomBytes } from "node:crypto";
+import { counted } from "../../../src/base/format.ts";
+import {
+  type Admin,
+  type Cluster,
+  Err,
+  openCluster,
+  type StoreError,
+} from "../../../src/client/mod.ts";
+import { bool, duration, text, type Values } from "../../../src/config/field.ts";
+import { suggestion } from "../../../src/config/suggest.ts";
+import { CLUSTER_USER } from "../../../src/schema/access.ts";
+import { NO_SECURITY_FLAGS, readClientSecurity } from "../../process/client_security.ts";
+import { refuseWords, runCommand, UsageError } from "../../process/command_line.ts";
+import { readSecret } from "../../process/security.ts";
+import { checkHosts, ClusterDirectory, DIR_FLAG, metaHosts } from "./cluster_directory.ts";
+import { META_PORT, REPLICA_PORT } from "./host_bundle.ts";
+import { writeBundles } from "./init.ts";
+import { installBundle, run, sudo } from "./remote_host.ts";
+import { healthProblem, liveServers, rollingRestart, waitUntil } from "./rolling_restart.ts";
+
+/** The flags of `pegasus cluster`. */
+export const FLAGS = {
+  dir: DIR_FLAG,
+  wait: duration({
+    default: "10m",
+    min: "1ms",
+    max: "7d",
+    doc: "Timeout for the cluster to become healthy after each step",
+  }),
+  command: text({
+    default: "",
+    doc: "With restart: run this instead of ssh, with @ for each name; PEGASUS_META and the " +
+      "other variables of the shell name the cluster",
+  }),
+  pause: bool({
+    default: false,
+    doc: "Stop a rotation while both secrets are valid, to update other programs",
+  }),
+} as const;
+
+type Flags = Values<typeof FLAGS>;
+type Action = (dir: ClusterDirectory, flags: Flags, names: readonly string[]) => Promise<void>;
+
+/** The subcommands of `pegasus cluster`. */
+export const ACTIONS: Readonly<Record<string, Action>> = {
+  install,
+  restart,
+  "rotate-secret": rotateSecret,
+  remove,
+};
+
+const USAGE =
+  `Usage: pegasus cluster install [HOST...] | restart [HOST...] | rotate-secret | remove HOST [flags]
+
+  install [HOST...]  Copy and install the bundles of these hosts, or of all; restarts nothing
+  restart [HOST...]  Restart the servers one host at a time, while the cluster is healthy
+  rotate-secret      Replace the cluster secret, with three rolling restarts
+  remove HOST        Move a host's replicas away, revoke its certificates and rotate the secret
+
+The hosts are reached with ssh, scp and sudo.`;
+
+const SECRET = "secrets/cluster.secret";
+const ALTERNATE = "secrets/alternate.secret";
+const ROTATION = "secrets/rotation.json";
+const HOSTS_MIN = 3;
+
+/** A rotation in progress. */
+interface Rotation {
+  readonly old: string;
+  readonly next: string;
+  /** The number of steps that all hosts have completed. */
+  readonly done: number;
+}
+
+/** Runs the command. @returns The exit code. */
+export function runCluster(args: readonly string[]): Promise<number> {
+  return runCommand(USAGE, FLAGS, args, async (flags, [name = "", ...names]) => {
+    if (!Object.hasOwn(ACTIONS, name)) {
+      throw new UsageError(
+        name === "" ? USAGE : `Unknown command "${name}"${suggestion(name, Object.keys(ACTIONS))}`,
+      );
+    }
+    if (flags.command !== "" && name !== "restart") {
+      throw new UsageError("--command applies only to restart");
+    }
+    await ACTIONS[name]!(new ClusterDirectory(flags.dir), flags, names);
+  });
+}
+
+function connect(dir: ClusterDirectory): Cluster {
+  return openCluster({
+    meta: metaHosts(dir.needPlan()).map((host) => `${host}:${META_PORT}`),
+    tls: { ca: dir.read("ca/ca.pem") },
+    auth: { user: CLUSTER_USER, password: readSecret(dir.path(SECRET), "cluster-secret-file") },
+  });
+}
+
+async function install(
+  dir: ClusterDirectory,
+  _flags: Flags,
+  names: readonly string[],
+): Promise<void> {
+  const plan = dir.needPlan();
+  const hosts = checkHosts(plan, names);
+  await writeBundles(dir, plan);
+  for (const host of hosts) await installBundle(host, dir.path(`hosts/${host}`));
+}
+
+async function restart(
+  dir: ClusterDirectory,
+  flags: Flags,
+  names: readonly string[],
+): Promise<void> {
+  if (flags.command !== "") return await restartWith(flags, names);
+  const plan = dir.needPlan();
+  const hosts = checkHosts(plan, names);
+  const metas = metaHosts(plan);
+  const servers = [
+    ...metas.map((host) => `${host}:${META_PORT}`),
+    ...plan.hosts.map((host) => `${host}:${REPLICA_PORT}`),
+  ];
+  await using cluster = connect(dir);
+  const check = (): Promise<string> => healthProblem(cluster.admin, servers);
+  // Meta servers first, and separately, because a replica server needs a leader to hand over its primaries.
+  const restartUnit = (unit: string, on: readonly string[]): Promise<void> => {
+    const byLabel = new Map(on.map((host) => [`${unit} on ${host}`, host]));
+    const act = (label: string): Promise<void> =>
+      sudo(byLabel.get(label)!, `systemctl try-restart ${unit}`);
+    return rollingRestart([...byLabel.keys()], act, check, flags.wait);
+  };
+  await restartUnit("pegasus-meta", hosts.filter((host) => metas.includes(host)));
+  await restartUnit("pegasus-replica", hosts);
+  console.log(`Restarted ${counted(hosts.length, "host")}`);
+}
+
+/** A rolling restart of any cluster, with the operator's own command. */
+async function restartWith({ command, wait }: Flags, names: readonly string[]): Promise<void> {
+  if (names.length === 0) throw new UsageError("--command needs the names that replace its @");
+  const meta = (Deno.env.get("PEGASUS_META") || `127.0.0.1:${META_PORT}`).split(",").map((one) =>
+    one.trim()
+  );
+  await using cluster = openCluster({ meta, ...await readClientSecurity(NO_SECURITY_FLAGS) });
+  const servers = await liveServers(cluster.admin);
+  const act = (name: string): Promise<string> =>
+    run("sh", ["-c", command.replaceAll("@", () => name)]);
+  await rollingRestart(names, act, () => healthProblem(cluster.admin, servers), wait);
+  console.log(`Restarted ${counted(names.length, "server")}`);
+}
+
+function newRotation(dir: ClusterDirectory): Rotation {
+  if (dir.has(ALTERNATE)) {
+    throw new UsageError(
+      `"${dir.path(ALTERNATE)}" exists: finish the secret rotation that is in progress first`,
+    );
+  }
+  return { old: dir.read(SECRET), next: `${randomBytes(32).toString("hex")}\n`, done: 0 };
+}
+
+async function rotateSecret(
+  dir: ClusterDirectory,
+  flags: Flags,
+  names: readonly string[],
+): Promise<void> {
+  refuseWords(names);
+  dir.needPlan();
+  if (!dir.has(ROTATION)) dir.write(ROTATION, JSON.stringify(newRotation(dir)));
+  const { old, next, done }: Rotation = JSON.parse(dir.read(ROTATION));
+  const steps = [
+    ["accept the new secret", old, next],
+    ["present the new secret", next, old],
+    ["refuse the old secret", next, undefined],
+  ] as const;
+  for (const [index, [title, presented, alternate]] of steps.entries()) {
+    if (index < done) continue;
+    if (flags.pause && index === 2) {
+      return console.log(
+        `Both secrets are valid. Give ${
+          dir.path(SECRET)
+        } to your other programs, and run the command again without --pause.`,
+      );
+    }
+    console.log(`Step ${index + 1} of 3: ${title}`);
+    dir.write(SECRET, presented);
+    if (alternate === undefined) dir.remove(ALTERNATE);
+    else dir.write(ALTERNATE, alternate);
+    dir.setSetting("alternate-secret-file", alternate && "/etc/pegasus/alternate.secret");
+    await install(dir, flags, []);
+    await restart(dir, flags, []);
+    dir.write(ROTATION, JSON.stringify({ old, next, done: index + 1 }));
+  }
+  dir.remove(ROTATION);
+  console.log(`The cluster accepts only the new secret in ${dir.path(SECRET)}.`);
+}
+
+async function remove(
+  dir: ClusterDirectory,
+  flags: Flags,
+  names: readonly string[],
+): Promise<void> {
+  const { removing, ...plan } = dir.needPlan();
+  const [host = ""] = names;
+  if (names.length !== 1) throw new UsageError("Expected one host");
+  const hosts = plan.hosts.filter((one) => one !== host);
+  const node = `${host}:${REPLICA_PORT}`;
+  if (removing !== host) {
+    if (removing !== undefined) {
+      throw new UsageError(`Finish "pegasus cluster remove ${removing}" first`);
+    }
+    checkHosts(plan, names);
+    if (metaHosts(plan).includes(host)) {
+      throw new UsageError(
+        `${host} runs a meta server, so it can only be replaced: see "Removing a host" in docs/operate/deploy-systemd.md`,
+      );
+    }
+    if (hosts.length < HOSTS_MIN) {
+      throw new UsageError('A cluster needs three hosts; add one with "pegasus init HOST" first');
+    }
+    await using cluster = connect(dir);
+    await evacuate(cluster.admin, node, hosts.length, flags.wait);
+    await sudo(host, "systemctl disable --now pegasus-replica").catch(() => {
+      console.error(`Warning: the server on ${host} was not stopped. It will be locked out.`);
+    });
+    // Until the removal is complete, the bundle records which secrets the host may know.
+    await writeBundles(dir, plan);
+    dir.revoke(`hosts/${host}/etc/server`);
+    dir.savePlan({ ...plan, hosts, removing: host });
+  }
+  // The host may know the new secret of a rotation that started before its removal.
+  const known = ["cluster", "alternate"].map((name) => `hosts/${host}/etc/${name}.secret`)
+    .filter((file) => dir.has(file)).map((file) => dir.read(file));
+  while (dir.has(ROTATION) || known.includes(dir.read(SECRET))) {
+    await rotateSecret(dir, flags, []);
+    if (flags.pause) return;
+  }
+  await using cluster = connect(dir);
+  const forget = (): Promise<string> =>
+    cluster.admin.forgetNode(node).catch(ignoreUnknown).then(() => "");
+  await waitUntil(forget, flags.wait);
+  dir.remove(`hosts/${host}`);
+  dir.savePlan({ ...plan, hosts });
+  console.log(`Removed ${host}. Its disks still hold rows, so erase them.`);
+}
+
+/** Waits until the other servers have all replicas of a server, which may be down. */
+async function evacuate(
+  admin: Admin,
+  node: string,
+  remaining: number,
+  timeoutMs: number,
+): Promise<void> {
+  const { tables } = await admin.listTables("available");
+  const wide = tables.find(({ maxReplicaCount }) => maxReplicaCount > remaining);
+  if (wide !== undefined) {
+    throw new Error(
+      `Table "${wide.name}" has ${wide.maxReplicaCount} replicas, but only ${remaining} hosts would remain`,
+    );
+  }
+  console.log(`Draining ${node}`);
+  await admin.drain(node, true).catch(ignoreUnknown);
+  await waitUntil(async () => {
+    const { replicas = 0 } = (await admin.listNodes()).find((one) => one.node === node) ?? {};
+    return replicas > 0
+      ? `${node} has ${counted(replicas, "replica")}`
+      : await healthProblem(admin, []);
+  }, timeoutMs);
+}
+
+/** A meta leader does not know a server that was gone before its election. */
+function ignoreUnknown(error: StoreError): void {
+  if (error.code !== Err.OBJECT_NOT_FOUND) throw error;
+}
