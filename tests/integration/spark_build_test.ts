@@ -1,6 +1,8 @@
 // The commit protocol of a Spark build, with real files and with attempts in the orders that Spark can produce.
 
 import assert from "node:assert/strict";
+import { toHex, utf8 } from "../../src/base/bytes.ts";
+import { hashKeyIn } from "../../src/redis/evaluator/key_rows/names.ts";
 import { checkSet } from "../../roles/tools/bulk/check_set.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { batchOf, schemaOf, step } from "../support/spark_task.ts";
@@ -60,6 +62,17 @@ Deno.test("a build replaces what a killed driver left, and partitions may be emp
   await step("begin", build.options, { schema });
   await build.commit(await build.attempt(rowsOf(1, "new")));
   assert.deepEqual((await build.check()).parts.map(({ rows }) => rows).sort(), [0, 0, 1]);
+});
+
+Deno.test("a build for a Redis table stores keys under their encoded names", async () => {
+  using build = await begin({ redis: "slots", database: "3" });
+  const [{ tables }] = await build.attempt([["{tag}a", "v"]]);
+  const hashKey = hashKeyIn({ isSlotted: true }, { database: 3, key: utf8("{tag}a") });
+  assert.ok(tables[0].smallest.includes(toHex(hashKey)));
+  await assert.rejects(
+    step("begin", { ...build.options, redis: "no" }, { schema }),
+    /"database" requires/,
+  );
 });
 
 Deno.test("duplicate keys and oversized rows fail an attempt", async () => {

@@ -168,7 +168,12 @@ export function readMakeFlags(
   return problems.length > 0 ? problems : request;
 }
 
-function redisPlan(placement: string, database: string, problems: string[]): SetPlan["redis"] {
+/** Interprets `--redis` and `--database`. */
+export function redisPlan(
+  placement: string,
+  database: string,
+  problems: string[],
+): SetPlan["redis"] {
   const layout = { ...DEFAULT_LAYOUT, isSlotted: placement === "slots" };
   if (placement !== "no") {
     return database === "" ? { layout } : { layout, database: Number(database) };

@@ -5,6 +5,7 @@ import { concatBytes } from "../../../src/base/bytes.ts";
 import type { BulkTable } from "../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { partFile } from "../../../storage/objects/bulk_set.ts";
+import { redisPlan } from "../bulk/flags.ts";
 import { addRow } from "../bulk/intake.ts";
 import { makeTables } from "../bulk/part_maker.ts";
 import { BlockBuilder, type SpillBlock } from "../bulk/spill.ts";
@@ -25,13 +26,18 @@ const BLOCK_BYTES_MAX = 2048;
  * @throws {Error} If a row is invalid
  */
 export async function* routeRows(
-  { partitions, ttl, duplicates }: Options<"build">,
+  { partitions, ttl, duplicates, redis, database }: Options<"build">,
   job: BuildJob,
   source: number,
   batches: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void> {
   const decoder = new RowDecoder(job.schema, duplicates === "newest");
-  const plan = { partitions, ttl, madeAtUs: job.madeAt * 1000 };
+  const plan = {
+    partitions,
+    ttl,
+    madeAtUs: job.madeAt * 1000,
+    redis: redisPlan(redis, database, []),
+  };
   const indexes: number[] = [];
   const blocks: Uint8Array[] = [];
   const blockBytes = Math.min(BLOCK_BYTES_MAX, Math.floor(BUFFER_BYTES / partitions));

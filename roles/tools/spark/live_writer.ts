@@ -34,7 +34,7 @@ export async function planWrite(options: Options<"write">, schema: Schema): Prom
   if (await connection.redisLayout() !== undefined) {
     throw new Error(
       `Table "${options.table}" is a Redis table, where a key can have several rows that separate ` +
-        'tasks cannot replace as a whole: write Parquet files, and load them with "import"',
+        'tasks cannot replace as a whole: use build_dataset with the option "redis", or "import"',
     );
   }
   return { schema, tableId: connection.tableId, startedAt: connection.table.now() };

@@ -85,6 +85,8 @@ const KINDS = {
       table,
       ttl: BULK.ttl,
       duplicates: BULK.duplicates,
+      redis: BULK.redis,
+      database: BULK.database,
       sortMemory: bytes({
         default: "32MiB",
         min: "1MiB",
@@ -143,6 +145,9 @@ export function readOptions<Kind extends keyof typeof KINDS>(
   }
   for (const name of required) {
     if (!options[name]) problems.push(`Option "${name}" is required for ${purpose}`);
+  }
+  if (values["database"] && values["redis"] === "no") {
+    problems.push('Option "database" requires redis="tags" or redis="slots"');
   }
   if (problems.length > 0) throw new Error(problems.join("\n"));
   return values as Options<Kind>;
