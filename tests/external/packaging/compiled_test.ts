@@ -124,6 +124,7 @@ async function useCluster(
     return out;
   };
   assert.match(await done("--version"), /^pegasus \d+\.\d+\.\d+ /);
+  assert.match(await done("spark", "adapter"), /^class PegasusDataSource/m);
   const started = await done(...[
     "onebox",
     "start",

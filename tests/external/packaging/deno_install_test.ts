@@ -23,6 +23,8 @@ Deno.test("deno install gives a command that loads the servers and the shell", a
     for (const role of ["replica", "shell"]) {
       assert.match(await run(dir, `${dir}/bin/pegasus`, role, "--help"), /--meta/);
     }
+    const adapter = await run(dir, `${dir}/bin/pegasus`, "spark", "adapter");
+    assert.match(adapter, /^class PegasusDataSource/m);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

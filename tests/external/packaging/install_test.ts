@@ -126,6 +126,7 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${node}/node_modules/.bin/pegasus`];
   assert.match(await run(node, ...command, "version"), /commit [0-9a-f]{8}/);
   assert.match(await run(node, ...command, "help", "replica"), /--data-dir/);
+  assert.match(await run(node, ...command, "spark", "adapter"), /^class PegasusDataSource/m);
   Deno.mkdirSync(`${dir}/deno`);
   const own = `file://${repository}/src/client`;
   const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
