@@ -64,11 +64,13 @@ Deno.test("Whatever policies keep, every moment of the window has a base and all
       intervalSeconds: 0.001,
       startMinute: 0,
     };
+    let first;
     let [now, before] = [START, 0];
     let kept: ReturnType<typeof made>[] = [];
     for (let i = 0; i < 60; i++) {
       now += 60_000 + chance.below(2 * DAY);
       kept.push(made(now, chance.chance(0.1) ? chance.below(DAY) - DAY / 2 : 0));
+      first ??= kept[0];
       const needed = new Set(basesOf(record, kept, now));
       const gone = new Set(expired(keeping, kept, () => 0).filter((one) => !needed.has(one)));
       kept = kept.filter((one) => !gone.has(one));
@@ -76,7 +78,7 @@ Deno.test("Whatever policies keep, every moment of the window has a base and all
       const from = Math.max(START + 2 * DAY, now - archiveSeconds * 1000);
       const moment = from + chance.below(Math.max(1, now - from));
       const base = kept.findLast(({ storedAt }) => storedAt <= moment);
-      if (moment < kept[0]!.storedAt) assert(kept[0]!.backup <= START + 2 * DAY);
+      if (moment < kept[0]!.storedAt) assert.equal(kept[0], first);
       else assert(base !== undefined && before < base.backup, `round ${round}: no base`);
       if (before > START) useless++;
     }

@@ -92,9 +92,13 @@ Deno.test("What was missed is made once, late, by the leader of then", () => {
     );
   }
   for (const [, to] of outages.slice(0, -1)) {
-    if (isOut(to)) continue;
+    // If the outage missed no backup, the next one may fall into another outage or year, or on a day of 25 hours.
+    const dueAt = to + DAY + HOUR;
+    if (dueAt > NEW_YEAR + 365 * DAY || outages.some(([from]) => from >= to && from <= dueAt)) {
+      continue;
+    }
     const next = moments.find((at) => at >= to);
-    assert.ok(next !== undefined && next - to <= DAY, "soon after a server leads again");
+    assert.ok(next !== undefined && next <= dueAt, "soon after a server leads again");
   }
 });
 

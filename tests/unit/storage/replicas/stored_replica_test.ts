@@ -43,6 +43,8 @@ function optionsOf(files: MemoryFiles) {
 }
 
 async function newStore(files: MemoryFiles, isScarce = () => false): Promise<ReplicaStore> {
+  // A server makes its data directory durable when it starts.
+  for (const dir of ["/", "/data"]) await files.syncDir(dir);
   const stores = new StoredReplicas({
     ...optionsOf(files),
     openEngine: () => Promise.resolve(new MemoryEngine()),
