@@ -7,7 +7,6 @@ import type { Context } from "../context.ts";
 import { parseTableEnvs, ROW_RULES } from "../../../src/schema/table_envs.ts";
 import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { SOON } from "./users.ts";
 import { actionOf } from "./common.ts";
 
 function answerEnvs(context: Context, envs: Map<string, string>): void {
@@ -64,7 +63,7 @@ export async function changeEnvs(
     );
   } else {
     // A row that is written at once has no end yet by a new default_ttl.
-    context.note(SOON);
+    context.note("The change reaches all servers within a few seconds");
   }
 }
 

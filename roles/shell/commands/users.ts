@@ -25,13 +25,10 @@ const PASSWORD_FILE = option(
     },
   },
 );
-/** Said after every change. */
-export const SOON = "The change reaches all servers within a few seconds";
 const USER_OR_ROLE = argument("<user>", "text", "A user, or role:NAME");
 
 function answerChanged(context: Context, text = "OK"): void {
   context.answer("OK", text);
-  context.note(SOON);
 }
 
 /** The password of the file, or what is typed twice. */
