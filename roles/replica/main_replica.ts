@@ -193,7 +193,13 @@ class ReplicaServer implements RunningReplica {
     this.#options = options;
     this.#dirs = dirs;
     const { files, logger } = options;
-    this.#disks = new DiskWatch({ files, dirs, logger, onLost: (dir) => this.#onDiskLost(dir) });
+    this.#disks = new DiskWatch({
+      files,
+      dirs,
+      logger,
+      onLost: (dir) => this.#onDiskLost(dir),
+      onRecovered: () => this.#control?.onReport({ kind: "requestConfigSync" }),
+    });
     this.#syncProbe = new SyncProbe(files, dirs.plan.logDir);
     this.#memory = makeMemory(this.#shardCount);
     this.#lease = new LeaseGate(options.clock, this.#memory);

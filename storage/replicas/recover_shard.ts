@@ -6,6 +6,7 @@
 
 import { type Files, FilesError, isNoSpace } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
+import { probeDir } from "../fs/probe_dir.ts";
 import type { StoragePlan } from "./data_dir.ts";
 import { dropKept, type KeptLog, listKept } from "./kept_log.ts";
 import { asideLogDir } from "./log_copy.ts";
@@ -98,7 +99,7 @@ export async function recoverShard(options: RecoverShardOptions): Promise<Recove
   const replicas: RecoveredReplica[] = [];
   for (const [partition, opening] of openings) {
     const back = kept.find((log) => isOf(log, opening));
-    const recovered = await finish(opening, isAlone && back === undefined);
+    const recovered = await finish(options.files, opening, isAlone && back === undefined);
     const { dataDir } = opening.dir;
     if (typeof recovered === "string") {
       condemned.push({ partition, dataDir, reason: recovered });
@@ -239,9 +240,18 @@ async function openReplica(
     return { dir, log: opened.log, recovery };
   } catch (error) {
     if (!isLost(error)) throw error;
+    await requireWorkingDisk(files, dataDir, error);
     condemned.push({ partition, dataDir, reason: error.message });
     return undefined;
   }
+}
+
+/** An I/O error says nothing about a replica if its whole disk fails. The start then fails, and the next one finds it in place. */
+async function requireWorkingDisk(files: Files, dataDir: string, cause: Error): Promise<void> {
+  if (!(cause instanceof FilesError) || cause.kind !== "io") return;
+  await probeDir(files, dataDir).catch((error) => {
+    if (!isNoSpace(error)) throw cause;
+  });
 }
 
 /** Whether an error costs one replica, and not the start of the server: want of room, or of open files, passes. */
@@ -327,7 +337,11 @@ function sequenceIn(table: readonly TableEntry[], { manifest }: ReplicaDir): num
 }
 
 /** @param isAlone Whether whatever the shared logs added is in the shard's own one, which is kept. */
-async function finish(opening: Opening, isAlone: boolean): Promise<RecoveredReplica | string> {
+async function finish(
+  files: Files,
+  opening: Opening,
+  isAlone: boolean,
+): Promise<RecoveredReplica | string> {
   const { dir, log, recovery } = opening;
   const result = recovery.result();
   const found = { dir, privateLog: log, recovery: result };
@@ -341,6 +355,7 @@ async function finish(opening: Opening, isAlone: boolean): Promise<RecoveredRepl
   } catch (error) {
     if (isNoSpace(error) && isAlone) return found;
     if (!(error instanceof FilesError) || isNoSpace(error)) throw error;
+    await requireWorkingDisk(files, dir.dataDir, error);
     reason = `The private log of ${formatPartition(dir.manifest.partition)}: ${error.message}`;
   }
   await log.close().catch(() => {

@@ -14,6 +14,7 @@ import type { TableInfo } from "../../src/schema/types.ts";
 import type { ReplicaEngine } from "../engine/engine.ts";
 import type { LogRecord } from "../wal/log.ts";
 import type { OlderLog } from "../wal/older_log.ts";
+import type { FailedLog, LogRepair } from "./repair_logs.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
 
 /** The newest segments that fit into `bytesMax` and do not end before `from`. */
@@ -181,6 +182,8 @@ export interface ReplicaStores {
    * does not open it stays where it is.
    */
   reopen(partition: PartitionId): Promise<OpenedReplica | undefined>;
+  /** Prepares replicas that were closed after an I/O error for {@link reopen}. @throws {FilesError} */
+  repairLogs(failed: readonly FailedLog[]): Promise<Map<PartitionId, LogRepair>>;
   /** Children that wait for their birth. */
   children(): UnbornChild[];
   /**

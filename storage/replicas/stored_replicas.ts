@@ -27,6 +27,7 @@ import {
 } from "./child_dir.ts";
 import { waitingLoads } from "./part_dir.ts";
 import type { RecoveredReplica } from "./recover_shard.ts";
+import { type FailedLog, type LogRepair, repairLogs } from "./repair_logs.ts";
 import { type ReplayResult, ReplicaReplay } from "./replay.ts";
 import { copyReplica, UnsettledCopyError } from "./replica_copy.ts";
 import {
@@ -121,6 +122,12 @@ export class StoredReplicas implements ReplicaStores {
     recovery.privateEnd(opened);
     // Its log was synced when it was closed: the shared log has nothing to add.
     return await this.open(dir, opened.log, recovery.result(), isNewborn);
+  }
+
+  repairLogs(failed: readonly FailedLog[]): Promise<Map<PartitionId, LogRepair>> {
+    const { files, disks, sharedLog } = this.#options;
+    const placed = failed.map((one) => ({ ...one, dataDir: disks.locate(one.partition)!.path }));
+    return repairLogs(files, sharedLog, placed);
   }
 
   children(): UnbornChild[] {

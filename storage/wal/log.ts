@@ -45,7 +45,7 @@ export interface SharedLog {
    * Queues a record. The bytes of the payload must not change afterwards.
    *
    * @returns The record's position: `onDurable(p)` later reports every position <= p as durable.
-   * After a failure nothing becomes durable any more; the position is still returned.
+   * A record that is appended to a poisoned log, or is unreported when it fails, may be lost whatever is reported later.
    */
   append(record: LogRecord): number;
   /**
@@ -53,15 +53,21 @@ export interface SharedLog {
    * oldest record of this report was appended, at most; 0 = not measured.
    */
   onDurable: (position: number, diskMs?: number) => void;
-  /** Reports the first failure. */
+  /** Reports that the log has become poisoned. */
   onFailed: (error: Error) => void;
   /**
    * The disk is full, or no more files may be open: what waits is kept in memory and tried again until there is room.
    * Repeated.
    */
   onFull: (error: Error) => void;
-  /** True after a failed write or fsync: the log refuses for ever (§13). */
+  /** True after a failed write or fsync: the log accepts nothing until it has recovered (§13). */
   readonly poisoned: boolean;
+  /**
+   * Verifies and repairs the last segment of a poisoned log, as a restart would, and continues in a new segment.
+   *
+   * @throws {FilesError} If the disk still fails or has lost confirmed records. The log stays poisoned.
+   */
+  recover(): Promise<void>;
   /**
    * Deletes the oldest segments in which every record is covered. Never the current one.
    *

@@ -41,6 +41,8 @@ export interface SegmentResult {
   readonly head: SegmentHead | undefined;
   /** Offset behind the last valid block; 0 if the file is not even a segment. */
   readonly end: number;
+  /** Offset up to which the last valid block proves the file synced; 0 if it proves nothing. */
+  readonly synced: number;
   /** Position of `end`; `undefined` if not known. */
   readonly endPosition: number | undefined;
   /**
@@ -72,16 +74,22 @@ export function readSegment(input: SegmentInput, visitor: LogVisitor): SegmentRe
     const proven = first !== undefined &&
       (input.headSyncedFirst || provenSynced(bytes, view, offset, base!));
     if (last && !proven) {
-      return { head: undefined, end: 0, endPosition: undefined, torn: !isZero(bytes, 0) };
+      return {
+        head: undefined,
+        end: 0,
+        synced: 0,
+        endPosition: undefined,
+        torn: !isZero(bytes, 0),
+      };
     }
     visitor.damage?.({ file: path, offset: 0, reason: "The segment's header is not valid" });
     if (first === undefined) {
-      return { head: undefined, end: 0, endPosition: undefined, torn: false };
+      return { head: undefined, end: 0, synced: 0, endPosition: undefined, torn: false };
     }
   }
-  const end = readBlocks(input, view, offset, base!, visitor);
+  const { end, synced } = readBlocks(input, view, offset, base!, visitor);
   const torn = last && !isZero(bytes, end);
-  return { head: decoded?.head, end, endPosition: base! + end, torn };
+  return { head: decoded?.head, end, synced, endPosition: base! + end, torn };
 }
 
 function isZero(bytes: Uint8Array, from: number): boolean {
@@ -94,25 +102,28 @@ function readBlocks(
   from: number,
   base: number,
   visitor: LogVisitor,
-): number {
+): Pick<SegmentResult, "end" | "synced"> {
   let offset = from;
+  let synced = 0;
   while (offset < bytes.length) {
     const block = checkBlock(bytes, view, offset, base);
     const records = block && decodeRecords(bytes, view, offset, block.end);
     if (block !== undefined && records !== undefined) {
       visitor.block(records, path, offset, block.end);
+      // A position at the first block proves only the previous segment, and not this header.
+      if (block.synced - base > from) synced = block.synced - base;
       offset = block.end;
       continue;
     }
     const after = block?.end ?? offset + 1;
     const proven = block !== undefined || provenSynced(bytes, view, offset, base);
-    if (last && !proven) return offset;
+    if (last && !proven) break;
     visitor.damage?.({ file: path, offset, reason: "No valid block where one must start" });
     const next = findBlock(bytes, view, after, base);
-    if (next < 0) return last ? offset : bytes.length;
+    if (next < 0) return { end: last ? offset : bytes.length, synced };
     offset = next;
   }
-  return offset;
+  return { end: offset, synced };
 }
 
 /**

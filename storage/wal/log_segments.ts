@@ -3,7 +3,7 @@
 // visitor (and damaged places), all of them on stable storage. docs/internals/log-format.md, "Segment" and
 // "Reading".
 
-import { type FileHandle, type Files, isDamaged } from "../../src/base/files.ts";
+import { type FileHandle, type Files, isDamaged, isNoSpace } from "../../src/base/files.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { parentOf } from "../fs/durable_dir.ts";
 import {
@@ -115,8 +115,9 @@ export async function readLog(options: ReadLogOptions, visitor: LogVisitor): Pro
     );
     if (result.torn) visitor.torn?.();
     if (last && repair) {
+      rewrite(files, path, bytes.subarray(result.synced, result.end), result.synced);
       if (result.torn) await keepTorn(files, dir, bytes.subarray(result.end));
-      await repairTail(files, path, bytes.length, result.end);
+      await repairTail(files, path, result.end);
     }
     // A file that never became a segment changes nothing, above all not where the next one starts.
     if (last && result.end === 0) break;
@@ -199,7 +200,24 @@ async function keepTorn(files: Files, dir: string, bytes: Uint8Array): Promise<v
   }
 }
 
-async function repairTail(files: Files, path: string, size: number, end: number): Promise<void> {
+/**
+ * After a failed fsync the kernel keeps the pages readable but marks them clean, so a later fsync succeeds without storing them.
+ * Writing the same bytes again makes them dirty, and cannot harm those that were stored.
+ */
+function rewrite(files: Files, path: string, bytes: Uint8Array, offset: number): void {
+  if (bytes.length === 0) return;
+  const file = files.open(path, "write");
+  try {
+    file.write(bytes, offset);
+  } catch (error) {
+    // A copy-on-write file system needs space for this, and a server has to start on a full disk.
+    if (!isNoSpace(error)) throw error;
+  } finally {
+    file.close();
+  }
+}
+
+async function repairTail(files: Files, path: string, end: number): Promise<void> {
   if (end === 0) {
     files.remove(path);
     await files.syncDir(parentOf(path));
@@ -207,7 +225,7 @@ async function repairTail(files: Files, path: string, size: number, end: number)
   }
   const file = files.open(path, "write");
   try {
-    if (end < size) file.truncate(end);
+    file.truncate(end);
     // Also without a cut: what a crashed process wrote may be in the page cache only, and a log
     // that continues it must not become durable before it.
     await file.sync();

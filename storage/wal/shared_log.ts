@@ -1,9 +1,9 @@
 // The log a prepare waits for: one writer per shard, one fdatasync per group of records of all its
 // replicas. Invariants: a position is reported durable only after the bytes of every record up to
 // it, and the directory entry of their file, are on stable storage; after one failure nothing is
-// reported any more (§13), want of room apart, which is waited for. docs/internals/log-format.md, "Writing" and "Segment deletion".
+// reported until `recover` (§13), want of room apart, which is waited for. docs/internals/log-format.md, "Writing" and "Segment deletion".
 
-import { type Files, isNoFile, isNoSpace } from "../../src/base/files.ts";
+import { type Files, FilesError, isNoFile, isNoSpace } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 import { BlockBuffer } from "./block_buffer.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
@@ -151,6 +151,10 @@ class GroupLog implements SharedLog {
   /** Position of the end of what is written, and of what is on stable storage. */
   #end: number;
   #synced: number;
+  /** Position of the end of the last group that was reported durable. */
+  #confirmed: number;
+  /** Position at which the current segment starts, or the next one if there is none. */
+  #segmentStart: number;
   /** Records appended so far; the number of a record is its public position. */
   #appended = 0;
   /** Position that was last reported durable. */
@@ -189,6 +193,8 @@ class GroupLog implements SharedLog {
     this.#nextIndex = contents.nextIndex;
     this.#end = contents.endPosition;
     this.#synced = contents.endPosition;
+    this.#confirmed = contents.endPosition;
+    this.#segmentStart = contents.endPosition;
   }
 
   get poisoned(): boolean {
@@ -230,6 +236,7 @@ class GroupLog implements SharedLog {
           this.#groups.synced(upTo - this.#durable, bytes, ms);
         }
         this.#durable = upTo;
+        this.#confirmed = this.#end;
       } catch (error) {
         if (error instanceof NoRoom && !this.#closed) {
           await this.#awaitRoom(error.reason);
@@ -274,6 +281,7 @@ class GroupLog implements SharedLog {
     if (!full) return bytes;
     segment.file.close();
     this.#old.push({ path: segment.path, bytes: segment.size, highs });
+    this.#segmentStart = this.#end;
     this.#current = undefined;
     return bytes;
   }
@@ -321,6 +329,60 @@ class GroupLog implements SharedLog {
     this.#failed = true;
     this.#queue.clear();
     this.onFailed(error instanceof Error ? error : new Error(String(error)));
+  }
+
+  async recover(): Promise<void> {
+    if (!this.#failed || this.#closed || this.#running !== undefined) return;
+    const recovering = this.#repairTail().then(() => this.#startSegment());
+    // `close` waits for it, and the caller gets the error.
+    this.#running = recovering.catch(() => {});
+    try {
+      await recovering;
+      this.#durable = this.#appended;
+      this.#failed = false;
+    } finally {
+      this.#running = undefined;
+    }
+  }
+
+  /** Ends the segment that failed after its last valid block. */
+  async #repairTail(): Promise<void> {
+    const failed = this.#current;
+    this.#current = undefined;
+    this.#nextIndex = failed?.index ?? this.#nextIndex;
+    failed?.file.close();
+    const tail = {
+      files: this.#files,
+      dir: this.#dir,
+      kind: SegmentKind.SHARED,
+      from: this.#nextIndex,
+    };
+    const lost = () =>
+      new FilesError("damaged", `Confirmed records in "${this.#dir}" cannot be read`);
+    const highs = new HighSequences();
+    const read = async (repair: boolean): Promise<LogContents> => {
+      const contents = await readLog({ ...tail, repair }, {
+        block(records) {
+          if (repair) {
+            for (const one of records) highs.note(one.partition, one.generation, one.sequence);
+          }
+        },
+        damage() {
+          throw lost();
+        },
+      });
+      if (Math.max(contents.endPosition, this.#segmentStart) < this.#confirmed) throw lost();
+      return contents;
+    };
+    // A repair would cut off what is only unreadable for the time being.
+    await read(false);
+    const { segments: [segment], endPosition } = await read(true);
+    this.#end = segment === undefined ? this.#segmentStart : endPosition;
+    this.#synced = this.#confirmed = this.#segmentStart = this.#end;
+    this.#highs = new HighSequences();
+    if (segment === undefined) return;
+    this.#old.push({ path: segment.path, bytes: segment.bytes, highs });
+    this.#nextIndex++;
   }
 
   async collect(

@@ -82,6 +82,7 @@ export const REQUIRED: readonly string[] = [
   "fault.disk.engine",
   "fault.disk.fsync",
   "fault.disk.noSpace",
+  "repair.repaired",
   "fault.rot.proven",
   "fault.rot.tail",
   "note.tail",

@@ -8,6 +8,7 @@ import { Budget } from "./budget.ts";
 import { between, logUniform } from "./chance.ts";
 import type { Env } from "./env.ts";
 import type { Machine } from "./machine.ts";
+import { transientIoErrors } from "./io_error_plot.ts";
 import { metaOutage } from "./outage_plots.ts";
 import type { StoreCopy } from "./meta_store.ts";
 import {
@@ -138,6 +139,7 @@ export class Faults {
     this.#every("refusedMemberMs", (chance) => refuseMember(stage, chance));
     this.#every("deafLeaderMs", () => deafLeader(stage));
     this.#every("metaOutageMs", (chance) => metaOutage(stage, chance));
+    this.#every("ioErrorsMs", (chance) => transientIoErrors(stage, chance));
     this.#every("twoPrimariesMs", (chance) => killTwoPrimaries(stage, chance));
     this.#every("halfPreparedMs", (chance) => dieHalfPreparedAgain(stage, chance));
     this.#every("forgottenMs", (chance) => forgetGhosts(stage, chance));

@@ -26,6 +26,8 @@ export interface FaultRates {
   readonly wrongClockMs: number;
   /** A failing fsync, a full disk, a failing engine. */
   readonly diskFaultMs: number;
+  /** Writes or syncs fail for a short time, often on all servers. */
+  readonly ioErrorsMs: number;
   /** The files of one replica disappear. */
   readonly lostReplicaMs: number;
   /** Rows of some or all copies of a partition are found to be damaged. */
@@ -319,5 +321,6 @@ function drawFaults(chance: Chance, none: boolean): FaultRates {
     heldFlushMs: rate(0.5, 1000, 10_000),
     wrongClockMs: rate(steps ? 0.9 : 0, 1000, 8000),
     metaOutageMs: rate(0.4, 1000, 10_000),
+    ioErrorsMs: rate(0.2, 1000, 10_000),
   };
 }

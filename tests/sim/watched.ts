@@ -47,6 +47,16 @@ export const HARM = { kind: "damaged", reason: "harmed rows" } as const;
 /** Faults of a running server's disk. */
 export type DiskFault = "fsync" | "noSpace" | "engine";
 
+/** I/O errors that end by themselves. */
+export interface IoErrors {
+  /** On the scheduler's clock. */
+  readonly untilMs: number;
+  /** Whether writes still reach the page cache. */
+  readonly onlySyncs: boolean;
+  /** They affect the paths that contain this. */
+  readonly below: string;
+}
+
 /** A server as its machine and the faults see it. */
 export interface SimProcess extends WatchedServer {
   /** The open replica of a partition. */
@@ -68,6 +78,7 @@ export interface SimProcess extends WatchedServer {
    * @param may Whether it may at that moment: since then it may have become the only one that has something.
    */
   failDisk(fault: DiskFault, may: () => boolean): void;
+  failIo(errors: IoErrors): void;
   /** The next flush of a partition's database takes until it is released. */
   holdFlush(partition: PartitionId, onHeld: (release: () => void) => void): void;
   /** Room comes back on a full disk. @returns False if the disk needs another life of the server. */

@@ -143,7 +143,7 @@ export class WholeEngine extends FilelessEngine implements Engine {
     const done = (async () => {
       await this.#world.wait("apply");
       await before;
-      if (this.#world.fails()) throw new EngineError("io", "Write failed: injected");
+      if (this.#world.fails()) throw new EngineError("corruption", "Write failed: injected");
       this.#memory.writeNow(copy);
       this.#files.wrote(copy, this.#world.switchesSegment());
     })();
@@ -163,7 +163,7 @@ export class WholeEngine extends FilelessEngine implements Engine {
     await this.#last;
     const count = this.#files.batches;
     await this.#world.wait("flush");
-    if (this.#world.fails()) throw new EngineError("io", "Flush failed: injected");
+    if (this.#world.fails()) throw new EngineError("corruption", "Flush failed: injected");
     this.#files.flushed(Math.min(count, this.#files.batches));
   }
 

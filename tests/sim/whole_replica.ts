@@ -11,6 +11,7 @@ import type {
   ReplicaEvent,
   ReplicaMachine,
 } from "../../src/replication/io.ts";
+import { NEW_REPLICA } from "../../src/replication/io.ts";
 import type { ReplicaCore } from "../../src/replication/replica.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { LogRecord, SharedLog } from "../../storage/wal/log.ts";
@@ -272,6 +273,15 @@ export class WatchedStores implements ReplicaStores {
     this.#env.watch.forgotten(this.#home.id, partition, reason === "err");
   }
 
+  repairLogs: ReplicaStores["repairLogs"] = async (failed) => {
+    const repairs = await this.#inner.repairLogs(failed);
+    for (const [partition, { outcome, reason }] of repairs) {
+      this.#env.coverage.hit(`repair.${outcome}`);
+      if (outcome === "corrupt") this.found(partition, NEW_REPLICA, reason);
+    }
+    return repairs;
+  };
+
   children(): UnbornChild[] {
     return this.#inner.children();
   }
@@ -366,6 +376,12 @@ export class WatchedLog implements SharedLog {
     this.#settled = position;
     this.#env.watch.logDurable(this.#home.id, records);
     this.onDurable(position);
+  }
+
+  recover(): Promise<void> {
+    // These records were dropped, or never confirmed.
+    this.#settled += this.#pending.splice(0).length;
+    return this.#inner.recover();
   }
 
   get poisoned(): boolean {

@@ -56,7 +56,7 @@ import { SimRpc } from "./rpc.ts";
 import { rpcClientOf, rpcServerOf } from "./rpc_adapters.ts";
 import { configsHeard } from "./watch_config.ts";
 import { removalProblem } from "./watch_segments.ts";
-import { type DiskFault, HARM, type SimProcess } from "./watched.ts";
+import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.ts";
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
@@ -72,6 +72,8 @@ const ROOM = { totalBytes: 1e12, freeBytes: 1e12 };
 const EXPECTED = new Set([
   "Asked to lead a partition whose replica is not here",
 ]);
+
+const TRANSIENT = "a transient I/O error";
 
 /** Counts the requests that find the lease expired. */
 class CountedLease extends LeaseGate {
@@ -123,6 +125,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   #flushPlanned = false;
   #more: ServerExtension | undefined;
   #failsEngine: () => boolean = () => false;
+  #ioErrors: IoErrors | undefined;
   #isClosing = false;
   /** Loads whose parts are on their way here. */
   readonly #bringing = new Set<number>();
@@ -250,7 +253,9 @@ export class WholeProcess implements SimProcess, WholeHome {
     const end = () => {
       close().catch((error) => {
         // A disk that fails meanwhile leaves the rest to the end of the process.
-        if (!this.#dead && !this.isDamaged) this.#env.fatal ??= error;
+        if (this.#dead || this.isDamaged) return;
+        if (this.#ioErrors === undefined) this.#env.fatal ??= error;
+        else onEnd();
       });
     };
     this.#env.scheduler.after(handOverMs, "hand-over is over", this, end);
@@ -271,6 +276,25 @@ export class WholeProcess implements SimProcess, WholeHome {
         throw new FilesError("io", `Cannot sync "${path}": injected`);
       };
     }
+  }
+
+  failIo(errors: IoErrors): void {
+    // A start or a shutdown that fails would need a supervisor.
+    if (this.#inbox === undefined || this.#control!.leaving || this.disk.poisoned) return;
+    this.#ioErrors = errors;
+    this.disk.files.fault = (operation, path) => {
+      const isAffected = operation.startsWith("sync") ||
+        (operation === "write" && !errors.onlySyncs);
+      if (isAffected && this.#hasIoError(path)) {
+        throw new FilesError("io", `Cannot ${operation} "${path}": ${TRANSIENT}`);
+      }
+    };
+  }
+
+  #hasIoError(path: string): boolean {
+    const errors = this.#ioErrors;
+    return errors !== undefined && this.#env.scheduler.now < errors.untilMs &&
+      path.includes(errors.below);
   }
 
   holdFlush(partition: PartitionId, onHeld: (release: () => void) => void): void {
@@ -323,6 +347,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       isCold: () => this.#isBeyondMemory && this.#heat.chance(0.5),
       switchesSegment: () => this.#chance.chance(disk.segmentSwitch),
       fails: () => {
+        if (this.#hasIoError(dir)) throw new EngineError("io", TRANSIENT);
         const fails = this.#failsEngine();
         if (fails) this.#failsEngine = () => false;
         return fails;
@@ -605,7 +630,8 @@ export class WholeProcess implements SimProcess, WholeHome {
       if (this.#isClosing) return;
       const again = () => this.#syncLogs(inbox);
       inbox.syncLogs().then(again, (error) => {
-        if (!this.#dead && !this.isDamaged) this.#env.fatal ??= error;
+        const isInjected = this.isDamaged || String(error).includes(TRANSIENT);
+        if (!this.#dead && !isInjected) this.#env.fatal ??= error;
         if (!this.#dead) again();
       });
     });
@@ -672,6 +698,9 @@ export class WholeProcess implements SimProcess, WholeHome {
     const isExpected = EXPECTED.has(message) || JSON.stringify(details).includes(HARM.reason);
     if (EXPECTED.has(message)) this.#env.coverage.hit("server.missing");
     if (this.isDamaged || isExpected) return;
+    if (this.#ioErrors !== undefined && /I\/O error/.test(message + JSON.stringify(details))) {
+      return;
+    }
     this.#env.fatal ??= new Violation("S14", `Without a fault: ${message}`, details);
   }
 }

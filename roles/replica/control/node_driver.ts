@@ -187,7 +187,9 @@ export class NodeDriver {
     if (this.#time?.isDisputed) {
       return "The clocks of the servers disagree without a majority; `nodes` lists them";
     }
-    if (!this.#usable) return "A shared log failed: check its disk, then restart the server";
+    if (!this.#usable) {
+      return "A shared log failed: check its disk. The server resumes when the disk works";
+    }
     const dirs = disks?.() ?? [];
     if (dirs.length > 0 && dirs.every(({ state }) => state === "bad")) {
       const reasons = dirs.map(({ tag, reason }) => `${tag}: ${reason}`);

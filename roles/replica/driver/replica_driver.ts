@@ -57,6 +57,7 @@ import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../storage/wal/log.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
+import { isIoError } from "../../../storage/replicas/repair_logs.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
@@ -104,15 +105,17 @@ export interface ReplicaDriverHost {
   noSpace(driver: ReplicaDriver, error: unknown): void;
   /** Whether it is known to have no room. */
   isFull(driver: ReplicaDriver): boolean;
+  /** Whether reopening it has repeatedly failed to end its I/O errors. */
+  keepsFailing(driver: ReplicaDriver): boolean;
   /** Hears of every write that was answered. @default not told */
   readonly traces?: WriteTraces | undefined;
 }
 
 /**
  * What becomes of a replica that has ended: it is moved aside, as damaged or as one that holds more than its partition;
- * it stays as it is; or it starts again at once.
+ * it stays as it is; it starts again at once; or it has had an I/O error, and starts again when its logs have been repaired.
  */
-export type Fate = "damaged" | "ahead" | "stays" | "reopen";
+export type Fate = "damaged" | "ahead" | "stays" | "reopen" | "ioError";
 
 /** One copy from the primary. `cancelled` turns true when it is not wanted any more. */
 export interface Pull {
@@ -364,7 +367,18 @@ export class ReplicaDriver implements Replica {
   }
 
   #onLogError(error: unknown): void {
-    if (!this.#waitsForRoom(error)) this.deliver({ kind: "appendFailed", reason: String(error) });
+    if (this.#waitsForRoom(error) || this.#closesForIo(error)) return;
+    this.deliver({ kind: "appendFailed", reason: String(error) });
+  }
+
+  /** An I/O error closes the replica without condemning it (§13). @returns Whether it did. */
+  #closesForIo(error: unknown): boolean {
+    if (!isIoError(error)) return false;
+    // The last replica is more useful read-only than reopened again and again.
+    const isLast = this.core.status === "primary" && this.core.config?.secondaries.length === 0;
+    if (isLast && error instanceof EngineError && this.#host.keepsFailing(this)) return false;
+    this.finish(String(error), "ioError");
+    return true;
   }
 
   /** For want of space, or of files, nothing is lost: it is tried again. @returns Whether that is why something failed. */
@@ -520,7 +534,9 @@ export class ReplicaDriver implements Replica {
       for (const listener of this.#batchListeners) listener(ops, applied.decree);
       waiting = this.store.engine.apply(ops);
     } catch (error) {
-      return this.deliver({ kind: "applyFailed", reason: String(error) });
+      if (!isIoError(error)) return this.deliver({ kind: "applyFailed", reason: String(error) });
+      // The replica closes after this step, whose remaining effects include responses.
+      waiting = Promise.reject(error);
     }
     if (isLarge) {
       const about = () => `a large write of ${formatPartition(this.partition)}`;
@@ -566,12 +582,15 @@ export class ReplicaDriver implements Replica {
     const { failure } = this.engine;
     const mustReopen = isEngineFull(failure) || (this.#flushRefused && !this.#host.isFull(this));
     if (mustReopen) this.finish(HAD_NO_ROOM, "reopen");
-    else if (failure !== undefined) this.deliver({ kind: "applyFailed", reason: String(failure) });
+    else if (failure !== undefined && !this.#closesForIo(failure)) {
+      this.deliver({ kind: "applyFailed", reason: String(failure) });
+    }
     return this.#closed;
   }
 
   #onApplyFailed(error: unknown): void {
     if (isEngineFull(error)) return this.finish(HAD_NO_ROOM, "reopen");
+    if (this.#closesForIo(error)) return;
     this.#onApplied({ kind: "applyFailed", reason: String(error) });
   }
 
@@ -608,6 +627,7 @@ export class ReplicaDriver implements Replica {
       event = { kind: "checkpointed", attempt, decree: written ? effect.decree : 0 };
       this.bytes = await this.store.measure();
     } catch (error) {
+      if (this.#closesForIo(error)) return;
       this.#flushRefused = isEngineFull(error);
       if (!this.#waitsForRoom(error)) event = { kind: "checkpointFailed", reason: String(error) };
     }
@@ -700,7 +720,7 @@ export class ReplicaDriver implements Replica {
 
   #onFetchFailed(pull: Pull, error: unknown): void {
     const { cancelled, signature } = pull;
-    if (cancelled) return;
+    if (cancelled || this.#closesForIo(error)) return;
     const local = !this.#waitsForRoom(error) &&
       (error instanceof EngineError || error instanceof FilesError);
     const reason = error instanceof Error ? error.message : String(error);

@@ -42,6 +42,17 @@ export class DurableQueue<Owner extends Waiter> {
     settled.clear();
   }
 
+  /** The owners of the records that are not durable yet. */
+  get owners(): Set<Owner> {
+    return new Set(this.#owners.slice(this.#head));
+  }
+
+  /** The log has failed, and will report none of the records. */
+  clear(): void {
+    this.#head = this.#positions.length;
+    this.#compact();
+  }
+
   #compact(): void {
     this.#positions = this.#positions.slice(this.#head);
     this.#owners = this.#owners.slice(this.#head);

@@ -151,6 +151,8 @@ export class ShardInbox implements ReplicaDriverHost {
   #connected = false;
   #isInOutage = false;
   #stopping = false;
+  /** Why the shared log last failed to recover; each reason is logged once. */
+  #logError = "";
   readonly #ticks: ReplicaTicks;
   readonly #children: ShardChildren;
 
@@ -166,11 +168,7 @@ export class ShardInbox implements ReplicaDriverHost {
       stores: options.stores,
       logger: options.logger,
       build: (opened) => this.#build(opened),
-      opened: (driver) => {
-        this.#room.opened(driver);
-        if (this.#connected) driver.deliver({ kind: "metaContact", connected: true });
-        if (this.#isInOutage) driver.deliver({ kind: "outage", active: true });
-      },
+      opened: (driver) => this.#onOpened(driver),
       onChange: () => this.requestConfigSync(),
       onTrouble: (tag) => options.report({ kind: "diskSuspect", tag }),
       pause: this.#hooks.pause,
@@ -212,6 +210,14 @@ export class ShardInbox implements ReplicaDriverHost {
     options.sharedLog.onFailed = (error) => this.#onLogFailed(error);
     options.client.onPeer = (address, event) => this.#onPeer(address, event);
     this.#reads = this.#register(options.server);
+  }
+
+  #onOpened(driver: ReplicaDriver): void {
+    // The log would drop its records, and confirm later ones after it has recovered.
+    if (this.#options.sharedLog.poisoned) return driver.finish("The shared log failed", "ioError");
+    this.#room.opened(driver);
+    if (this.#connected) driver.deliver({ kind: "metaContact", connected: true });
+    if (this.#isInOutage) driver.deliver({ kind: "outage", active: true });
   }
 
   #openCopies(options: ShardInboxOptions): MemberCopies {
@@ -374,6 +380,7 @@ export class ShardInbox implements ReplicaDriverHost {
       if (driver.store.unsyncedBytes < bytesMin) continue;
       await driver.syncLog(bytesMin);
     }
+    await this.#recoverFromIoErrors();
     if (this.#options.sharedLog.poisoned) return;
     await this.replicas.givenUp.keep(this.clock.now().mono);
     await this.#options.sharedLog.collect((partition, generation) =>
@@ -383,6 +390,24 @@ export class ShardInbox implements ReplicaDriverHost {
       const writing = store.engine.tick(this.clock.now().mono);
       if (writing !== undefined) await writing;
     }
+  }
+
+  /** Recovers the shared log, and then the replicas, whose own logs are completed from it (§13). */
+  async #recoverFromIoErrors(): Promise<void> {
+    const { sharedLog, shard } = this.#options;
+    if (!sharedLog.poisoned && this.replicas.failedCount === 0) return;
+    if (this.#stopping || !this.replicas.ioFailures.mayRetry(this.clock.now().mono)) return;
+    if (sharedLog.poisoned) {
+      await sharedLog.recover().catch((error) => {
+        const details = { shard, error: String(error) };
+        if (details.error !== this.#logError) this.logger.warn("Shared log still fails", details);
+        this.#logError = details.error;
+      });
+      if (sharedLog.poisoned) return;
+      this.logger.info("Shared log recovered", { shard });
+      this.requestConfigSync();
+    }
+    await this.replicas.repair(new Set(this.#waiting.owners.values().map((one) => one.partition)));
   }
 
   /** Refuses new work, saves and closes every replica and then the shared log. */
@@ -468,7 +493,16 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   onFinished(driver: ReplicaDriver, reason: string, fate: Fate): void {
+    if (fate === "ioError" && !this.#options.sharedLog.poisoned) {
+      const now = this.clock.now().mono;
+      this.replicas.ioFailures.delayRetry(now);
+      this.replicas.ioFailures.blame(driver.partition, now);
+    }
     this.replicas.close(driver, reason, fate);
+  }
+
+  keepsFailing({ partition }: ReplicaDriver): boolean {
+    return this.replicas.keepsFailing(partition);
   }
 
   noSpace({ partition }: ReplicaDriver, error: unknown): void {
@@ -540,10 +574,11 @@ export class ShardInbox implements ReplicaDriverHost {
 
   #onLogFailed(error: Error): void {
     const details = { shard: this.#options.shard, error: error.message };
-    this.logger.error("Shared log failed: every replica of this shard is lost", details);
-    for (const driver of [...this.#drivers.values()]) {
-      driver.deliver({ kind: "appendFailed", reason: error.message });
-    }
+    this.logger.error("Shared log failed: its replicas are closed until the disk works", details);
+    this.#waiting.clear();
+    this.replicas.ioFailures.delayRetry(this.clock.now().mono);
+    for (const driver of [...this.#drivers.values()]) driver.finish(error.message, "ioError");
+    this.requestConfigSync();
   }
 
   #onTables(tables: readonly TableInfo[]): void {

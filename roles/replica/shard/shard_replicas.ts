@@ -16,6 +16,12 @@ import { isUnusable, type StoredReplicas } from "../../../storage/replicas/store
 import type { Fate, ReplicaDriver } from "../driver/replica_driver.ts";
 import type { OpenedReplica, ReplicaStores } from "../../../storage/replicas/replica_store.ts";
 import { GivenUpReplicas } from "./given_up.ts";
+import { IoFailures } from "./io_failures.ts";
+import {
+  type FailedLog,
+  isIoError,
+  type LogRepair,
+} from "../../../storage/replicas/repair_logs.ts";
 import { NEW, ReplicaTurns, STORED } from "./replica_turns.ts";
 import { newestTables } from "../link/control_link.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
@@ -93,6 +99,9 @@ export class ShardReplicas {
   readonly #closed = new Map<PartitionId, Closed>();
   /** Those that were given up. */
   readonly givenUp: GivenUpReplicas;
+  /** Closed after an I/O error. They are also stuck, and do not open until their logs have been repaired. */
+  readonly #failed = new Map<PartitionId, FailedLog>();
+  readonly ioFailures = new IoFailures();
   /** Closed ones that will be opened again after a pause. */
   readonly #retrying = new Set<PartitionId>();
   /** Damaged and not moved aside, or with a log that has no room for its end: a restart needs the shared log for them. */
@@ -172,6 +181,13 @@ export class ShardReplicas {
   open(partition: PartitionId, table: TableInfo | undefined, event: ReplicaEvent<never>): void {
     // What is still being closed is asked for again soon.
     if (this.#stopping || this.#closing.has(partition)) return;
+    if (this.#failed.has(partition)) {
+      // Only a primary that has everything sends a message that opens a replica.
+      if (event.kind === "message" && this.keepsFailing(partition)) {
+        void this.#setAside(partition, "err").then(() => this.open(partition, table, event));
+      }
+      return;
+    }
     const waiting = this.#opening.get(partition);
     if (waiting !== undefined) {
       if (waiting.events.length < OPENING_EVENTS_MAX) waiting.events.push(event);
@@ -275,6 +291,7 @@ export class ShardReplicas {
     this.#open.delete(partition);
     const details = { partition: formatPartition(partition), reason };
     if (fate === "damaged") logger.error("Replica is corrupt and was closed", details);
+    else if (fate === "ioError") logger.error("Replica closed after an I/O error", details);
     else if (fate === "ahead") {
       logger.error("A replica is ahead of its partition, and is quarantined", details);
     } else logger.info("Replica closed", details);
@@ -284,6 +301,8 @@ export class ShardReplicas {
     if (fate === "damaged") this.#giveUp({ report, ...lifeOf(driver) });
     const closing = this.#shut(driver, report, fate === "damaged").then(async (end) => {
       if (end === "unsaved") return;
+      const hasFailed = end === "ioError" || (end === "closed" && fate === "ioError");
+      if (hasFailed && fate !== "ahead") return this.#keepFailed(driver, report);
       if (end === "closed" && fate === "ahead") return await this.#moveAside(partition, "ahead");
       if (end === "closed" && fate !== "damaged") return this.#keep(driver, report);
       this.#suspect(disk);
@@ -302,13 +321,13 @@ export class ShardReplicas {
    *
    * @param isLost It is damaged anyway: nothing is tried twice.
    * @returns "damaged": its log lacks what the shared log is about to forget; "unsaved": the server ends, and the
-   * next start needs the shared log for it.
+   * next start needs the shared log for it; "ioError": its log has to be repaired.
    */
   async #shut(
     driver: ReplicaDriver,
     report: ClosedReport,
     isLost = false,
-  ): Promise<"closed" | "damaged" | "unsaved"> {
+  ): Promise<"closed" | "ioError" | "damaged" | "unsaved"> {
     const { partition } = driver;
     const { logger, onChange, pause } = this.#options;
     for (let isFirst = true;; isFirst = false) {
@@ -319,6 +338,7 @@ export class ShardReplicas {
       } catch (error) {
         const details = { ...nameOf(partition), error: String(error) };
         if (isFirst) logger.error("Cannot close a replica", details);
+        if (!isLost && isIoError(error)) return "ioError";
         if (isLost || !isNoSpace(error)) {
           this.#closed.delete(partition);
           return "damaged";
@@ -341,6 +361,72 @@ export class ShardReplicas {
     this.#closed.set(driver.partition, { report, ...lifeOf(driver) });
   }
 
+  #keepFailed(driver: ReplicaDriver, report: ClosedReport): void {
+    const { partition } = driver;
+    const disk = this.stores.locate(partition);
+    if (disk === "") return this.#giveUp({ report, ...lifeOf(driver) });
+    this.#keep(driver, report);
+    this.#stuck.add(partition);
+    this.#failed.set(partition, { partition, ...lifeOf(driver) });
+    this.#suspect(disk);
+  }
+
+  /** The number of replicas that wait for {@link repair}. */
+  get failedCount(): number {
+    return this.#failed.size;
+  }
+
+  /** Whether the replica's own files have had several I/O errors recently. */
+  keepsFailing(partition: PartitionId): boolean {
+    return this.ioFailures.keepsFailing(partition, this.#options.now());
+  }
+
+  /**
+   * Verifies and reopens the replicas that were closed after I/O errors. The shared log must be working.
+   *
+   * @param unwritten Partitions with records that the shared log has yet to write.
+   */
+  async repair(unwritten: ReadonlySet<PartitionId>): Promise<void> {
+    const failed = [...this.#failed.values()].filter(({ partition }) =>
+      !unwritten.has(partition) && !this.#closing.has(partition)
+    );
+    if (this.#stopping || failed.length === 0) return;
+    const repairing = this.stores.repairLogs(failed);
+    // Nothing else may touch their files meanwhile.
+    const done = Promise.withResolvers<void>();
+    for (const { partition } of failed) this.#closing.set(partition, done.promise);
+    let repairs: ReadonlyMap<PartitionId, LogRepair>;
+    try {
+      repairs = await repairing;
+    } finally {
+      for (const { partition } of failed) this.#closing.delete(partition);
+      done.resolve();
+    }
+    for (const [partition, repair] of repairs) this.#onRepair(partition, repair);
+  }
+
+  #onRepair(partition: PartitionId, { outcome, reason }: LogRepair): void {
+    const { logger, now, onChange } = this.#options;
+    if (!this.#failed.has(partition) || outcome === "diskFails") return;
+    if (outcome === "filesFail") {
+      if (!this.keepsFailing(partition)) {
+        logger.warn("Cannot repair a replica's log", { ...nameOf(partition), reason });
+      }
+      return this.ioFailures.blame(partition, now());
+    }
+    if (outcome === "corrupt") {
+      logger.error("Replica is corrupt and was closed", { ...nameOf(partition), reason });
+      this.#giveUp(this.#closed.get(partition)!);
+      return void this.#setAside(partition, "err").then(onChange);
+    }
+    logger.info("Replica's log verified after an I/O error", nameOf(partition));
+    this.#failed.delete(partition);
+    this.#stuck.delete(partition);
+    this.#reopen(partition);
+    // Meta adds no member on a disk that is still reported as bad.
+    this.#suspect(this.stores.locate(partition));
+  }
+
   /** @param sequence Its own log has everything up to this one; absent = not known. */
   #giveUp({ report, sequence = 0, ...life }: Closed & { readonly sequence?: number }): void {
     this.givenUp.add({ ...life, sequence, report: { ...report, disk: "", foreignRows: false } });
@@ -356,6 +442,8 @@ export class ShardReplicas {
   async #moveAside(partition: PartitionId, reason: AsideReason): Promise<void> {
     const { stores, logger } = this.#options;
     const details = { ...nameOf(partition), reason };
+    this.#failed.delete(partition);
+    this.ioFailures.forget(partition);
     if (reason !== "gar") this.#stuck.add(partition);
     try {
       await stores.moveAside(partition, reason);
@@ -379,6 +467,7 @@ export class ShardReplicas {
     for (const partition of stores.drop(tag)) {
       const closed = this.#closed.get(partition);
       if (closed !== undefined) this.#giveUp(closed);
+      this.#failed.delete(partition);
       this.#stuck.delete(partition);
       this.#closed.delete(partition);
       const driver = this.#open.get(partition);
@@ -428,6 +517,7 @@ export class ShardReplicas {
     const { stores, logger } = this.#options;
     const details = { ...nameOf(partition), from: stores.locate(partition), to: tag };
     const end = driver === undefined ? "closed" : await this.#shut(driver, report);
+    if (end === "ioError") return this.#keepFailed(driver!, report);
     if (end === "damaged") return await this.#moveAside(partition, "err");
     if (end === "unsaved") return;
     try {

@@ -147,7 +147,7 @@ function failing(fault: { armed: boolean }): Files {
   };
 }
 
-Deno.test("Replica server whose log cannot be synced lives on without what depended on it, and says so", async () => {
+Deno.test("Replica server whose log cannot be synced says so, and serves its rows again when the disk works", async () => {
   const cluster = new Cluster();
   await cluster.meta.start();
   const fault = { armed: false };
@@ -160,19 +160,18 @@ Deno.test("Replica server whose log cannot be synced lives on without what depen
     const outcome = await cluster.put(0, "k", "w").then(() => 0, (error: StoreError) => error.code);
     assert.equal(outcome, Err.OUTCOME_UNKNOWN, "never OK, never not done");
     await waitFor("the replica is given up", () => cluster.nodes[0]!.inbox.drivers.size === 0);
-    // The disk works again, and is not believed: what the kernel did with the data is unknown.
-    fault.armed = false;
     await waitFor("meta hears of it", () => cluster.meta.draining);
     assert.equal(cluster.nodes[0]!.control.state, "connected");
     assert.match(cluster.nodes[0]!.readiness(), /^A shared log failed/);
-    cluster.meta.config = { ...cluster.meta.config, ballot: 0, primary: "", lastDrops: [] };
-    cluster.meta.propose(cluster.addresses[0]!, "ASSIGN_PRIMARY", cluster.addresses[0]!);
     const refused = await cluster.get(0, "k").then(() => 0, (error: StoreError) => error.code);
     assert.equal(refused, Err.OBJECT_NOT_FOUND);
-    await cluster.stop(0);
-    // A restart may use the disk again.
-    await cluster.start(0);
-    await waitFor("a new process is fit", () => !cluster.meta.draining);
+    await waitFor("it has left its group", () => cluster.meta.config.primary === "");
+    fault.armed = false;
+    await waitFor("the replica is back", () => cluster.nodes[0]!.inbox.drivers.size === 1);
+    await waitFor("meta hears of it", () => !cluster.meta.draining);
+    assert.equal(cluster.nodes[0]!.readiness(), "");
+    await cluster.assign();
+    assert.equal(await cluster.get(0, "k"), "w");
   } finally {
     await cluster.close();
   }

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { FilesError } from "../../../../src/base/files.ts";
-import { Prng } from "../../../../src/base/prng.ts";
+import { seeded } from "../../../support/seed.ts";
 import type { LogBase } from "../../../../src/schema/log_position.ts";
 import { decodeMutation, encodeMutation } from "../../../../src/schema/mutation.ts";
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
@@ -61,7 +61,7 @@ Deno.test("OlderLog goes on where it was, whenever the machine stops", async () 
   let [reopened, begun] = [0, 0];
   for (let seed = 0; seed < 60; seed++) {
     const files = new MemoryFiles();
-    const prng = new Prng(seed);
+    const prng = seeded(seed);
     for (let life = 0;; life++) {
       files.fault = () => {};
       const older = await openOlder(files);

@@ -190,7 +190,7 @@ Deno.test("SharedLog counts records queued during a roll to the next segment", a
 });
 
 for (const operation of ["write", "sync", "syncDir", "open"] as const) {
-  Deno.test(`SharedLog is poisoned for ever by a failed ${operation}`, async () => {
+  Deno.test(`SharedLog is poisoned by a failed ${operation}`, async () => {
     const files = new MemoryFiles();
     const { log } = await open(files, 1);
     await appendGroups(log, [[mutationRecord(1)]]);
@@ -216,6 +216,54 @@ for (const operation of ["write", "sync", "syncDir", "open"] as const) {
     assert.deepEqual(reports, []);
   });
 }
+
+function failOn(files: MemoryFiles, operation: string): void {
+  files.fault = (op) => {
+    if (op === operation) throw new FilesError("io", "injected");
+  };
+}
+
+for (const how of ["recover()", "a restart"]) {
+  Deno.test(`SharedLog survives a power loss that follows an I/O error and ${how}`, async () => {
+    const cases = [["write", 1], ["sync", 1], ["syncDir", 1], ["write", 9999], [
+      "sync",
+      9999,
+    ]] as const;
+    for (const [operation, segmentBytes] of cases) {
+      const files = new MemoryFiles();
+      let { log } = await open(files, segmentBytes);
+      await appendGroups(log, [[mutationRecord(1)], [mutationRecord(2)]]);
+      failOn(files, operation);
+      await assert.rejects(appendGroups(log, [[mutationRecord(3)]]));
+      await assert.rejects(log.recover(), /injected/);
+      assert.equal(log.poisoned, true);
+      failOn(files, "nothing");
+      if (how === "recover()") await log.recover();
+      else ({ log } = await open(files, segmentBytes));
+      await appendGroups(log, [[mutationRecord(4)]]);
+      files.powerLoss(seeded("power loss"));
+      const { records, damage } = await open(files);
+      // A record whose sync failed is still readable, so replicas may have recovered it.
+      const isKept = operation === "sync" && segmentBytes > 1;
+      assert.deepEqual([sequences(records), damage], [isKept ? [1, 2, 3, 4] : [1, 2, 4], []]);
+    }
+  });
+}
+
+Deno.test("SharedLog neither recovers nor truncates while confirmed records are unreadable", async () => {
+  const files = new MemoryFiles();
+  const { log } = await open(files);
+  await appendGroups(log, [[mutationRecord(1)]]);
+  failOn(files, "write");
+  await assert.rejects(appendGroups(log, [[mutationRecord(2)]]));
+  failOn(files, "nothing");
+  files.isBroken = () => true;
+  await assert.rejects(log.recover(), /Confirmed records/);
+  files.isBroken = () => false;
+  await log.recover();
+  await log.close();
+  assert.deepEqual(sequences((await open(files)).records), [1]);
+});
 
 Deno.test("SharedLog recovers everything it reported durable after a power loss", async () => {
   let torn = 0;

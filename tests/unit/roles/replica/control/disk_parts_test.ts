@@ -129,6 +129,10 @@ Deno.test("DiskWatch leaves a directory that fails, but never a full one or the 
     if (path.startsWith("/b")) throw new FilesError("io", "broken");
   };
   await look("b");
+  await watch.probeAll();
+  await watch.probeAll();
+  assert.deepEqual(lost, [], "the errors may be transient");
+  await watch.probeAll();
   assert.deepEqual([lost, dirs.bad.map(({ reason }) => reason)], [["b"], ["broken"]]);
   files.fault = () => {};
   files.remove("/a/node");
@@ -143,6 +147,21 @@ Deno.test("DiskWatch leaves a directory that fails, but never a full one or the 
   files.open("/a/node", "create").close();
   await look("a");
   assert.deepEqual(states(), ["a good ", "b bad broken"], "it is mounted again");
+});
+
+Deno.test("DiskWatch waits for the directory of the shared logs, however long its I/O errors last", async () => {
+  const files = new MemoryFiles();
+  const dirs = await DataDirs.open(files, DIRS, { logDir: "", nowSeconds: 0 });
+  const watch = new DiskWatch({ files, dirs, logger: SILENT, onLost: () => {} });
+  await watch.stop();
+  files.fault = (_operation, path) => {
+    if (path.startsWith("/a")) throw new FilesError("io", "broken");
+  };
+  for (let i = 0; i < 10; i++) await watch.probeAll();
+  assert.deepEqual(watch.found, { good: [], bad: [{ ...DIRS[0], reason: "broken" }] });
+  files.fault = () => {};
+  await watch.probeAll();
+  assert.deepEqual(watch.found, { good: DIRS, bad: [] });
 });
 
 /** One replica on disk a. */

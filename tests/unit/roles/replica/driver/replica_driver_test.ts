@@ -67,12 +67,27 @@ Deno.test("ReplicaDriver reports an apply that the engine or the bytes refuse", 
 Deno.test("ReplicaDriver notices a batch that failed behind the answers without another apply", () => {
   const world = new World();
   assert.equal(world.driver.noticeFailure(), false);
-  const failure = new EngineError("io", "Write failed");
+  const failure = new EngineError("corruption", "Write failed");
   Object.defineProperty(world.store.engine, "failure", { value: failure });
   assert.equal(world.driver.noticeFailure(), false, "the last copy goes on");
   assert.deepEqual(world.core.kinds(), ["applyFailed"]);
   world.core.script = () => [{ kind: "close", reason: "others have the rows", ahead: false }];
   assert.equal(world.driver.noticeFailure(), true);
+});
+
+Deno.test("ReplicaDriver closes after an engine's I/O error, unless the last replica keeps failing", () => {
+  for (
+    const [secondaries, keepsFailing, fates] of [[[], false, ["ioError"]], [["b"], true, [
+      "ioError",
+    ]], [[], true, []]]
+  ) {
+    const world = Object.assign(new World(), { keepsFailing: () => keepsFailing });
+    Object.assign(world.core, { config: { secondaries } });
+    Object.defineProperty(world.store.engine, "failure", { value: new EngineError("io", "EIO") });
+    world.driver.noticeFailure();
+    assert.deepEqual(world.finished.map(({ fate }) => fate), fates);
+    assert.equal(world.core.kinds().includes("applyFailed"), fates.length === 0);
+  }
 });
 
 Deno.test("ReplicaDriver finds the quiescent moment between two applies", async () => {
@@ -144,7 +159,7 @@ Deno.test("ReplicaDriver drops an image whose copy was cancelled", async () => {
 
 Deno.test("ReplicaDriver reports a manifest that cannot be written as its own failure", async () => {
   const world = new World();
-  world.store.gate = Promise.reject(new FilesError("io", "disk gone"));
+  world.store.gate = Promise.reject(new FilesError("notFound", "disk gone"));
   world.do(FETCH);
   const failed = await world.until("fetchFailed");
   assert.ok(failed.kind === "fetchFailed" && failed.local);

@@ -357,7 +357,7 @@ Deno.test("ShardInbox closes garbage first and sets it aside when meta says so a
   assert.equal(shard.created.length, 1, "A history is not begun anew");
 });
 
-Deno.test("ShardInbox condemns its replicas when the shared log fails, and opens no new ones", async () => {
+Deno.test("ShardInbox closes its replicas when the shared log fails, and opens no new ones", async () => {
   const shard = new Shard();
   await shard.lead();
   const { committed } = shard.inbox.drivers.get(P)!.core;
@@ -369,7 +369,7 @@ Deno.test("ShardInbox condemns its replicas when the shared log fails, and opens
   await turn();
   assert.equal(waiting.error, Err.OUTCOME_UNKNOWN);
   assert.equal(shard.inbox.drivers.size, 0);
-  assert.deepEqual(shard.aside, ["err"]);
+  assert.deepEqual(shard.aside, []);
   shard.call(GroupCheck, GROUP_CHECK);
   await turn();
   assert.equal(shard.created.length, 1);

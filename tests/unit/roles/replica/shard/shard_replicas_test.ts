@@ -35,6 +35,7 @@ class ReplicasWorld {
   dropped: number[] = [];
   isFull = false;
   keepLogs = keepAll;
+  repairOutcome = "repaired";
   create: () => Promise<OpenedReplica> = () => Promise.reject(new Error("Not expected"));
   reopen: () => Promise<OpenedReplica | undefined> = () => Promise.resolve(undefined);
   bear: () => Promise<OpenedReplica | undefined> = () => Promise.resolve(undefined);
@@ -63,6 +64,8 @@ class ReplicasWorld {
           this.moved.push(tag);
           return { bytes: 1 };
         },
+        repairLogs: async () =>
+          new Map([[this.partition, { outcome: this.repairOutcome, reason: "" }]]),
         drop: () => this.dropped,
         keepLogs: (lost) => this.keepLogs(lost),
         dropLog: async ({ path }) => void this.unkept.push(path),
@@ -322,4 +325,46 @@ Deno.test("ShardReplicas tells meta of hundreds of new replicas now and then, an
   many.replicas.tick();
   many.replicas.tick();
   assert.equal(many.told, before + 1);
+});
+
+/** A replica that was closed after an I/O error. */
+async function afterIoError() {
+  const world = new ReplicasWorld();
+  const opened = [];
+  world.reopen = async () => void opened.push("reopened");
+  world.create = async () => void opened.push("created");
+  world.replicas.close(world.world.driver, "EIO", "ioError");
+  while (world.told === 0) await turn();
+  const attempt = async (outcome, event = "message", unwritten = []) => {
+    world.repairOutcome = outcome;
+    await world.replicas.repair(new Set(unwritten));
+    if (world.replicas.failedCount > 0) {
+      world.replicas.open(world.partition, undefined, { kind: event });
+    }
+    await turn();
+  };
+  return { world, opened, attempt };
+}
+
+Deno.test("ShardReplicas keeps a replica and its shared log records until its log is repaired", async () => {
+  const { world, opened, attempt } = await afterIoError();
+  for (let i = 0; i < 5; i++) await attempt("diskFails");
+  await attempt("repaired", "message", [world.partition]);
+  assert.deepEqual([opened, world.aside, world.covered], [[], [], 0]);
+  await attempt("repaired");
+  assert.deepEqual([opened, world.aside], [["reopened"], []]);
+});
+
+Deno.test("ShardReplicas replaces a replica whose files keep failing only when a primary rebuilds it", async () => {
+  const { world, opened, attempt } = await afterIoError();
+  for (let i = 0; i < 5; i++) await attempt("filesFail", "proposal");
+  assert.deepEqual([opened, world.aside], [[], []]);
+  await attempt("filesFail");
+  assert.deepEqual([opened, world.aside], [["created"], ["err"]]);
+});
+
+Deno.test("ShardReplicas quarantines a replica whose log does not verify after an I/O error", async () => {
+  const { world, opened, attempt } = await afterIoError();
+  await attempt("corrupt");
+  assert.deepEqual([opened, world.aside], [[], ["err"]]);
 });
