@@ -34,9 +34,11 @@ import { type Scheduler, schedulerOf } from "../../src/runtime/scheduler.ts";
 import { afterSocketPoll } from "../../src/runtime/socket_poll.ts";
 import { ConfigProposal } from "../../src/schema/messages/meta_rpc.ts";
 import { reportFailure } from "../../src/observe/background.ts";
+import { StoreWatch } from "./store_watch.ts";
 
 /** The core's beat, ms. */
 const TICK_MS = 100;
+const STORE_CHECK_MS = 1000;
 /** Servers whose processes are watched from one beat on: each takes a connection, and there may be a thousand. */
 const WATCHES_PER_TICK = 25;
 /** How often a tree without the cluster's own node is read again before it is refused. */
@@ -75,6 +77,8 @@ export class MetaDriver {
   #epoch = 0;
   readonly #scheduler: Scheduler;
   #stopTicking: () => void = () => {};
+  readonly #storeWatch = new StoreWatch();
+  #storeCheckedAt = -Infinity;
   #resigned = false;
   #isFollowing = false;
   #closed = false;
@@ -96,7 +100,17 @@ export class MetaDriver {
     this.#stopTicking = everyBeat(TICK_MS, () => {
       this.deliver({ kind: "tick" });
       this.#watchLives();
+      this.#checkStoreHealth();
     });
+  }
+
+  #checkStoreHealth(): void {
+    const { clock, coordinator } = this.#options;
+    const now = clock.now().mono;
+    if (now - this.#storeCheckedAt < STORE_CHECK_MS) return;
+    this.#storeCheckedAt = now;
+    const problem = this.#storeWatch.problem(coordinator.checkSpace?.() ?? "enough", now);
+    this.deliver({ kind: "storeProblem", problem });
   }
 
   /** Gives up the leadership and joins no election any more: requests are still answered, by "not I". */
@@ -257,12 +271,14 @@ export class MetaDriver {
 
   async #store(write: number, changes: readonly StoreChange[], epoch: number): Promise<void> {
     let result: StoreResult;
+    this.#storeWatch.sent(this.#options.clock.now().mono);
     try {
       const versions = await this.#options.coordinator.multi(changes, epoch);
       result = { kind: "done", versions };
     } catch (error) {
       result = resultOf(error);
     }
+    this.#storeWatch.finished(result, this.#options.clock.now().mono);
     const take = () => this.deliver({ kind: "stored", write, result });
     // ZooKeeper confirms a hundred writes at a time, and each causes up to 1 ms of work.
     if (this.#scheduler.tryStart("request")) take();

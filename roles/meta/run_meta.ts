@@ -107,6 +107,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     const client = openClient(meta.address);
     serveApi(process, http, meta, { routes: server.routes, client, audit, peers });
   }
+  http?.setWarning(() => meta.core.warning);
   return meta.address;
 }
 

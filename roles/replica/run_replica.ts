@@ -10,7 +10,6 @@ import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { CACHE_BYTES_MAX } from "../../storage/leveldb/level_engine.ts";
 import { AsideCleaner, asideSettingsOf } from "./services/maintenance/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
-import { OUTAGE_WARNING } from "./control/node_driver.ts";
 import { startReplica } from "./main_replica.ts";
 import { CURRENT_BOOT } from "../process/boot_id.ts";
 import { absolutePath } from "../process/paths.ts";
@@ -84,7 +83,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     catchUp.start();
     lifecycle.onStop("catch-up check", () => catchUp.stop());
     http.setReadiness(() => catchUp.readiness());
-    http.setWarning(() => replica.control.isInOutage ? OUTAGE_WARNING : "");
+    http.setWarning(() => replica.control.warning);
   }
   return replica.address;
 }

@@ -66,6 +66,7 @@ import {
   unheardHold,
 } from "./recovery/recovery.ts";
 import { newContacts, onRivals, tickContacts } from "./servers/contacts.ts";
+import { healthDetails } from "./health.ts";
 import { countClocks, onBeacon, onEnded, refuseHeard } from "./servers/beacons.ts";
 import { ClockVote } from "./state/clock_vote.ts";
 import { onSplitTable } from "./tables/splits.ts";
@@ -187,6 +188,13 @@ export class MetaCore {
     return this.#s.reign;
   }
 
+  /** What the health checks of a leader add; "" if there is nothing. */
+  get warning(): string {
+    const s = this.#s;
+    if (s.reign?.started !== true) return s.storeProblem?.text ?? "";
+    return healthDetails(s, s.reign).map(([, text]) => text).join(". ");
+  }
+
   /** "host:port" of every meta server, as far as known. */
   get metaServers(): readonly string[] {
     return this.#s.metaServers;
@@ -218,6 +226,9 @@ export class MetaCore {
         break;
       case "leaderUntil":
         s.leaderUntil = event.mono;
+        break;
+      case "storeProblem":
+        s.storeProblem = event.problem;
         break;
       case "elected":
         onElected(s, event.epoch);

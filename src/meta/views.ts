@@ -5,13 +5,12 @@ import { Err } from "../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, partitionId } from "../base/ids.ts";
 import { listNames } from "../base/name_list.ts";
 import { nameOfCluster, tableDups, takesWrites } from "../schema/dup_records.ts";
-import { minMembers } from "../schema/partition_config.ts";
 import { redisPolicyOf, visibleEnvs } from "../schema/redis_policy.ts";
 import { isSlotted } from "../schema/table_envs.ts";
 import type { PartitionConfig, ReplicaReport } from "../schema/types.ts";
 import type { PartitionState, TableState } from "./state/cluster_state.ts";
 import { isMember, membersOf } from "./state/config_change.ts";
-import type { MetaAnswer, MetaBody, Token } from "./state/io.ts";
+import type { MetaBody, Token } from "./state/io.ts";
 import { doubtText } from "./recovery/doubt.ts";
 import { foreignText, recoveryHold } from "./recovery/recovery.ts";
 import { DEAD_METAS } from "../schema/messages/meta_rpc.ts";
@@ -27,7 +26,7 @@ import {
   reply,
 } from "./state/meta_state.ts";
 import { otherNamedAt } from "./tables/name_history.ts";
-import { TableCounts } from "./state/table_counts.ts";
+import { HEALTH, type Health, healthDetails, healthRow } from "./health.ts";
 import { beginWork, type Work } from "./state/work.ts";
 import type { LostPartition } from "../schema/messages/operator_rpc.ts";
 import { contextOf } from "./partitions/cure.ts";
@@ -185,7 +184,7 @@ function tellTables(
   const chosen = tablesOf(reign, request);
   reply<"listTables">(s, token, {
     tables: chosen.map(({ info }) => ({ ...info, envs: visibleEnvs(info.envs) })),
-    health: chosen.map(healthOf),
+    health: chosen.map((table) => healthRow(s, reign, table, healthOf(table))),
   });
 }
 
@@ -195,31 +194,13 @@ function tablesOf({ cluster }: Reign, { status }: MetaBody<"listTables">): Table
   );
 }
 
-type Health = MetaAnswer<"listTables">["health"][number];
-
-const HEALTH = new TableCounts(countHealth);
-
-/** How many partitions of a table are in which health. */
-function countHealth(reign: Reign, table: TableState): Health {
-  let healthy = 0;
-  let writeUnhealthy = 0;
-  let readUnhealthy = 0;
-  const { detector } = reign;
-  for (const { config } of table.partitions) {
-    const members = detector.aliveMembers(config);
-    const hasPrimary = detector.isLed(config);
-    if (hasPrimary && members >= config.maxReplicaCount) healthy++;
-    if (!hasPrimary || members < minMembers(config.maxReplicaCount)) writeUnhealthy++;
-    if (!hasPrimary) readUnhealthy++;
-  }
-  const unhealthy = table.partitions.length - healthy;
-  return { tableId: table.info.tableId, healthy, unhealthy, writeUnhealthy, readUnhealthy };
-}
-
 /** Servers. */
 export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: Token): void {
   const nodes = [...reign.detector.nodes].map((state) => {
     const { replicas, primaries } = reign.cluster.held(state.node);
+    // A server with a failed log also asks for no replicas. It must not look drained, because it may hold the last copies.
+    const isFailing = state.obstacles.some(({ cause }) => cause === "ioError");
+    const draining = isFailing ? reign.drained.nodes.has(state.node) : isDrained(reign, state.node);
     return {
       node: state.node,
       alive: state.alive,
@@ -229,7 +210,7 @@ export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: T
       replicas,
       primaries,
       beaconAgeMs: Math.max(0, Math.round(s.now.mono - state.heardAt)),
-      stats: state.stats && { ...state.stats, draining: isDrained(reign, state.node) },
+      stats: state.stats && { ...state.stats, draining },
       labels: new Map(state.labels),
       degradation: degradationOf(s, reign, state.node),
       clockOffsetMs: s.clocks.offsetMs(state.node, s.now),
@@ -293,6 +274,7 @@ export function onClusterInfo(s: MetaState, reign: Reign, _body: unknown, token:
       ["epoch", String(epoch)],
       ["store", reign.identity.store],
       ...warnings(s, reign),
+      ...healthDetails(s, reign),
       ...s.deadMetaServers.length === 0 ? [] : [[DEAD_METAS, s.deadMetaServers.join(",")] as const],
       ["alive_nodes", `${detector.aliveCount}/${detector.knownCount}`],
       ["partitions", String(partitions)],

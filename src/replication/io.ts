@@ -3,6 +3,7 @@
 // in order and feeds results back as events: roles/replica/driver/replica_driver.ts on real machines,
 // tests/sim/ under the simulator. The rules are in docs/internals/replication.md; §n names its paragraphs.
 
+import type { ObstacleCause } from "../schema/messages/write_obstacles.ts";
 import type { ErrorCode } from "../base/errors.ts";
 import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
 import type { Now } from "../base/clock.ts";
@@ -601,6 +602,8 @@ export type ReplicaMachine =
     holdsGroupLease?(now: Now): boolean;
     /** Why it does not serve, if the reason is that meta is unreachable. @default "" */
     readonly outageProblem?: string;
+    /** What keeps the partition from committing writes at this monotonic time. @default nothing */
+    writeObstacle?(now: number): ReplicaObstacle | undefined;
     /** Who needs the log from where on. @default none */
     readonly holds?: readonly LogHold[];
     /** Whether it leads, and every member has their names on disk. @default it is not known */
@@ -630,3 +633,9 @@ export type ReplicaMachine =
     /** Signature of a learner, or 0: images and logs are for learners only. */
     learnerSignature(node: NodeId): number;
   };
+
+/** Why a replica commits no writes, and which server that is due to. */
+export interface ReplicaObstacle {
+  readonly cause: ObstacleCause;
+  readonly node: NodeId;
+}

@@ -26,6 +26,7 @@ import type {
   RecoveredState,
   ReplicaEffect,
   ReplicaEvent,
+  ReplicaObstacle,
   ReplicaSettings,
   ReplicaView,
   Timing,
@@ -43,6 +44,7 @@ import {
   outageProblem,
   requestLease,
 } from "./group_lease.ts";
+import { writeObstacle } from "./write_obstacle.ts";
 import { continueHold, onCut } from "./hold.ts";
 import { isTakingIn, onIngest, onPartReady } from "./ingest.ts";
 import { areHoldsKept, onHoldLog } from "./log_holds/kept_holds.ts";
@@ -287,6 +289,10 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   /** The exactly-once window as of `applied`, for images. */
   get sessionsImage(): Uint8Array {
     return this.#s.sessions.image();
+  }
+
+  writeObstacle(now: number): ReplicaObstacle | undefined {
+    return writeObstacle(this.#s, now);
   }
 
   /** Signature of a learner, or 0: serving an image or log to anybody else is refused. */

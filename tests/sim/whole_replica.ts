@@ -89,6 +89,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get isUnconfirmed() {
     return this.core.isUnconfirmed;
   }
+  writeObstacle(now: number) {
+    return this.core.writeObstacle(now);
+  }
   get outageProblem() {
     return this.core.outageProblem;
   }

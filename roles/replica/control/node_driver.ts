@@ -17,6 +17,12 @@ import type { NodeEffect, NodeEvent, NodeSettings } from "../../../src/replicati
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import type { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import type { ClockVerdict } from "../../../src/schema/messages/clock_records.ts";
+import { counted } from "../../../src/base/format.ts";
+import {
+  OBSTACLE_MS,
+  obstacleTexts,
+  type WriteObstacle,
+} from "../../../src/schema/messages/write_obstacles.ts";
 import { Beacon, ConfigSync, UpdateConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import { OutagePoll, OutageVote } from "../../../src/schema/messages/outage_rpc.ts";
 import { ReportStored } from "../../../src/schema/messages/operator_rpc.ts";
@@ -101,7 +107,7 @@ export interface NodeDriverOptions {
 }
 
 /** What the log and the health endpoints say during a meta outage. */
-export const OUTAGE_WARNING =
+const OUTAGE_WARNING =
   "No meta server leads; serving continues, but failed servers cannot be replaced";
 
 /** A config change is asked again by its replica after a second; a late answer is matched by its attempt. */
@@ -154,6 +160,10 @@ export class NodeDriver {
   #markKeptAt = -Infinity;
   /** False since a shard said that its log has failed. */
   #usable = true;
+  /** By shard. */
+  readonly #obstacles: WriteObstacle[][] = [];
+  /** The last heartbeat at which the server had a lease, or else the first one; monotonic ms. */
+  #leasedAt: number | undefined;
   #onLeft: (handedOver: boolean) => void = () => {};
 
   constructor(options: NodeDriverOptions) {
@@ -198,6 +208,25 @@ export class NodeDriver {
     if (this.isInOutage && lease.isInOutage) return "";
     if (this.state !== "connected") return `Meta server connection: ${this.state}`;
     return lease.held ? "" : "The lease has expired";
+  }
+
+  /** What health checks add although the server is ready; "" if there is nothing. */
+  get warning(): string {
+    const obstacles = this.#obstacles.flat();
+    if (obstacles.length === 0) return this.isInOutage ? OUTAGE_WARNING : "";
+    const count = obstacles.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    const texts = obstacleTexts(obstacles);
+    if (this.isInOutage) texts.push("No meta server leads, so nothing fails over: start one");
+    return `This server cannot write to ${counted(count, "partition")}: ${texts.join(". ")}`;
+  }
+
+  #obstaclesAt(now: number): WriteObstacle[] {
+    const hasLease = (this.state === "connected" || this.isInOutage) && !this.#time?.isDisputed;
+    if (hasLease || this.#leasedAt === undefined) {
+      this.#leasedAt = now;
+    }
+    if (now - this.#leasedAt <= OBSTACLE_MS) return this.#obstacles.flat();
+    return [{ cause: "noLease", node: this.#options.node, partitions: [] }];
   }
 
   /** Time passes; at least every `lookaheadMs`. */
@@ -281,6 +310,9 @@ export class NodeDriver {
         return this.#options.probes?.setSpace(report.shard, report.space);
       case "largeTransfer":
         return this.#options.probes?.excuseLinks();
+      case "obstacles":
+        this.#obstacles[report.shard] = report.obstacles;
+        return;
       case "diskSuspect":
         // For the watch over the disks; meta hears of them with the next config sync.
         return;
@@ -421,6 +453,7 @@ export class NodeDriver {
       health: this.#options.probes?.report(),
       clock: this.#time?.report(this.#options.clock.now()),
       outage,
+      obstacles: this.#obstaclesAt(sentAt),
     };
   }
 
@@ -518,7 +551,7 @@ export class NodeDriver {
         primaries,
         diskTotalBytes,
         diskFreeBytes,
-        // With a failed log nothing new can be stored here until a restart.
+        // With a failed log nothing new can be stored here.
         draining: this.#core.leaving || !usable,
         disks,
       };

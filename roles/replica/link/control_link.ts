@@ -2,6 +2,7 @@
 // a shard may live in its own thread (shard_thread.ts). The one exception is the leases, which every read checks:
 // two numbers each, in memory that both sides see. Rules: docs/internals/replication.md, "Reads" (§8).
 
+import type { WriteObstacle } from "../../../src/schema/messages/write_obstacles.ts";
 import type { ReplicaEffect, ReplicaMachine } from "../../../src/replication/io.ts";
 import type { NodeEffect, NodeEvent } from "../../../src/replication/node/node_io.ts";
 import { type Clock, machineWall, type Now, uptime } from "../../../src/base/clock.ts";
@@ -53,6 +54,8 @@ export type ShardReport =
   | { readonly kind: "diskSpace"; readonly shard: number; readonly space: DiskSpaceLevel }
   /** An unusually large message is occupying the network. */
   | { readonly kind: "largeTransfer" }
+  /** The partitions of the shard that accept no writes have changed. */
+  | { readonly kind: "obstacles"; readonly shard: number; readonly obstacles: WriteObstacle[] }
   /** Something in a data directory failed. */
   | { readonly kind: "diskSuspect"; readonly tag: string }
   /** Another server's message about a meta outage came in on this shard's port. */

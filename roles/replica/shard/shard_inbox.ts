@@ -43,6 +43,7 @@ import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.
 import { type DiskRoom, RoomTeller } from "../services/maintenance/disk_room.ts";
 import { DurableQueue } from "./durable_queue.ts";
 import { NodeBook } from "./node_book.ts";
+import { ObstacleWatch } from "./obstacle_watch.ts";
 import { ShardChildren } from "./children.ts";
 import { registerReads } from "../requests/read_handlers.ts";
 import type { ReadWatch } from "../requests/read_watch.ts";
@@ -155,6 +156,7 @@ export class ShardInbox implements ReplicaDriverHost {
   #logError = "";
   readonly #ticks: ReplicaTicks;
   readonly #children: ShardChildren;
+  readonly #obstacles: ObstacleWatch;
 
   constructor(options: ShardInboxOptions) {
     this.#options = options;
@@ -178,6 +180,11 @@ export class ShardInbox implements ReplicaDriverHost {
     this.#drivers = this.replicas.drivers;
     this.#copies = this.#openCopies(options);
     this.#ticks = new ReplicaTicks(this.#drivers, schedulerOf(this.clock));
+    this.#obstacles = new ObstacleWatch(
+      options.node,
+      this.replicas,
+      (obstacles) => options.report({ kind: "obstacles", shard: options.shard, obstacles }),
+    );
     this.#children = new ShardChildren({ ...options, replicas: this.replicas });
     this.#room = new RoomTeller(options.room, {
       drivers: this.#drivers,
@@ -364,6 +371,7 @@ export class ShardInbox implements ReplicaDriverHost {
     this.#ticks.tick(this.#touched.takeNews(), this.clock.now().mono);
     this.#copies.tick();
     this.replicas.tick();
+    this.#obstacles.tick(this.clock.now().mono);
     this.#admission.tick();
   }
 
@@ -395,7 +403,7 @@ export class ShardInbox implements ReplicaDriverHost {
   /** Recovers the shared log, and then the replicas, whose own logs are completed from it (§13). */
   async #recoverFromIoErrors(): Promise<void> {
     const { sharedLog, shard } = this.#options;
-    if (!sharedLog.poisoned && this.replicas.failedCount === 0) return;
+    if (!sharedLog.poisoned && this.replicas.failed.size === 0) return;
     if (this.#stopping || !this.replicas.ioFailures.mayRetry(this.clock.now().mono)) return;
     if (sharedLog.poisoned) {
       await sharedLog.recover().catch((error) => {

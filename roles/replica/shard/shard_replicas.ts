@@ -371,9 +371,9 @@ export class ShardReplicas {
     this.#suspect(disk);
   }
 
-  /** The number of replicas that wait for {@link repair}. */
-  get failedCount(): number {
-    return this.#failed.size;
+  /** The replicas that wait for {@link repair}. */
+  get failed(): ReadonlyMap<PartitionId, FailedLog> {
+    return this.#failed;
   }
 
   /** Whether the replica's own files have had several I/O errors recently. */

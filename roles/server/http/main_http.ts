@@ -131,7 +131,8 @@ function commonHandlers(
   startedAt: number,
   { readiness, warning }: { readonly readiness: Readiness; readonly warning: () => string },
 ): Handlers<typeof COMMON_ROUTES> {
-  const health = (status: string) => warning() === "" ? { status } : { status, warning: warning() };
+  const health = (status: string, text = warning()) =>
+    text === "" ? { status } : { status, warning: text };
   const profiles = profileHandlers();
   const started = { ms: startedAt, utc: new Date(startedAt).toISOString() };
   return {

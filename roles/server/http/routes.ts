@@ -18,8 +18,9 @@ export const COMMON_ROUTES = routes({
   },
   "/healthz": {
     access: "everybody",
-    brief: "Liveness check: returns 200 while the process is alive. A replica server adds a " +
-      "warning field, here and in /readyz, while it serves without a meta leader",
+    brief: "Liveness check: returns 200 while the process is alive. A warning field, here and in " +
+      "/readyz, reports partitions that cannot be written, a meta outage, or a problem of the " +
+      "metadata store",
   },
   "/readyz": {
     access: "everybody",

@@ -1,5 +1,7 @@
 // Commands on tables: list, describe, create, drop, recall, rename.
 
+import type { Context } from "../context.ts";
+import type { TableHealth } from "../../../src/client/admin.ts";
 import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import {
@@ -82,8 +84,16 @@ const ls: Command = {
     const names = args.has("detailed") ? [...head, ...healthHead] : head;
     context.answerWideTable(names, rows);
     context.note(counted(tables.length, "table"));
+    if (!args.has("detailed")) return;
+    for (const { name, tableId } of tables) noteWriteProblems(context, name, health.get(tableId));
   },
 };
+
+function noteWriteProblems(context: Context, name: string, health: TableHealth | undefined): void {
+  for (const { text, indices } of health?.writeProblems ?? []) {
+    context.note(`${counted(indices.length, "partition")} of "${name}" cannot be written: ${text}`);
+  }
+}
 
 const app: Command = {
   name: "app",
@@ -115,6 +125,7 @@ const app: Command = {
       ["write_unhealthy_partition_count", health?.writeUnhealthy ?? null],
       ["read_unhealthy_partition_count", health?.readUnhealthy ?? null],
     ];
+    noteWriteProblems(context, name, health);
     if (!args.has("detailed")) return context.answerPairs(pairs);
     const nodes = nodeCounts(config.partitions);
     const named = await namesOf(context, args, nodes.map(([node]) => node));

@@ -14,6 +14,7 @@ import {
 } from "../../schema/types.ts";
 import { OWN_VERSION, Version } from "../../schema/cluster_version.ts";
 import { votersOf } from "../../schema/messages/outage_rpc.ts";
+import type { WriteObstacle } from "../../schema/messages/write_obstacles.ts";
 import { type Place, placeOf } from "./domains.ts";
 import type { MetaBody, MetaEvent, MetaSettings } from "./io.ts";
 import { PartitionList } from "./partition_list.ts";
@@ -55,6 +56,8 @@ export interface NodeState {
   labels: ReadonlyMap<string, string>;
   /** Where its labels say it is. */
   place: Place;
+  /** Why partitions accept no writes there, as of its last beacon. */
+  obstacles: readonly WriteObstacle[];
   /** Partitions that it has said it holds something of. */
   reported: PartitionList;
   /** Of its last config sync; absent until this process has made one. */
@@ -89,6 +92,8 @@ export class FailureDetector {
   readonly #dead = new Set<NodeId>();
   /** Grows whenever a server dies, comes, comes back or is forgotten. */
   verdicts = 0;
+  /** Grows whenever a server reports other obstacles to writes. */
+  obstacleChanges = 0;
   /** Where all servers listen; `undefined` = it has changed since it was asked for. */
   #allAddresses: readonly NodeAddress[] | undefined;
   /** Cached until a server is added or removed. */
@@ -215,6 +220,7 @@ export class FailureDetector {
     if (node.version !== version) this.#lowest = undefined;
     node.version = version;
     renew(node, beacon);
+    this.#hearObstacles(node, beacon.obstacles ?? []);
     const { shardPorts, redisPorts, address } = node;
     if (shardPorts !== address?.shardPorts || redisPorts !== address.redisPorts) {
       node.address = { node: node.node, shardPorts, redisPorts };
@@ -243,6 +249,12 @@ export class FailureDetector {
       this.#dead.delete(name);
       this.verdicts++;
     }
+  }
+
+  #hearObstacles(node: NodeState, obstacles: readonly WriteObstacle[]): void {
+    if (JSON.stringify(obstacles) === JSON.stringify(node.obstacles)) return;
+    node.obstacles = obstacles;
+    this.obstacleChanges++;
   }
 
   /** Whether more than half of the live servers are falling silent, and some of those are still in their grace period. */
@@ -403,6 +415,7 @@ export class FailureDetector {
       mark: NO_MARK,
       labels: new Map(),
       place: placeOf(node, new Map()),
+      obstacles: [],
       reported: new PartitionList(),
       stats: undefined,
       collected: false,

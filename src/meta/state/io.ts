@@ -164,6 +164,8 @@ export type MetaEvent =
    * store again. Told before anything else whenever it changed.
    */
   | { readonly kind: "leaderUntil"; readonly mono: number }
+  /** What is wrong with the metadata store, if anything; repeated. */
+  | { readonly kind: "storeProblem"; readonly problem: StoreProblem | undefined }
   | { readonly kind: "elected"; readonly epoch: number }
   | { readonly kind: "following"; readonly leader: NodeId }
   | { readonly kind: "lost"; readonly reason: string }
@@ -377,3 +379,11 @@ export const META_DEFAULTS: MetaSettings = {
   storeBatch: 100,
   stepPartitions: 1000,
 };
+
+/** Something about the metadata store that an operator has to fix. */
+export interface StoreProblem {
+  /** The cause and the next step. */
+  readonly text: string;
+  /** No change is being stored. */
+  readonly isBlocking: boolean;
+}

@@ -26,6 +26,7 @@ import type {
   Stock,
   StoreChange,
   StoredValue,
+  StoreProblem,
   StoreResult,
   Token,
 } from "./io.ts";
@@ -275,6 +276,7 @@ export interface MetaState {
   leader: NodeId;
   /** See the event of this name. */
   leaderUntil: number;
+  storeProblem?: StoreProblem | undefined;
   /** Set by {@link abdicate}: the reign ends with this step. */
   abdicated: string | undefined;
   /** Numbers of writes never repeat, so that a late result of an earlier reign finds nothing. */

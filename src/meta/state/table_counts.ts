@@ -4,7 +4,7 @@
 import type { TableState } from "./cluster_state.ts";
 import type { Reign } from "./meta_state.ts";
 
-/** See the file comment. `count` looks at configurations, at what is stored of the table, and at which servers are alive. */
+/** See the file comment. `count` looks at configurations, at what is stored of the table, and at which servers are alive or report obstacles. */
 export class TableCounts<T> {
   readonly #count: (reign: Reign, table: TableState) => T;
   readonly #kept = new WeakMap<TableState, { readonly asOf: string; readonly value: T }>();
@@ -29,5 +29,5 @@ export class TableCounts<T> {
 }
 
 function versionOf({ detector }: Reign, { changedAt, version }: TableState): string {
-  return `${changedAt} ${version} ${detector.verdicts}`;
+  return `${changedAt} ${version} ${detector.verdicts} ${detector.obstacleChanges}`;
 }

@@ -40,6 +40,7 @@ import {
   tableInfo,
   tableStatus,
 } from "../types.ts";
+import { writeObstacle } from "./write_obstacles.ts";
 import { clockReport, clockVerdict } from "./clock_records.ts";
 
 // ---- routes -----------------------------------------------------------------------------------------
@@ -161,6 +162,8 @@ export const Beacon = defineRpc({
       /** `stamp.reign` of that response. */
       reign: optional(str),
     })),
+    /** Why partitions accept no writes here. Absent from an older server. */
+    obstacles: optional(list(writeObstacle, 100_000)),
   },
   response: {
     sentAt: u53,
@@ -332,6 +335,8 @@ export const tableHealth = struct({
   unhealthy: u32,
   writeUnhealthy: u32,
   readUnhealthy: u32,
+  /** Why partitions cannot be written, with the next step. Absent from an older meta server. */
+  writeProblems: optional(list(struct({ text: str, indices: list(u32, 65_536) }), 1000)),
 });
 
 export const ListTables = defineRpc({

@@ -36,7 +36,12 @@ export class SlowDisk {
     file.writeSync(new Uint8Array(Uint32Array.of(ms).buffer));
   }
 
-  /** The number of syncs that have been delayed. */
+  /** Every sync fails with EIO until the next {@link setDelay}. */
+  failSyncs(): void {
+    this.setDelay(2 ** 32 - 1);
+  }
+
+  /** The number of syncs that have been delayed or failed. */
   get delayedSyncs(): number {
     return new Uint32Array(Deno.readFileSync(this.#controlFile).slice().buffer)[1]!;
   }

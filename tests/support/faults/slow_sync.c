@@ -2,8 +2,10 @@
  *
  * Becomes PROGRAM, whose fsync and fdatasync calls are then delayed by a background process. A seccomp filter
  * intercepts the system calls themselves, so this also works for Go programs, which bypass the C library.
- * CONTROL_FILE holds two 32-bit integers: the delay in milliseconds, and the count of calls delayed so far. */
+ * CONTROL_FILE holds two 32-bit integers: the delay in milliseconds, and the count of calls delayed so far.
+ * The largest delay makes the calls fail with EIO instead. */
 #define _GNU_SOURCE
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -53,7 +55,10 @@ static void supervise(void) {
     struct seccomp_notif call = {0};
     pthread_t thread;
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0) continue;
-    if (control->delay_ms > 0 && !pthread_create(&thread, NULL, resume_later, (void *)call.id)) {
+    if (control->delay_ms == UINT32_MAX) {
+      control->delayed++;
+      ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &(struct seccomp_notif_resp){.id = call.id, .error = -EIO});
+    } else if (control->delay_ms > 0 && !pthread_create(&thread, NULL, resume_later, (void *)call.id)) {
       control->delayed++;
       pthread_detach(thread);
     } else resume(call.id);

@@ -59,6 +59,7 @@ export interface FakeNode {
   /** Its health report, given the peers that it was told to probe. */
   health?: (peers: readonly string[]) => MetaBody<"beacon">["health"];
   probed?: readonly string[];
+  obstacles?: MetaBody<"beacon">["obstacles"];
   /** It tells a new leader what it stores. */
   syncs: boolean;
   shardPorts: number[];
@@ -296,6 +297,7 @@ export class World {
       clock: this.metaClockErrorMs === undefined
         ? undefined
         : { system: this.wall, time: this.wall, delay: undefined },
+      obstacles: node.obstacles,
       health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;

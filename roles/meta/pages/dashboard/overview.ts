@@ -59,14 +59,15 @@ export async function overviewOf(
   watching.watch();
   const nodes = listed.answer.nodes.toSorted((a, b) => a.node < b.node ? -1 : 1);
   const views: TableView[] = [];
-  for (const known of tables.answer?.tables ?? []) {
+  for (const [i, known] of (tables.answer?.tables ?? []).entries()) {
     // None if it was dropped in between, or is closed to who asks.
     const { answer } = await ask("queryConfig", {
       table: known.name,
       indices: [],
       known: undefined,
     }, who);
-    if (answer !== undefined) views.push(tableView(known, answer, nodes, watching));
+    if (answer === undefined) continue;
+    views.push(withProblems(tableView(known, answer, nodes, watching), tables.answer!.health[i]));
   }
   const { table, minutes } = choice;
   const hotspots = await watching.hotspots();
@@ -76,7 +77,8 @@ export async function overviewOf(
     cluster: info.answer.cluster,
     leader: info.answer.primaryMeta,
     level: info.answer.level,
-    warning: info.answer.details.get("warning") ?? "",
+    warning: ["warning", "store_problem"].flatMap((key) => info.answer!.details.get(key) ?? [])
+      .join("; "),
     at: Date.now(),
     metas: metaViews(info.answer).map((meta) => ({
       ...meta,
@@ -161,6 +163,28 @@ function tableView(
     bytes: watching.bytesOf(tableId),
     rates: watching.points.at(-1)?.tables.get(tableId) ?? noRequests(),
   };
+}
+
+/** A partition with all of its members can still be unwritable. */
+function withProblems(
+  table: TableView,
+  health: MetaAnswer<"listTables">["health"][number] | undefined,
+): TableView {
+  const texts = new Map(
+    health?.writeProblems?.flatMap(({ text, indices }) =>
+      indices.map((index) => [index, text] as const)
+    ),
+  );
+  const partitions = table.partitions.map((one): PartitionView => {
+    const writeProblem = texts.get(one.index);
+    if (writeProblem === undefined) return one;
+    return {
+      ...one,
+      writeProblem,
+      health: one.health === "unreadable" ? one.health : "unwritable",
+    };
+  });
+  return { ...table, partitions };
 }
 
 function partitionView(

@@ -63,14 +63,15 @@ function ofNode(node: NodeView): Problem[] {
   if (wrongClock !== undefined) {
     problems.push({ level: node.isClockDisputed ? "critical" : "warning", text: wrongClock });
   }
-  if (draining) {
+  // A server with a failed log asks for no new replicas in the same way.
+  if (draining && !numbers?.logFailed) {
     const left = node.replicas === 0
       ? "no replicas are left on it"
       : `still a member of ${counted(node.replicas, "partition")}`;
     problems.push({ level: "info", text: `Server ${node.node} is being drained: ${left}` });
   }
   if (numbers?.logFailed) {
-    const text = `Server ${node.node} lost its log after a failed write: restart it`;
+    const text = `Server ${node.node} cannot write its log: check its disk`;
     problems.push({ level: "critical", text });
   }
   if (numbers?.diskFull) {
@@ -100,14 +101,17 @@ function duration(seconds: number): string {
 function ofTable({ name, partitions, maxReplicaCount }: TableView): Problem[] {
   const problems: Problem[] = [];
   const tell = (level: Problem["level"], hit: readonly PartitionView[], what: string) => {
-    if (hit.length === 0) return;
-    const share = `${hit.length} of ${counted(partitions.length, "partition")}`;
-    problems.push({ level, text: `Table ${name}: ${share} ${what} (${examples(hit)})` });
+    const byCause = Map.groupBy(hit, (one) => level === "critical" ? one.writeProblem : undefined);
+    for (const [cause, same] of byCause) {
+      const share = `${same.length} of ${counted(partitions.length, "partition")}`;
+      const text = `Table ${name}: ${share} ${what} (${examples(same)})`;
+      problems.push({ level, text: cause === undefined ? text : `${text}. Cause: ${cause}` });
+    }
   };
   const having = (health: PartitionView["health"]) =>
     partitions.filter((partition) => partition.health === health);
   tell("critical", having("unreadable"), "without a primary, unavailable for reads and writes");
-  tell("critical", having("unwritable"), "with too few members, read-only");
+  tell("critical", having("unwritable"), "unavailable for writes");
   const members = `with fewer than ${maxReplicaCount} members, still readable and writable`;
   tell("warning", having("degraded"), members);
   const learning = partitions.filter(({ learners }) => learners.length > 0);

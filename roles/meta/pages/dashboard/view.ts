@@ -23,6 +23,8 @@ export interface PartitionView {
   readonly index: number;
   readonly ballot: number;
   readonly health: Health;
+  /** Why it cannot be written, with the next step. */
+  readonly writeProblem?: string;
   /** "" = none. */
   readonly primary: string;
   readonly secondaries: readonly string[];

@@ -25,7 +25,7 @@ const LEVELS = {
 const HEALTH = {
   healthy: { sign: "", word: "healthy" },
   degraded: { sign: "▲", word: "under-replicated" },
-  unwritable: { sign: "!", word: "too few members, no writes" },
+  unwritable: { sign: "!", word: "no writes" },
   unreadable: { sign: "✖", word: "no primary, no reads or writes" },
 };
 
@@ -167,8 +167,9 @@ function clockOffset({ clockOffsetMs: ms, alive }) {
   return `${ms < 0 ? "-" : "+"}${size}`;
 }
 
-function stateCell({ alive, draining, degradation, beaconAgeMs }) {
+function stateCell({ alive, draining, degradation, beaconAgeMs, numbers }) {
   if (!alive) return wordsCell(`✖ DEAD ${age(beaconAgeMs)}`, "critical-text");
+  if (numbers?.logFailed) return wordsCell("✖ disk errors", "critical-text");
   if (degradation) {
     return wordsCell(`▲ ${degradation.state} (${degradation.cause})`, "warning-text");
   }

@@ -223,7 +223,7 @@ Deno.test("problemsOf() says what is wrong, worst first", () => {
     "critical: Server b:1 is dead: last heartbeat 3 minutes ago, still a member of 3 partitions",
     "critical: Table users: 1 of 3 partitions without a primary, unavailable for reads and " +
     "writes (1.1)",
-    "critical: Table users: 1 of 3 partitions with too few members, read-only (1.2)",
+    "critical: Table users: 1 of 3 partitions unavailable for writes (1.2)",
     "warning: Table users: 1 of 3 partitions with fewer than 2 members, still readable and " +
     "writable (1.0)",
     "warning: Table users: 2 replicas are required, but only 1 server is alive: start another one",

@@ -338,7 +338,7 @@ async function afterIoError() {
   const attempt = async (outcome, event = "message", unwritten = []) => {
     world.repairOutcome = outcome;
     await world.replicas.repair(new Set(unwritten));
-    if (world.replicas.failedCount > 0) {
+    if (world.replicas.failed.size > 0) {
       world.replicas.open(world.partition, undefined, { kind: event });
     }
     await turn();
