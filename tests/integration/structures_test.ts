@@ -144,7 +144,6 @@ Deno.test("structures: a write that is repeated has the same answer and is not d
     assert.deepEqual(texts(response.result), [":1"]);
   }
   assert.deepEqual(await read(shard, "get n"), ["$1\r\n1"]);
-  // Longer than what is remembered: done, and its answer is gone.
   const long = {
     ...asked(`getset big ${"x".repeat(20_000)}`),
     ...request,
@@ -154,7 +153,7 @@ Deno.test("structures: a write that is repeated has the same answer and is not d
   const first = await shard.must(Structure, { ...long, commands, sequence: 2 });
   assert.equal(texts(first.result)[1]!.length, "$20000\r\n".length + 20_000);
   const second = await shard.must(Structure, { ...long, commands, sequence: 2 });
-  assert.match(texts(second.result)[0]!, /^-UNKNOWN/);
+  assert.deepEqual(texts(second.result), texts(first.result));
   await shard.close();
 });
 

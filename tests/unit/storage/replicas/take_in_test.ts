@@ -226,8 +226,9 @@ Deno.test("A replacing load keeps the result rows", async () => {
   await addPart(store, ["b"]);
   const at = { load: LOAD, replace: true, decree: 3, timestampUs: 30, sessions: NONE };
   await store.takeIn(at, () => Promise.resolve());
-  assert.notEqual(read(store, "a"), "old");
-  assert.equal(fromUtf8(store.engine.get(key)!), "popped");
+  const [old, result] = [read(store, "a"), fromUtf8(store.engine.get(key) ?? NONE)];
   await store.close();
   Deno.removeSync(dir, { recursive: true });
+  assert.notEqual(old, "old");
+  assert.equal(result, "popped");
 });
