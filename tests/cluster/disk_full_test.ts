@@ -14,7 +14,7 @@ import { waitFor } from "../support/wait.ts";
 const PRLIMIT = "/usr/bin/prlimit";
 
 Deno.test(
-  "A server whose disk is nearly full takes no writes until it has room",
+  "A server whose disk is nearly full is excluded until it has room",
   needs(smallDiskMissing),
   nearlyFull,
 );
@@ -72,13 +72,22 @@ async function withDisks(
   });
 }
 
-/** Its groups take no writes, and nothing ever fails. */
+/** Its groups refuse writes until it is excluded, and nothing ever fails. */
 async function nearlyFull(): Promise<void> {
   await withDisks({ r1: 48 }, "2MiB", async (cluster, writer) => {
     const disk = cluster.smallDisks.get("r1")!;
     disk.fill(1024 * 1024);
     await writer.until(isRefused);
     assert.equal(await writer.readOne(), true, "reads go on");
+    await using client = openCluster({ meta: cluster.metas });
+    await waitFor(
+      "the exclusion",
+      async () =>
+        (await client.admin.listNodes()).some(({ replicas, degradation }) =>
+          replicas === 0 && degradation?.evidence === "its disk is full"
+        ),
+    );
+    await writer.rows(50);
     disk.free();
     await writer.until(isDone);
     assert.doesNotMatch(cluster.outputOf("r1"), /No space/);

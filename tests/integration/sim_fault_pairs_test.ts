@@ -10,6 +10,7 @@ for (
     ["a slow disk", META_HOST, 3, "zookeeper"],
     ["a crash", META_HOST, 3, "embedded"],
     ["a slow disk", "a full disk", 3, "embedded"],
+    ["a slow disk", "a stalled disk", 5, "embedded"],
     ["a full disk", "a full disk", 5, "zookeeper"],
     ["packet loss", "a power loss on all hosts", 5, "embedded"],
     ["a meta outage", "a network outage of 6 s", 3, "embedded", 0],

@@ -1,7 +1,13 @@
 // Every simulated scenario with a degraded server or a lookalike, in clusters of several sizes.
 
 import assert from "node:assert/strict";
-import { checkFault, checkLookalike, FAULTS, LOOKALIKES } from "../sim/degraded.ts";
+import {
+  checkFault,
+  checkLookalike,
+  checkTrailingUnderFaults,
+  FAULTS,
+  LOOKALIKES,
+} from "../sim/degraded.ts";
 import { runSeed } from "../sim/world.ts";
 
 Deno.test("exclusions break no rule of the replication world under its random faults", async () => {
@@ -25,6 +31,12 @@ Deno.test("exclusions break no rule of the replication world under its random fa
     assert.equal(failure, undefined, `Seed ${seed}: ${failure?.stack}`);
     exclusions += coverage.get("meta.nodeExcluded");
   }
+});
+
+Deno.test("trailing learners break no rule of the replication world under its random faults", async () => {
+  let switches = 0;
+  for (let seed = 1; seed <= 80; seed++) switches += await checkTrailingUnderFaults(String(seed));
+  assert.ok(switches > 500, `Only ${switches} proposals reached a learner`);
 });
 
 for (const servers of [3, 4, 7]) {

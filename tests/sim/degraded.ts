@@ -218,3 +218,34 @@ export function checkLookalike(condition: Condition, servers: number, seed: stri
     assert.equal(countOf(env, "nodeExcluded"), 0);
   });
 }
+
+/**
+ * Learners keep switching between trailing and joining, under the random faults of a seed.
+ *
+ * @returns How often a running learner was told to trail.
+ */
+export async function checkTrailingUnderFaults(seed: string): Promise<number> {
+  let switches = 0;
+  const { failure } = await runSeed({
+    seed,
+    adjust: (swarm) => ({ ...swarm, replica: { ...swarm.replica, excludedLagMaxMs: 400 } }),
+    async scenario({ scheduler, chance, watch }, machines, runFor) {
+      const draw = chance.stream("trailing");
+      while (scheduler.events < 10_000) {
+        await runFor(20);
+        const stored = watch.anyConfig(draw);
+        const process = machines.find(({ id }) => id === stored?.primary)?.process as
+          | WholeProcess
+          | undefined;
+        const config = stored && process?.replica(stored.partition)?.core.config;
+        if (process === undefined || config === undefined || scheduler.isHeld(process)) continue;
+        const { id: node, process: other } = draw.pick(machines);
+        if (other?.replica(config.partition)?.core.status === "learner") switches++;
+        const change = "DOWNGRADE_TO_INACTIVE";
+        process.deliver(config.partition, { kind: "proposal", change, node, config, trails: true });
+      }
+    },
+  });
+  assert.equal(failure, undefined, `Seed ${seed}: ${failure?.stack}`);
+  return switches;
+}

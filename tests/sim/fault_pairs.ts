@@ -113,6 +113,20 @@ export const PAIRED_FAULTS: Readonly<Record<string, Fault>> = {
     needsNoMeta: true,
     start: ({ env }, { id }) => packetLoss(0.1, (node) => node === id)(env, []),
   },
+  "a stalled disk": {
+    disables: "server",
+    start({ env }, victim) {
+      let isStalled = true;
+      return persist(env, () => {
+        if (victim.process !== undefined) processOf(victim).isDiskStalled = () => isStalled;
+        return () => isStalled = false;
+      });
+    },
+  },
+  "a server cut off from its peers": {
+    disables: "server",
+    start: ({ env, machines }, { id }) => persist(env, () => isolate(env, [id], idsOf(machines))),
+  },
   "a full disk": {
     disables: "server",
     start(_scene, victim) {

@@ -105,6 +105,8 @@ export class WholeProcess implements SimProcess, WholeHome {
   /** How much longer every sync takes, and the CPU time that the process reports. Scenarios set both. */
   extraSyncMs = 0;
   cpuMs = 0;
+  /** No sync completes while this holds. */
+  isDiskStalled = (): boolean => false;
   readonly #env: Env;
   readonly #machine: Machine;
   readonly #files: ProcessFiles;
@@ -316,6 +318,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   }
 
   #sync(): Promise<void> {
+    if (this.isDiskStalled()) return this.#pause("sync", 200).then(() => this.#sync());
     const ms = heavyTail(this.#chance, this.#env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
     return this.#pause("sync", ms + this.extraSyncMs);
   }

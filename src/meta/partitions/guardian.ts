@@ -65,7 +65,7 @@ export interface CureContext {
   readonly blackList: ReadonlySet<NodeId>;
   /** Whether a server is degraded or an operator excluded it: it keeps only what a partition cannot do without. */
   readonly isExcluded: (node: NodeId) => boolean;
-  readonly health: Pick<DegradationDetector, "findingOf" | "reportOf">;
+  readonly health: Pick<DegradationDetector, "findingOf" | "reportOf" | "blocksWrites">;
   readonly settings: MetaSettings;
   /** Monotonic ms. */
   readonly now: number;
@@ -213,9 +213,9 @@ function lacksMembers(c: CureContext, config: PartitionConfig): boolean {
   return writingMembers(c, config) < keptMembers(c, config);
 }
 
-/** Whether a server is excluded and its disk is full. Unlike a slow member, it does not help a partition to accept writes. */
+/** Whether a server is excluded and its disk is full or stalled. Unlike a slow member, it does not help to accept writes. */
 function blocksWrites(c: CureContext, node: NodeId): boolean {
-  return c.isExcluded(node) && c.health.reportOf(node)?.space === "full";
+  return c.isExcluded(node) && c.health.blocksWrites(node);
 }
 
 function writingMembers(c: CureContext, config: PartitionConfig): number {

@@ -20,7 +20,7 @@ import {
   serverCount,
 } from "../state/meta_state.ts";
 import { storeLists } from "./drain.ts";
-import { findFullServers, spaceOf } from "./full_servers.ts";
+import { findFullServers, findStalledServers } from "./blocking_servers.ts";
 
 /** The recovery period doubles at most this often. */
 const RELAPSES_MAX = 7;
@@ -28,9 +28,8 @@ const RELAPSES_MAX = 7;
 const RELAPSE_PERIODS = 120;
 /** An operator's readmission overrides the evidence for this many base recovery periods. */
 const TRUST_PERIODS = 20;
-/** Free space is measured exactly, so a server that was full waits only for this share of the recovery period. */
-const SPACE_RECOVERY_SHARE = 1 / 10;
-const FULL_EVIDENCE = "its disk is full";
+/** The end of a full or stalled disk is unambiguous, so its server waits only for this share of the recovery period. */
+const BLOCKING_RECOVERY_SHARE = 1 / 10;
 
 function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
   return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
@@ -76,7 +75,7 @@ export function tickExclusions(s: MetaState, reign: Reign): void {
   const mayAct = reign.doubt === undefined && allows(levelNow(s, reign), "steady");
   if (!mayAct) return exclusions.handOvers.clear();
   watchHandOvers(s, reign);
-  decideFull(s, reign, servers);
+  decideBlocking(s, reign, servers);
   if (!reign.degraded.busy) decide(s, reign, servers);
 }
 
@@ -113,21 +112,23 @@ function recoveryMsOf(s: MetaState, { relapses }: ExclusionRecord): number {
   return s.settings.degradedRecoveryMs * 2 ** relapses;
 }
 
-function decideFull(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
-  const { full } = reign.exclusions;
+function decideBlocking(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
+  const { blocking, detector } = reign.exclusions;
   const now = s.now.mono;
-  for (const node of isAutomatic(s.settings) ? findFullServers(reign, servers) : []) {
-    if (full.has(node) || now < recordOf(reign, node).trustedUntil) continue;
-    full.set(node, now);
-    onExcluded(s, reign, node, { cause: "disk", evidence: FULL_EVIDENCE });
+  const found = [...findFullServers(reign, servers), ...findStalledServers(reign, servers)];
+  for (const node of isAutomatic(s.settings) ? found : []) {
+    if (blocking.has(node) || now < recordOf(reign, node).trustedUntil) continue;
+    blocking.set(node, now);
+    const evidence = `its disk is ${detector.isStalled(node) ? "stalled" : "full"}`;
+    onExcluded(s, reign, node, { cause: "disk", evidence });
   }
-  for (const node of full.keys()) {
-    if (spaceOf(reign, node) === "full" && reign.detector.get(node) !== undefined) {
-      full.set(node, now);
+  for (const node of blocking.keys()) {
+    if (detector.blocksWrites(node) && reign.detector.get(node) !== undefined) {
+      blocking.set(node, now);
     }
-    const recoveryMs = SPACE_RECOVERY_SHARE * recoveryMsOf(s, recordOf(reign, node));
-    if (isAutomatic(s.settings) && now - full.get(node)! <= recoveryMs) continue;
-    full.delete(node);
+    const recoveryMs = BLOCKING_RECOVERY_SHARE * recoveryMsOf(s, recordOf(reign, node));
+    if (isAutomatic(s.settings) && now - blocking.get(node)! <= recoveryMs) continue;
+    blocking.delete(node);
     onReadmitted(s, reign, node);
   }
 }
@@ -211,7 +212,7 @@ function watchHandOvers(s: MetaState, reign: Reign): void {
   const [aliveCount, knownCount] = [detector.aliveCount, serverCount(reign)];
   const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
   for (
-    const node of reign.degraded.nodes.union(reign.excluded.nodes).union(reign.exclusions.full)
+    const node of reign.degraded.nodes.union(reign.excluded.nodes).union(reign.exclusions.blocking)
   ) {
     const { primaries } = cluster.held(node);
     const watch = handOvers.get(node) ??
@@ -273,7 +274,7 @@ export function onExcludeNode(
     } else {
       const trustMs = TRUST_PERIODS * s.settings.degradedRecoveryMs;
       recordOf(reign, node).trustedUntil = s.now.mono + trustMs;
-      reign.exclusions.full.delete(node);
+      reign.exclusions.blocking.delete(node);
       onReadmitted(s, reign, node);
     }
     reply<"excludeNode">(s, token, {});
@@ -300,18 +301,18 @@ export function degradationOf(s: MetaState, reign: Reign, node: NodeId): Degrada
     const why = `an operator excluded it${isSuspected ? `; ${evidence}` : ""}`;
     return { state: "excluded", cause: "operator", evidence: why, action };
   }
-  if (reign.exclusions.full.has(node)) {
-    const next = spaceOf(reign, node) === "full"
-      ? "returns when space has been freed on it"
-      : "has space again, and returns soon";
+  const record = recordOf(reign, node);
+  if (reign.exclusions.blocking.has(node)) {
+    const next = reign.exclusions.detector.blocksWrites(node)
+      ? "returns when its disk accepts writes again"
+      : "has recovered, and returns soon";
     return {
       state: "excluded",
       cause: "disk",
-      evidence: FULL_EVIDENCE,
+      evidence: record.evidence,
       action: `${done}; ${next}`,
     };
   }
-  const record = recordOf(reign, node);
   const healthyMs = s.now.mono - record.healthySince;
   const seconds = Math.ceil(Math.max(0, recoveryMsOf(s, record) - Math.max(0, healthyMs)) / 1000);
   const next = healthyMs >= 0

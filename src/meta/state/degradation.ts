@@ -26,6 +26,8 @@ const LAG_FACTOR = 3;
 const BUSY_DISK_FACTOR = 10;
 /** A server with this much CPU time per shard lags because of its load. */
 const SATURATED_PERCENT = 60;
+/** A disk whose sync takes this long is stalled: no write that waits for it meets the default deadline. */
+const STALLED_SYNC_MS = 5000;
 /** A comparison needs a majority that is not the suspect. */
 const SERVERS_MIN = 3;
 /** Each server probes this many successors and predecessors, so up to five servers probe every link. */
@@ -82,6 +84,8 @@ interface Server {
   reportedIn: number;
   /** Rounds in which its disk or its event loop was slow. */
   slow: number;
+  /** Those of them in which its disk was stalled. */
+  stalled: number;
   cause: "disk" | "cpu";
   /** The measurement and the peers' median in the last slow round. */
   ownMs: number;
@@ -107,6 +111,7 @@ export class DegradationDetector {
         worstLagMs: 0,
         reportedIn: 0,
         slow: 0,
+        stalled: 0,
         ownMs: 0,
         peersMs: 0,
         finding: UNCLEAR,
@@ -152,6 +157,16 @@ export class DegradationDetector {
     return this.#servers.get(node)?.report;
   }
 
+  /** Whether the disk of a server has stalled within the window, unlike those of its peers. */
+  isStalled(node: NodeId): boolean {
+    return (this.#servers.get(node)?.stalled ?? 0) !== 0;
+  }
+
+  /** Whether a partition with a member on this server cannot accept writes. */
+  blocksWrites(node: NodeId): boolean {
+    return this.reportOf(node)?.space === "full" || this.isStalled(node);
+  }
+
   /** The result of the last round. */
   findingOf(node: NodeId): Finding {
     return this.#servers.get(node)?.finding ?? UNCLEAR;
@@ -166,6 +181,7 @@ export class DegradationDetector {
     for (const server of this.#servers.values()) {
       server.finding = UNCLEAR;
       server.slow = shifted(server.slow);
+      server.stalled = shifted(server.stalled);
       for (const link of server.links.values()) {
         link.slow = shifted(link.slow);
         link.down = shifted(link.down);
@@ -236,6 +252,7 @@ function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: R
     const isLagExplained = isBusy || cpuPercent >= SATURATED_PERCENT;
     if (diskMs >= Math.max(diskFloorMs, PEER_FACTOR * peersSync(syncMs))) {
       markSlow(server, "disk", syncMs, peersSync(syncMs));
+      if (diskMs >= STALLED_SYNC_MS) server.stalled |= 1;
     } else if (!isLagExplained && lagMs >= Math.max(floorMs, PEER_FACTOR * peersLag(lagMs))) {
       markSlow(server, "cpu", lagMs, peersLag(lagMs));
     }

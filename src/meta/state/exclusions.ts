@@ -35,8 +35,8 @@ export interface Exclusions {
   readonly detector: DegradationDetector;
   readonly records: Map<NodeId, ExclusionRecord>;
   readonly handOvers: Map<NodeId, HandOverWatch>;
-  /** Servers that are excluded for a full disk, and when that disk was last reported full. */
-  readonly full: Map<NodeId, number>;
+  /** Servers that are excluded for a full or stalled disk, and when it last was in that state. */
+  readonly blocking: Map<NodeId, number>;
   /** For how many consecutive rounds each server has reported a full disk. */
   fullRounds: ReadonlyMap<NodeId, number>;
   nextRoundAt: number;
@@ -48,7 +48,7 @@ export function newExclusions(): Exclusions {
     detector: new DegradationDetector(),
     records: new Map(),
     handOvers: new Map(),
-    full: new Map(),
+    blocking: new Map(),
     fullRounds: new Map(),
     nextRoundAt: -Infinity,
   };

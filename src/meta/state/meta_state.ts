@@ -301,7 +301,7 @@ export function leads(s: MetaState): boolean {
 
 /** Whether a server is excluded, by an operator or automatically. */
 export function isExcluded({ excluded, degraded, exclusions }: Reign, node: NodeId): boolean {
-  return excluded.nodes.has(node) || degraded.nodes.has(node) || exclusions.full.has(node);
+  return excluded.nodes.has(node) || degraded.nodes.has(node) || exclusions.blocking.has(node);
 }
 
 /** Answers a request. */

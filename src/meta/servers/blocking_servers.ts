@@ -1,5 +1,5 @@
-// Excludes servers whose disk is full, because a partition refuses writes while any member's is. Every heartbeat repeats the
-// evidence, so these exclusions are not stored, and they do not count toward the limit of one degraded server. Rules:
+// Finds servers whose disk is full or stalled, which stops the writes of all their partitions. Every heartbeat repeats the
+// evidence, so their exclusions are not stored, and they do not count toward the limit of one degraded server. Rules:
 // docs/internals/meta.md, "Degraded servers".
 
 import type { NodeId } from "../../base/ids.ts";
@@ -10,7 +10,7 @@ import type { Reign } from "../state/meta_state.ts";
 const FULL_ROUNDS = 3;
 
 /** What a server last reported about its fullest disk. A server of an earlier build counts as having space. */
-export function spaceOf({ exclusions }: Reign, node: NodeId): DiskSpaceLevel {
+function spaceOf({ exclusions }: Reign, node: NodeId): DiskSpaceLevel {
   return exclusions.detector.reportOf(node)?.space ?? "ample";
 }
 
@@ -31,5 +31,17 @@ export function findFullServers(reign: Reign, servers: readonly NodeId[]): NodeI
   // One that a previous leader has removed must not be added in the meantime.
   return full.filter((node) =>
     rounds.get(node)! >= FULL_ROUNDS || cluster.held(node).replicas === 0
+  );
+}
+
+/** The servers with a stalled disk that cannot be excluded as degraded, because another server is. */
+export function findStalledServers(
+  { exclusions: { detector }, degraded }: Reign,
+  servers: readonly NodeId[],
+): NodeId[] {
+  if (degraded.nodes.size === 0) return [];
+  return servers.filter((node) =>
+    detector.isStalled(node) && detector.findingOf(node).level === "degraded" &&
+    !degraded.nodes.has(node)
   );
 }
