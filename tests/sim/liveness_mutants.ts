@@ -110,4 +110,11 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/rpc/slow_transfer_test.ts",
     edits: [["    this.#pong(partialFrameBytes);\n", ""]],
   },
+  {
+    name: "M656 an isolated primary removes its last secondary",
+    file: "src/meta/partitions/cut_off.ts",
+    test: PAIRS_TEST,
+    filter: "a lost host and a server cut off",
+    edits: [["health.reachesPeer(from)", "true"]],
+  },
 ];

@@ -3,6 +3,7 @@
 // is out of date and an error. Run by mutants_main.ts; the results are in README.md.
 
 import { BACKUP_MUTANTS } from "./backups/mutants.ts";
+import { LIVENESS_MUTANTS } from "./liveness_mutants.ts";
 import { OUTAGE_MUTANTS } from "./outage_mutants.ts";
 import { RETRY_MUTANTS } from "./retry_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
@@ -551,6 +552,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RETRY_MUTANTS,
   ...COLD_MUTANTS,
   ...OUTAGE_MUTANTS,
+  ...LIVENESS_MUTANTS,
   ...LOAD_MUTANTS,
   ...LATE_MUTANTS,
   ...REGION_MUTANTS,

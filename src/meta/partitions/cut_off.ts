@@ -3,24 +3,34 @@
 // when it is gone itself. Rules: docs/internals/meta.md, "Isolated primaries".
 
 import type { NodeId } from "../../base/ids.ts";
+import { minMembers } from "../../schema/partition_config.ts";
 import type { PartitionState } from "../state/cluster_state.ts";
 import type { MetaBody } from "../state/io.ts";
 import { isExcluded, type Reign } from "../state/meta_state.ts";
+
+/** Starting the probes of a link and finding it down takes up to this many rounds. */
+const PROBE_ROUNDS = 8;
 
 /** What becomes of a primary's wish to take a member out. */
 export type Verdict =
   | "granted"
   /** Another member shall lead. */
   | "passOn"
+  /** It would not let writes resume, and this may last. */
+  | "useless"
   /** Not now: the asker repeats it. */
   | "later";
 
-/** See the file comment. */
+/** See the file comment. `probeRoundMs` is 0 if servers do not probe each other. */
 export function judgeRemoval(
   reign: Reign,
   partition: PartitionState,
   { change, node, from, silent }: MetaBody<"updateConfig">,
-  { now, graceMs }: { readonly now: number; readonly graceMs: number },
+  { now, graceMs, probeRoundMs }: {
+    readonly now: number;
+    readonly graceMs: number;
+    readonly probeRoundMs: number;
+  },
 ): Verdict {
   const { detector, complaints } = reign;
   const { primary, secondaries } = partition.config;
@@ -38,6 +48,17 @@ export function judgeRemoval(
   if (others.some((member) => !lost.has(member))) return "granted";
   // Alone against several; or against one that misses fewer servers than the primary does.
   if (others.length > 1) return "passOn";
+  const health = reign.exclusions.detector;
+  const report = probeRoundMs > 0 ? health.reportOf(from) : undefined;
+  if (
+    report !== undefined && (report.minMembers || minMembers(partition.config.maxReplicaCount)) > 1
+  ) {
+    // The one that remains is the only possible primary, and accepts no writes until it has reached a new member.
+    if (health.isLinkDown(from, node)) {
+      return health.reachesPeer(from) ? "granted" : health.reachesPeer(node) ? "passOn" : "useless";
+    }
+    if (complaints.lonelyMs(partition, now) <= PROBE_ROUNDS * probeRoundMs) return "later";
+  }
   const wasCutOff = (server: NodeId) => complaints.isConvicted(server, now, graceMs);
   if (wasCutOff(node) && !wasCutOff(from)) return "granted";
   const [own, its] = [from, node].map((one) => complaints.count(one, now, 2 * graceMs));

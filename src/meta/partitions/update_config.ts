@@ -15,6 +15,7 @@ import {
   type TableState,
 } from "../state/cluster_state.ts";
 import { mayAsk, membersOf, nextConfig, sameConfig } from "../state/config_change.ts";
+import { roundMsOf } from "../state/degradation.ts";
 import type { MetaBody, StoreChange, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { levelNow, type MetaState, note, type Reign, reply, write } from "../state/meta_state.ts";
@@ -80,8 +81,10 @@ export function onUpdateConfig(
   const verdict = judgeRemoval(reign, partition, request, {
     now: s.now.mono,
     graceMs: s.settings.graceMs,
+    probeRoundMs: s.settings.degradedServers === "off" ? 0 : roundMsOf(s.settings),
   });
   if (verdict === "later") return;
+  if (verdict === "useless") return answer(s, token, Err.STATE_FREEZED, config);
   if (verdict === "passOn") {
     const then = () => passOn(s, reign, table, partition);
     return refuse(s, reign, found, request, token, "the requester is unreachable", then);

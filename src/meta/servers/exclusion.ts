@@ -5,7 +5,7 @@
 import { Err } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Degradation, ProbeOrder } from "../../schema/messages/health_rpc.ts";
-import { WINDOW_ROUNDS } from "../state/degradation.ts";
+import { roundMsOf } from "../state/degradation.ts";
 import type { ExclusionRecord } from "../state/exclusions.ts";
 import type { MetaBody, MetaSettings, Token } from "../state/io.ts";
 import { allows, effectiveLevel } from "../state/levels.ts";
@@ -30,10 +30,6 @@ const RELAPSE_PERIODS = 120;
 const TRUST_PERIODS = 20;
 /** The end of a full or stalled disk is unambiguous, so its server waits only for this share of the recovery period. */
 const BLOCKING_RECOVERY_SHARE = 1 / 10;
-
-function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
-  return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
-}
 
 function isAutomatic({ degradedServers }: MetaSettings): boolean {
   return degradedServers === "exclude" || degradedServers === "replace";

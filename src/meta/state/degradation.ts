@@ -8,9 +8,10 @@ import {
   type HealthReport,
   PROBED_PEERS_MAX,
 } from "../../schema/messages/health_rpc.ts";
+import type { MetaSettings } from "./io.ts";
 
 /** Rounds that are remembered. */
-export const WINDOW_ROUNDS = 10;
+const WINDOW_ROUNDS = 10;
 /** Slow rounds in the window that make a server suspected, and degraded. */
 const SUSPECTED_ROUNDS = 4;
 const DEGRADED_ROUNDS = 7;
@@ -45,6 +46,11 @@ const HISTORY_WINDOWS = 3;
 const WINDOW_MASK = 2 ** WINDOW_ROUNDS - 1;
 const HISTORY_MASK = 2 ** (HISTORY_WINDOWS * WINDOW_ROUNDS) - 1;
 
+/** The duration of a round. */
+export function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
+  return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
+}
+
 /** What the evidence says about one server. */
 export interface Finding {
   readonly level: "healthy" | "unclear" | "suspected" | "degraded";
@@ -71,6 +77,8 @@ interface Link {
   down: number;
   /** As `slow`, for `HISTORY_WINDOWS`. */
   history: number;
+  /** Consecutive rounds in which probes got through (positive) or all failed (negative), also if no servers are compared. */
+  streak: number;
   watchedUntil: number;
 }
 
@@ -167,6 +175,17 @@ export class DegradationDetector {
     return this.reportOf(node)?.space === "full" || this.isStalled(node);
   }
 
+  /** Whether the probes of one server to another have failed for long enough that any other cut would show too. */
+  isLinkDown(from: NodeId, to: NodeId): boolean {
+    return (this.#servers.get(from)?.links.get(to)?.streak ?? 0) <= -DOWN_ROUNDS;
+  }
+
+  /** Whether a server has a working link. A new link proves nothing until its first probes could have timed out. */
+  reachesPeer(node: NodeId): boolean {
+    return this.#servers.get(node)?.links.values().some(({ streak }) => streak > DOWN_ROUNDS) ??
+      false;
+  }
+
   /** The result of the last round. */
   findingOf(node: NodeId): Finding {
     return this.#servers.get(node)?.finding ?? UNCLEAR;
@@ -182,7 +201,8 @@ export class DegradationDetector {
       server.finding = UNCLEAR;
       server.slow = shifted(server.slow);
       server.stalled = shifted(server.stalled);
-      for (const link of server.links.values()) {
+      for (const [peer, link] of server.links) {
+        link.streak = nextStreak(link.streak, server.report, peer);
         link.slow = shifted(link.slow);
         link.down = shifted(link.down);
         link.history = (link.history << 1) & HISTORY_MASK;
@@ -218,8 +238,16 @@ export class DegradationDetector {
 
 function linkTo({ links }: Server, peer: NodeId): Link {
   let link = links.get(peer);
-  if (link === undefined) links.set(peer, link = { slow: 0, down: 0, history: 0, watchedUntil: 0 });
+  if (link === undefined) {
+    links.set(peer, link = { slow: 0, down: 0, history: 0, streak: 0, watchedUntil: 0 });
+  }
   return link;
+}
+
+function nextStreak(streak: number, { links }: HealthReport, peer: NodeId): number {
+  const isDown = links.find(({ node }) => node === peer)?.isDown;
+  if (isDown === undefined) return 0;
+  return isDown ? Math.min(streak, 0) - 1 : Math.max(streak, 0) + 1;
 }
 
 function shifted(rounds: number): number {
