@@ -33,9 +33,10 @@ export const FLAGS = {
   }),
   command: text({
     default: "",
-    doc: "With restart: run this instead of ssh, with @ for each name; PEGASUS_META and the " +
-      "other variables of the shell name the cluster",
+    doc: "With restart: run this instead of ssh, with @ for each name; the shell's PEGASUS_* " +
+      "variables provide the credentials",
   }),
+  meta: text({ default: "", doc: "With --command: the meta servers; defaults to PEGASUS_META" }),
   pause: bool({
     default: false,
     doc: "Stop a rotation while both secrets are valid, to update other programs",
@@ -87,6 +88,7 @@ export function runCluster(args: readonly string[]): Promise<number> {
     if (flags.command !== "" && name !== "restart") {
       throw new UsageError("--command applies only to restart");
     }
+    if (flags.meta !== "" && flags.command === "") throw new UsageError("--meta needs --command");
     await ACTIONS[name]!(new ClusterDirectory(flags.dir), flags, names);
   });
 }
@@ -138,11 +140,14 @@ async function restart(
 }
 
 /** A rolling restart of any cluster, with the operator's own command. */
-async function restartWith({ command, wait }: Flags, names: readonly string[]): Promise<void> {
+async function restartWith(
+  { command, wait, meta: given }: Flags,
+  names: readonly string[],
+): Promise<void> {
   if (names.length === 0) throw new UsageError("--command needs the names that replace its @");
-  const meta = (Deno.env.get("PEGASUS_META") || `127.0.0.1:${META_PORT}`).split(",").map((one) =>
-    one.trim()
-  );
+  const meta = (given || Deno.env.get("PEGASUS_META") || `127.0.0.1:${META_PORT}`).split(",").map((
+    one,
+  ) => one.trim());
   await using cluster = openCluster({ meta, ...await readClientSecurity(NO_SECURITY_FLAGS) });
   const servers = await liveServers(cluster.admin);
   const act = (name: string): Promise<string> =>
