@@ -25,16 +25,18 @@ const SOON = 3 * MINUTE;
 /** A quiet cluster with two tables. */
 class Lab {
   readonly time = new Timeline();
-  readonly store = new SimObjects(this.time, seeded("store"));
-  readonly servers = new SimServers(this.time, seeded("servers"), this.store, 3);
+  readonly store: SimObjects;
+  readonly servers: SimServers;
   readonly notes: string[] = [];
   readonly #tree = new SimTree();
   leader: SimLeader;
   /** By how much all clocks have stepped ahead while deletion is delayed. */
   aheadMs = 0;
 
-  /** @param variant Selects other delays for the leader's messages. */
+  /** @param variant Selects other delays. */
   constructor(readonly variant = 0) {
+    this.store = new SimObjects(this.time, seeded(`store ${variant}`));
+    this.servers = new SimServers(this.time, seeded(`servers ${variant}`), this.store, 3);
     this.servers.createTable(2);
     this.servers.createTable(1);
     for (let i = 0; i < 100; i++) this.servers.write();
@@ -413,7 +415,12 @@ Deno.test("A policy verifies each of its backups, and says what is wrong and whi
 function archivingLab(variant = 0) {
   const lab = new Lab(variant);
   const archive = new SimArchive({
-    ...{ time: lab.time, store: lab.store, servers: lab.servers, chance: seeded("archive") },
+    ...{
+      time: lab.time,
+      store: lab.store,
+      servers: lab.servers,
+      chance: seeded(`archive ${variant}`),
+    },
     ...{ policy: "p", windowMs: 0, skewMs: 0, pauseMs: 10_000 },
   });
   lab.store.onChange = (name, change) => archive.changed(name, change);
