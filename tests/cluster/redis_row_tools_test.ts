@@ -11,6 +11,7 @@ import { readKey } from "../../roles/shell/redis/key_reader.ts";
 import { KeyWriter } from "../../roles/shell/redis/key_writer.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const MIB = 1024 * 1024;
 const count = (snapshot) => Object.keys(snapshot).length;
@@ -90,6 +91,20 @@ const STORIES = {
       retimed(await slots.snapshot(), ownTtl),
       retimed(before, (ms, i) => i === 0 || ms),
     );
+  },
+
+  async "the tools recognize a Redis table through a proxy"({ slots, shell, random, dir, metas }) {
+    await slots.scramble(random);
+    const before = await slots.snapshot();
+    const [filter, passes] = FILTERS[0];
+    await withProxy({ test: metas }, [], async ({ address }) => {
+      await shell("slots", `export ${dir}/proxy.jsonl; clear_data ${filter} -f`, 0, address);
+      assert.deepEqual(await slots.snapshot(), only(before, (key) => !passes(key)));
+      await slots.scramble(random);
+      const changed = await slots.snapshot();
+      await shell("slots", `import ${dir}/proxy.jsonl; check_redis_keys`, 0, address);
+      assert.deepEqual(await slots.snapshot(), { ...changed, ...before });
+    });
   },
 
   async "large values, long names and large collections survive every route"(

@@ -107,12 +107,12 @@ export async function withRedisTables(story) {
     { replicas: 1, settings: { ...settings, lease: "9s", grace: "10s" } },
     async (cluster) => {
       /** Returns the JSON result of the last command, and the warnings. */
-      const shell = async (table, commands, expected = 0) => {
+      const shell = async (table, commands, expected = 0, meta = cluster.metas[0]) => {
         const { io, printed } = memoryIo();
         const { openFile, createFile, filesIn } = terminalIo();
         const args = [
           "--meta",
-          cluster.metas[0],
+          meta,
           "--json",
           "--yes",
           "-e",
@@ -138,7 +138,7 @@ export async function withRedisTables(story) {
       };
       const tags = await open("tags", 2, {});
       const slots = await open("slots", 4, { "redis.slots": "true", default_ttl: "90000" });
-      await story({ tags, slots, shell, client, dir });
+      await story({ tags, slots, shell, client, dir, metas: cluster.metas });
     },
   );
   Deno.removeSync(dir, { recursive: true });

@@ -71,7 +71,7 @@ const exportCommand: Command = {
       : 0;
     const parallel = args.int("parallel") ?? 4;
     const path = args.needText("file");
-    const layout = await layoutOf(context.admin, table.name);
+    const layout = await layoutOf(context.cluster, table.name);
     if (layout !== undefined) refuseCompression(context);
     const failures = new KeyFailures(context);
     const scan: ScanRows = (options) =>

@@ -3,14 +3,13 @@
 import { counted } from "../../../src/base/format.ts";
 import { isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
-import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { type Command, option } from "../declare.ts";
 import { jsonName, showKey } from "../redis/key_report.ts";
 import { KeyWriter } from "../redis/key_writer.ts";
-import { envsOf } from "./envs.ts";
 import { namedUnits } from "./key_selection.ts";
 import { KEY_FLAGS, notRedis } from "./scan_flags.ts";
+import { layoutOf } from "../redis/key_reader.ts";
 
 export const CHECK_KEYS_COMMAND: Command = {
   name: "check_redis_keys",
@@ -36,7 +35,8 @@ export const CHECK_KEYS_COMMAND: Command = {
   flags: [...KEY_FLAGS, option("--repair", "bool", "Repair the inconsistent keys")],
   needsTable: true,
   async run(context, args) {
-    const layout = redisLayoutOf(await envsOf(context));
+    await context.table.loadRoutes();
+    const layout = await layoutOf(context.cluster, context.tableName);
     if (layout === undefined) throw notRedis(context, "check_redis_keys");
     const { cluster, table, signal } = context;
     const writer = args.has("repair") ? new KeyWriter(cluster, table, layout) : undefined;

@@ -167,8 +167,8 @@ async function copyRows(
     );
     return cluster === undefined ? stored : inCluster(context, cluster, stored);
   };
-  const from = await layoutOf(context.admin, context.tableName);
-  const to = await layoutOf(there.admin, name);
+  const from = await layoutOf(context.cluster, context.tableName);
+  const to = await layoutOf(there, name);
   if (from !== undefined || to !== undefined) {
     const copyRow = (row: TableRow): Promise<boolean> => store([row]);
     return await copyKeys(context, args, {
@@ -181,7 +181,7 @@ async function copyRows(
     });
   }
   let skipped = 0;
-  const notice = new CollectionNotice(context, there.admin, name);
+  const notice = new CollectionNotice(context, there, name);
   const how = { most, group: isGrouped ? neighbours : singly, done: "copied" };
   const rows = await forRows(context, args, { returnExpireTs: true }, how, async (group) => {
     await notice.check(group);
@@ -265,7 +265,7 @@ const clearData: Command = {
   needsTable: true,
   async run(context, args) {
     const remove = remover(context.table, args);
-    const layout = await layoutOf(context.admin, context.tableName);
+    const layout = await layoutOf(context.cluster, context.tableName);
     if (layout !== undefined) return await clearKeys(context, args, layout, remove);
     if (!args.has("force")) {
       const rows = filtersValues(args)

@@ -37,7 +37,7 @@ export async function copyKeys(context: Context, args: Args, copy: KeyCopy): Pro
     keepsExisting: args.has("no_overwrite"),
     removesTtls: args.has("no_ttl"),
   };
-  const notice = new CollectionNotice(context, cluster.admin, target.name);
+  const notice = new CollectionNotice(context, cluster, target.name);
   const failures = new KeyFailures(context);
   const total = { rows: 0, skipped: 0, keys: 0, skipped_keys: 0 };
   let reserved = 0;

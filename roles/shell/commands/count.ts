@@ -103,7 +103,7 @@ export const COUNT_COMMAND: Command = {
   async run(context, args) {
     const walks = filtersValues(args) ||
       ["diff_hash_key", "stat_size", "top_count", "run_seconds"].some((name) => args.has(name));
-    const isRedis = await layoutOf(context.admin, context.tableName) !== undefined;
+    const isRedis = await layoutOf(context.cluster, context.tableName) !== undefined;
     if (COUNT_COMMAND.flags!.every(({ name }) => !args.has(name))) {
       await estimate(context);
       if (isRedis) context.note("A Redis key can have many rows; count_data -c counts the keys");

@@ -214,11 +214,11 @@ async function startImport(
   args: Args,
   concurrency: number,
 ): Promise<ImportState> {
-  const { admin, tableName } = context;
-  const settings = await settingsOf(admin, tableName) ?? new Map<string, string>();
+  const { cluster, tableName } = context;
+  const settings = await settingsOf(cluster, tableName) ?? new Map<string, string>();
   const layout = redisLayoutOf(settings);
   const state = new ImportState(concurrency);
-  if (!layout?.hasCollections) state.notice = new CollectionNotice(context, admin, tableName);
+  if (!layout?.hasCollections) state.notice = new CollectionNotice(context, cluster, tableName);
   const flag = ["database", "repair"].find((name) => args.has(name));
   if (flag !== undefined && layout === undefined) throw notRedis(context, `--${flag}`);
   if (flag !== undefined && args.has("key")) {

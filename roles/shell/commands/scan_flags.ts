@@ -156,7 +156,7 @@ export async function tableScan(
 ): Promise<TableScan> {
   const isNamed = nameFilter(args);
   const isRedis = isNamed !== undefined &&
-    await layoutOf(context.admin, context.tableName) !== undefined;
+    await layoutOf(context.cluster, context.tableName) !== undefined;
   const scan = context.table.fullScan({
     ...options,
     ...await tableScanOptions(context, args, isRedis),

@@ -120,7 +120,7 @@ export const TOP_ROWS_COMMAND: Command = {
     const name = args.needText("order");
     const order = ORDERS[name]!;
     const ranking = new Ranking(boundedInt(args, "max_count", 1, TOP_MAX) ?? USUAL);
-    const layout = rowFilter(args) ? undefined : await layoutOf(context.admin, context.tableName);
+    const layout = rowFilter(args) ? undefined : await layoutOf(context.cluster, context.tableName);
     const seen = layout !== undefined && name === "largest"
       ? await rankKeySizes(context, args, layout, ranking)
       : await rankRows(context, args, layout, ranking);

@@ -1,7 +1,7 @@
 // Reads a Redis table as whole keys. docs/operate/redis-tables.md.
 
 import {
-  type Admin,
+  type Cluster,
   Err,
   type FullScanOptions,
   StoreError,
@@ -15,24 +15,48 @@ import {
   type RedisLayout,
   redisLayoutOf,
 } from "../../../src/schema/redis_layout.ts";
+import { EMPTY } from "../../../src/base/bytes.ts";
+import { hashKeyIn } from "../../../src/redis/evaluator/key_rows/names.ts";
+import {
+  foundRowsIn,
+  storedRowsCall,
+} from "../../../src/redis/evaluator/cross_partition/stored_rows.ts";
 
-/** The settings of a table; `undefined` behind a proxy, which does not report them. */
+/** At least the settings of a table that affect Redis keys; `undefined` if they cannot be found out. */
 export async function settingsOf(
-  admin: Admin,
+  cluster: Cluster,
   table: string,
 ): Promise<ReadonlyMap<string, string> | undefined> {
   try {
-    const { tables } = await admin.listTables("available");
+    const { tables } = await cluster.admin.listTables("available");
     return tables.find(({ name }) => name === table)?.envs ?? new Map();
   } catch (error) {
-    if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
-    throw error;
+    if (!(error instanceof StoreError) || error.code !== Err.HANDLER_NOT_FOUND) throw error;
+    return await settingsOfReplica(cluster.table(table));
   }
 }
 
+/** A proxy does not list tables, but a replica of a recent build tells a reader how it stores Redis keys. */
+async function settingsOfReplica(table: Table): Promise<Map<string, string> | undefined> {
+  const hashKey = hashKeyIn(await table.loadRoutes(), { database: 0, key: EMPTY });
+  const call = storedRowsCall(hashKey, { single: [], ranges: [] });
+  const [reply] = await table.structure(hashKey, [call]).catch((error: unknown) => {
+    const code = error instanceof StoreError ? error.code : undefined;
+    if (code === Err.ACL_DENY || code === Err.HANDLER_NOT_FOUND) return undefined;
+    throw error;
+  }) ?? [];
+  if (reply?.kind !== "bytes") return undefined;
+  const { rules } = foundRowsIn(reply.value);
+  const settings = new Map([["default_ttl", String(rules.defaultTtlSeconds)]]);
+  if (rules.hasCollections) settings.set("redis.types", "all");
+  if (rules.hasPlainExpiry) settings.set("redis.plain_expiry", "true");
+  if (rules.isSlotted) settings.set("redis.slots", "true");
+  return settings;
+}
+
 /** `undefined` unless the table is known to be a Redis table. */
-export async function layoutOf(admin: Admin, table: string): Promise<RedisLayout | undefined> {
-  return redisLayoutOf(await settingsOf(admin, table) ?? []);
+export async function layoutOf(cluster: Cluster, table: string): Promise<RedisLayout | undefined> {
+  return redisLayoutOf(await settingsOf(cluster, table) ?? []);
 }
 
 /** Reads one key from one snapshot, unless its server fails meanwhile. @param onRow Sees its rows with their versions */

@@ -1,7 +1,7 @@
 // How commands name Redis keys, and report those that they could not handle.
 
 import { counted } from "../../../src/base/format.ts";
-import type { Admin } from "../../../src/client/mod.ts";
+import type { Cluster } from "../../../src/client/mod.ts";
 import { hasMemberRows } from "../../../src/redis/evaluator/key_rows/head_row.ts";
 import type { KeyName } from "../../../src/redis/evaluator/key_rows/names.ts";
 import type { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
@@ -63,7 +63,7 @@ export class KeyFailures {
 export class CollectionNotice {
   #given: Promise<void> | undefined;
 
-  constructor(readonly context: Context, readonly admin: Admin, readonly table: string) {}
+  constructor(readonly context: Context, readonly cluster: Cluster, readonly table: string) {}
 
   /** @throws {Error} If the table's settings are unknown, so that the rows might corrupt a key */
   check(rows: readonly { sortKey: Uint8Array; value: Uint8Array }[]): Promise<void> | undefined {
@@ -72,10 +72,10 @@ export class CollectionNotice {
   }
 
   give(): Promise<void> {
-    return this.#given ??= settingsOf(this.admin, this.table).then((settings) => {
+    return this.#given ??= settingsOf(this.cluster, this.table).then((settings) => {
       if (settings === undefined) {
         throw new Error(
-          "Redis collections cannot be written through a proxy: connect to the table's cluster",
+          "The table's Redis settings cannot be read through this proxy: connect to its cluster",
         );
       }
       this.context.warn(

@@ -25,7 +25,9 @@ export async function refuseMembers(
   const isMember = (sortKey: Data): boolean =>
     sortKey instanceof Uint8Array && isMemberRow(collections, { hashKey, sortKey });
   const name = sortKeys.some(isMember) ? nameOf(hashKey) : undefined;
-  if (name === undefined || (await layoutOf(context.admin, table))?.hasCollections !== true) return;
+  if (name === undefined || (await layoutOf(context.cluster, table))?.hasCollections !== true) {
+    return;
+  }
   throw new Error(
     `This would change a part of Redis key ${showName(context, name)} and leave it inconsistent. ` +
       "Use a Redis client, or delete the whole key with clear_data",
