@@ -161,10 +161,16 @@ export class Server implements Disposable {
   }
 
   /** The keys of a database, page by page. */
-  async *scan(db: number): AsyncGenerator<Uint8Array[]> {
+  async *scan(db: number, ...options: Request): AsyncGenerator<Uint8Array[]> {
     let cursor = "0";
     do {
-      const [next, keys] = await this.must(db, ["SCAN", cursor, "COUNT", 1000]) as Response[];
+      const [next, keys] = await this.must(db, [
+        "SCAN",
+        cursor,
+        "COUNT",
+        1000,
+        ...options,
+      ]) as Response[];
       cursor = textOf(next);
       yield keys as Uint8Array[];
     } while (cursor !== "0");

@@ -38,7 +38,7 @@ export async function migrateLive(
 ): Promise<void> {
   // The source is spared a snapshot that could not be used.
   await checkTopology(source, target, options.replaces);
-  await target.checkAll((await source.sizes()).keys());
+  await target.checkAll((await source.sizes()).keys(), (db) => source.hasCollections(db));
   if (target.checkpoint?.applied === undefined) {
     await checkLibraries(target, await source.libraries());
   }

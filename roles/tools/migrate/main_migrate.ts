@@ -11,7 +11,7 @@ import { PersistenceFiles } from "./persistence_files.ts";
 import { Report } from "./report.ts";
 import { TransientError } from "./resp.ts";
 import { reshardingError } from "./slots.ts";
-import { importFile } from "./snapshot.ts";
+import { hasCollections, importFile } from "./snapshot.ts";
 import { type Scope, Source, StaleSource, WHOLE_SCOPE } from "./source.ts";
 import { type ExistingKeys, Target } from "./target.ts";
 import { watchEnter } from "./terminal.ts";
@@ -150,7 +150,7 @@ async function fromFile(flags: Flags, report: Report): Promise<void> {
     onConnected();
     // Only an interrupted import of the same file may continue in databases that are not empty.
     if (target.checkpoint?.origin !== origin) target.checkpoint = { origin, databases: [] };
-    await target.checkAll(data.databases);
+    await target.checkAll(data.databases, (db) => hasCollections(data, db, report));
     await checkLibraries(target, data.libraries);
     await importFile(data, target, report);
     await target.complete();

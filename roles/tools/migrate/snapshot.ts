@@ -43,6 +43,17 @@ export async function loadSnapshot(
   await writer.flush();
 }
 
+/** Whether a database has a key that is not a string. */
+export async function hasCollections(data: Dataset, db: number, report: Report): Promise<boolean> {
+  for await (const entry of data.entries(() => {})) {
+    for (const { type } of entry.parts) {
+      if (entry.db === db && type !== "string" && type !== "unmovable") return true;
+      await report.pause();
+    }
+  }
+  return false;
+}
+
 export function noteModules(rdb: RdbFile, report: Report): void {
   if (rdb.modules.size > 0) {
     report.note(

@@ -214,6 +214,14 @@ export class Source extends Server {
     return Number(infoField(info, "master_repl_offset"));
   }
 
+  /** Whether a database has a key that is not a string. */
+  async hasCollections(db: number): Promise<boolean> {
+    for (const type of ["hash", "list", "set", "zset", "stream"]) {
+      for await (const keys of this.scan(db, "TYPE", type)) if (keys.length > 0) return true;
+    }
+    return false;
+  }
+
   /** The code of each function library. */
   async libraries(): Promise<Uint8Array[]> {
     const payload = await this.must(0, ["FUNCTION", "DUMP"]) as Uint8Array;

@@ -2,6 +2,7 @@
 
 import { sleep } from "../../../src/base/async.ts";
 import { latin } from "../../../src/base/bytes.ts";
+import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
 import { type Endpoint, NoDatabase, Server } from "./connection.ts";
 import type { Report } from "./report.ts";
 import { infoField, textOf, TransientError } from "./resp.ts";
@@ -144,13 +145,23 @@ export class Target extends Server implements AsyncDisposable {
   }
 
   /** Checks the databases of a source before anything is copied or deleted. @throws {Error} If {@link claim} would refuse one */
-  async checkAll(databases: Iterable<number>): Promise<void> {
+  async checkAll(
+    databases: Iterable<number>,
+    hasCollections: (db: number) => Promise<boolean>,
+  ): Promise<void> {
     for (const db of databases) {
-      await this.#check(db).catch((error) => {
+      await this.#check(db).then(() => this.#checkTypes(db, hasCollections)).catch((error) => {
         if (!(error instanceof NoDatabase)) throw error;
         this.#report.note(`Some keys will not be moved, because ${error.message}`);
       });
     }
+  }
+
+  async #checkTypes(db: number, hasCollections: (db: number) => Promise<boolean>): Promise<void> {
+    const [response] = await this.ask(db, [["SADD", this.#key("probe"), ""]]);
+    await this.must(db, ["DEL", this.#key("probe")]);
+    if (textOf(response) !== NOT_ENABLED || !await hasCollections(db)) return;
+    throw new Error(`Cannot write to database ${db} of ${this.endpoint.name}: ${NOT_ENABLED}`);
   }
 
   async #check(db: number): Promise<void> {

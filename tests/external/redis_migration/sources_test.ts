@@ -25,6 +25,14 @@ Deno.test(
     await test.gateway.cluster.admin.updateEnvs("second", { set: { default_ttl: "9000" } });
     await waitFor(async () => (await target.all(["SET kept 1", "TTL kept"]))[1] !== "-1");
     assert.match(await migrate(redis.address, "--replace").exit(1), /database 1 .* default_ttl/);
+    await test.gateway.cluster.admin.updateEnvs("second", {
+      delete: ["default_ttl", "redis.types"],
+    });
+    await waitFor(() => target.all(["SADD set a", "DEL set"]).then(() => false, () => true));
+    await source.all(["RPUSH list a", "SAVE"]);
+    for (const from of [redis.address, redis.dir]) {
+      assert.match(await migrate(from, "--replace").exit(1), /redis\.types/);
+    }
     assert.deepEqual(await target.scan("SCAN"), ["kept"]);
     assert.match(await source.one("INFO"), /sync_full:0/);
 
@@ -59,6 +67,11 @@ Deno.test(
       ...["XGROUP CREATE jobs g 0", "XREADGROUP GROUP g c COUNT 1 STREAMS jobs >"],
     ]);
     await target.one("FUNCTION", "LOAD", library("resident"));
+    await test.gateway.createUser("mover", ["read", "write"]);
+    await test.gateway.cluster.admin.users.grant("mover", ["read", "write"], "second");
+    const mover = await test.gateway.connect("mover", 1);
+    await waitFor("the grant", async () => await mover.say("DEL a") === ":0");
+    test.to[1] = `redis://mover:mover%20password@${test.gateway.address}`;
     const migration = migrate(`redis://migrate:PASSWORD@${redis.address}`);
     await migration.reach("ready");
     await source.all([

@@ -41,6 +41,20 @@ Deno.test(
   },
 );
 
+Deno.test(
+  "migrate: it stops when its reads reach a server with another history",
+  needs("redis"),
+  async () => {
+    await using test = await setUp("redis", ["--enable-debug-command", "yes"]);
+    await test.source.one("SET", "kept", 1);
+    const migration = test.migrate(undefined, "--replace");
+    await migration.reach("ready");
+    await test.source.one("DEBUG", "CHANGE-REPL-ID");
+    assert.match(await migration.exit(1), /has restarted/);
+    assert.equal(await test.target.one("GET", "kept"), "1");
+  },
+);
+
 Deno.test("migrate: it does not delay the shutdown of its source", needs("redis"), async () => {
   await using test = await setUp("redis", ["--shutdown-timeout", "3600"]);
   const migration = test.migrate();
