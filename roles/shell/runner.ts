@@ -252,7 +252,10 @@ export class Runner {
       const hint = "; is a meta server running there? Use --meta or cc to choose another";
       return new StoreError(error.code, error.detail + hint);
     }
-    if (error.code !== Err.APP_NOT_EXIST) return error;
+    // Some operations report a missing table like any other missing object.
+    const isObject = error.code === Err.OBJECT_NOT_FOUND &&
+      command.positionals?.[0]?.type === "table";
+    if (error.code !== Err.APP_NOT_EXIST && !isObject) return error;
     const places = [...command.positionals ?? [], ...flagsOf(command)];
     const given = places.filter(({ type }) => type === "table").map(({ name }) => args.text(name));
     const { tables } = await this.names();
