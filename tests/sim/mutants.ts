@@ -4,6 +4,7 @@
 
 import { BACKUP_MUTANTS } from "./backups/mutants.ts";
 import { LIVENESS_MUTANTS } from "./liveness_mutants.ts";
+import { IO_ERROR_MUTANTS } from "./io_error_mutants.ts";
 import { OUTAGE_MUTANTS } from "./outage_mutants.ts";
 import { RETRY_MUTANTS } from "./retry_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
@@ -145,7 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "M17 damage inside a log is taken for its end",
     often: "rotMs",
     file: "storage/wal/log_reader.ts",
-    edits: [["    if (last && !proven) return offset;", "    if (last) return offset;"]],
+    edits: [["    if (last && !proven) break;", "    if (last) break;"]],
   },
   {
     name: "M35 a torn tail leads without having compared itself",
@@ -553,6 +554,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLD_MUTANTS,
   ...OUTAGE_MUTANTS,
   ...LIVENESS_MUTANTS,
+  ...IO_ERROR_MUTANTS,
   ...LOAD_MUTANTS,
   ...LATE_MUTANTS,
   ...REGION_MUTANTS,
