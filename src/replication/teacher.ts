@@ -110,6 +110,9 @@ function isOvertaken(
 /** Answer to a group check. */
 export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage): void {
   if (s.status !== "primary" || reply.ballot !== s.ballot || isOvertaken(s, reply)) return;
+  // Also for a learner, because an outage may begin before its first response as a member.
+  if (memberVersion(reply) < Version.GROUP_LEASES) s.outage.earlierBuilds.add(reply.from);
+  else s.outage.earlierBuilds.delete(reply.from);
   const learner = s.learners.get(reply.from);
   if (learner !== undefined && learner.signature === reply.signature) {
     learner.heardAt = s.now;
@@ -129,8 +132,6 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
   member.heardAt = s.now;
   onMemberHolds(member, reply.holdsSaved);
   hearPart(s, reply);
-  if (memberVersion(reply) < Version.GROUP_LEASES) s.outage.earlierBuilds.add(reply.from);
-  else s.outage.earlierBuilds.delete(reply.from);
   // A member that says it is no member cannot acknowledge anything: remove it, meta finds another.
   if (reply.status === "error" || reply.status === "learner") {
     receiverFailed(s, member, `says it is ${reply.status}`);
