@@ -85,6 +85,8 @@ interface Place {
   readonly device: number | string;
   full: boolean;
   isScarce: boolean;
+  /** It has almost no free space, whatever `stopBytes` is and whether or not a write was refused. */
+  isAlmostOut: boolean;
   /** Not even deletes fit. */
   isExhausted: boolean;
   /** At the last look, less what was reserved since. */
@@ -123,6 +125,7 @@ export class DiskRoom {
       device,
       full: false,
       isScarce: false,
+      isAlmostOut: false,
       isExhausted: false,
       freeBytes: Infinity,
       fullAt: -Infinity,
@@ -149,9 +152,9 @@ export class DiskRoom {
     return this.#log.isExhausted || this.#dirs.get(tag)?.isExhausted === true;
   }
 
-  /** Whether any disk is full or close to that. */
+  /** Whether any disk is full or close to that. A lack of file descriptors does not count. */
   get isScarce(): boolean {
-    const isShort = ({ full, isScarce }: Place): boolean => full || isScarce;
+    const isShort = ({ isAlmostOut, isScarce }: Place): boolean => isAlmostOut || isScarce;
     return isShort(this.#log) || this.#dirs.values().some(isShort);
   }
 
@@ -237,6 +240,7 @@ export class DiskRoom {
   }
 
   #judge(place: Place, { totalBytes, freeBytes, spareBytes }: Look, now: number): void {
+    place.isAlmostOut = freeBytes < Math.min(RESUME_BYTES_MIN, totalBytes / 20);
     if (now - place.refusedAt < REFUSED_MS) return;
     place.freeBytes = totalBytes === 0 ? Infinity : freeBytes;
     // Nothing is known: a write will tell.

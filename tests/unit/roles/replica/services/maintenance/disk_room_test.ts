@@ -178,3 +178,35 @@ Deno.test("A refused batch is retried on a full disk only if its database could 
   // The second reserves 6 MiB, so the third has to wait for the next look.
   assert.deepEqual([waits(11), waits(6), waits(6)], [true, false, true]);
 });
+
+Deno.test("heartbeats report a disk as full only if it lacks space and refuses a replica's writes", () => {
+  for (
+    const [stopMib, path, freeMib, isRefused, expected] of [
+      [20, "/a", 19, false, "full"],
+      [20, "/log", 19, false, "full"],
+      [20, "/b", 19, false, "scarce"],
+      [20, "/a", 50, false, "scarce"],
+      [0, "/a", 0, false, "scarce"],
+      [0, "/a", 0, true, "full"],
+      [20, "/a", 500, true, "ample"],
+    ]
+  ) {
+    const { room: disks, free, pass } = room(stopMib * MIB);
+    const partition = partitionId(1, 0);
+    let reported = "ample";
+    const teller = new RoomTeller(disks, {
+      drivers: new Map([[partition, { partition, deliver() {} }]]),
+      logger: { info() {}, error() {} },
+      locate: () => "a",
+      onSpace: (space) => reported = space,
+    });
+    free.set(path, freeMib * MIB);
+    if (isRefused) teller.refused(new Error("Refused"), partition);
+    teller.tick();
+    assert.equal(reported, expected, `${path} with ${freeMib} MiB`);
+    free.set(path, 500 * MIB);
+    pass(2000);
+    teller.tick();
+    assert.equal(reported, "ample");
+  }
+});
