@@ -69,7 +69,7 @@ const step = (text: string) => console.log(`${(performance.now() / 1000).toFixed
 
 for (const name of ["bin", "backup"]) Deno.mkdirSync(`${dir}/${name}`);
 hosts.writeNames();
-await sh("cp /etc/hosts hosts; chmod 755 .; chown 10001 backup");
+await sh("cp /etc/hosts hosts; chmod 755 .; touch backup/pegasus-store; chown -R 10001 backup");
 script(
   "pegasus",
   `[ "$1" != init ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
