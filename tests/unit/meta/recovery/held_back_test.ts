@@ -85,6 +85,7 @@ function bodiesFor(
     dropRole: { name: "writers" },
     grantRole: { role: "readers", user: "ada", revoke: false },
     listRoles: {},
+    importUsers: { users: [], roles: [] },
     syncUsers: { version: 0, digest: "" },
     recover: { action: "start", nodes: [], skipBadNodes: false, skipLostPartitions: false },
     reportStored: { ...head, store: "", isServing: false, tables: [], replicas: [] },
