@@ -113,7 +113,11 @@ Deno.test("A part that an earlier leader had finished is not taken for that of t
     const parts = [...run?.parts.values() ?? []];
     return run?.phase === "finishing" ? parts.filter(({ state }) => state !== "finished") : parts;
   };
-  while (unfinished().length !== 1) lab.pass(5);
+  // The last two parts can finish almost together.
+  for (const end = lab.time.now + 10 * MINUTE; unfinished().length !== 1;) {
+    assert(lab.time.now < end, "no part was the only unfinished one");
+    lab.pass([2, 3, 4].includes(unfinished().length) ? 0.05 : 1);
+  }
   const { node } = unfinished()[0]!;
   lab.leader.end();
   lab.servers.kill(node);
@@ -569,7 +573,9 @@ Deno.test("Without a common moment each partition has its own, or there is no ba
   lab.pass(5 * MINUTE);
   assert.deepEqual(lab.list().map(({ backup, cut }) => [backup, cut]), [[loose, "partition"]]);
   const { info } = lab.ask("backupStatus", { backup: strict, table: "", parts: false });
-  assert.deepEqual([info.state, /busy/.test(info.detail)], ["failed", true]);
+  assert.equal(info.state, "failed");
+  // The detail is that of the last attempt, in which a response may have been late.
+  assert.match(info.detail, /busy|did not pause writes in time/);
 });
 
 Deno.test("A backup ends when the table that had no moment yet is dropped", () => {
@@ -600,7 +606,8 @@ Deno.test("Nothing is removed while a restore reads, and a table of an old name 
   const tables = lab.list().map(({ backup, tables: [table] }) => [backup, table!.id]);
   assert.deepEqual(tables, [[second, made.tableId], [first, 2]]);
   const record = { version: 1, requires: [], until: lab.time.now + 10 * MINUTE };
-  lab.store.run({ op: "put", name: "pins/1", record }, () => {}, () => {});
+  lab.store.run({ op: "put", name: "pins/1", record }, () => {}, assert.fail);
+  lab.pass(MINUTE);
   const remove = () => lab.ask("removeBackup", { backup: first, store: "store" });
   assert.throws(
     remove,
