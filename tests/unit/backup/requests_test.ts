@@ -574,8 +574,8 @@ Deno.test("Without a common moment each partition has its own, or there is no ba
   assert.deepEqual(lab.list().map(({ backup, cut }) => [backup, cut]), [[loose, "partition"]]);
   const { info } = lab.ask("backupStatus", { backup: strict, table: "", parts: false });
   assert.equal(info.state, "failed");
-  // The detail is that of the last attempt, in which a response may have been late.
-  assert.match(info.detail, /busy|did not pause writes in time/);
+  // The detail is that of the last attempt, which one of the model's random delays may have ended first.
+  assert.match(info.detail, /busy|did not pause writes in time|not committed yet/);
 });
 
 Deno.test("A backup ends when the table that had no moment yet is dropped", () => {
