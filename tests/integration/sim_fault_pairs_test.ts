@@ -13,6 +13,7 @@ for (
     ["a slow disk", "a stalled disk", 5, "embedded"],
     ["a slow disk", "a server cut off from its peers", 3, "zookeeper"],
     ["a lost host", "a server cut off from its peers", 3, "embedded"],
+    ["a server cut off from its peers", "a server cut off from its peers", 5, "embedded"],
     ["a full disk", "a full disk", 5, "zookeeper"],
     ["packet loss", "a power loss on all hosts", 5, "embedded"],
     ["a meta outage", "a network outage of 6 s", 3, "embedded", 0],

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { formatPartition, type NodeId } from "../../src/base/ids.ts";
 import { between } from "./chance.ts";
 import { calm, cuts, packetLoss, processOf } from "./degraded.ts";
-import { type Env, Violation } from "./env.ts";
+import { type Env, Violation, WALL_START } from "./env.ts";
 import { describe } from "./liveness.ts";
 import type { Machine } from "./machine.ts";
 import type { SimMetas } from "./sim_meta.ts";
@@ -18,6 +18,9 @@ const REACTION_MS = 20_000;
 const PROGRESS_MS = 10_000;
 /** After this time, the cluster has finished reacting to the first fault. */
 const SETTLED_MS = 13_000;
+/** After a power loss on all hosts, the leader waits this long for a missing member (docs/internals/meta.md, "Failure detector"). */
+const BOOT_WAIT_MS = 75_000;
+const BLACKOUT = "a power loss on all hosts";
 
 interface Scene {
   readonly env: Env;
@@ -28,6 +31,8 @@ interface Scene {
 interface Fault {
   /** What is unavailable until the fault is ended. */
   readonly disables?: "server" | "meta";
+  /** The victim does not come back after a power loss. */
+  readonly stopsProcess?: boolean;
   /** Writes do not depend on a reaction of the meta leader. */
   readonly needsNoMeta?: boolean;
   /** @returns A function that ends the fault, unless it ends by itself. */
@@ -114,6 +119,7 @@ export const PAIRED_FAULTS: Readonly<Record<string, Fault>> = {
     start: ({ env }, { id }) => packetLoss(0.1, (node) => node === id)(env, []),
   },
   "a stalled disk": {
+    stopsProcess: true,
     disables: "server",
     start({ env }, victim) {
       let isStalled = true;
@@ -134,9 +140,14 @@ export const PAIRED_FAULTS: Readonly<Record<string, Fault>> = {
       return () => victim.isDiskFull = false;
     },
   },
-  "a crash": { disables: "server", start: ({ env }, victim) => keepDown(env, victim, "process") },
-  "a lost host": { disables: "server", start: loseHost },
+  "a crash": {
+    stopsProcess: true,
+    disables: "server",
+    start: ({ env }, victim) => keepDown(env, victim, "process"),
+  },
+  "a lost host": { stopsProcess: true, disables: "server", start: loseHost },
   "the loss of the meta leader's host": {
+    stopsProcess: true,
     disables: "server",
     start(scene, victim) {
       // A standby takes over, or the only meta server is started elsewhere with its store.
@@ -145,7 +156,7 @@ export const PAIRED_FAULTS: Readonly<Record<string, Fault>> = {
     },
   },
   "a power loss": { start: ({ env }, victim) => cutPower(env, [victim]) },
-  "a power loss on all hosts": {
+  [BLACKOUT]: {
     start({ env, machines, metas }) {
       metas.crashLeader(2000);
       cutPower(env, machines);
@@ -245,6 +256,8 @@ export async function checkPair(
       const scene = { env, machines, metas: metas as SimMetas };
       const gapMs = gap === "random" ? between(env.chance.stream("gap"), 0, SETTLED_MS) : gap;
       env.network.isRefusing = false;
+      // The clocks of a random world differ by seconds, which would be a third fault.
+      for (const { clock } of machines) clock.step(WALL_START - clock.now().wall);
       await runFor(6000);
       const ends = [faults[0]!.start(scene, machines[0]!)];
       await runFor(gapMs);
@@ -252,6 +265,9 @@ export async function checkPair(
       const blocking = blockers(faults, servers, gapMs);
       if (blocking.length > 0) await runFor(10_000);
       for (const i of blocking) ends[i]?.();
+      const overlapsBlackout = gapMs < SETTLED_MS && [pair.first, pair.second].includes(BLACKOUT);
+      const staysDown = faults.some(({ stopsProcess }) => stopsProcess);
+      if (overlapsBlackout && staysDown) await runFor(BOOT_WAIT_MS - PROGRESS_MS);
       await expectProgress(scene, runFor);
       for (const [i, end] of ends.entries()) if (!blocking.includes(i)) end?.();
     },

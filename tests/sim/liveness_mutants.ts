@@ -117,4 +117,14 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     filter: "a lost host and a server cut off",
     edits: [["health.reachesPeer(from)", "true"]],
   },
+  {
+    name: "M657 a partition waits for a new member that its primary cannot reach",
+    file: GUARDIAN,
+    test: EXCLUSION_TEST,
+    filter: "primary cannot reach",
+    edits: [["c.health.isLinkDown(target, node)", "false"], [
+      "!c.health.isLinkDown(config.primary, node)",
+      "true",
+    ]],
+  },
 ];

@@ -65,7 +65,10 @@ export interface CureContext {
   readonly blackList: ReadonlySet<NodeId>;
   /** Whether a server is degraded or an operator excluded it: it keeps only what a partition cannot do without. */
   readonly isExcluded: (node: NodeId) => boolean;
-  readonly health: Pick<DegradationDetector, "findingOf" | "reportOf" | "blocksWrites">;
+  readonly health: Pick<
+    DegradationDetector,
+    "findingOf" | "reportOf" | "blocksWrites" | "isLinkDown"
+  >;
   readonly settings: MetaSettings;
   /** Monotonic ms. */
   readonly now: number;
@@ -102,6 +105,7 @@ export function isPossible(
       if (c.isExcluded(node) && action.source !== "operator" && !isNeeded(c, config, node)) {
         return false;
       }
+      if (action.source === "cure" && c.health.isLinkDown(target, node)) return false;
       return byPrimary && room && !isMember(config, node) && c.detector.isAlive(node);
     }
     case "DOWNGRADE_TO_SECONDARY":
@@ -487,9 +491,10 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   return propose(node);
 }
 
-/** Whether the blacklist and the placement rules let a server join these members. */
+/** Whether the blacklist, the placement rules and its link to the primary let a server join these members. */
 function mayJoin(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
-  return !isMember(config, node) && mayShareHost(c, config, node) && !c.blackList.has(node);
+  return !isMember(config, node) && mayShareHost(c, config, node) && !c.blackList.has(node) &&
+    !c.health.isLinkDown(config.primary, node);
 }
 
 /** The best server for a new replica beside the members of `config`. */

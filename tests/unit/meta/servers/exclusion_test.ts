@@ -383,3 +383,16 @@ Deno.test("a slow server takes the place of a full one, which an operator can re
   w.run(20_000);
   assert.deepEqual([w.excluded, w.info("n2:1").replicas], [["n1:1"], PARTITIONS]);
 });
+
+Deno.test("a lost member that the primary cannot reach is not chosen again", () => {
+  const w = new Cluster(4, { degradedServers: "report", replicaAssignDelayMs: 2000 });
+  const [config] = w.configs;
+  const { primary, secondaries: [lost] } = config;
+  w.link = between(primary, lost);
+  w.node(lost).obeys = false;
+  w.run(5000);
+  w.ok("updateConfig", w.request(config, "DOWNGRADE_TO_INACTIVE", lost, primary, 0, [lost]));
+  w.run(6000);
+  const members = membersOf(w.configs[0]);
+  assert.deepEqual([members.length, members.includes(lost)], [3, false]);
+});
