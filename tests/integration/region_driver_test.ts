@@ -10,7 +10,7 @@ import {
   QueryDup,
   SwitchDup,
 } from "../../src/schema/messages/regions_rpc.ts";
-import { DropTable, UpdateTableEnvs } from "../../src/schema/messages/meta_rpc.ts";
+import { DropTable, QueryConfig, UpdateTableEnvs } from "../../src/schema/messages/meta_rpc.ts";
 import { dupEnv } from "../../src/schema/dup_records.ts";
 import { indexOf } from "../../src/base/ids.ts";
 import { type Region, withRegions } from "../unit/roles/meta/regions/region.ts";
@@ -74,6 +74,8 @@ Deno.test("add_dup makes the table in the other cluster, which follows, and may 
     assert.deepEqual(late, { dup: 1, isOld: true, users: [], ...SIZE });
     const there = (await east.shared("t"))!;
     assert.equal(there.info.partitionCount, 6);
+    const { redisPolicy } = await east.ask(QueryConfig, { table: "t", indices: [0] });
+    assert.deepEqual([redisPolicy.pipelines, redisPolicy.hasTransactions], ["ordered", false]);
     const envs = [...there.info.envs].filter(([name]) => !name.startsWith("dup."));
     const rights = ["replica_access_controller.read_users", "shop"];
     assert.deepEqual(envs.sort(), [["business.info", "shop"], ["default_ttl", "100"], rights]);

@@ -11,7 +11,12 @@ export class Front implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   address = "";
 
-  constructor(cluster: TestCluster, flags: readonly string[], env: Record<string, string> = {}) {
+  constructor(
+    cluster: Pick<TestCluster, "metas">,
+    flags: readonly string[],
+    env: Record<string, string> = {},
+    main = MAIN,
+  ) {
     const metas = cluster.metas.join(",");
     const own = [
       "redis",
@@ -20,11 +25,15 @@ export class Front implements AsyncDisposable {
       "--http=none",
     ];
     this.#child = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, MAIN, ...own, ...flags],
+      args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, main, ...own, ...flags],
       env,
       stdout: "piped",
       stderr: "inherit",
     }).spawn();
+  }
+
+  get pid(): number {
+    return this.#child.pid;
   }
 
   /** Waits for the line that tells where it listens. */

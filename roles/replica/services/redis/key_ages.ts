@@ -10,13 +10,34 @@ import type { BatchOp, RowMemory, RowObserver } from "../../../../storage/engine
 import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 
-/** A power of two. Keys that share a slot appear to change together, which only causes another read. */
-const SLOTS = 65_536;
+/** A power of two. */
+const SLOTS = 16_384;
+
+/** When hash keys were last written, in monotonic ms, in constant memory. A time may be too late, which only causes another read. */
+class WriteTimes {
+  /** The hash of the key that was written last in each slot, and when. */
+  readonly #hashes = new Int32Array(SLOTS);
+  readonly #lastAt = new Float64Array(SLOTS).fill(-Infinity);
+  /** The last write of any other key of the slot. With one time per slot, a large MGET would collide with unrelated writes. */
+  readonly #othersAt = new Float64Array(SLOTS).fill(-Infinity);
+
+  set(hash: number, now: number): void {
+    const slot = hash & (SLOTS - 1);
+    if (this.#hashes[slot] !== (hash | 0)) this.#othersAt[slot] = this.#lastAt[slot]!;
+    this.#hashes[slot] = hash;
+    this.#lastAt[slot] = now;
+  }
+
+  get(hash: number): number {
+    const slot = hash & (SLOTS - 1);
+    return (this.#hashes[slot] === (hash | 0) ? this.#lastAt : this.#othersAt)[slot]!;
+  }
+}
 
 /** The ages of all replicas of a shard. Writes pay nothing until a read has asked for ages of their replica. */
 export class ShardAges {
   readonly #clock: Clock;
-  #changedAt: Float64Array | undefined;
+  #changedAt: WriteTimes | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -26,7 +47,7 @@ export class ShardAges {
   of(rows: Pick<RowMemory, "observer">, ballot: Ballot): KeyAges {
     const known = rows.observer;
     if (known instanceof KeyAges && known.ballot === ballot) return known;
-    this.#changedAt ??= new Float64Array(SLOTS).fill(-Infinity);
+    this.#changedAt ??= new WriteTimes();
     return rows.observer = new KeyAges(ballot, this.#clock, this.#changedAt);
   }
 }
@@ -34,12 +55,11 @@ export class ShardAges {
 /** The ages of one primary's keys. */
 export class KeyAges implements RowObserver {
   readonly #clock: Clock;
-  /** By the hash of a key, in monotonic ms. */
-  readonly #changedAt: Float64Array;
+  readonly #changedAt: WriteTimes;
   /** Any key may have changed until this time. */
   #knownSince: number;
 
-  constructor(readonly ballot: Ballot, clock: Clock, changedAt: Float64Array) {
+  constructor(readonly ballot: Ballot, clock: Clock, changedAt: WriteTimes) {
     this.#clock = clock;
     this.#changedAt = changedAt;
     this.#knownSince = monoOf(clock);
@@ -48,12 +68,12 @@ export class KeyAges implements RowObserver {
   applied(ops: Iterable<BatchOp>): void {
     const [changedAt, now] = [this.#changedAt, monoOf(this.#clock)];
     if (!(ops instanceof PackedOps)) {
-      for (const { key } of ops) changedAt[hashOfGroup(key) & (SLOTS - 1)] = now;
+      for (const { key } of ops) changedAt.set(hashOfGroup(key), now);
       return;
     }
     for (const op of ops.cursors()) {
       while (op.next()) {
-        changedAt[hashOfGroup(op.bytes, op.keyAt, op.keyLength) & (SLOTS - 1)] = now;
+        changedAt.set(hashOfGroup(op.bytes, op.keyAt, op.keyLength), now);
       }
     }
   }
@@ -64,7 +84,7 @@ export class KeyAges implements RowObserver {
 
   /** The time since a key was last written or has expired, in ms. @param stored The row at `head`, even if it has expired */
   ageOf(head: Uint8Array, stored: Uint8Array | undefined, now: Now): number {
-    const writtenAt = Math.max(this.#knownSince, this.#changedAt[hashOfGroup(head) & (SLOTS - 1)]!);
+    const writtenAt = Math.max(this.#knownSince, this.#changedAt.get(hashOfGroup(head)));
     const ageMs = now.mono - writtenAt;
     return stored === undefined ? ageMs : Math.min(ageMs, sinceExpiry(head, stored, now.wall));
   }

@@ -35,6 +35,13 @@ Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", as
   };
   assert.deepEqual([ageOf("b", hash(1, 2)), ageOf("b", hash(-9, -5))], [60, 5]);
   assert.ok(ageOf("b", hash(-9, 5)) <= 0);
+
+  // Many of these keys share a slot with another one.
+  const names = Array.from({ length: 2000 }, (_, i) => `key ${i}`);
+  engine.apply(names.map(put));
+  assert.ok(names.every((name) => ageOf(name) === 0));
+  assert.ok(names.filter((name) => ageOf(`other ${name}`) === 0).length < 40);
+  now.mono++;
   ballot++;
   assert.equal(ageOf("b"), 0);
   await engine.close();
