@@ -87,8 +87,10 @@ Deno.test(
       const replies = async (batch: ReturnType<Redis["multi"]>) =>
         (await batch.exec())!.map(([error, reply]) => error?.message.split(" ")[0] ?? reply);
       try {
+        await redis.config("SET", "notify-keyspace-events", "KEA");
+        await redis.rpush("low", "job", "next");
         const spread = ["s1", "s2", "s3", "s4", "s5", "s6"];
-        for (const key of ["a", "b", "c", ...spread]) await redis.set(key, "v");
+        for (const key of ["a", "b", "c", "d", "e", "f", ...spread]) await redis.set(key, "v");
         for (const key of ["h", "g"]) await redis.hset(key, { f: "v", other: "w" });
         const large = "x".repeat(MIB / 2);
         await redis.mset("{k}large", large, "{k}small", "v");
@@ -109,6 +111,8 @@ Deno.test(
           await replies(redis.multi().mget(spread).hlen("g").del(...spread, "g")),
           [spread.map(() => "v"), 2, 7],
         );
+        assert.equal(await redis.del("d", "e", "f", "none"), 3);
+        assert.deepEqual(await redis.blpop("high", "low", 1), ["low", "job"]);
         await assert.rejects(redis.multi().del("c").set("c", "w").exec(), /MISCONF/);
         assert.deepEqual(
           await replies(redis.pipeline().get("c").set("c", "w").del("c")),

@@ -192,13 +192,7 @@ function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string 
   return isValid ? undefined : "Expected the raw keys of all heads";
 }
 
-function readProblem(
-  { commands, keys, existenceOnly }: ReadRequest,
-  { isWriteCall }: Commands,
-): string | undefined {
-  if (existenceOnly !== undefined && !keys.every(isHeadKey)) {
-    return "Expected only the raw keys of heads";
-  }
+function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): string | undefined {
   const write = commands.find(isWriteCall);
   return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }
@@ -253,7 +247,9 @@ class StructureDesk {
         const replies = encodeReply(array(evaluated), slab);
         const versions = pipelined !== undefined
           ? []
-          : keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
+          : keys.map((key) =>
+            source.shows(key) ? versionOf(key, engine.get(key), context.nowMs) : 0
+          );
         if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
         guard.readBytes.charge(replies.length);
         call.reply({ replies, versions, agesUs: source.agesUs });
@@ -434,6 +430,11 @@ class ReadSource implements RowSource {
     this.ranges = engine.kept;
   }
 
+  /** Whether the caller may know that a row exists. */
+  shows(_key: Uint8Array): boolean {
+    return true;
+  }
+
   /** Wraps an evaluator so that it fills {@link agesUs}. */
   aging(evaluate: Evaluate): Evaluate {
     if (this.#ages === undefined) return evaluate;
@@ -490,8 +491,12 @@ const EMPTY_STRING = encodeValue(EMPTY, 0, 0);
 class ExistenceSource extends ReadSource {
   override readonly ranges = undefined;
 
+  override shows(key: Uint8Array): boolean {
+    return isHeadKey(key);
+  }
+
   override get(key: Uint8Array): Uint8Array | undefined {
-    const exists = isHeadKey(key) && versionOf(key, super.get(key), this.now.wall) !== 0;
+    const exists = this.shows(key) && versionOf(key, super.get(key), this.now.wall) !== 0;
     return exists ? EMPTY_STRING : undefined;
   }
 }

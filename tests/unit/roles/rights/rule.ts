@@ -49,6 +49,8 @@ export function needsOf(rpc: AnyRpc, request: unknown): Need[] {
     ? structureRights(request as never)
     : rpc.name.startsWith("transaction_") && parts !== undefined
     ? transactionRights(parts)
+    : (request as { existenceOnly?: string }).existenceOnly === "write"
+    ? Right.WRITE
     : rpc.rights;
   const rights = [[Right.READ, "read"], [Right.WRITE, "write"], [Right.DUPLICATE, "duplicate"]];
   return [
