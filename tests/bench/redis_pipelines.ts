@@ -66,8 +66,11 @@ const median = (values: number[]) =>
 const settings = { "log-level": "warn", "lease": "10s", "grace": "12s" };
 await withPrevious((_, old) =>
   withCluster({ settings }, async (cluster) => {
-    await using stack = new AsyncDisposableStack();
     const sides: Front[][] = [];
+    await using _gateways = {
+      [Symbol.asyncDispose]: () =>
+        Promise.all(sides.flat().map((one) => one[Symbol.asyncDispose]())),
+    };
     for (const table of ["ordered", "concurrent", "released"]) {
       const isOld = table === "released";
       await cluster.probe.createTable(
@@ -79,7 +82,7 @@ await withPrevious((_, old) =>
       await cluster.waitForTable(table, 3);
       const main = isOld ? `${old}/roles/main.ts` : undefined;
       const start = () =>
-        stack.use(new Front(cluster, [`--redis-tables=${table}`, "--log-level=warn"], {}, main))
+        new Front(cluster, [`--redis-tables=${table}`, "--log-level=warn"], {}, main)
           .start();
       sides.push([await start(), await start()]);
     }

@@ -34,10 +34,10 @@ Deno.test(
   needs("git", releasesMissing),
   () =>
     withPrevious(async (dir, old) => {
-      await using stack = new AsyncDisposableStack();
-      const [meta, replica] = ["meta", "replica"].map((role) =>
-        stack.adopt(new Server(role, role, dir), (one) => one.kill())
-      );
+      const [meta, replica] = ["meta", "replica"].map((role) => new Server(role, role, dir));
+      await using _servers = {
+        [Symbol.asyncDispose]: () => Promise.all([meta.kill(), replica.kill()]),
+      };
       Deno.mkdirSync(`${dir}/backups`);
       Deno.writeTextFileSync(`${dir}/backups/pegasus-store`, "");
       Deno.writeTextFileSync(`${dir}/stores.toml`, `[here]\nurl = "file://${dir}/backups"\n`, {
@@ -60,8 +60,9 @@ Deno.test(
       await restart(meta, ROOT);
       await create("new");
       const flags = ["--redis-tables=old,new,old_copy,new_copy", "--redis-timeout=60s"];
-      const gateway = await stack.use(new Front({ metas: [meta.address] }, flags)).start();
-      const redis = stack.adopt(new Redis(`redis://${gateway.address}`), (one) => one.disconnect());
+      await using gateway = await new Front({ metas: [meta.address] }, flags).start();
+      const redis = new Redis(`redis://${gateway.address}`);
+      using _connection = { [Symbol.dispose]: () => redis.disconnect() };
       for (const [database, mode] of ["legacy", "ordered"].entries()) {
         assert.equal(await modeOf(redis, database), mode);
         await useSeveralKeys(redis);
