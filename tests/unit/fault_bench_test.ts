@@ -32,10 +32,16 @@ Deno.test("The fault benchmark finds lost and duplicated writes", async () => {
 
 Deno.test("The fault benchmark counts a second as bad if a request in it is slow or fails", () => {
   const samples = Array.from({ length: 250 }, (_, i) => {
-    return { scheduledAt: 100 * i, latencyMs: i === 25 ? 900 : 2, isWrite: true, failed: i === 45 };
+    return {
+      scheduledAt: 100 * i,
+      latencyMs: i === 25 ? 1900 : 2,
+      isWrite: true,
+      failed: i === 45,
+    };
   });
   assert.deepEqual(figuresOf(samples, { start: 1000, faultEnd: 20_000, end: 22_000 }, 50), {
     ...{ requests: 210, failed: 1, seconds: 21, badSeconds: 2, p99Ms: 2, settledWriteP99Ms: 2 },
+    writePauseMs: 2002,
   });
   assert.equal(figuresOf(samples, { start: 4000, faultEnd: 5000, end: 5000 }, 50).p99Ms, null);
 });

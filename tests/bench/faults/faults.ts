@@ -3,36 +3,13 @@
 import { sleep } from "../../../src/base/async.ts";
 import { FakeClock } from "../../support/fake_clock.ts";
 import { starveCpu } from "../../support/faults/starve_cpu.ts";
-import { META, type Site, type System } from "./system.ts";
-
-/** The stores, and for etcd the member that gets the fault. */
-export const TARGETS = ["pegasus", "etcd-leader", "etcd-follower"] as const;
-export type Target = typeof TARGETS[number];
-
-/** What a fault acts on. */
-export interface Scene extends Site {
-  readonly system: System;
-  readonly victim: string;
-  readonly peer: string;
-  /** Starts the measurement, and resolves when the fault has lasted long enough. */
-  readonly last: () => Promise<void>;
-}
-
-export interface Fault {
-  readonly title: string;
-  /** @default all */
-  readonly targets?: readonly Target[];
-  /** Injects the fault and ends it again. @returns The evidence. */
-  run(scene: Scene): Promise<string>;
-}
+import { CLIENT } from "../../support/faults/hosts.ts";
+import { PAIRS } from "./pairs.ts";
+import { evidence, type Fault, type Scene } from "./scene.ts";
+import { META } from "./system.ts";
 
 const YEAR_SECONDS = 365 * 86_400;
 const SAMPLE_MS = 37;
-
-function evidence(count: number, what: string): string {
-  if (count === 0) throw new Error(`The fault did not reach its victim: 0 ${what}`);
-  return `${count} ${what}`;
-}
 
 /** Samples the state of a process while the fault lasts. */
 async function whileStopped(pid: number, last: () => Promise<void>): Promise<string> {
@@ -87,6 +64,10 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       return await whileStopped(pid, last).finally(() => Deno.kill(pid, "SIGCONT"));
     },
   },
+  "host-lost": network(
+    "Host lost",
+    ({ hosts, victim, servers }) => hosts.cut(victim, [META, CLIENT, ...servers]),
+  ),
   "slow-disk": {
     title: "Syncs take 400 ms",
     async run({ disks, victim, last }) {
@@ -114,6 +95,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   "meta-outage": { ...crash("Meta outage", () => META), targets: ["pegasus"] },
   "clock-step": {
     title: "Clock a year ahead",
+    setup: { movesClock: true },
     // Go reads the clock without the C library, so libfaketime cannot move etcd's.
     targets: ["pegasus"],
     async run({ system, last }) {
@@ -139,4 +121,5 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       return `${system.servers.length} servers restarted`;
     },
   },
+  ...PAIRS,
 };

@@ -6,7 +6,8 @@ import { hostsForbidden, runInside } from "../../support/faults/sandbox.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { unmet } from "../../support/requirements.ts";
 import { CACHE_VARIABLE } from "../../support/run_cache.ts";
-import { FAULTS, TARGETS } from "./faults.ts";
+import { FAULTS } from "./faults.ts";
+import { TARGETS } from "./scene.ts";
 import { markdownTable, type Result } from "./report.ts";
 import type { Trial } from "./trial.ts";
 
@@ -58,6 +59,7 @@ async function main(): Promise<number> {
   const targets = namesOf(USAGE, given, "--targets", TARGETS);
   const missing = unmet("namespaces") ?? unmet(hostsForbidden) ?? unmet("cc") ??
     (targets.some((name) => name !== "pegasus") ? unmet("etcd") : undefined) ??
+    (faults.some((name) => FAULTS[name]!.setup?.zooKeeper) ? unmet("zookeeper") : undefined) ??
     (faults.includes("clock-step") ? unmet("faketime") : undefined);
   if (missing !== undefined) {
     console.error(missing);

@@ -1,11 +1,16 @@
 // Pegasus in the fault benchmark: one meta server with the embedded coordinator and the replica servers, all with
-// default settings.
+// default settings, unless a fault needs another setup.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { FakeClock } from "../../support/fake_clock.ts";
 import { startHostedCluster } from "../../support/faults/hosted_cluster.ts";
-import { META, type Site, type System, TIMEOUT_MS } from "./system.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
+import { CLIENT } from "../../support/faults/hosts.ts";
+import { SmallDisk } from "../../support/small_disk.ts";
+import { TestZooKeeper } from "../../support/zookeeper.ts";
+import { startGateway } from "./gateway.ts";
+import { META, type Setup, type Site, STANDBY, type System, TIMEOUT_MS } from "./system.ts";
 
 const TABLE = "faults";
 const PARTITIONS = 12;
@@ -13,18 +18,42 @@ const REPLICAS = 3;
 const VICTIM = "r2";
 const DAY_SECONDS = 86_400;
 
-/** @param movesClock Gives the victim a movable clock, and the rows a TTL that a wrong clock could end early. */
-export async function startPegasus(site: Site, movesClock: boolean): Promise<System> {
+const SMALL_DISK_MIB = 512;
+
+/** One server with ZooKeeper's usual tick, on the client's host. @returns The `coordinator` setting. */
+async function startZooKeeper({ hosts }: Site): Promise<string> {
+  const { address } = await TestZooKeeper.start({
+    hostname: hosts.addressOf(CLIENT),
+    tickMs: 2000,
+  });
+  return `zookeeper://${address}/faults`;
+}
+
+export async function startPegasus(site: Site, setup: Setup): Promise<System> {
+  const { movesClock, zooKeeper } = setup;
   const { dir, hosts, servers, disks } = site;
   const fake = new FakeClock(`${dir}/clock`);
   const http = `${hosts.addressOf(VICTIM)}:34901`;
+  const smallDisk = setup.smallDisk === undefined
+    ? undefined
+    : new SmallDisk(pathsOf(dir, setup.smallDisk).dataDir, SMALL_DISK_MIB);
   const cluster = await startHostedCluster({
-    ...{ dir, hosts, servers: [META, ...servers] },
+    ...{ dir, hosts, servers: [META, ...zooKeeper ? [STANDBY] : [], ...servers] },
+    coordinator: zooKeeper ? await startZooKeeper(site) : undefined,
     through: (name) => disks.get(name)?.through ?? [],
     envOf: (name) => movesClock && name === VICTIM ? { ...fake.env, PEGASUS_HTTP: http } : {},
   });
-  await cluster.createTable(TABLE, PARTITIONS, REPLICAS);
-  const table = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS }).table(TABLE);
+  const envs = new Map(setup.gateway ? [["redis.types", "all"]] : []);
+  await cluster.probe.createTable(TABLE, PARTITIONS, REPLICAS, envs);
+  await cluster.waitForTable(TABLE, REPLICAS);
+  const flags = [
+    `--redis-tables=${TABLE}`,
+    `--servers=${cluster.addressOf("r1")}`,
+    "--log-level=error",
+  ];
+  const gateway = setup.gateway ? await startGateway(cluster, flags) : undefined;
+  const library = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
+  const table = library.table(TABLE);
   const get = async (key: string) => {
     const value = await table.get(key, "");
     return value && fromUtf8(value);
@@ -35,7 +64,8 @@ export async function startPegasus(site: Site, movesClock: boolean): Promise<Sys
     return (Date.parse(response.headers.get("date")!) - Date.now()) / 1000;
   };
   return {
-    client: {
+    ...{ admin: library.admin, smallDisk, gateway },
+    client: gateway?.client ?? {
       get,
       put: async (key, value) => {
         await table.set(key, "", value, movesClock ? { ttl: DAY_SECONDS } : undefined);

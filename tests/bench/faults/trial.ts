@@ -5,11 +5,12 @@ import { sleep } from "../../../src/base/async.ts";
 import { Hosts } from "../../support/faults/hosts.ts";
 import { SlowDisk } from "../../support/faults/slow_disk.ts";
 import { startEtcd } from "./etcd.ts";
-import { FAULTS, type Target } from "./faults.ts";
+import { FAULTS } from "./faults.ts";
+import type { Target } from "./scene.ts";
 import { Load } from "./load.ts";
 import { startPegasus } from "./pegasus.ts";
 import { figuresOf, type Result } from "./report.ts";
-import { META } from "./system.ts";
+import { META, STANDBY } from "./system.ts";
 
 const WARM_UP_MS = 2000;
 const ERRORS_SHOWN = 3;
@@ -30,9 +31,9 @@ async function run(trial: Trial): Promise<Result> {
   const servers = Array.from({ length: trial.servers }, (_, i) => `r${i + 1}`);
   const disks = new Map<string, SlowDisk>();
   for (const name of servers) disks.set(name, await SlowDisk.create(`${dir}/${name}.sync`));
-  const site = { dir, servers, disks, hosts: new Hosts([META, ...servers]) };
+  const site = { dir, servers, disks, hosts: new Hosts([META, STANDBY, ...servers]) };
   const system = target === "pegasus"
-    ? await startPegasus(site, fault === "clock-step")
+    ? await startPegasus(site, FAULTS[fault]!.setup ?? {})
     : await startEtcd(site, target === "etcd-leader" ? "leader" : "follower");
   const load = new Load(system.client);
   const stop = new AbortController();

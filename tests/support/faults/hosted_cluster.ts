@@ -1,4 +1,4 @@
-// A cluster with the embedded coordinator in which every server has its own network namespace, so that its network
+// A cluster in which every server has its own network namespace, so that its network
 // can fail. It must run inside sandbox.ts, which also ends the servers.
 
 import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
@@ -15,6 +15,8 @@ export interface HostedClusterOptions {
   readonly servers: readonly string[];
   /** Settings by their keys in the file. The others have their production defaults. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
+  /** @default "embedded" */
+  readonly coordinator?: string | undefined;
   /** Further words before a server's command, such as those of a `SlowDisk`. */
   readonly through?: (name: string) => readonly string[];
   readonly envOf?: (name: string) => Readonly<Record<string, string>>;
@@ -31,11 +33,14 @@ export async function startHostedCluster(options: HostedClusterOptions): Promise
     flagsOf: () => [`--config=${config}`],
     through: (name) => [...hosts.on(name), ...through(name)],
   });
-  local.plan(servers.map((name) => {
-    const role = name.startsWith("m") ? "meta" : "replica";
-    const address = `${hosts.addressOf(name)}:${role === "meta" ? 34601 : 34801}`;
-    return { name, role, pid: 0, address };
-  }));
+  local.plan(
+    servers.map((name) => {
+      const role = name.startsWith("m") ? "meta" : "replica";
+      const address = `${hosts.addressOf(name)}:${role === "meta" ? 34601 : 34801}`;
+      return { name, role, pid: 0, address };
+    }),
+    options.coordinator,
+  );
   await local.startAll();
   const cluster = new TestCluster(local, new Map());
   await cluster.waitForNodes(local.replicas.length);
