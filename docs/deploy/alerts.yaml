@@ -105,7 +105,7 @@ groups:
           summary: "{{ $labels.instance }} cannot reach the meta leader and is not serving",
         }
       - alert: PegasusLeaseShort
-        expr: pegasus_lease_remaining_seconds < 2
+        expr: pegasus_lease_remaining_seconds < 1
         for: 1m
         labels: { severity: ticket }
         annotations: { summary: "The lease of {{ $labels.instance }} expires in {{ $value }} s" }

@@ -1,6 +1,6 @@
 // Opens the store that the settings of a meta server name.
 
-import type { Settings } from "../../src/config/settings.ts";
+import { detectorTimings, type Settings } from "../../src/config/settings.ts";
 import type { Coordinator } from "../../src/coordination/coordinator.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import { ZooKeeperCoordinator } from "../../src/coordination/zookeeper.ts";
@@ -22,7 +22,7 @@ export async function openCoordinator(
   lives?: Lives,
 ): Promise<Coordinator> {
   const { fastFailover } = settings.placement;
-  const { leaseMs, beaconIntervalMs } = settings.detector;
+  const { leaseMs, beaconIntervalMs } = detectorTimings(settings).meta;
   const { coordinator, dataDir, zookeeperSessionMs } = settings.metaServer;
   if (coordinator === "embedded") {
     const dir = absolutePath(dataDir);

@@ -2,7 +2,7 @@
 // its data directory, or over ZooKeeper.
 
 import { StoreError } from "../../src/base/errors.ts";
-import type { Settings } from "../../src/config/settings.ts";
+import { detectorTimings, type Settings } from "../../src/config/settings.ts";
 import { callbackOf } from "../../src/observe/logger.ts";
 import { META_DEFAULTS, type MetaSettings } from "../../src/meta/state/io.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
@@ -204,8 +204,10 @@ function liveDecisions(live: ServerProcess["live"]): MetaSettings {
 
 /** Settings as the core wants them. */
 function decisionsOf(
-  { placement, detector, retention: { retentionBytes } }: Settings,
+  settings: Settings,
 ): MetaSettings {
+  const { placement, retention: { retentionBytes } } = settings;
+  const detector = detectorTimings(settings).meta;
   const { dropReserveMs, ...rest } = placement;
   const { stepPartitions } = META_DEFAULTS;
   const dropReserveSeconds = Math.floor(dropReserveMs / 1000);

@@ -10,7 +10,7 @@ import { ClusterTime, logClockEvents } from "../../src/base/cluster_time.ts";
 import type { Files } from "../../src/base/files.ts";
 import { parsePartition, type PartitionId } from "../../src/base/ids.ts";
 import { replicaCapacity, threadMemory } from "../../src/base/memory_budget.ts";
-import type { Settings } from "../../src/config/settings.ts";
+import { detectorTimings, type Settings } from "../../src/config/settings.ts";
 import { callbackOf, type Logger } from "../../src/observe/logger.ts";
 import type { MetricRegistry } from "../../src/observe/metric.ts";
 import type { METRICS } from "../../src/observe/metrics.ts";
@@ -319,8 +319,7 @@ class ReplicaServer implements RunningReplica {
   #startControl(): void {
     const { clock, logger, registry, dialMap = new Map() } = this.#options;
     const { httpPort = 0, security = OPEN } = this.#options;
-    const { rpc, process: { cluster }, contact, detector, replicaServer } = this.#settings;
-    const { beaconIntervalMs, leaseMs } = detector;
+    const { rpc, process: { cluster }, contact, replicaServer } = this.#settings;
     const { meta: metas, labels, dataDirReserveBytes: reserveBytes } = replicaServer;
     const dirs = this.#dirs;
     const aside = asideOf(this.#options.files);
@@ -343,7 +342,7 @@ class ReplicaServer implements RunningReplica {
       incarnation: this.#dirs.plan.incarnation,
       lease: this.#lease,
       time: this.#time,
-      settings: { ...NODE_DEFAULTS, ...contact, beaconIntervalMs, leaseMs },
+      settings: { ...NODE_DEFAULTS, ...contact, ...detectorTimings(this.#settings).replica },
       asksForUsers: security.auth !== "off",
       ...(this.#options.book === undefined ? {} : { book: this.#options.book }),
       shardPorts: this.shardPorts,

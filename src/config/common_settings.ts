@@ -1,7 +1,7 @@
 // Settings that both kinds of servers read: the process, failure detection, the network. settings.ts joins
 // all groups and explains names.
 
-import { bool, bytes, choice, duration, int, path, text } from "./field.ts";
+import { bool, bytes, choice, duration, int, orAuto, path, text } from "./field.ts";
 import { BOTH, EVERY, group } from "./group.ts";
 import { bytesOrAuto } from "./memory_settings.ts";
 
@@ -129,24 +129,26 @@ export const DETECTOR = group("Failure detection", BOTH, {
     min: "10ms",
     max: "1m",
     clusterWide: true,
-    doc: "Interval between a replica server's heartbeats",
+    doc: "Maximum interval between a replica server's heartbeats; it sends at least five per lease",
   }),
-  leaseMs: duration({
+  leaseMs: orAuto(duration({
     default: "5s",
     min: "50ms",
     max: "5m",
     clusterWide: true,
     doc: "How long a replica server may serve after sending its last acknowledged heartbeat; " +
-      "the meta server rejects servers whose lease is not shorter than its grace period",
-  }),
-  graceMs: duration({
+      "the meta server rejects servers whose lease is not shorter than its grace period. " +
+      "auto is 2500ms, or 5s if grace is set, beacon-interval or lease-safety is raised, or " +
+      "serve-without-meta is off",
+  })),
+  graceMs: orAuto(duration({
     default: "6s",
     min: "60ms",
     max: "6m",
     clusterWide: true,
     doc: "Time without a heartbeat after which the meta server declares a server dead; must be " +
-      "longer than the lease",
-  }),
+      "longer than the lease. auto is 3s, or 6s while any server may hold a lease above 2500ms",
+  })),
 });
 
 /** Limits and timers of connections; the fields of RpcSettings. */

@@ -116,6 +116,20 @@ export function duration(
   return setting("duration", options, value, bounds, parse, formatDuration);
 }
 
+/** A number that is derived from other settings unless it is given. */
+export function orAuto(fixed: Setting<number>): Setting<number | "auto"> {
+  return {
+    ...fixed,
+    default: "auto",
+    bounds: `auto, or ${fixed.bounds}`,
+    parse(input) {
+      const parsed = input === "auto" ? { ok: true, value: "auto" } as const : fixed.parse(input);
+      return parsed.ok ? parsed : { ok: false, expected: `auto or ${parsed.expected}` };
+    },
+    format: (value) => value === "auto" ? value : fixed.format(value),
+  };
+}
+
 /** Milliseconds of a text like "250ms"; NaN if it is none. */
 export function readDuration(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);

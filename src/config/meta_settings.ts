@@ -35,8 +35,8 @@ export const META_SERVER = group("Meta server", ["meta"], {
     default: "4s",
     min: "1s",
     max: "5m",
-    doc: "ZooKeeper session timeout, within which an unreachable meta leader is replaced; keep " +
-      "it at or below lease minus beacon-interval, or replica servers may have to serve " +
+    doc: "ZooKeeper session timeout, within which an unreachable meta leader is replaced. " +
+      "Meanwhile the replica servers serve " +
       "without a leader, which a second failure would interrupt",
   }),
   zookeeperAuthFile: path({
@@ -96,7 +96,7 @@ export const RESTORE_POINTS = group("Restore points", ["meta"], {
 /** What meta does to keep partitions healthy (docs/internals/meta.md). */
 export const PLACEMENT = group("Placement", ["meta"], {
   failureCheckMs: duration({
-    default: "500ms",
+    default: "250ms",
     min: "10ms",
     max: "1m",
     doc: "Interval between checks for dead servers",

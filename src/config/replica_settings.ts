@@ -12,8 +12,8 @@ import {
   hostPorts,
   int,
   labels,
+  orAuto,
   path,
-  type Setting,
 } from "./field.ts";
 import { group } from "./group.ts";
 import { bytesOrAuto } from "./memory_settings.ts";
@@ -346,20 +346,6 @@ export const ENGINE = group("Storage engine", ["replica"], {
   }),
   compression: bool({ default: true, doc: "Compress blocks with Snappy" }),
 }, "engine");
-
-/** A setting whose default is "auto". */
-function orAuto(fixed: Setting<number>): Setting<number | "auto"> {
-  return {
-    ...fixed,
-    default: "auto",
-    bounds: `auto, or ${fixed.bounds}`,
-    parse(input) {
-      const parsed = input === "auto" ? { ok: true, value: "auto" } as const : fixed.parse(input);
-      return parsed.ok ? parsed : { ok: false, expected: `auto or ${parsed.expected}` };
-    },
-    format: (value) => value === "auto" ? value : fixed.format(value),
-  };
-}
 
 /** Replica directories that were moved aside. */
 export const ASIDE = group("Removed and quarantined replicas", ["replica"], {

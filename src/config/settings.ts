@@ -93,9 +93,53 @@ export function declaredSettings(role?: ServerRole): Declared[] {
   return all;
 }
 
+const SHORT = { leaseMs: 2500, graceMs: 3000 } as const;
+/** The defaults of earlier builds, and of clusters whose other settings were chosen to fit them. */
+const LONG = { leaseMs: 5000, graceMs: 6000 } as const;
+const BEACONS_PER_LEASE = 5;
+
+/** The failure detector's settings without `auto`, for each side. All in ms. */
+export interface DetectorTimings {
+  readonly meta: {
+    readonly beaconIntervalMs: number;
+    readonly leaseMs: number;
+    readonly graceMs: number;
+    readonly shortLeases?: typeof SHORT;
+  };
+  readonly replica: {
+    readonly beaconIntervalMs: number;
+    readonly leaseMs: number;
+    readonly formerLeaseMs: number;
+  };
+}
+
+/** Resolves `auto` (docs/internals/meta.md, "Failure detector"). */
+export function detectorTimings(
+  { detector, contact }: Pick<Settings, "detector" | "contact">,
+): DetectorTimings {
+  const { beaconIntervalMs } = detector;
+  const isAuto = detector.leaseMs === "auto" && detector.graceMs === "auto";
+  const isShort = isAuto && contact.serveWithoutMeta &&
+    beaconIntervalMs <= GROUPS.detector.fields.beaconIntervalMs.default &&
+    contact.leaseSafetyMs <= GROUPS.contact.fields.leaseSafetyMs.default;
+  const longMs = detector.leaseMs === "auto" ? LONG.leaseMs : detector.leaseMs;
+  const grace = detector.graceMs === "auto"
+    ? { graceMs: LONG.graceMs, shortLeases: SHORT }
+    : { graceMs: detector.graceMs };
+  const leaseMs = isShort ? SHORT.leaseMs : longMs;
+  return {
+    meta: { beaconIntervalMs, leaseMs: longMs, ...grace },
+    replica: {
+      beaconIntervalMs: Math.min(beaconIntervalMs, leaseMs / BEACONS_PER_LEASE),
+      leaseMs,
+      formerLeaseMs: longMs,
+    },
+  };
+}
+
 /** What no single setting can check. @returns One message per broken rule. */
 export function checkTogether(settings: Settings, role?: ServerRole): string[] {
-  const { beaconIntervalMs, leaseMs, graceMs } = settings.detector;
+  const { beaconIntervalMs, leaseMs, graceMs } = detectorTimings(settings).meta;
   const problems = securityProblems(settings.security, role);
   if (graceMs <= leaseMs) {
     problems.push(

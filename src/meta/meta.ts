@@ -67,6 +67,7 @@ import {
 } from "./recovery/recovery.ts";
 import { newContacts, onRivals, tickContacts } from "./servers/contacts.ts";
 import { healthDetails } from "./health.ts";
+import { tickLeaseBound } from "./servers/lease_bound.ts";
 import { countClocks, onBeacon, onEnded, refuseHeard } from "./servers/beacons.ts";
 import { ClockVote } from "./state/clock_vote.ts";
 import { onSplitTable } from "./tables/splits.ts";
@@ -297,6 +298,7 @@ function tick(s: MetaState): void {
     reign.nextCureAt = s.now.mono;
     return;
   }
+  tickLeaseBound(s, reign);
   tickRecovery(s, reign);
   tickExclusions(s, reign);
   if (dead.length > 0) onDead(s, reign, dead);
@@ -317,6 +319,7 @@ function onElected(s: MetaState, epoch: number): void {
     started: false,
     identity: { store: "", former: [], recovering: false, version: -1 },
     foreign: new Map(),
+    leaseBound: { version: -1, isStored: false, busy: false },
     longLeases: new Map(),
     recovery: undefined,
     history: NO_HISTORY,

@@ -20,6 +20,7 @@ import {
   EXCLUDED_PATH,
   FORGOTTEN_PATH,
   HISTORY_PATH,
+  LEASES_PATH,
   parsePath,
   readHistory,
   readIdentity,
@@ -32,6 +33,7 @@ import {
   TABLES_PATH,
   USERS_PATH,
 } from "./state/stored.ts";
+import { inheritLeaseBound } from "./servers/lease_bound.ts";
 import { storedClusters } from "./regions/clusters.ts";
 import { readTable } from "../schema/table_record.ts";
 import type { Work } from "./state/work.ts";
@@ -88,6 +90,7 @@ export function* loadCluster(
     reign.degraded = listOf(nodeAt(DEGRADED_PATH)) ?? reign.degraded;
     reign.tieBreaker = tieBreakerOf(reign);
     reign.doubt = newDoubt(reign);
+    inheritLeaseBound(reign, nodeAt(LEASES_PATH));
     reign.clusters = storedClusters(nodeAt(CLUSTERS_PATH));
     reign.users = storedUsers(nodeAt(USERS_PATH), nodeAt(ROLES_PATH));
   } catch (error) {

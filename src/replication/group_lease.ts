@@ -33,7 +33,7 @@ export function initialOutage(terms: LeaseTerms, recovered: RecoveredState, now:
     uptime: uptime(now),
     followedAt: -1,
     promise: undefined,
-    forgottenUntil: mayHavePromised ? now.mono + terms.leaseMs : -Infinity,
+    forgottenUntil: mayHavePromised ? now.mono + (terms.formerLeaseMs ?? terms.leaseMs) : -Infinity,
     earlierBuilds: new Set(),
     askedUnder: -1,
     askedAt: -Infinity,

@@ -410,6 +410,8 @@ export const NEW_REPLICA: RecoveredState = {
 /** The settings `lease` and `lease-safety`, which also apply to group leases (§21). */
 export interface LeaseTerms {
   readonly leaseMs: number;
+  /** How long a promise from before the replica was opened may still last. @default `leaseMs` */
+  readonly formerLeaseMs?: number;
   readonly safetyMs: number;
 }
 

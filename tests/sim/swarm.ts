@@ -145,6 +145,8 @@ export interface Swarm {
 }
 
 const GRACE_MS = 1200;
+/** Most processes then use this lease, and some the longer one, as during upgrades and rollbacks. */
+const SHORT_LEASES = { leaseMs: 650, graceMs: 780 };
 
 /** Draws the world of a seed. */
 export function drawSwarm(chance: Chance): Swarm {
@@ -185,7 +187,7 @@ export function drawSwarm(chance: Chance): Swarm {
       serveWithoutMeta: true,
     },
     graceMs: GRACE_MS,
-    meta: drawMeta(draw),
+    meta: { ...drawMeta(draw), ...drawLeases(chance) },
     network: {
       mode: lossy ? "lossy" : "tcp",
       delayTypicalMs: logUniform(draw, 0.2, 5),
@@ -275,6 +277,10 @@ function drawDisk(chance: Chance): DiskRates {
     writeBehindBytes: integerBetween(draw, 200, 5000),
     privateReserveBytes: draw.chance(0.5) ? 0 : integerBetween(draw, 0, 20_000),
   };
+}
+
+function drawLeases(chance: Chance): Pick<MetaSettings, "shortLeases"> {
+  return chance.stream("swarm.leases").chance(0.2) ? { shortLeases: SHORT_LEASES } : {};
 }
 
 function drawFaults(chance: Chance, none: boolean): FaultRates {

@@ -117,6 +117,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   readonly #isBeyondMemory: boolean;
   readonly #rpc: SimRpc;
   readonly #lease: LeaseGate;
+  readonly #leases: { readonly leaseMs: number; readonly formerLeaseMs: number };
   #inbox: ShardInbox | undefined;
   #services: RunningServices | undefined;
   #control: NodeDriver | undefined;
@@ -147,6 +148,9 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#isBeyondMemory = this.#heat.chance(0.3);
     this.#rpc = new SimRpc(this, this.id, env.network, env.scheduler);
     this.#lease = new CountedLease(this, env);
+    const { meta: { shortLeases }, server: { leaseMs } } = env.swarm;
+    const isShort = shortLeases !== undefined && env.chance.stream(`lease ${this.id}`).chance(0.8);
+    this.#leases = { leaseMs: isShort ? shortLeases.leaseMs : leaseMs, formerLeaseMs: leaseMs };
     disk.files.delay = () => this.#sync();
     disk.files.fault = () => {};
     this.#files.onDiscard = (path) => {
@@ -487,7 +491,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       shard: 0,
       shardCount: 1,
       settings: env.swarm.replica,
-      leaseTerms: { leaseMs: env.swarm.server.leaseMs, safetyMs: env.swarm.server.leaseSafetyMs },
+      leaseTerms: { ...this.#leases, safetyMs: env.swarm.server.leaseSafetyMs },
       stores,
       sharedLog,
       server,
@@ -507,7 +511,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       ...common,
       ...{ clock: this, time },
       metas: env.metas,
-      settings: env.swarm.server,
+      settings: { ...env.swarm.server, ...this.#leases },
       shardPorts: [Number(node.slice(node.lastIndexOf(":") + 1))],
       redisPorts: [],
       httpPort: 0,

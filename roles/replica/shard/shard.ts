@@ -3,6 +3,7 @@
 // Stopping goes the other way round, and every engine is closed before its thread may end.
 // Pages: docs/internals/storage.md, docs/internals/replication.md, "Restart".
 
+import { detectorTimings } from "../../../src/config/settings.ts";
 import { inParallel, sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Files } from "../../../src/base/files.ts";
@@ -456,7 +457,8 @@ export class Shard implements ShardLink {
     client: TcpRpcClient,
     traces: RequestTraces,
   ): ShardInbox {
-    const { shard, shardCount, settings: { replication, detector, contact }, storage } = this.#plan;
+    const { shard, shardCount, settings: { replication, contact }, storage } = this.#plan;
+    const { leaseMs, formerLeaseMs } = detectorTimings(this.#plan.settings).replica;
     const { incarnation } = storage;
     const { clock, logger, lease, report } = this.#around;
     const { version, startedAt, httpPort } = this.#plan;
@@ -481,7 +483,7 @@ export class Shard implements ShardLink {
       logger,
       lease,
       report,
-      leaseTerms: { leaseMs: detector.leaseMs, safetyMs: contact.leaseSafetyMs },
+      leaseTerms: { leaseMs, formerLeaseMs, safetyMs: contact.leaseSafetyMs },
       settings: replication,
       ...this.#plan.settings.overload,
       frameBytesMax: this.#plan.settings.rpc.frameBytesMax,

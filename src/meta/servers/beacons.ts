@@ -7,6 +7,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { NO_MARK } from "../../schema/types.ts";
 import { onDead } from "../partitions/cure.ts";
 import { onTouch } from "./contacts.ts";
+import { exceedsLeaseBound } from "./lease_bound.ts";
 import { remember } from "./drain.ts";
 import { hearHealth, isFenced } from "./exclusion.ts";
 import type { NodeState } from "../state/failure_detector.ts";
@@ -16,6 +17,19 @@ import { markOf } from "../state/history.ts";
 import { recordContact } from "../state/witnesses.ts";
 import { confirmReadTime } from "../tables/name_history.ts";
 import { isForeign, isOfStore, wantsStored } from "../recovery/recovery.ts";
+
+/** The rest of a response that grants nothing. */
+const NO_LEASE = {
+  allowed: true,
+  syncHint: 0,
+  store: "",
+  wantsStored: false,
+  mark: NO_MARK,
+  newest: 0,
+  probes: undefined,
+  clock: undefined,
+  stamp: undefined,
+} as const;
 
 /** A process of a server has provably ended: a crash need not cost a whole grace period. */
 export function onEnded(s: MetaState, ended: Extract<MetaEvent, { kind: "ended" }>): void {
@@ -43,7 +57,8 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
   const isRefused = reign !== undefined && refuses(s, reign, beacon);
   if (!isRefused) s.clocks.hear(machineNow(s.now), node, beacon.clock);
   countClocks(s);
-  if (reign === undefined || !leads(s)) {
+  const isDeferred = reign !== undefined && !isRefused && exceedsLeaseBound(reign, beacon.leaseMs);
+  if (reign === undefined || !leads(s) || isDeferred) {
     // An ack would prolong a lease that the next leader knows nothing of (M10). Hearing is
     // harmless: a store that was slow for a while must not make everybody look dead.
     if (!isRefused) reign?.detector.beacon(beacon, s.now.mono);
@@ -52,15 +67,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
       sentAt,
       isLeader: false,
       leader,
-      allowed: true,
-      syncHint: 0,
-      store: "",
-      wantsStored: false,
-      mark: NO_MARK,
-      newest: 0,
-      probes: undefined,
-      clock: undefined,
-      stamp: undefined,
+      ...NO_LEASE,
     });
   }
   const ack = {

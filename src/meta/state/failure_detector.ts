@@ -105,6 +105,9 @@ export class FailureDetector {
   #reprievedAt = -Infinity;
   /** Valid while `verdicts` and the servers' versions are unchanged. */
   #lowest: { readonly verdicts: number; readonly version: number } | undefined;
+  /** When this leader, and an earlier one, may last have granted a lease that needs the full grace period. */
+  #longLeaseAt = -Infinity;
+  #inheritedLeaseAt: number;
   #tickedAt: number;
   #checkedAt: number;
 
@@ -116,6 +119,7 @@ export class FailureDetector {
     });
     this.#settings = settings;
     this.#firstHint = epoch * HINTS_PER_REIGN + 1;
+    this.#inheritedLeaseAt = now;
     this.#tickedAt = now;
     this.#checkedAt = now;
   }
@@ -178,11 +182,33 @@ export class FailureDetector {
     return this.#nodes.get(node)?.awaited === true;
   }
 
+  /** Whether a lease needs the full grace period. A server that does not state its lease sends 0. */
+  isLongLease(leaseMs: number): boolean {
+    return leaseMs === 0 || leaseMs > (this.#settings.shortLeases?.leaseMs ?? 0);
+  }
+
+  /** The previous leader has vouched that no server holds a long lease. */
+  inheritShortLeases(): void {
+    this.#inheritedLeaseAt = -Infinity;
+  }
+
+  /** Whether every long lease has expired. */
+  areLeasesShort(now: number): boolean {
+    const { shortLeases, graceMs } = this.#settings;
+    return shortLeases !== undefined &&
+      now - Math.max(this.#longLeaseAt, this.#inheritedLeaseAt) > graceMs;
+  }
+
+  #graceMs(now: number): number {
+    return (this.areLeasesShort(now) ? this.#settings.shortLeases! : this.#settings).graceMs;
+  }
+
   /** Takes a beacon received at `now`. */
   beacon(beacon: MetaBody<"beacon">, now: number): BeaconOutcome {
     let node = this.#nodes.get(beacon.node);
     let outcome: BeaconOutcome = "known";
     const silentSince = node?.alive === false ? node.heardAt : Infinity;
+    if (this.isLongLease(beacon.leaseMs)) this.#longLeaseAt = now;
     this.#firstHeardAt = Math.min(this.#firstHeardAt, now);
     if (node === undefined) {
       node = this.#add(beacon.node, now);
@@ -259,7 +285,7 @@ export class FailureDetector {
 
   /** Whether more than half of the live servers are falling silent, and some of those are still in their grace period. */
   #isLosingContact(now: number): boolean {
-    const { graceMs } = this.#settings;
+    const graceMs = this.#graceMs(now);
     let [silent, pending] = [0, 0];
     for (const { alive, heardAt, joinsOutages, incarnation } of this.#nodes.values()) {
       if (!alive || !joinsOutages || incarnation === 0 || now - heardAt <= graceMs / 2) continue;
@@ -276,14 +302,16 @@ export class FailureDetector {
    * was paused.
    */
   check(now: number): { dead: NodeState[]; pausedMs: number } {
-    const { failureCheckMs, graceMs } = this.#settings;
+    const { failureCheckMs } = this.#settings;
     const gap = now - this.#tickedAt;
     this.#tickedAt = now;
     // A paused observer must not convict: what arrived meanwhile may still wait in a socket.
     const pausedMs = gap > failureCheckMs * 2 ? gap : 0;
     if (pausedMs > 0) {
       for (const node of this.#nodes.values()) node.heardAt = Math.min(now, node.heardAt + gap);
+      this.#longLeaseAt = Math.min(now, this.#longLeaseAt + gap);
     }
+    const graceMs = this.#graceMs(now);
     const dead: NodeState[] = [];
     if (now - this.#checkedAt < failureCheckMs) return { dead, pausedMs };
     this.#checkedAt = now;

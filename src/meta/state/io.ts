@@ -305,6 +305,8 @@ export interface MetaSettings {
   readonly leaseMs: number;
   /** A server without a beacon for so long is dead. Longer than `leaseMs`. */
   readonly graceMs: number;
+  /** A shorter grace period, which applies while no server can hold a longer lease than this one. @default none */
+  readonly shortLeases?: { readonly leaseMs: number; readonly graceMs: number };
   readonly failureCheckMs: number;
   /** Servers send a beacon this often. */
   readonly beaconIntervalMs: number;
@@ -355,7 +357,7 @@ export interface MetaSettings {
 export const META_DEFAULTS: MetaSettings = {
   leaseMs: 5000,
   graceMs: 6000,
-  failureCheckMs: 500,
+  failureCheckMs: 250,
   beaconIntervalMs: 1000,
   fastFailover: true,
   cureIntervalMs: 1000,

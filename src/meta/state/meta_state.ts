@@ -185,6 +185,8 @@ export interface Reign {
   readonly foreign: Map<NodeId, ForeignServer>;
   /** Servers that are not admitted because their lease is not below the grace, and which start of each. */
   readonly longLeases: Map<NodeId, number>;
+  /** Whether this leader has stored that all leases are short (servers/lease_bound.ts). */
+  readonly leaseBound: { version: number; isStored: boolean; busy: boolean };
   recovery: Recovery | undefined;
   /** Where the store has been, and how far it is. */
   history: History;

@@ -36,6 +36,9 @@ export const HISTORY_PATH = "/history";
 /** The present reign, and the number of its newest group of changes. */
 export const REVISION_PATH = "/revision";
 
+/** The longest lease that a leader grants (servers/lease_bound.ts). */
+export const LEASES_PATH = "/leases";
+
 /** Servers that an operator drains. */
 export const DRAINED_PATH = "/drained";
 
@@ -178,6 +181,23 @@ export function revisionValue({ reign, revision }: StoreMark): Uint8Array {
 export function readRevision(value: Uint8Array): StoreMark {
   const { reign, revision } = fromJson(value, "revision", ["reign", "revision"]);
   return storeMark.read([reign, revision], "revision");
+}
+
+/** Under the leader of `epoch`, no server holds a longer lease than `leaseMs`; 0 = unknown. */
+interface LeaseBound {
+  readonly epoch: number;
+  readonly leaseMs: number;
+}
+
+/** Bytes of a bound on leases. */
+export function leaseBoundValue({ epoch, leaseMs }: LeaseBound): Uint8Array {
+  return toJson({ epoch, leaseMs });
+}
+
+/** @throws {Error} If the bytes are not a bound on leases. */
+export function readLeaseBound(value: Uint8Array): LeaseBound {
+  const { epoch, leaseMs } = fromJson(value, "lease bound", ["epoch", "leaseMs"]);
+  return { epoch: u53.read(epoch, "epoch"), leaseMs: u53.read(leaseMs, "leaseMs") };
 }
 
 /** Bytes of a node that lists servers. */

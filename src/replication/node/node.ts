@@ -213,7 +213,8 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     this.#sent.delete(attempt - BEACONS_REMEMBERED);
     this.#lastBeaconAt = now.mono;
     this.#nextBeaconAt = now.mono + this.#settings.beaconIntervalMs;
-    this.#timeoutAt = now.mono + this.#settings.beaconTimeoutMs;
+    // The interval may be shorter than the timeout, so the oldest unanswered heartbeat counts.
+    this.#timeoutAt = Math.min(this.#timeoutAt, now.mono + this.#settings.beaconTimeoutMs);
     out.push({
       kind: "beacon",
       to: this.#target,
@@ -235,7 +236,9 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     if (sent === undefined) return;
     this.#sent.delete(attempt);
     const newest = attempt === this.#attempt;
-    if (newest) this.#timeoutAt = Infinity;
+    if (newest || (reply?.isLeader === true && sent.to === this.#target)) {
+      this.#timeoutAt = Infinity;
+    }
     if (error !== Err.OK || reply === undefined) {
       if (newest) this.#tryNextMeta(now);
       return;

@@ -16,6 +16,8 @@ export interface NodeSettings {
   readonly metaSwitchMs: number;
   /** What one acknowledged beacon grants, counted from its sending. Must be below meta's grace period. */
   readonly leaseMs: number;
+  /** The longest lease that the previous process may have used, if that was an earlier build. @default `leaseMs` */
+  readonly formerLeaseMs?: number;
   /** Unused end of the lease. */
   readonly leaseSafetyMs: number;
   /** Replicas are told so long before the lease ends; at least the longest pause between two ticks. */

@@ -64,11 +64,11 @@ export class OutageWatch {
 
   /** What a heartbeat reports, so that meta can count this server as a witness. */
   report(now: Now): OutageReport {
-    const { serveWithoutMeta, leaseMs } = this.#settings;
+    const { serveWithoutMeta, leaseMs, formerLeaseMs = leaseMs } = this.#settings;
     if (!serveWithoutMeta) return undefined;
     // The previous process may have voted.
     this.#startedAt ??= now.mono;
-    const isBound = now.mono < Math.max(this.#votedUntil, this.#startedAt + leaseMs);
+    const isBound = now.mono < Math.max(this.#votedUntil, this.#startedAt + formerLeaseMs);
     const stamp = this.#contact?.stamp;
     const contactAt = isBound ? 0 : stamp?.at ?? 0;
     return { isActive: this.#isActive, contactAt, reign: stamp?.reign };

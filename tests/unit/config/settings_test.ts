@@ -14,7 +14,7 @@ import {
 import { configPage } from "../../tools/docs/config_page.ts";
 import { roleHelp } from "../../../src/config/help.ts";
 import { defaultSettings, loadSettings } from "../../../src/config/load.ts";
-import { declaredSettings } from "../../../src/config/settings.ts";
+import { declaredSettings, detectorTimings } from "../../../src/config/settings.ts";
 import { nearest } from "../../../src/config/suggest.ts";
 import { META_DEFAULTS } from "../../../src/meta/state/io.ts";
 import { NODE_DEFAULTS } from "../../../src/replication/node/node_io.ts";
@@ -47,7 +47,7 @@ Deno.test("Settings of the cores equal the defaults the cores declare", () => {
   const replication: ReplicaSettings = settings.replication;
   assert.equal(replication.prepareTimeoutMs, 3000);
   assert.deepEqual(settings.rpc, RPC_DEFAULTS);
-  const { beaconIntervalMs, leaseMs, graceMs } = settings.detector;
+  const { beaconIntervalMs, leaseMs, graceMs } = detectorTimings(settings).meta;
   assert.deepEqual(
     { ...NODE_DEFAULTS, ...settings.contact, beaconIntervalMs, leaseMs },
     NODE_DEFAULTS,
@@ -252,4 +252,22 @@ Deno.test("A list of names with values takes one flag for each, or all in one", 
   }
   assert.equal(read("--cluster=west").kind, "invalid", "a proxy is of several");
   assert.equal(read("--listen=h:1", "--listen=h:2").kind, "invalid", "other flags stand once");
+});
+
+Deno.test("The lease is short by default, and stays long beside settings that were chosen for a long one", () => {
+  const { meta, replica } = detectorTimings(settingsOf([]));
+  assert.deepEqual(replica, { beaconIntervalMs: 500, leaseMs: 2500, formerLeaseMs: 5000 });
+  assert.deepEqual([meta.graceMs, meta.shortLeases], [6000, { leaseMs: 2500, graceMs: 3000 }]);
+  for (
+    const flag of [
+      "--lease=5s",
+      "--grace=20s",
+      "--beacon-interval=2s",
+      "--lease-safety=2s",
+      "--serve-without-meta=false",
+    ]
+  ) {
+    assert.equal(detectorTimings(settingsOf([flag])).replica.leaseMs, 5000, flag);
+  }
+  assert.equal(detectorTimings(settingsOf(["--grace=6s"])).meta.shortLeases, undefined);
 });

@@ -40,7 +40,7 @@ function runTo(detector: FailureDetector, from: number, to: number): [string, nu
 Deno.test("FailureDetector declares dead after the grace period, at the next check, once", () => {
   const detector = new FailureDetector(META_DEFAULTS, 0);
   assert.equal(detector.beacon(beacon("a"), 1000), "alive");
-  assert.deepEqual(runTo(detector, 0, 20_000), [["a", 7500]]);
+  assert.deepEqual(runTo(detector, 0, 20_000), [["a", 7200]]);
   assert.equal(detector.aliveCount, 0);
   assert.equal(detector.beacon(beacon("a"), 20_000), "alive");
   assert.equal(detector.aliveCount, 1);

@@ -305,3 +305,9 @@ Deno.test("NodeCore ends if meta knows that a process of this incarnation has en
   story.ack(story.beacon().attempt, { allowed: false, newest: 7 });
   assert.deepEqual(story.of("outlived").map(({ incarnation }) => incarnation), [7]);
 });
+
+Deno.test("NodeCore leaves a silent meta server although heartbeats are more frequent than their timeout", () => {
+  const story = new Story(["m1", "m2"], { ...NODE_DEFAULTS, beaconIntervalMs: 500 });
+  const targets = [0, 500, 200].map((ms) => story.pass(ms) && story.beacon().to);
+  assert.deepEqual(targets, ["m1", "m1", "m2"]);
+});
