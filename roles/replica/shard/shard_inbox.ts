@@ -151,6 +151,8 @@ export class ShardInbox implements ReplicaDriverHost {
   readonly #room: RoomTeller;
   #connected = false;
   #isInOutage = false;
+  /** The start of the shard or the end of its last outage, after which no replica has granted a group lease; monotonic ms. */
+  #promisedAt: number | undefined;
   #stopping = false;
   /** Why the shared log last failed to recover; each reason is logged once. */
   #logError = "";
@@ -267,6 +269,16 @@ export class ShardInbox implements ReplicaDriverHost {
     this.replicas.add(opened);
   }
 
+  /** A replica that is reopened waits only for the promises that it can have made (§21.6). */
+  #leaseTerms(): LeaseTerms | undefined {
+    const terms = this.#options.leaseTerms;
+    if (terms === undefined || this.#isInOutage) return terms;
+    const now = this.clock.now().mono;
+    this.#promisedAt ??= now;
+    const until = this.#promisedAt + (terms.formerLeaseMs ?? terms.leaseMs);
+    return { ...terms, formerLeaseMs: Math.max(0, until - now) };
+  }
+
   #build(opened: OpenedReplica): ReplicaDriver {
     const { store, recovered, maxReplicaCount, partitionCount } = opened;
     const { node, incarnation, settings } = this.#options;
@@ -289,7 +301,7 @@ export class ShardInbox implements ReplicaDriverHost {
       translator: this.#hooks.translator(translator, opened),
       recovered,
       maxReplicaCount,
-      lease: this.#options.leaseTerms,
+      lease: this.#leaseTerms(),
       logFirstDecree: () => store.ownFirstDecree,
       resultShareBytes: () => threadMemory.accounts.sessions.limitBytes / this.#drivers.size,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
@@ -322,6 +334,7 @@ export class ShardInbox implements ReplicaDriverHost {
         return;
       case "outage":
         this.#isInOutage = command.active;
+        this.#promisedAt = this.clock.now().mono;
         for (const driver of this.#drivers.values()) driver.deliver(command);
         return;
       case "nodes":
