@@ -33,8 +33,6 @@ export interface Opened {
   readonly shard?: OwnShard | undefined;
   /** Proves the user's password to the servers. */
   readonly prover?: Pick<Prover, "lastSalt"> | undefined;
-  /** Presents the password to the server of an embedded gateway again. */
-  readonly logInLocally?: () => Promise<void>;
 }
 
 type Outcome = { readonly account: ClusterAccount } | { readonly refusal: string };
@@ -182,7 +180,7 @@ export class Accounts {
   async #askAgain(account: ClusterAccount): Promise<Outcome> {
     try {
       await checkLogin(account.cluster);
-      await account.opened.logInLocally?.();
+      await account.opened.shard?.logIn();
       if (account.isRevoked) {
         return { refusal: "TRYAGAIN The server has not loaded the user's password yet" };
       }

@@ -68,6 +68,8 @@ export interface OwnShard {
   readonly redis: string;
   /** Why the user is not heard any more; "" = he is. */
   readonly refusal: string;
+  /** Presents the user's password again, which clears the refusal if it is valid. */
+  logIn(): Promise<void>;
   /** Whether it answers for a partition. */
   leads(partition: PartitionId): boolean;
   /** How many others have every write to a partition that it answers for; `undefined`: it does not. */
@@ -240,7 +242,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const { routes } = this.rows;
     // He would be refused as well, after he has tried his old password at every server.
     if (this.#refusal !== "") {
-      return Promise.reject(new StoreError(Err.UNAUTHENTICATED, this.#refusal));
+      // Setting a password revokes the login even if the password stays the same.
+      return Promise.resolve(this.#shard?.logIn()).then(() => {
+        if (this.#refusal === "") return this.routes();
+        throw new StoreError(Err.UNAUTHENTICATED, this.#refusal);
+      });
     }
     if (routes !== undefined) return this.known = routes;
     return this.rows.loadRoutes().then((loaded) => this.known = loaded);

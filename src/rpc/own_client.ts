@@ -15,6 +15,7 @@ export class OwnClient extends TcpRpcClient {
   readonly #address: string;
   readonly #open: () => Promise<OwnConnection | undefined>;
   #own: OwnConnection | undefined;
+  #loggingIn: Promise<void> | undefined;
   #askedAt = -Infinity;
   #isClosed = false;
 
@@ -44,7 +45,11 @@ export class OwnClient extends TcpRpcClient {
   }
 
   /** Opens the short way now, unless it is open. If that fails, there is still the long way. */
-  async logIn(): Promise<void> {
+  logIn(): Promise<void> {
+    return this.#loggingIn ??= this.#logIn().finally(() => this.#loggingIn = undefined);
+  }
+
+  async #logIn(): Promise<void> {
     if (!this.#needsLogin) return;
     this.#askedAt = performance.now();
     const own = await this.#open().catch(() => undefined);

@@ -4,7 +4,7 @@
 // docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../base/errors.ts";
-import type { Judge } from "../schema/access.ts";
+import type { Judge, Verifier } from "../schema/access.ts";
 import { Get, Incr, Put, Remove, Ttl } from "../schema/messages/client_rpc.ts";
 import type { Rpc } from "../schema/messages/rpc.ts";
 import type { Rounds } from "../runtime/scheduler.ts";
@@ -62,6 +62,8 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   /** Refused ones that were told why since then. */
   #told = 0;
   #toldSince = -Infinity;
+  /** The verifier that credentials last failed against, so that a repeated attempt costs no key derivation. */
+  readonly #mismatches = new WeakMap<Credentials, Verifier>();
   #listening: Listening | undefined;
   #stopTicks: (() => void) | undefined;
   #forgetBook: (() => void) | undefined;
@@ -126,7 +128,11 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     if (credentials !== undefined && auth !== "off") {
       const { user, password } = credentials;
       const { verifier, known } = accept!.book.verifierOf(user);
-      if (!known || !await isPassword(verifier, password)) return undefined;
+      if (!known || this.#mismatches.get(credentials) === verifier) return undefined;
+      if (!await isPassword(verifier, password)) {
+        this.#mismatches.set(credentials, verifier);
+        return undefined;
+      }
       admitted = accept!.book.admit(user, verifier, auth);
     }
     const own = new OwnConnection(`own:${credentials?.user ?? ""}`, admitted, this, this.#context);

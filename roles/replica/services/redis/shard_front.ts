@@ -88,7 +88,6 @@ export class ShardFront {
     return {
       cluster: new Cluster(short, { meta, servers: [address] }, systemClock),
       prover: dial.prover,
-      logInLocally: () => short.logIn(),
       shard: {
         get redis() {
           return shownAddress();
@@ -96,6 +95,7 @@ export class ShardFront {
         get refusal() {
           return short.own?.refusal ?? "";
         },
+        logIn: () => short.logIn(),
         leads: (partition) => drivers.get(partition)?.core.status === "primary",
         copies: (partition) => admission.copies(partition, clock.now()),
       },
