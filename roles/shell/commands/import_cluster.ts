@@ -4,6 +4,7 @@
 import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8 } from "../../../src/base/bytes.ts";
+import { listNames } from "../../../src/base/name_list.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
 import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplication/copying.ts";
 import type { OriginalTableInfo } from "../../../src/thrift/clusters/original_cluster.ts";
@@ -230,18 +231,31 @@ async function makeTable(context: Context, table: OriginalTableInfo): Promise<st
   const { tables } = await context.admin.listTables("available");
   if (tables.every((one) => one.name !== name)) {
     const envs = Object.fromEntries(wanted.filter(([key]) => !left.includes(key)));
-    const nodes = (await context.admin.listNodes()).filter(({ alive }) => alive).length;
-    const replicaCount = Math.max(1, Math.min(maxReplicaCount, nodes));
+    const replicaCount = await replicaCountOf(context, table);
     await context.admin.createTable(name, { partitionCount, replicaCount, envs });
     if (replicaCount < maxReplicaCount) {
-      context.note(
-        `Warning: "${name}" has a replica count of ${replicaCount} instead of ${maxReplicaCount}, because no more ` +
-          `servers are alive. When they are, run: set_replica_count ${name} ${maxReplicaCount}`,
+      context.warn(
+        `Warning: "${name}" has a replica count of ${replicaCount} instead of ${maxReplicaCount}, because the cluster ` +
+          `has no more servers. After adding some, run: set_replica_count ${name} ${maxReplicaCount}`,
       );
     }
     for (const [, problem] of problems) context.note(`${name}: left out: ${problem}`);
   }
   return left;
+}
+
+/** The source's replica count, which only the size of this cluster lowers. @throws {StoreError} If too few servers are alive. */
+async function replicaCountOf({ admin }: Context, table: OriginalTableInfo): Promise<number> {
+  const nodes = await admin.listNodes();
+  const count = Math.min(table.maxReplicaCount, nodes.length);
+  const down = nodes.filter(({ alive }) => !alive).map(({ node }) => node);
+  if (nodes.length - down.length >= count) return Math.max(1, count);
+  throw cannot(
+    `"${table.name}" needs ${counted(count, "replica")}, but these servers are down: ${
+      listNames(down)
+    }. ` +
+      "Start them, or remove them with forget_node, and run the command again",
+  );
 }
 
 /** Returns once every wanted partition provably ships its writes here, or after Ctrl-C. @throws {StoreError} */

@@ -9,6 +9,7 @@ import { ThriftClient } from "../../../support/apache_pegasus/client.ts";
 import { StandIn } from "../../../support/apache_pegasus/stand_in.ts";
 import { waitFor } from "../../../support/wait.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
+import { answerMeta } from "../../client/fake_meta.ts";
 import { memoryIo } from "./fake_shell.ts";
 
 const COPY = "import_cluster old notes.json t --no_dup --no_compare";
@@ -155,4 +156,27 @@ Deno.test("check_cutover pauses a running reverse duplication", async () => {
   };
   assert.equal((await both.run("check_cutover t old")).result.safe, true);
   assert.deepEqual(controls, ["pause"]);
+});
+
+Deno.test("import_cluster lowers the replica count for a small cluster, but not for an outage", async () => {
+  await using both = await Clusters.start();
+  const { fake, fake: { fault } } = both;
+  const copyWith = async (...states) => {
+    fake.tables.length = fake.calls.length = 0;
+    fake.fault = (call) => {
+      if (call.name !== "list_nodes") return fault(call);
+      const { nodes } = answerMeta(fake, call);
+      return { answer: { nodes: states.map((alive, i) => ({ ...nodes[i], alive })) } };
+    };
+    const { status, result, err } = await both.run(COPY);
+    const count = fake.calls.find(({ name }) => name === "create_table")?.request.maxReplicaCount;
+    return { status, count, text: JSON.stringify(result) + err };
+  };
+  const outage = await copyWith(true, false, true);
+  assert.deepEqual([outage.status, outage.count], [1, undefined]);
+  assert.match(outage.text, /servers are down: n2:1/);
+  assert.equal((await copyWith(true, true, true)).count, 3);
+  const small = await copyWith(true, true);
+  assert.deepEqual([small.status, small.count], [0, 2]);
+  assert.match(small.text, /set_replica_count t 3/);
 });
