@@ -106,10 +106,11 @@ export async function syncAccess(
       if (core.reign !== reign || leftMs() <= 0) return false;
       const code = await ask(node);
       if (code === Err.OK) break;
-      // An earlier build does not know the command. Its next heartbeat makes it reload.
+      // An earlier build does not know the command. Its next heartbeat makes it reload. It can never confirm, so a
+      // timeout that is shorter than this wait must not fail every revocation during an upgrade.
       const isEarlier = code === Err.INVALID_ARGUMENT;
       await pause(Math.min(isEarlier ? 2 * heartbeatMs : RETRY_MS, Math.max(0, leftMs())));
-      if (isEarlier) return core.reign === reign && leftMs() > 0;
+      if (isEarlier) return core.reign === reign;
     }
     return true;
   };

@@ -5,7 +5,7 @@ import { accessChangeOf, whenEnforced } from "../../../../roles/meta/access_barr
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 
 /** Server r2 fails with `code`, and is declared dead at `deadAt` on a simulated clock. */
-function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true }) {
+function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true, heartbeatMs = 1000 }) {
   let mono = 0;
   const asked = new Set();
   const isAlive = (node) => node === "r1" || mono < deadAt;
@@ -21,7 +21,7 @@ function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true }) {
     pause: async (ms) => void (mono += ms),
     self: "m1",
     backUp: async () => {},
-    heartbeatMs: 1000,
+    heartbeatMs,
   };
   return new Promise((resolve) => {
     const fail = (error, detail) => resolve({ error, detail, mono, asked: [...asked] });
@@ -43,6 +43,8 @@ Deno.test("a revocation waits until a silent server is dead, and two heartbeats 
   assert.deepEqual([dead.error, dead.mono], [Err.OK, 3000]);
   const earlier = await respond({ code: Err.INVALID_ARGUMENT });
   assert.deepEqual([earlier.error, earlier.mono], [Err.OK, 2000]);
+  const slow = await respond({ code: Err.INVALID_ARGUMENT, heartbeatMs: 3000 });
+  assert.deepEqual([slow.error, slow.mono], [Err.OK, 4500]);
 });
 
 Deno.test("table settings count as a revocation only if they are permissions", () => {
