@@ -46,7 +46,7 @@ const USAGE =
   list             Print every certificate with its expiry date
   renew [HOST...]  Issue new keys and certificates into the bundles of these hosts, or of all
   renew-ca         Extend the CAs by ten years; they keep their keys, so all certificates stay valid
-  revoke NAME      Revoke all certificates of a user or a host; a host gets a new one
+  revoke NAME      Revoke a user's or host's certificates, except ZooKeeper's; a host gets a new one
   user NAME        Issue or renew the client certificate of a user`;
 
 /** Runs the command. @returns The exit code. */
@@ -134,7 +134,7 @@ async function revoke(
   if (isHost) {
     dir.revoke(`hosts/${name}/etc/server`);
     await dir.issueForHost(plan, name, days);
-    console.log(`Revoked the certificates of the host ${name}, and issued a new one.`);
+    console.log(`Revoked the server certificates of the host ${name}, and issued a new one.`);
   }
   await writeBundles(dir, plan);
   console.log(
@@ -142,6 +142,13 @@ async function revoke(
       ? `The old ones work until you run "pegasus cluster install ${name}" and "pegasus cluster rotate-secret".`
       : 'They work until you run "pegasus cluster install" and, after the first revocation, "pegasus cluster restart".',
   );
+  if (zooKeeperHosts(plan).includes(name)) {
+    console.error(
+      `Warning: the ZooKeeper certificate and password of ${name} stay valid even then. Whoever has ` +
+        "them can read and change the metadata, including the users. Erase the old machine's disks, " +
+        "and let only the current meta hosts reach the ports 2281, 2888 and 3888.",
+    );
+  }
 }
 
 async function user(

@@ -172,3 +172,16 @@ Deno.test("A meta host, an unknown host and one of the last three are not remove
   }
   assert.deepEqual(dir.plan, plan);
 });
+
+Deno.test("Revoking a ZooKeeper host warns that its ZooKeeper credentials stay valid", async () => {
+  using setup = setUp();
+  assert.equal(await setup.init("a", "b", "c", "d"), 0);
+  const { error } = console;
+  using _ = { [Symbol.dispose]: () => console.error = error };
+  const warnings = [];
+  console.error = (text) => warnings.push(text);
+  assert.equal(await setup.cert("revoke", "d"), 0);
+  assert.doesNotMatch(warnings.join(), /ZooKeeper/);
+  assert.equal(await setup.cert("revoke", "a"), 0);
+  assert.match(warnings.join(), /ZooKeeper certificate and password of a stay valid/);
+});
