@@ -133,20 +133,23 @@ function loseBytes(file: MemoryFile, prng: Prng): void {
   const kept = file.unsynced.filter((_, i) => subset ? prng.chance(0.5) : i < prefix);
   kept.forEach((op, i) => {
     const last = i === kept.length - 1;
-    file.durable.apply(last && op.kind === "write" && prng.chance(0.6) ? torn(op, prng) : op);
+    file.durable.apply(last && op.kind === "write" && prng.chance(0.6) ? torn(op, file, prng) : op);
   });
   file.unsynced = [];
   file.current.copyFrom(file.durable);
 }
 
-function torn(op: FileOp & { kind: "write" }, prng: Prng): FileOp {
+function torn(op: FileOp & { kind: "write" }, file: MemoryFile, prng: Prng): FileOp {
   const end = op.position + op.bytes.length;
   const sectors = Math.ceil(end / SECTOR_BYTES) - Math.floor(op.position / SECTOR_BYTES);
   const first = Math.floor(op.position / SECTOR_BYTES);
   const cut = Math.max(0, (first + prng.below(sectors + 1)) * SECTOR_BYTES - op.position);
   if (prng.chance(0.5)) return { ...op, bytes: op.bytes.slice(0, cut) };
   // The length reached the disk, the data behind the cut did not.
+  const stored = file.durable.view().subarray(op.position, end);
   const zeroed = op.bytes.slice();
   zeroed.fill(0, Math.min(cut, zeroed.length));
+  // A byte that the disk already has is the same whether or not its sector was written again.
+  for (let i = cut; i < stored.length; i++) if (stored[i] === op.bytes[i]) zeroed[i] = stored[i]!;
   return { ...op, bytes: zeroed };
 }
