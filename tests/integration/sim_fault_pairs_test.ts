@@ -6,8 +6,9 @@ import { checkPair, titleOf } from "../sim/fault_pairs.ts";
 const META_HOST = "the loss of the meta leader's host";
 
 for (
-  const [first, second, servers, coordinator, gapMs] of [
+  const [first, second, servers, coordinator, gapMs, seed = "1"] of [
     ["a slow disk", META_HOST, 3, "zookeeper"],
+    [META_HOST, "a server cut off from its peers", 3, "zookeeper", "random", "4.7.3"],
     ["a crash", META_HOST, 3, "embedded"],
     ["a slow disk", "a full disk", 3, "embedded"],
     ["a slow disk", "a stalled disk", 5, "embedded"],
@@ -20,6 +21,6 @@ for (
     ["a meta outage", "a clock that steps ahead", 3, "zookeeper", 0],
   ]
 ) {
-  const pair = { first, second, servers, coordinator, gapMs, seed: "1" };
+  const pair = { first, second, servers, coordinator, gapMs, seed };
   Deno.test(titleOf(pair), () => checkPair(pair));
 }

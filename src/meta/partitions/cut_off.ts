@@ -35,6 +35,17 @@ export function judgeRemoval(
   const { detector, complaints } = reign;
   const { primary, secondaries } = partition.config;
   if (change !== "DOWNGRADE_TO_INACTIVE" || from !== primary || node === from) return "granted";
+  const others = secondaries.filter((member) => detector.isAlive(member));
+  const health = reign.exclusions.detector;
+  const report = probeRoundMs > 0 ? health.reportOf(from) : undefined;
+  const stopsWrites = report !== undefined && others.length === 1 && others[0] === node &&
+    (report.minMembers || minMembers(partition.config.maxReplicaCount)) > 1;
+  const isCut = stopsWrites && silent.includes(node) && health.isLinkDown(from, node);
+  // The one that remains is the only possible primary, and needs a new member. An exclusion may have blamed the wrong end.
+  if (isCut && !health.reachesPeer(from)) {
+    health.watch(from, node);
+    return health.reachesPeer(node) ? "passOn" : "useless";
+  }
   const hasBadLinks = (server: NodeId): boolean =>
     isExcluded(reign, server) && reign.exclusions.detector.findingOf(server).cause === "network";
   if (hasBadLinks(node)) return "granted";
@@ -44,20 +55,12 @@ export function judgeRemoval(
   complaints.add(from, lost, now);
   if (!lost.has(node)) return "granted";
   if (hasBadLinks(from)) return "passOn";
-  const others = secondaries.filter((member) => detector.isAlive(member));
   if (others.some((member) => !lost.has(member))) return "granted";
   // Alone against several; or against one that misses fewer servers than the primary does.
   if (others.length > 1) return "passOn";
-  const health = reign.exclusions.detector;
-  const report = probeRoundMs > 0 ? health.reportOf(from) : undefined;
-  if (
-    report !== undefined && (report.minMembers || minMembers(partition.config.maxReplicaCount)) > 1
-  ) {
-    // The one that remains is the only possible primary, and accepts no writes until it has reached a new member.
-    if (health.isLinkDown(from, node)) {
-      return health.reachesPeer(from) ? "granted" : health.reachesPeer(node) ? "passOn" : "useless";
-    }
-    if (complaints.lonelyMs(partition, now) <= PROBE_ROUNDS * probeRoundMs) return "later";
+  if (isCut) return "granted";
+  if (stopsWrites && complaints.lonelyMs(partition, now) <= PROBE_ROUNDS * probeRoundMs) {
+    return "later";
   }
   const wasCutOff = (server: NodeId) => complaints.isConvicted(server, now, graceMs);
   if (wasCutOff(node) && !wasCutOff(from)) return "granted";

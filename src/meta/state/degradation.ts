@@ -210,7 +210,7 @@ export class DegradationDetector {
     }
     markSlowServers([...compared.values()], input);
     for (const server of compared.values()) markSlowLinks(server, compared, input.floorMs);
-    const links = new LinkCensus(compared, input.isExcluded);
+    const links = new LinkCensus(compared, input.isExcluded, (node) => this.reachesPeer(node));
     for (const server of compared.values()) {
       server.finding = worseOf(localFinding(server), links.findingOf(server));
     }
@@ -339,8 +339,14 @@ class LinkCensus {
   #total = 0;
   #count = 0;
   readonly #isExcluded: RoundInput["isExcluded"];
+  readonly #reachesPeer: (node: NodeId) => boolean;
 
-  constructor(compared: ReadonlyMap<NodeId, Server>, isExcluded: RoundInput["isExcluded"]) {
+  constructor(
+    compared: ReadonlyMap<NodeId, Server>,
+    isExcluded: RoundInput["isExcluded"],
+    reachesPeer: (node: NodeId) => boolean,
+  ) {
+    this.#reachesPeer = reachesPeer;
     this.#isExcluded = isExcluded;
     for (const { node, links } of compared.values()) {
       const own = new Map<NodeId, number>();
@@ -374,6 +380,8 @@ class LinkCensus {
     if (peers.every((peer) => this.#blame(peer) > this.#blame(server.node))) return HEALTHY;
     if (worst < PEER_FACTOR * usual) return UNCLEAR;
     const isDown = peers.some((peer) => (server.links.get(peer)!.down & 1) !== 0);
+    // The other end may be the isolated one. Its links to a server that has just returned have not been measured yet.
+    if (isDown && !peers.some(this.#reachesPeer)) return UNCLEAR;
     const evidence = `probes to and from ${peers.join(", ")} ${isDown ? "fail" : "are delayed"} ` +
       `(${peers.length} of its ${own.size} probed links)`;
     return { level, cause: "network", evidence, score: sum };
