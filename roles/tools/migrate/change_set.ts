@@ -34,6 +34,8 @@ export interface Change extends KeyName {
   readonly commands: Request[] | undefined;
   /** The commands are wrong if they run after this time, because the target may have expired data that the source still had. */
   validUntilMs: number;
+  /** For a tracked key, the expiry time that was set last; Infinity = none. */
+  keyExpireMs?: number;
 }
 
 const TRACKED_BYTES_MAX = 64 * 1024 * 1024;
@@ -229,6 +231,7 @@ export class ChangeSet {
     change.commands!.push(request);
     if (name === "XCLAIM") this.noteRead(key);
     change.validUntilMs = Math.min(change.validUntilMs, noteExpiry(tracked, name, request));
+    change.keyExpireMs = tracked.keyExpireMs;
   }
 }
 

@@ -1,7 +1,7 @@
 // Writes keys to the target in pipelines of bounded size, and finds out for each key whether that has worked.
 
 import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
-import { type KeyName, showsLoss, type TrackedKey } from "./change_set.ts";
+import { type Change, type KeyName, showsLoss, type TrackedKey } from "./change_set.ts";
 import { NoDatabase, RETRYABLE } from "./connection.ts";
 import type { KeyValue } from "./rdb_file.ts";
 import type { Report } from "./report.ts";
@@ -25,6 +25,10 @@ const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
 interface Job extends KeyName {
   /** Absent for a copy. See `Change`. */
   readonly validUntilMs?: number;
+  /** Each command is followed by PERSIST, because it may create the key with the table's default TTL. */
+  persists?: boolean;
+  /** See `Change`. */
+  readonly keyExpireMs?: number | undefined;
   /** The first error. */
   failure?: string;
   isRetryable?: boolean;
@@ -60,6 +64,7 @@ export class KeyWriter {
   /** Replaces a key. @param offset Of the command stream, when the value was read */
   async copy({ db, key, expireMs, parts }: KeyValue, offset: number): Promise<void> {
     const job: Job = { db, key };
+    const hasDefaultTtl = await this.#target.hasDefaultTtl(db);
     let [weight, fieldExpireMs, type] = [0, Infinity, "none"];
     for (const part of parts) {
       if (part.type === "unmovable") job.failure = part.reason;
@@ -67,6 +72,7 @@ export class KeyWriter {
         await this.#report.pause();
         continue;
       }
+      job.persists = hasDefaultTtl && (part.type !== "string" || expireMs === 0);
       if (part.type === "string") {
         await this.#add(job, [
           "SET",
@@ -87,6 +93,7 @@ export class KeyWriter {
       weight += weightOf(part);
       type = part.type;
     }
+    job.persists = false;
     if (type === "none") await this.#add(job, ["DEL", key]);
     else if (type !== "string" && expireMs !== 0) {
       await this.#add(job, ["PEXPIREAT", key, keyExpiry(expireMs)]);
@@ -99,12 +106,18 @@ export class KeyWriter {
 
   /** Sends commands of the replication stream. See `Change`. */
   async replay(
-    { db, key }: KeyName,
+    { db, key, keyExpireMs }: Pick<Change, "db" | "key" | "keyExpireMs">,
     commands: readonly Request[],
     validUntilMs: number,
   ): Promise<void> {
-    const job: Job = { db, key, validUntilMs };
-    for (const request of commands) await this.#add(job, request);
+    const job: Job = { db, key, validUntilMs, keyExpireMs };
+    const hasDefaultTtl = await this.#target.hasDefaultTtl(db);
+    for (const request of commands) {
+      job.persists = hasDefaultTtl && request[0] === "SET" && request.length === 3;
+      await this.#add(job, request);
+    }
+    // The commands may have emptied a collection and created it again.
+    if (hasDefaultTtl && keyExpireMs !== undefined) await this.#add(job, ["PEXPIRETIME", key]);
     this.#complete.push(job);
   }
 
@@ -123,9 +136,11 @@ export class KeyWriter {
     if (isFull || job.db !== this.#db) await this.flush();
     if (job.failure !== undefined) return;
     this.#db = job.db;
-    this.#requests.push(request);
-    this.#owners.push(job);
-    this.#bytes += bytesOf(request) + WORD_BYTES * request.length;
+    for (const one of job.persists ? [request, ["PERSIST", job.key]] : [request]) {
+      this.#requests.push(one);
+      this.#owners.push(job);
+      this.#bytes += bytesOf(one) + WORD_BYTES * one.length;
+    }
   }
 
   /** Sends what has been collected, and reports the outcome of the keys that are complete. */
@@ -145,6 +160,10 @@ export class KeyWriter {
         job.failure ??= response.text;
       } else if (job.validUntilMs !== undefined && showsLoss(requests[i]!, response)) {
         job.failure ??= "it has expired early";
+      } else if (
+        requests[i]![0] === "PEXPIRETIME" && response !== -1 && response !== job.keyExpireMs
+      ) {
+        job.failure ??= "it may have received the default TTL";
       }
     }
     for (const job of complete) await this.#finish(job);

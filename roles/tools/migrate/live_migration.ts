@@ -1,6 +1,7 @@
 // A migration from a running server, over one set of connections: snapshot, command stream, comparison, and the finish.
 
 import { idOf, type KeyName } from "./change_set.ts";
+import { recordFinish, recordStart } from "./cluster_progress.ts";
 import { type Difference, differences, expectedOf } from "./comparison.ts";
 import { Follower } from "./follower.ts";
 import { checkLibraries, moveLibraries } from "./libraries.ts";
@@ -52,7 +53,9 @@ export async function migrateLive(
   const migration = new LiveMigration(source, target, link, report);
   if (link.isFull) await migration.copySnapshot(options.replaces);
   else migration.resume();
+  if (source.cluster !== undefined) await recordStart(target, source.cluster);
   await migration.run(options);
+  if (source.cluster !== undefined) await recordFinish(target, source.cluster, report);
 }
 
 /** Compares the source's slots and role with those in the checkpoint. @throws {Error} If the operator has to decide */
@@ -187,10 +190,19 @@ class LiveMigration {
         const deferred = Map.groupBy(this.#deferred.values(), ({ db }) => db);
         this.#deferred.clear();
         for (const names of deferred.values()) await this.#verify(names);
-        isCompared = this.#deferred.size === 0;
+        isCompared = !await this.#copyLocalWrites() && this.#deferred.size === 0;
       } else if (isReplica && this.#link.offset === quietOffset) quietSince = performance.now();
       else if (checkedAt - quietSince >= QUIET_MS) return;
     }
+  }
+
+  /** Only a comparison finds the writes that a replica has accepted itself. @returns Whether there were any */
+  async #copyLocalWrites(): Promise<boolean> {
+    if (!this.#source.mayHaveLocalWrites) return false;
+    const { repaired } = this.#report.counts;
+    await moveLibraries(this.#target, await this.#source.libraries(), this.#report);
+    await this.#compareAll();
+    return this.#report.counts.repaired > repaired;
   }
 
   async #compareAll(): Promise<void> {

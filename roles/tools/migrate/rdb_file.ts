@@ -109,20 +109,23 @@ class FileReader extends DumpReader {
   }
 }
 
-/** Skips the tagged values in which modules store their data. */
-function skipModuleValues(reader: FileReader): void {
+/** Skips the tagged values in which modules store their data. @returns Whether any of them is not the integer 0 */
+function skipModuleValues(reader: FileReader): boolean {
+  let hasData = false;
   for (let tag = reader.count(); tag !== 0; tag = reader.count()) {
-    if (tag <= 2) reader.bigCount();
-    else if (tag <= 4) reader.skip(tag === 3 ? 4 : 8);
+    if (tag <= 2) {
+      if (reader.bigCount() === 0n) continue;
+    } else if (tag <= 4) reader.skip(tag === 3 ? 4 : 8);
     else if (tag === 5) reader.string();
     else reader.fail();
+    hasData = true;
   }
+  return hasData;
 }
 
-/** @returns The name of the module's data type, which is in the upper 54 bits of its ID */
-function skipModule(reader: FileReader): string {
+/** Reads the ID of a module's data type. @returns Its name, which is in the upper 54 bits */
+function readModuleName(reader: FileReader): string {
   const id = reader.bigCount();
-  skipModuleValues(reader);
   const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   return Array.from({ length: 9 }, (_, i) => letters[Number(id >> BigInt(58 - 6 * i) & 63n)]).join(
     "",
@@ -143,8 +146,10 @@ function skipArray(reader: FileReader): void {
 
 function* partsOf(reader: FileReader, type: number, version: number): Generator<Part> {
   let reason = "";
-  if (type === MODULE_TYPE) reason = `the module type ${skipModule(reader)} is not supported`;
-  else if (type === ARRAY_TYPE && version < VALKEY_VERSION_MIN) {
+  if (type === MODULE_TYPE) {
+    reason = `the module type ${readModuleName(reader)} is not supported`;
+    skipModuleValues(reader);
+  } else if (type === ARRAY_TYPE && version < VALKEY_VERSION_MIN) {
     skipArray(reader);
     reason = "arrays are not supported";
   } else {
@@ -282,12 +287,21 @@ export class RdbFile {
     );
   }
 
+  /** A module that is loaded but unused may write a record too, with nothing in it or with counts of 0. */
+  #skipModuleData(reader: FileReader): void {
+    const name = readModuleName(reader);
+    // A tagged integer specifies whether the record precedes or follows the keys.
+    reader.count();
+    reader.count();
+    if (skipModuleValues(reader)) this.modules.add(name);
+  }
+
   /** Skips a record that holds no data. @returns False if the byte is the type of a value */
   #skipRecord(reader: FileReader, opcode: number): boolean {
     const counts = { [OPCODE.idle]: 1, [OPCODE.sizes]: 2, [OPCODE.slotInfo]: 3 }[opcode];
     if (counts !== undefined) { for (let i = 0; i < counts; i++) reader.bigCount(); }
     else if (opcode === OPCODE.frequency) reader.byte();
-    else if (opcode === OPCODE.moduleData) this.modules.add(skipModule(reader));
+    else if (opcode === OPCODE.moduleData) this.#skipModuleData(reader);
     else if (opcode === OPCODE.property) {
       const [name, value] = [reader.string(), reader.string()];
       if (latin(name) === "aof-base") this.isAofBase = latin(value) === "1";

@@ -55,11 +55,10 @@ export async function hasCollections(data: Dataset, db: number, report: Report):
 }
 
 export function noteModules(rdb: RdbFile, report: Report): void {
-  if (rdb.modules.size > 0) {
-    report.note(
-      `Module data outside of keys, such as search indexes, is not moved: ${
-        [...rdb.modules].join(", ")
-      }`,
+  for (const name of rdb.modules) {
+    report.failOther(
+      `the module data ${name}`,
+      "data outside of keys, such as search indexes, is not supported",
     );
   }
 }

@@ -13,7 +13,7 @@ import {
   textOf,
   TransientError,
 } from "./resp.ts";
-import { reshardingError, type Slots, slotsIn } from "./slots.ts";
+import { reshardingError, type Shard, type Slots, slotsIn } from "./slots.ts";
 import { Spool } from "./spool.ts";
 
 /** One transaction dumps at most this many keys and bytes, unless it has only one key, so that it delays other clients little. */
@@ -31,7 +31,7 @@ export interface Scope {
   /** Distinguishes the migrations of the primaries of one Redis Cluster. */
   readonly name: string;
   /** Absent if the source is not in a cluster. */
-  readonly slots?: Slots["ranges"];
+  readonly slots?: Shard["ranges"];
 }
 
 export function hasSlot({ slots }: Scope, slot: number): boolean {
@@ -67,6 +67,10 @@ export const WHOLE_SCOPE: Scope = { name: "all" };
 export class Source extends Server {
   scope = WHOLE_SCOPE;
   isReplica = false;
+  /** It has been seen as a writable replica, whose own writes are not in the command stream. */
+  mayHaveLocalWrites = false;
+  /** As of the latest check; `undefined` if the source is not in a cluster. */
+  cluster: Slots | undefined;
   /** What the operator should know before the copy starts. */
   readonly notes: string[] = [];
   /** That of the stream that is being followed. Replies from another history are refused. */
@@ -109,6 +113,11 @@ export class Source extends Server {
     }
     this.isReplica = infoField(info, "role") !== "master";
     this.#offsetIn(info);
+    if (this.mayHaveLocalWrites) {
+      this.notes.push(
+        "The source is a writable replica, so the finish compares all keys again. To avoid that delay, follow its primary",
+      );
+    }
     const isCluster = infoField(info, "cluster_enabled") === "1";
     await this.#probe({
       ...isCluster && { "cluster|nodes": ["CLUSTER", "NODES"] },
@@ -160,7 +169,7 @@ export class Source extends Server {
   }
 
   async #findScope(): Promise<void> {
-    const { ranges, others } = await this.#slots();
+    const { own: { ranges }, others } = await this.#slots();
     if (ranges.length === 0) {
       throw new Error(`Cannot follow ${this.endpoint.name}: it is a cluster node without slots`);
     }
@@ -169,7 +178,7 @@ export class Source extends Server {
     if (others.length === 0) return;
     this.notes.push(
       `The source has only a part of the cluster's keys. Also run a migration for each of: ${
-        others.join(", ")
+        others.map(({ address }) => address).join(", ")
       }`,
     );
   }
@@ -177,7 +186,7 @@ export class Source extends Server {
   async #slots(): Promise<Slots> {
     const slots = slotsIn(textOf(await this.must(0, ["CLUSTER", "NODES"])));
     if (slots.isResharding) throw reshardingError(this.endpoint.name);
-    return slots;
+    return this.cluster = slots;
   }
 
   /** Checks that the source can still be followed. @returns The offset after its last write, and whether it waits to shut down */
@@ -185,7 +194,7 @@ export class Source extends Server {
     const info = await this.must(0, ["INFO", "server", "replication"]);
     const offset = this.#offsetIn(info);
     const { slots } = this.scope;
-    if (slots !== undefined && String((await this.#slots()).ranges) !== String(slots)) {
+    if (slots !== undefined && String((await this.#slots()).own.ranges) !== String(slots)) {
       throw reshardingError(this.endpoint.name);
     }
     return { offset, isStopping: infoField(info, "shutdown_in_milliseconds") !== undefined };
@@ -199,12 +208,7 @@ export class Source extends Server {
         `The link from ${name} to its primary is down, so it lacks the latest writes`,
       );
     }
-    if (infoField(info, "slave_read_only") === "0") {
-      throw new Error(
-        `Cannot follow ${name}: it is a writable replica, which does not replicate its own writes. ` +
-          "Set replica-read-only to yes, or follow its primary",
-      );
-    }
+    this.mayHaveLocalWrites ||= infoField(info, "slave_read_only") === "0";
     const id = infoField(info, "master_replid");
     if (
       id !== (this.replicationId ?? id) || this.isReplica !== (infoField(info, "role") !== "master")

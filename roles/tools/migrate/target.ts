@@ -8,7 +8,8 @@ import type { Report } from "./report.ts";
 import { infoField, textOf, TransientError } from "./resp.ts";
 import { hasSlot, owns, type Scope } from "./source.ts";
 
-const OWN_PREFIX = "pegasus:migrate:";
+/** The prefix of the keys in which migrations keep their state. */
+export const OWN_PREFIX = "pegasus:migrate:";
 /** The lock of a process that was killed lasts this long, so its last writes have ended before another one starts. */
 const LOCK_MS = 6000;
 const RENEW_MS = 1000;
@@ -44,6 +45,7 @@ export class Target extends Server implements AsyncDisposable {
   readonly #report: Report;
   readonly #owner = `${crypto.randomUUID()} ${Deno.pid}`;
   readonly #released = new AbortController();
+  readonly #hasDefaultTtl = new Map<number, boolean>();
   #renewing: Promise<void> | undefined;
   #failure: unknown;
   /** The number of pipelines whose outcome is unknown. */
@@ -127,6 +129,7 @@ export class Target extends Server implements AsyncDisposable {
 
   async save(checkpoint: Checkpoint): Promise<void> {
     await this.must(0, ["SET", this.#key("checkpoint"), JSON.stringify(checkpoint)]);
+    if (await this.hasDefaultTtl(0)) await this.must(0, ["PERSIST", this.#key("checkpoint")]);
     this.checkpoint = checkpoint;
   }
 
@@ -164,17 +167,28 @@ export class Target extends Server implements AsyncDisposable {
     throw new Error(`Cannot write to database ${db} of ${this.endpoint.name}: ${NOT_ENABLED}`);
   }
 
-  async #check(db: number): Promise<void> {
+  /** Whether the table of a database gives new keys a TTL. */
+  async hasDefaultTtl(db: number): Promise<boolean> {
+    if (!this.#hasDefaultTtl.has(db)) {
+      await this.#probe(db).catch((error) => {
+        if (!(error instanceof NoDatabase)) throw error;
+        this.#hasDefaultTtl.set(db, false);
+      });
+    }
+    return this.#hasDefaultTtl.get(db)!;
+  }
+
+  /** @throws {NoDatabase} @throws {Error} If the database is not writable */
+  async #probe(db: number): Promise<void> {
     const probe = this.#key("probe");
     await this.must(db, ["SET", probe, ""]);
     const ttl = await this.must(db, ["PTTL", probe]);
     await this.must(db, ["DEL", probe]);
-    if (ttl !== -1) {
-      throw new Error(
-        `The table of database ${db} of ${this.endpoint.name} has a default_ttl, so keys without a TTL would expire. ` +
-          'Remove it with "del_app_envs default_ttl" in the shell, and set it again after the migration',
-      );
-    }
+    this.#hasDefaultTtl.set(db, ttl !== -1);
+  }
+
+  async #check(db: number): Promise<void> {
+    await this.#probe(db);
     if (this.existing !== "refuse" || this.checkpoint?.databases.includes(db)) return;
     for await (const keys of this.keys(db)) {
       if (keys.length === 0) continue;

@@ -22,12 +22,8 @@ Deno.test(
     await source.all(["ACL SETUSER default +@all", ["FUNCTION", "LOAD", library("both")]]);
     await target.all([["FUNCTION", "LOAD", library("both", 2)], "SELECT 1"]);
     assert.match(await migrate().exit(1), /different library/);
-    await test.gateway.cluster.admin.updateEnvs("second", { set: { default_ttl: "9000" } });
-    await waitFor(async () => (await target.all(["SET kept 1", "TTL kept"]))[1] !== "-1");
-    assert.match(await migrate(redis.address, "--replace").exit(1), /database 1 .* default_ttl/);
-    await test.gateway.cluster.admin.updateEnvs("second", {
-      delete: ["default_ttl", "redis.types"],
-    });
+    await target.one("SET", "kept", 1);
+    await test.gateway.cluster.admin.updateEnvs("second", { delete: ["redis.types"] });
     await waitFor(() => target.all(["SADD set a", "DEL set"]).then(() => false, () => true));
     await source.all(["RPUSH list a", "SAVE"]);
     for (const from of [redis.address, redis.dir]) {
@@ -170,3 +166,27 @@ Deno.test(
     await migrate(own.cert, "--replace").exit(0);
   },
 );
+
+Deno.test("migrate: keys do not get the target's default TTL", needs("redis"), async () => {
+  await using test = await setUp("redis");
+  const { source, target } = test;
+  await test.gateway.cluster.admin.updateEnvs("second", { set: { default_ttl: "9000" } });
+  await waitFor(async () =>
+    (await target.all(["SELECT 1", "SET a 1", "TTL a", "DEL a"]))[2] !== "-1"
+  );
+  const lists = ["grown", "grown-ttl", "refilled", "refilled-ttl"];
+  await source.all([
+    ...["SELECT 1", "SET plain 1", "SET ttl 1 EX 90000", "HSET hash f 1", "XADD stream * f 1"],
+    ...lists.map((key) => ["RPUSH", key, "x".repeat(3000)]),
+    ...["EXPIRE grown-ttl 90000", "EXPIRE refilled-ttl 90000"],
+  ]);
+  const migration = test.migrate();
+  await migration.reach("ready");
+  await source.all([
+    ...["MULTI", "SET new 1", "SET new-ttl 1 EX 90000", "MSET a 1 b 2", "INCR count"],
+    ...["LPOP refilled", "LPOP refilled-ttl", ...lists.map((key) => `RPUSH ${key} y`), "EXEC"],
+  ]);
+  migration.signal("SIGUSR2");
+  await migration.exit(0);
+  assert.deepEqual(await target.contents(1, false), await source.contents(1, false));
+});

@@ -88,9 +88,16 @@ Deno.test(
 
     await replica.one("CONFIG", "SET", "masterauth", "", "replica-read-only", "no");
     await replica.until("INFO", /master_link_status:up/);
-    assert.match(await migrate(address).exit(1), /writable replica/);
-    await replica.one("CONFIG", "SET", "replica-read-only", "yes");
-    const detached = migrate(address);
+    const writable = migrate(address);
+    await writable.reach("ready");
+    await replica.all(["SET local 1", "DEL late"]);
+    await primary.one("CONFIG", "SET", "repl-ping-replica-period", 1);
+    writable.signal("SIGUSR2");
+    await writable.exit(0);
+    assert.deepEqual(await target.scan("SCAN"), ["local"]);
+
+    await replica.all(["RENAME local late", "CONFIG SET replica-read-only yes"]);
+    const detached = migrate(address, "--replace");
     await detached.reach("ready");
     await replica.one("REPLICAOF", "NO", "ONE");
     assert.match(await detached.exit(1), /from replica to primary/);
@@ -141,6 +148,23 @@ Deno.test(
     await Promise.all(
       [a, replica].map(({ address }) => test.migrate(address, "--replace", "--finish").exit(0)),
     );
+    assert.deepEqual((await test.target.scan("SCAN")).sort(), ["a", "b", "f"]);
+
+    // The slot of "a" moves to a primary whose migration has already finished.
+    const finish = ({ address }) => test.migrate(address, "--replace", "--finish");
+    await finish(replica).exit(0);
+    await b.client.one("CLUSTER", "SETSLOT", 15495, "IMPORTING", a.id);
+    await a.client.all([
+      "SET a 4",
+      `CLUSTER SETSLOT 15495 MIGRATING ${b.id}`,
+      `MIGRATE 127.0.0.1 ${b.port} a 0 60000`,
+    ]);
+    for (const { client } of [b, a]) await client.one("CLUSTER", "SETSLOT", 15495, "NODE", b.id);
+    const last = finish(a);
+    await last.exit(3);
+    assert.deepEqual(last.of("failed").map(({ what }) => what), [`1 slot of ${b.address}`]);
+    await finish(b).exit(0);
+    assert.equal(await test.target.one("GET", "a"), "4");
     assert.deepEqual((await test.target.scan("SCAN")).sort(), ["a", "b", "f"]);
   },
 );

@@ -19,7 +19,7 @@ async function read(contents, { bucketBytes = 100, meanwhile = (_dir) => {} } = 
   const report = { counts: {}, enter() {}, pause() {}, failOther: (_, why) => found.push(why) };
   try {
     for (const [name, text] of Object.entries(contents)) {
-      Deno.writeTextFileSync(`${dir}/${name}`, text);
+      Deno.writeFileSync(`${dir}/${name}`, typeof text === "string" ? utf8(text) : text);
     }
     using files = new PersistenceFiles(dir, report);
     for await (
@@ -157,5 +157,15 @@ Deno.test("migrate: a mistyped URL is not echoed with its password", () => {
       (error) => error.name === "UsageError" && hidesIt(error),
     );
     assert.throws(() => refuseWords([from]), hidesIt);
+  }
+});
+
+Deno.test("migrate: module data outside of keys is a failure, unless it is empty", async () => {
+  const start = [...utf8("REDIS0010"), 247, 0x81, ...Array(8).fill(7), 2, 2];
+  const end = [0, ...utf8("\0\x01k\x01v"), 255, ...Array(8).fill(0)];
+  const withValues = (values) => read({ "dump.rdb": Uint8Array.of(...start, ...values, ...end) });
+  for (const values of [[], [2, 0]]) assert.deepEqual(await withValues(values), ["0 k=v"]);
+  for (const values of [[2, 1, 2, 0], [5, 1, 65]]) {
+    assert.match(String(await withValues(values)), /^0 k=v,data outside of keys/);
   }
 });
