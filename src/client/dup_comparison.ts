@@ -19,6 +19,11 @@ export interface CompareDupOptions {
    * is the last copy. @default false
    */
   readonly dropUnseen?: boolean;
+  /**
+   * With `repair`: when a third cluster's row is kept, also skip the other rows of its hash key that are not repaired yet. Set
+   * it if those rows depend on each other, as in a Redis collection. @default false
+   */
+  readonly wholeHashKeys?: boolean;
   /** Hears how many rows have been compared. */
   readonly onRows?: (count: number) => void;
   /** Ends it early: what was found until then is the answer. */
@@ -85,6 +90,8 @@ export class Comparison {
   readonly #due: { readonly index: number; readonly after: Uint8Array }[];
   /** Own counts that differ from that of the table. */
   readonly #counts = new Map<number, number>();
+  /** The hash keys that `wholeHashKeys` excludes from the repair, in hexadecimal. */
+  readonly #skipped = new Set<string>();
   #rows = 0;
   #mended = 0;
   #left = 0;
@@ -190,9 +197,15 @@ export class Comparison {
     const found = left.flatMap(({ rows }) => [...rows.values()]);
     // Of several masters the one with the newer version writes it again.
     const isMaster = this.#status.role === "master";
-    const { repair = false, dropUnseen = false } = this.#options;
-    const due = found.filter(({ isNewer, isUnseen }) => {
-      return repair && (isMaster || !isNewer) && (dropUnseen || !isUnseen);
+    const { repair = false, dropUnseen = false, wholeHashKeys = false } = this.#options;
+    const hashKeyOf = (key: Uint8Array): string => toHex(decodeKey(key)!.hashKey);
+    for (const { key, isUnseen } of wholeHashKeys ? found : []) {
+      // Rows with an empty hash key are independent of each other.
+      if (isUnseen && hashKeyOf(key) !== "") this.#skipped.add(hashKeyOf(key));
+    }
+    const due = found.filter(({ key, isNewer, isUnseen }) => {
+      const isKept = isUnseen || this.#skipped.has(hashKeyOf(key));
+      return repair && (isMaster || !isNewer) && (dropUnseen || !isKept);
     });
     for (let at = 0; at < due.length; at += FOUND_MAX) {
       const renew = due.slice(at, at + FOUND_MAX).map(({ key, us }) => ({ key, us }));

@@ -51,6 +51,7 @@ const ADD_DUP_OPTIONS: NamesOf<AddDupOptions> = {
 const COMPARE_DUP_OPTIONS: NamesOf<CompareDupOptions> = {
   repair: true,
   dropUnseen: true,
+  wholeHashKeys: true,
   onRows: true,
   signal: true,
   pauseMs: true,

@@ -4,6 +4,7 @@ import { counted } from "../../../src/base/format.ts";
 import type { DupDifference } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option, type Positional } from "../declare.ts";
+import { layoutOf } from "../redis/key_reader.ts";
 import { jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { TABLE } from "./common.ts";
@@ -84,12 +85,14 @@ async function compare(
   dup: number,
   how: { readonly repair: boolean; readonly dropUnseen: boolean },
 ): Promise<void> {
+  const wholeHashKeys = how.repair &&
+    (await layoutOf(context.cluster, table))?.hasCollections === true;
   const progress = context.progress(0);
   let seen = 0;
   const { signal } = context;
   const onRows = (count: number) => progress.update(seen += count, 0);
   const { rows, differing, mended, left, isCut } = await context.admin.regions
-    .compare(table, dup, { ...how, onRows, signal });
+    .compare(table, dup, { ...how, wholeHashKeys, onRows, signal });
   const writer = context.openRows();
   for (const row of differing) {
     const { there, isUnseen, isMended } = row;

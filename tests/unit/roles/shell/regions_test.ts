@@ -1,6 +1,8 @@
 // Commands on tables of several clusters, against fake clusters.
 
 import assert from "node:assert/strict";
+import { utf8 } from "../../../../src/base/bytes.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { FakeCluster, type Fate } from "../../client/fake_cluster.ts";
@@ -198,5 +200,41 @@ virtualTest(
       await run("query_dup t", refusal),
       /HANDLER_NOT_FOUND: A proxy only routes .* west at w1:1/,
     );
+  },
+);
+
+virtualTest(
+  "compare_dup --repair does not delete a part of a Redis key that a third cluster changed",
+  async () => {
+    const differing = [["changed", "", true], ["changed", "member", false], ["deleted", "", false]]
+      .map(
+        ([hashKey, sortKey, isUnseen]) => ({
+          key: encodeKey(utf8(hashKey), utf8(sortKey)),
+          there: "extra",
+          us: 1,
+          isNewer: true,
+          isUnseen,
+        }),
+      );
+    for (
+      const [types, flag, first] of [["all", "", 2], ["strings", "", 1], [
+        "all",
+        "--drop_unseen",
+        0,
+      ]]
+    ) {
+      const fake = new FakeCluster();
+      fake.addTable("t", 1).envs.set("redis.types", types);
+      const answers = {
+        query_dup: { dups: [{ ...STATUS, partitions: 1 }] },
+        compare_dup: { until: utf8(""), rows: 3, differing, count: 1 },
+      };
+      fake.fault = ({ name }) => name in answers ? { answer: answers[name] } : undefined;
+      await runOn(fake, "-e", `compare_dup t 1 --repair ${flag}`);
+      assert.deepEqual(
+        fake.calls.flatMap(({ request }) => request.renew ?? []),
+        differing.slice(first).map(({ key, us }) => ({ key, us })),
+      );
+    }
   },
 );
