@@ -10,6 +10,7 @@ import { IS_SOAK } from "../support/soak.ts";
 import { readKey } from "../../roles/shell/redis/key_reader.ts";
 import { KeyWriter } from "../../roles/shell/redis/key_writer.ts";
 import { utf8 } from "../../src/base/bytes.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
 import { withProxy } from "../support/proxy.ts";
 
@@ -240,15 +241,38 @@ const STORIES = {
 
     await tags.call("rpush", "l", "a".repeat(MIB), "b");
     const key = await readKey(table, utf8("l"), true);
+    await tags.call("del", "l");
     const [{ error }] = await racing(2, "rpush", "l", "c").write([key], { concurrency: 1 });
     assert.match(error.message, /Another client wrote/);
     assert.deepEqual(await tags.call("lrange", "l", 0, -1), ["c"]);
+    await tags.call("del", "l");
     await racing(2, "an unknown command, which aborts the copy").write([key], { concurrency: 1 });
     assert.equal(await tags.call("exists", "l"), 0);
     assert.deepEqual(await racing(0).write([key], { concurrency: 1, keepsExisting: true }), [
       "written",
     ]);
     assert.equal(await tags.call("lindex", "l", 1), "b");
+  },
+
+  async "a large key is never absent while it is replaced, unless the server refuses the size"(
+    { tags, client },
+  ) {
+    const table = client.table("tags");
+    await tags.call("rpush", "l", "a".repeat(2 * MIB), Array(20_000).fill("b"));
+    const key = await readKey(table, utf8("l"), true);
+    for (const [rowsMax, expected] of [[Infinity, [20_001]], [20_000, [0, 20_001]]]) {
+      await tags.call("rpush", "l", "later");
+      const lengths = new Set();
+      const writePart = async (name, part, timeoutMs) => {
+        if (part.changes.length > rowsMax) throw new StoreError(Err.INVALID_DATA, "Too large");
+        const isDone = await client.writePart(name, part, timeoutMs);
+        lengths.add(await tags.call("llen", "l"));
+        return isDone;
+      };
+      const writer = new KeyWriter({ writePart }, table, redisLayoutOf([["redis.types", "all"]]));
+      assert.deepEqual(await writer.write([key], { concurrency: 1 }), ["written"]);
+      assert.deepEqual([...lengths], expected);
+    }
   },
 };
 

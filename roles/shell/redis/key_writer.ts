@@ -19,7 +19,7 @@ import {
   versionOperand,
   WRITTEN_AT,
 } from "../../../src/schema/messages/transaction_records.ts";
-import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
+import { TRANSACTION_BYTES_MAX, WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { readKey } from "./key_reader.ts";
@@ -30,6 +30,8 @@ type Check = TransactionPart["checks"][number];
 const ROW_OVERHEAD_BYTES = 64;
 /** If the next request of a large key takes longer, the sweeper removes the earlier ones. */
 const STAGING_MS = 60_000;
+/** The most changes that a transaction can have for one hash key. */
+const ATOMIC_ROWS_MAX = 100_000;
 const REPAIR_ATTEMPTS = 5;
 
 const IS_ABSENT: Check = { sortKey: EMPTY, type: WRITTEN_AT, operand: versionOperand(0) };
@@ -99,8 +101,18 @@ export class KeyWriter {
 
   /** @returns False if an existing key was kept. */
   async #replace({ key, hashKey, keepsExisting, rewriter }: Job): Promise<boolean> {
-    const steps = Iterator.from(key.members).map((row) => rewriter.member(row))
-      .filter((row) => row !== undefined).map((row) => [row]);
+    let rows: Iterable<RowChange> = Iterator.from(key.members).map((row) => rewriter.member(row))
+      .filter((row) => row !== undefined);
+    if (!keepsExisting && await this.#needsLargeWrite(key, hashKey)) {
+      rows = [...rows];
+      try {
+        return await this.#commit(hashKey, [], [...rows, rewriter.head()]);
+      } catch (error) {
+        // The exact size limit depends on the table and on the versions of its servers.
+        if (!isInvalid(error)) throw error;
+      }
+    }
+    const steps = Iterator.from(rows).map((row) => [row]);
     let staged: Uint8Array | undefined;
     for (const { changes, isLast } of batchesOf(hashKey, steps)) {
       const head = isLast ? rewriter.head() : rewriter.stagingHead(this.#table.now() + STAGING_MS);
@@ -119,6 +131,13 @@ export class KeyWriter {
       staged = head.value;
     }
     return true;
+  }
+
+  /** Whether staging would hide an existing key that one transaction can probably replace. */
+  async #needsLargeWrite({ rows, bytes }: StoredKey, hashKey: Uint8Array): Promise<boolean> {
+    return bytes + rows * (hashKey.length + ROW_OVERHEAD_BYTES) > WRITE_BYTES_MAX &&
+      bytes <= TRANSACTION_BYTES_MAX && rows <= ATOMIC_ROWS_MAX &&
+      await this.#table.exist(hashKey, EMPTY);
   }
 
   /**
