@@ -10,6 +10,7 @@ import {
   EXPIRE_TS_MAX,
 } from "../../../../src/schema/value_format.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
+import { memberKey } from "../../../../src/redis/evaluator/heads.ts";
 
 /** Seconds since 2016. */
 const NOW = 5000;
@@ -92,4 +93,21 @@ Deno.test("Expired rows are left to the sweeps, whatever the rules say", () => {
   const operations = [update("fromNow", 1000, hashKey("hashkey"))];
   assert.equal(verdict(operations, { expireTs: NOW }), undefined);
   assert.equal(verdict(operations, { expireTs: NOW + 1 }), NOW + 1000);
+});
+
+Deno.test("A sort key pattern matches no row of a Redis key", () => {
+  const on = (sort, redis?) =>
+    verdictOn(
+      [remove(sortKey)],
+      encodeKey(utf8("h"), sort),
+      encodeValue(EMPTY, 0, 1),
+      (EPOCH_2016_SECONDS + NOW) * 1000,
+      redis,
+    );
+  const field = memberKey(1n, "field", utf8("sortkey"));
+  assert.equal(on(field), "remove");
+  assert.deepEqual(
+    [EMPTY, field, utf8("sortkey")].map((sort) => on(sort, { hasCollections: true })),
+    [undefined, undefined, "remove"],
+  );
 });
