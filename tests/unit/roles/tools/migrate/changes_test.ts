@@ -64,7 +64,7 @@ Deno.test("migrate: a key is copied again if a replayed command may have gone wr
     ] as const
   ) {
     const changes = withTrackedKey(times);
-    const target = { claim() {}, ask: () => [response] };
+    const target = { hasDefaultTtl: () => false, claim() {}, ask: () => [response] };
     const writer = new KeyWriter(target, changes, { pause() {}, waitFor() {}, succeed() {} });
     changes.add(line.split(" ").map(utf8), 101);
     const [change] = changes.take();
