@@ -24,7 +24,7 @@ import type { TableRow } from "../../src/client/mod.ts";
 import { readApplied } from "../../storage/rows/apply.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import type { BatchOp, EngineIterator, Entry } from "../../storage/engine/engine.ts";
-import { OverlaidIterator } from "../../storage/engine/late_ranges.ts";
+import { changesOf, OverlaidIterator } from "../../storage/engine/late_ranges.ts";
 import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
 import { listSegments, readSegmentHead, segmentPath } from "../../storage/wal/log_segments.ts";
 import { asideLogDir } from "../../storage/replicas/log_copy.ts";
@@ -65,7 +65,7 @@ export class ReplicaRescue {
   async *batches(): AsyncGenerator<TableRow[], void> {
     const range = { gte: USER_KEYS_START, lt: USER_KEYS_END };
     const stored = this.#engine?.rows(range.gte) ?? [].values();
-    const rows = new OverlaidIterator(readingOf(stored), this.#ops, range);
+    const rows = new OverlaidIterator(readingOf(stored), changesOf(this.#ops), range);
     for (;;) {
       const entries = await rows.next(BATCH_ROWS);
       if (entries.length === 0) return;

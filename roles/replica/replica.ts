@@ -10,13 +10,13 @@ import type {
 } from "../../src/replication/io.ts";
 import type { SkippedRows } from "../../src/space/empty_spans.ts";
 import type { ReplicaEngine } from "../../storage/engine/engine.ts";
-import type { PackedOps } from "../../storage/engine/packed_ops.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
 import type { Locks } from "../../storage/rows/locks.ts";
 import type { Versions } from "../../storage/rows/versions.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import type { PartitionGuard } from "./driver/partition_guard.ts";
 import { StoreError } from "../../src/base/errors.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** The outcome of a write that was committed and applied. */
 export interface Written {
@@ -75,7 +75,7 @@ export interface Replica {
   /** Calls a listener, which must not throw, whenever something may have been committed or applied. @returns Its removal. */
   onApplied(listener: () => void): () => void;
   /** Shows each batch to a listener, which must not throw, just before the engine applies it. @returns Its removal. */
-  onBatch(listener: (ops: PackedOps, decree: Decree) => void): () => void;
+  onBatch(listener: (ops: WriteBatch, decree: Decree) => void): () => void;
   deliver(event: ServiceEvent): void;
   /** Measures {@link bytes} again. */
   measure(): void;

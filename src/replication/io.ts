@@ -17,6 +17,7 @@ import type { Ingest, Ingested } from "../schema/ingest_body.ts";
 import type { LogHold } from "../schema/log_hold.ts";
 import type { Mutation } from "../schema/mutation.ts";
 import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
+import type { WriteBatch } from "../schema/write_batch.ts";
 
 /** What identifies a request to the driver; the core only hands it back. */
 export type Token = unknown;
@@ -454,23 +455,14 @@ export interface ReplicaSettings {
   readonly storesAllResults?: boolean;
 }
 
-/** Looks up rows while an operation is translated: the newest value including everything in flight. */
+/** The mutations that are prepared and not applied yet, which the evaluation of a write has to see. */
 export interface PendingView {
   /** Timestamp of the last applied mutation, in microseconds. */
   readonly appliedUs?: number;
   /** The primary's time, in Unix ms. @default that of the mutation */
   readonly wallMs?: number;
-  /** Stored value bytes, `null` if deleted by a write in flight, `undefined` if none in flight touches the key. */
-  lookup(key: Uint8Array): Uint8Array | null | undefined;
-  /**
-   * Hands over the writes in flight to rows of one hash key, from `from` up to `to`, exclusive; the newest first, so that
-   * the first one on a key counts.
-   */
-  within(
-    from: Uint8Array,
-    to: Uint8Array,
-    take: (key: Uint8Array, value: Uint8Array | null) => void,
-  ): void;
+  /** The operations of these mutations, newest first. */
+  readonly batches: readonly WriteBatch[];
 }
 
 /** What a write asks for has to be read in the background first: it was not done, and its sender comes back. */
@@ -519,6 +511,8 @@ export interface OpTraits<Op extends Operation = Operation> {
  */
 export interface WriteTranslator<Op extends Operation = Operation> {
   readonly traits: OpTraits<Op>;
+  /** Seeds the indexes of write batches. It affects no result. */
+  readonly hashSeed?: number;
   /** The replica begins to lead: what the translator remembers of rows may be out of date. */
   reign?(): void;
   /** The value of a result row (§16.4), or the error for the retry that needs it. */
@@ -530,7 +524,7 @@ export interface WriteTranslator<Op extends Operation = Operation> {
   /** No such work has keys that a split might put into different partitions. A split waits for this. @default true */
   readonly isDivisible?: boolean;
   /**
-   * Appends the operation's physical effects to `ops` (src/schema/mutation_body.ts). With an error other than OK
+   * Appends the operation's physical effects to `batch`. With an error other than OK
    * nothing may be appended. `op` kinds that return results encode them with their schema.
    *
    * @throws {RowsMissing}
@@ -540,17 +534,9 @@ export interface WriteTranslator<Op extends Operation = Operation> {
     op: Op,
     timestampUs: number,
     pending: PendingView,
-    ops: PhysicalOp[],
+    batch: WriteBatch,
     group?: GroupView,
   ): Translation;
-}
-
-/** One physical operation: what replicas log and apply. `value` undefined = delete. */
-export interface PhysicalOp {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | undefined;
-  /** What was stored before the mutation, where the table keeps that in its log. */
-  readonly old?: Uint8Array | undefined;
 }
 
 /** A replica as the driver and other parts of the server see it. */

@@ -8,11 +8,11 @@ import { Err } from "../base/errors.ts";
 import { type Decree, NO_NODE, type NodeId } from "../base/ids.ts";
 import { encodeIngest, type Ingest } from "../schema/ingest_body.ts";
 import { type Mutation, MUTATION_HEAD_BYTES, sealMutation } from "../schema/mutation.ts";
-import { encodeBody, type SessionRecord } from "../schema/mutation_body.ts";
+import { encodeBatch, encodeBody, type SessionRecord } from "../schema/mutation_body.ts";
 import type { PrepareAckMessage } from "../schema/messages/replica_rpc.ts";
 import { isShortOfSpace } from "./full_members.ts";
 import { failQueue, startApply } from "./execution.ts";
-import type { PhysicalOp, WriteRequest } from "./io.ts";
+import type { WriteRequest } from "./io.ts";
 import { withoutMember } from "./config_steps.ts";
 import { continueHandOver, outdated, reconfigure } from "./standing.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
@@ -37,6 +37,7 @@ import {
 import { groupCheck, waiting } from "./group_check.ts";
 import { answeredFromWindow, refusal, remember, translated } from "./writes/write_evaluation.ts";
 import { noteAnswer, noteMissed, noteWait } from "./writes/write_times.ts";
+import { WriteBatch } from "../schema/write_batch.ts";
 
 /** A group has in replication what it commits in this time, and at least so many bytes. */
 const WINDOW_MS = 250;
@@ -254,7 +255,7 @@ function formOne(s: ReplicaState): boolean {
   const timestampUs = nextTimestamp(s);
   const { traits } = s.translator;
   const pending = new PendingWrites(s);
-  const ops: PhysicalOp[] = [];
+  const batch = new WriteBatch(s.translator.hashSeed);
   const sessions: SessionRecord[] = [];
   const replies: PendingReply[] = [];
   let bytes = 0;
@@ -275,7 +276,7 @@ function formOne(s: ReplicaState): boolean {
     const { session, sequence, user = "" } = request;
     const fingerprint = session === 0 ? 0 : traits.fingerprint(request.op);
     if (session !== 0 && answeredFromWindow(s, request, fingerprint)) continue;
-    const translation = translated(s, request, timestampUs, pending, ops);
+    const translation = translated(s, request, timestampUs, pending, batch);
     if (translation === undefined) continue;
     const { error, result } = translation;
     isLong = translation.isLong === true;
@@ -302,11 +303,10 @@ function formOne(s: ReplicaState): boolean {
     }
   }
   if (replies.length > 0) {
-    s.primary!.results.complete(decree, sessions, ops);
-    assign(s, encodeBody(sessions, ops, MUTATION_HEAD_BYTES, slab), replies);
+    s.primary!.results.complete(decree, sessions, batch);
+    assign(s, encodeBatch(sessions, batch, MUTATION_HEAD_BYTES, slab), replies);
   }
-  // The translator's indexes still refer to the list.
-  ops.length = 0;
+  batch.release();
   return isLong;
 }
 
@@ -318,10 +318,10 @@ export function tickResults(s: ReplicaState): void {
   if (handOverSince !== undefined || holdsWrites(s) || s.closing || s.readOnly) return;
   if (s.diskFull || fullMembers.size > 0 || secondaries.size + 1 < minMembers(s)) return;
   const records: SessionRecord[] = [];
-  const ops: PhysicalOp[] = [];
-  results.complete(s.list.maxPrepared + 1, records, ops);
+  const batch = new WriteBatch(s.translator.hashSeed);
+  results.complete(s.list.maxPrepared + 1, records, batch);
   nextTimestamp(s);
-  assign(s, encodeBody(records, ops, MUTATION_HEAD_BYTES), []);
+  assign(s, encodeBatch(records, batch, MUTATION_HEAD_BYTES), []);
   sendAll(s);
   tryCommit(s);
 }

@@ -5,7 +5,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
-import { hashBytes } from "../base/bytes.ts";
+import { compareBytes, hashBytes } from "../base/bytes.ts";
 import { crc64Mod } from "../base/crc.ts";
 import { putU32BE } from "../base/integers.ts";
 import { partitionOfSlot, slotOf } from "./key_slots.ts";
@@ -246,4 +246,13 @@ export function hashOfGroup(
 /** Whether a raw key has the empty sort key, as the head of a Redis key does. */
 export function isHeadKey(raw: Uint8Array): boolean {
   return raw.length === 2 + ((raw[0]! << 8) | raw[1]!);
+}
+
+/** Whether all raw keys from `from` up to but excluding `to` have the hash key of `from`. */
+export function isWithinHashKey(from: Uint8Array, to: Uint8Array): boolean {
+  const length = from.length < 2 ? Infinity : 2 + ((from[0]! << 8) | from[1]!);
+  if (length > Math.min(from.length, 2 + HASH_KEY_BYTES_MAX)) return false;
+  let same = 0;
+  while (same < length && same < to.length && from[same] === to[same]) same++;
+  return same === length || compareBytes(to, nextHashKey(from.subarray(2, length))) <= 0;
 }

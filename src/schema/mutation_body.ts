@@ -13,7 +13,8 @@ import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 import { getU32LE, putU32LE } from "../base/integers.ts";
 import { putVarint, tryVarint, varintSize } from "../base/varint.ts";
-import { EncodedPut, OpCursor, REMOVED, SplitPut, valueLengthOf } from "./body_ops.ts";
+import { OpCursor } from "./body_ops.ts";
+import { WriteBatch } from "./write_batch.ts";
 
 /**
  * The outcome of one exactly-once write; sequence 0 opens the session named by the mutation's decree, and its result is
@@ -37,20 +38,33 @@ export interface BodyOp {
   readonly old?: Uint8Array | undefined;
 }
 
+/** Like {@link encodeBatch}, for decoded operations. */
+export function encodeBody(
+  sessions: readonly SessionRecord[],
+  ops: readonly BodyOp[],
+  room = 0,
+): Uint8Array {
+  const batch = WriteBatch.from(ops);
+  for (const { old } of ops) batch.oldValues.push(old);
+  const body = encodeBatch(sessions, batch, room);
+  batch.release();
+  return body;
+}
+
 /**
  * Encodes a body; empty if there is nothing to say.
  *
  * @param room Bytes left free in front of it, for the mutation's head.
  * @param slab Where the bytes come from; absent = a fresh array.
  */
-export function encodeBody(
+export function encodeBatch(
   sessions: readonly SessionRecord[],
-  ops: readonly BodyOp[],
+  batch: WriteBatch,
   room = 0,
   slab?: ByteSlab,
 ): Uint8Array {
-  if (sessions.length === 0 && ops.length === 0) return new Uint8Array(room);
-  const oldSize = sizeOfOld(ops);
+  if (sessions.length === 0 && batch.count === 0) return new Uint8Array(room);
+  const oldSize = sizeOfOld(batch);
   // Versions that know no values from before take the last record of session 0 for fingerprints.
   const hasPrints = (oldSize > 0 && sessions.length > 0) ||
     sessions.some(({ fingerprint }) => fingerprint !== 0);
@@ -62,10 +76,10 @@ export function encodeBody(
     size += varintSize(s.session) + varintSize(s.sequence) + varintSize(s.answeredBelow) +
       varintSize(s.error) + varintSize(resultSize(s)) + (s.result?.length ?? 0);
   }
-  size += sizeOfOps(ops);
+  size += batch.bytes;
   const bytes = slab === undefined ? new Uint8Array(size) : slab.take(size);
   let at = putVarint(bytes, room, records);
-  if (oldSize > 0) at = putOld(bytes, at, ops, oldSize);
+  if (oldSize > 0) at = putOld(bytes, at, batch, oldSize);
   if (hasPrints) at = putFingerprints(bytes, at, sessions);
   for (const s of sessions) {
     at = putVarint(bytes, at, s.session);
@@ -78,60 +92,18 @@ export function encodeBody(
       at += s.result.length;
     }
   }
-  at = putOps(bytes, at, ops);
-  assert(at === size, "Mutation body size is wrong", { at, size });
+  batch.copyTo(bytes, at);
+  assert(at + batch.bytes === size, "Mutation body size is wrong", { at, size });
   return bytes;
 }
 
-function sizeOfOps(ops: readonly BodyOp[]): number {
-  let size = 0;
-  for (let i = 0; i < ops.length; i++) {
-    const op = ops[i]!;
-    if (op instanceof EncodedPut) size += op.end - op.start;
-    else {
-      size += varintSize(op.key.length * 2) + op.key.length;
-      const length = valueLengthOf(op);
-      if (length !== REMOVED) size += varintSize(length) + length;
-    }
-  }
-  return size;
-}
-
-function putOps(bytes: Uint8Array, at: number, ops: readonly BodyOp[]): number {
-  for (let i = 0; i < ops.length;) {
-    const op = ops[i++]!;
-    if (op instanceof EncodedPut) {
-      // Puts that are adjacent in their chunk are copied together.
-      let { end } = op;
-      for (; i < ops.length; i++) {
-        const next = ops[i];
-        if (!(next instanceof EncodedPut) || next.chunk !== op.chunk || next.start !== end) break;
-        end = next.end;
-      }
-      bytes.set(op.chunk.subarray(op.start, end), at);
-      at += end - op.start;
-      continue;
-    }
-    const length = valueLengthOf(op);
-    at = putVarint(bytes, at, op.key.length * 2 + (length === REMOVED ? 0 : 1));
-    bytes.set(op.key, at);
-    at += op.key.length;
-    if (length === REMOVED) continue;
-    at = putVarint(bytes, at, length);
-    if (op instanceof SplitPut) {
-      bytes.set(op.header, at);
-      bytes.set(op.data, at + op.header.length);
-    } else bytes.set(op.value!, at);
-    at += length;
-  }
-  return at;
-}
-
 /** Bytes of the values from before; 0 = there are none. */
-function sizeOfOld(ops: readonly BodyOp[]): number {
+function sizeOfOld(batch: WriteBatch): number {
+  if (batch.oldValues.length === 0) return 0;
   let size = 0;
   let hasOld = false;
-  for (const { old } of ops) {
+  for (let i = 0; i < batch.count; i++) {
+    const old = batch.oldValues[i];
     if (old === undefined) size++;
     else {
       hasOld = true;
@@ -141,10 +113,11 @@ function sizeOfOld(ops: readonly BodyOp[]): number {
   return hasOld ? size : 0;
 }
 
-function putOld(bytes: Uint8Array, start: number, ops: readonly BodyOp[], size: number): number {
+function putOld(bytes: Uint8Array, start: number, batch: WriteBatch, size: number): number {
   bytes.set([0, OLD_SEQUENCE, 0, 0], start);
   let at = putVarint(bytes, start + 4, size + 1);
-  for (const { old } of ops) {
+  for (let i = 0; i < batch.count; i++) {
+    const old = batch.oldValues[i];
     at = putVarint(bytes, at, old === undefined ? 0 : old.length + 1);
     if (old === undefined) continue;
     bytes.set(old, at);

@@ -4,13 +4,11 @@
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { isNoSpace } from "../../src/base/files.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import type { LiveRead } from "../../src/space/empty_spans.ts";
+import type { BatchOp } from "../../src/schema/write_batch.ts";
+import type { RowWatchers } from "./row_watchers.ts";
 
-/** One operation of a batch. */
-export type BatchOp =
-  | { readonly type: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: "del"; readonly key: Uint8Array };
+export type { BatchOp };
 
 /** The same operation with bytes of its own. */
 export function copyOf(op: BatchOp): BatchOp {
@@ -102,8 +100,6 @@ export interface WantedRows {
 
 /** Ranges in memory, as reads see them now. */
 export interface RowMemory {
-  /** Is notified of every change at the time when reads can see it. */
-  observer?: RowObserver | undefined;
   /** What is here of the rows that are wanted. */
   find(wanted: WantedRows): KnownRows;
   /**
@@ -113,24 +109,8 @@ export interface RowMemory {
    * @throws {EngineError}
    */
   load(wanted: WantedRows): Promise<LoadedRows>;
-  /**
-   * Calls back, once, when one of these rows is written, or may have been.
-   *
-   * @param isSoon Also when a write that puts one is on its way.
-   * @returns What calls it off.
-   */
-  watch(keys: readonly Uint8Array[], changed: () => void, isSoon?: boolean): () => void;
   /** A collection is new: no row begins with these bytes of a raw key, but for those that are written from now on. */
   begin(from: Uint8Array): void;
-  /** Operations from a place on are on their way. */
-  announce(ops: readonly PhysicalOp[], from: number): void;
-}
-
-/** See {@link RowMemory.observer}. */
-export interface RowObserver {
-  applied(ops: Iterable<BatchOp>): void;
-  /** Any row may have changed. */
-  replaced(): void;
 }
 
 /** What can be read from the files of a database without opening it. */
@@ -159,7 +139,7 @@ export interface Engine {
   /**
    * Applies all operations in order, or none: reads see them when it returns, or when its promise resolves if they
    * have to wait. They may reach stable storage much later than with `write`, and keys and values must not change
-   * until then. Packed operations (packed_ops.ts) cost least. One replica has one apply outstanding at a time.
+   * until then. A `WriteBatch` costs least. One replica has one apply outstanding at a time.
    */
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined;
   /** A range as of a moment between the call and the first answer; what was applied before the call is in it. */
@@ -220,6 +200,7 @@ export interface ClosableDatabase extends Database {
 export interface ReplicaEngine extends Database {
   /** Ranges that are known in memory as reads see them. */
   readonly kept: RowMemory;
+  readonly watchers: RowWatchers;
   /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */
   readonly failure: EngineError | undefined;
   /** Whether a large apply would have to wait, and would block small ones that can still proceed. */

@@ -10,7 +10,6 @@ import { Semaphore } from "../../src/base/async.ts";
 import { compareBytes, EMPTY, equalBytes, successor } from "../../src/base/bytes.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
 import type {
   BatchOp,
@@ -20,11 +19,10 @@ import type {
   LoadedRows,
   RangeOptions,
   RowMemory,
-  RowObserver,
   WantedRows,
 } from "./engine.ts";
-import { batchOpAt, PackedOps } from "./packed_ops.ts";
 import { RecentRows } from "./recent_rows.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Of all databases of a thread: beyond it, spans that are not in use go, the oldest first. */
 const memory = cacheShares.rowRanges;
@@ -80,27 +78,14 @@ interface Span extends KnownSpan {
   readonly leave: () => void;
 }
 
-/** A client that waits for a row to be written. */
-interface Watcher {
-  readonly key: Uint8Array;
-  readonly changed: () => void;
-  /** It hears of writes on their way, too. */
-  readonly isSoon: boolean;
-}
-
 /** Spans of all databases of this thread, those used last at the end. */
 const spans = new Set<Span>();
 
 /** See the file comment. One per database. */
 export class KeptRanges implements RowMemory {
-  observer: RowObserver | undefined;
   readonly #range: (options: RangeOptions) => EngineIterator;
   /** By the hash of their hash keys. */
   readonly #groups = new Map<number, Set<Span>>();
-  /** The same for those who wait. */
-  readonly #watchers = new Map<number, Set<Watcher>>();
-  /** Of these, so many hear of writes on their way. */
-  #soon = 0;
   /** What the batch that is being noted changes. */
   readonly #noted = new Map<Span, BatchOp[]>();
   /** Spans that had to make room, by their hash keys. */
@@ -227,90 +212,22 @@ export class KeptRanges implements RowMemory {
     evictRanges();
   }
 
-  watch(keys: readonly Uint8Array[], changed: () => void, isSoon = false): () => void {
-    const all = keys.map((
-      key,
-    ): [number, Watcher] => [hashOfGroup(key), { key, changed: () => run(), isSoon }]);
-    const callOff = () => {
-      for (const [group, watcher] of all) {
-        const others = this.#watchers.get(group);
-        if (others?.delete(watcher) !== true) continue;
-        if (isSoon) this.#soon--;
-        if (others.size === 0) this.#watchers.delete(group);
-      }
-    };
-    const run = () => {
-      callOff();
-      changed();
-    };
-    for (const [group, watcher] of all) {
-      this.#watchers.set(group, (this.#watchers.get(group) ?? new Set()).add(watcher));
+  /** Updates the cached ranges with a batch that reads see from now on. */
+  note(batch: WriteBatch): void {
+    if (this.#groups.size === 0 && !this.#hasCopies) return;
+    for (let i = 0; i < batch.count; i++) {
+      const op = batch.at(i);
+      const group = hashOfGroup(op.bytes, op.keyAt, op.keyLength);
+      this.#forget(group);
+      const held = this.#groups.get(group);
+      if (held !== undefined) this.#noteIn(held, batch.opAt(i));
     }
-    if (isSoon) this.#soon += all.length;
-    return callOff;
-  }
-
-  announce(ops: readonly PhysicalOp[], from: number): void {
-    for (let i = from; i < ops.length && this.#soon > 0; i++) {
-      const { key, value } = ops[i]!;
-      if (value === undefined) continue;
-      for (const watcher of [...this.#watchers.get(hashOfGroup(key)) ?? []]) {
-        if (watcher.isSoon && equalBytes(watcher.key, key)) watcher.changed();
-      }
-    }
-  }
-
-  /** These operations are visible from now on. */
-  note(ops: Iterable<BatchOp>): void {
-    this.observer?.applied(ops);
-    if (this.#groups.size === 0 && this.#watchers.size === 0 && !this.#hasCopies) return;
-    const told = ops instanceof PackedOps ? this.#notePacked(ops) : this.#notePlain(ops);
     for (const [span, changes] of this.#noted) changeRows(span, changes);
     this.#noted.clear();
-    // A client that is told may look at once.
-    for (const key of told) this.#tell(key);
   }
 
-  #tell(key: Uint8Array): void {
-    const watchers = this.#watchers.get(hashOfGroup(key));
-    if (watchers === undefined) return;
-    // A client that is told goes, and may come again at once.
-    for (const watcher of [...watchers]) if (equalBytes(watcher.key, key)) watcher.changed();
-  }
-
-  /** @returns The keys that are waited for, and others with the same hash. */
-  #notePlain(ops: Iterable<BatchOp>): readonly Uint8Array[] {
-    const told: Uint8Array[] = [];
-    for (const op of ops) {
-      const group = hashOfGroup(op.key);
-      this.#forget(group);
-      if (this.#watchers.has(group)) told.push(op.key);
-      this.#noteIn(this.#groups.get(group), op);
-    }
-    return told;
-  }
-
-  /** The same. Makes no view of operations that concern no watcher and no span. */
-  #notePacked(ops: PackedOps): readonly Uint8Array[] {
-    const told: Uint8Array[] = [];
-    // The rows of a collection follow each other, so the last hash key without a span or watcher is remembered.
-    let ignored: number | undefined;
-    for (const op of ops.cursors()) {
-      while (op.next()) {
-        const group = hashOfGroup(op.bytes, op.keyAt, op.keyLength);
-        if (group === ignored) continue;
-        this.#forget(group);
-        const held = this.#groups.get(group);
-        if (held !== undefined) this.#noteIn(held, batchOpAt(op));
-        if (this.#watchers.has(group)) told.push(op.key());
-        else if (held === undefined) ignored = group;
-      }
-    }
-    return told;
-  }
-
-  #noteIn(group: ReadonlySet<Span> | undefined, op: BatchOp): void {
-    for (const span of group ?? []) {
+  #noteIn(group: ReadonlySet<Span>, op: BatchOp): void {
+    for (const span of group) {
       if (!isWithin(span, op.key)) continue;
       if (span.changes !== undefined) {
         const key = copyOf(op.key);
@@ -328,7 +245,7 @@ export class KeptRanges implements RowMemory {
     }
   }
 
-  /** Gives back all memory. Clients that wait are not told. */
+  /** Gives back all memory. */
   forget(): void {
     for (const group of this.#groups.values()) for (const span of group) this.#drop(span);
     this.#packed.clear();
@@ -337,19 +254,9 @@ export class KeptRanges implements RowMemory {
 
   /** A row with this key may be another from now on, or none. */
   forgetKey(key: Uint8Array): void {
-    this.observer?.replaced();
     const group = hashOfGroup(key);
     this.#forget(group);
     for (const span of this.#groups.get(group) ?? []) this.#drop(span);
-    this.#tell(key);
-  }
-
-  /** Any row may be another from now on. */
-  clear(): void {
-    this.observer?.replaced();
-    this.forget();
-    const watchers = [...this.#watchers.values()].flatMap((group) => [...group]);
-    for (const { changed } of watchers) changed();
   }
 
   #add(span: Span): void {

@@ -1,8 +1,20 @@
-// Ranges over a database that lacks rows which are applied already: it gets them soon, or it takes nothing any more and
-// they stay in memory, and the last copy of a partition is read like this. Part of write_behind.ts.
+// Iterators over a database that lacks some applied rows. One waits until the database has them, and the other merges them in.
 
 import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
-import type { BatchOp, EngineIterator, Entry, RangeOptions } from "./engine.ts";
+import type { EngineIterator, Entry, RangeOptions } from "./engine.ts";
+import type { BatchOp, Change } from "../../src/schema/write_batch.ts";
+import { newestChanges } from "../../src/schema/read_view.ts";
+
+/**
+ * A range merges at most this many operations of a buffered batch, and otherwise waits until the batch is written. Without a limit,
+ * every read of a queue would step over all the rows that were deleted in the last second.
+ */
+export const MERGED_OPS_MAX = 64;
+
+/** The changes for an {@link OverlaidIterator}, from operations that are given newest first. */
+export function changesOf(ops: readonly BatchOp[]): Change[] {
+  return newestChanges(ops.map((op) => [op.key, op.type === "put" ? op.value : null]));
+}
 
 /** A range of a database that is not yet where it was when the range was asked for. */
 export class LateIterator implements EngineIterator {
@@ -28,43 +40,49 @@ export class LateIterator implements EngineIterator {
 /** A range of a database and of operations in front of it, as of the moment of its creation. */
 export class OverlaidIterator implements EngineIterator {
   readonly #stored: EngineIterator;
-  /** In the order of the range; of several on one key the first counts. */
-  readonly #ops: readonly BatchOp[];
+  /** In the order of the range. */
+  readonly #changes: readonly Change[];
   readonly #order: (a: Uint8Array, b: Uint8Array) => number;
   readonly #hasValues: boolean;
   #block: readonly Entry[] = [];
   #hasEnded = false;
-  /** What was consumed of the block, and of the operations. */
+  /** What was consumed of the block, and of the changes. */
   #at = 0;
-  #opsAt = 0;
+  #changesAt = 0;
 
   /**
    * @param stored The same range of the database.
-   * @param ops Newest first. Their bytes must not change any more.
+   * @param changes One for each row, in key order. Their bytes must not change any more.
    */
-  constructor(stored: EngineIterator, ops: Iterable<BatchOp>, options: RangeOptions) {
+  constructor(stored: EngineIterator, changes: readonly Change[], options: RangeOptions) {
     this.#stored = stored;
     this.#order = options.reverse === true ? (a, b) => compareBytes(b, a) : compareBytes;
     this.#hasValues = options.values !== false;
-    this.#ops = Array.from(ops).filter(({ key }) => isWithin(key, options))
-      .sort((a, b) => this.#order(a.key, b.key));
+    const within = changes.filter(([key]) => isWithin(key, options));
+    this.#changes = options.reverse === true ? within.reverse() : within;
   }
 
   async next(count: number, bytesMax = Infinity): Promise<Entry[]> {
     const entries: Entry[] = [];
     for (let bytes = 0; entries.length < count && bytes < bytesMax;) {
       if (this.#at === this.#block.length && !this.#hasEnded) {
-        this.#block = await this.#stored.next(count - entries.length, bytesMax - bytes);
+        // Each remaining change may delete a stored row.
+        const spare = Math.min(this.#changes.length - this.#changesAt, MERGED_OPS_MAX);
+        this.#block = await this.#stored.next(count - entries.length + spare, bytesMax - bytes);
         this.#at = 0;
         this.#hasEnded = this.#block.length === 0;
       }
       const stored = this.#block[this.#at];
-      const op = this.#ops[this.#opsAt];
-      if (stored === undefined && op === undefined) break;
-      const isStored = op === undefined ||
-        (stored !== undefined && this.#order(stored[0], op.key) < 0);
-      const entry = isStored ? stored! : this.#take(op);
-      if (isStored) this.#at++;
+      const change = this.#changes[this.#changesAt];
+      if (stored === undefined && change === undefined) break;
+      const order = change === undefined
+        ? -1
+        : stored === undefined
+        ? 1
+        : this.#order(stored[0], change[0]);
+      if (order <= 0) this.#at++;
+      if (order >= 0) this.#changesAt++;
+      const entry = order < 0 ? stored : this.#entryOf(change!);
       if (entry === undefined) continue;
       entries.push(entry);
       bytes += entry[0].length + entry[1].length;
@@ -72,15 +90,8 @@ export class OverlaidIterator implements EngineIterator {
     return entries;
   }
 
-  /** Goes behind the key of an operation. @returns What the operation leaves of the row. */
-  #take(op: BatchOp): Entry | undefined {
-    const { key } = op;
-    const stored = this.#block[this.#at];
-    if (stored !== undefined && compareBytes(stored[0], key) === 0) this.#at++;
-    do this.#opsAt++; while (
-      this.#opsAt < this.#ops.length && compareBytes(this.#ops[this.#opsAt]!.key, key) === 0
-    );
-    return op.type === "del" ? undefined : [key, this.#hasValues ? op.value : EMPTY];
+  #entryOf([key, value]: Change): Entry | undefined {
+    return value === null ? undefined : [key, this.#hasValues ? value : EMPTY];
   }
 
   close(): Promise<void> {

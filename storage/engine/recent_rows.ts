@@ -6,6 +6,7 @@
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
+import { hashBytes } from "../../src/base/bytes.ts";
 
 /** Memory that is taken as rows come, if the budget allows so much. */
 const RING_BYTES_MAX = 64 * 1024 * 1024;
@@ -25,6 +26,14 @@ const NOTHING = 0;
 const HEAD_BYTES = 12;
 /** The length of the value of a row that the database does not have. */
 const ABSENT = -1;
+
+/** It is random, so that clients do not know which keys collide. */
+export const HASH_SEED: number = crypto.getRandomValues(new Int32Array(1))[0]!;
+
+/** The hash of a key that is a part of `bytes`. */
+export function hashOf(bytes: Uint8Array, at: number, length: number): number {
+  return hashBytes(bytes, at, length, HASH_SEED);
+}
 
 const copies = new ByteSlab();
 
@@ -58,7 +67,7 @@ function takeRingBytes(): number {
 let ring: Ring | undefined;
 let owners = 0;
 
-/** The rows of one database. Hashes are those of row_layer.ts. */
+/** The rows of one database. Hashes are those of {@link hashOf}. */
 export class RecentRows {
   #owner = ++owners;
 

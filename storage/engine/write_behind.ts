@@ -12,7 +12,6 @@ import { spread } from "../../src/base/prng.ts";
 import {
   type BatchOp,
   closedError,
-  copiesOf,
   type Database,
   EngineError,
   type EngineIterator,
@@ -23,10 +22,12 @@ import {
   type ReplicaEngine,
 } from "./engine.ts";
 import { evictRanges, KeptRanges } from "./kept_ranges.ts";
-import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
-import { PackedOps } from "./packed_ops.ts";
-import { RecentRows } from "./recent_rows.ts";
-import { hashOf, RowLayer } from "./row_layer.ts";
+import { LateIterator, MERGED_OPS_MAX, OverlaidIterator } from "./late_ranges.ts";
+import { HASH_SEED, hashOf, RecentRows } from "./recent_rows.ts";
+import { RowWatchers } from "./row_watchers.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
+import { ReadView } from "../../src/schema/read_view.ts";
+import { EMPTY, successor } from "../../src/base/bytes.ts";
 
 /** Bounds of what waits for the database. */
 export interface WriteBehindOptions {
@@ -42,7 +43,7 @@ export interface WriteBehindOptions {
   readonly later?: (run: () => void, ms: number) => () => void;
   /**
    * The disk: a batch for which there is no room waits until there is, readable by key all the while, and applies
-   * wait behind it. Ranges and snapshots are refused meanwhile: their readers hold a turn of others, and the
+   * wait behind it. Snapshots and ranges that need it written are refused meanwhile: their readers hold a turn of others, and the
    * room may never come. @default A full disk is a failure like any other
    */
   readonly room?: {
@@ -82,9 +83,21 @@ const SMALL_WRITES_PART = 1 / 8;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
 
+/** The memory of an operation in a batch and its index, besides its encoding. */
+const OP_BYTES = 32;
+
+/** A caller that waits until a batch is in the database. */
+interface Waiter {
+  readonly batch: WriteBatch;
+  readonly done: () => void;
+  readonly failed: (error: unknown) => void;
+  /** A read does not wait for free space on a full disk. */
+  readonly isRead: boolean;
+}
+
 /** A caller that waits for its turn to apply. */
 interface Held {
-  readonly ops: Iterable<BatchOp>;
+  readonly ops: WriteBatch;
   /** The space that it needs in a full buffer. */
   readonly bytes: number;
   readonly done: () => void;
@@ -95,6 +108,7 @@ interface Held {
 export class WriteBehindEngine implements ReplicaEngine {
   readonly #engine: Database;
   readonly kept: KeptRanges = new KeptRanges((options) => this.range(options));
+  readonly watchers: RowWatchers = new RowWatchers();
   readonly #recent = new RecentRows();
   readonly #batchBytes: number;
   readonly #batchMs: number;
@@ -108,11 +122,12 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** The part of `#active` that was added while the buffer was full. */
   #excessBytes = 0;
   /** Takes new rows. */
-  #active: RowLayer;
+  #active = new WriteBatch(HASH_SEED);
   /** On its way to the database; older than `#active`. */
-  #leaving: RowLayer | undefined;
-  /** The one before: empty, with room for as much. */
-  #spare: RowLayer | undefined;
+  #leaving: WriteBatch | undefined;
+  /** Both batches over the database. */
+  #view = new ReadView([this.#active], { get: (key) => this.#stored(key) });
+  #waiters: Waiter[] = [];
   /** Calls the planned batch off. */
   #cancel: (() => void) | undefined;
   /** Set while a batch waits for room; calls the next look off. */
@@ -128,7 +143,6 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** @param engine Belongs to this object from now on. */
   constructor(engine: Database, options: WriteBehindOptions = {}) {
     this.#engine = engine;
-    this.#active = new RowLayer(this.#recent);
     this.#batchBytes = options.batchBytes ?? 256 * 1024;
     this.#batchMs = options.batchMs ?? 1000;
     this.#waitingBytesMax = options.waitingBytesMax ?? 4 * 1024 * 1024;
@@ -141,10 +155,8 @@ export class WriteBehindEngine implements ReplicaEngine {
   isCold(key?: Uint8Array): boolean {
     if (!this.#engine.isCold()) return false;
     if (key === undefined) return true;
-    const hash = hashOf(key, 0, key.length);
-    return this.#active.find(key, hash) === undefined &&
-      this.#leaving?.find(key, hash) === undefined &&
-      this.#recent.peek(key, hash) === undefined;
+    return !this.#view.isChanged(key) &&
+      this.#recent.peek(key, hashOf(key, 0, key.length)) === undefined;
   }
 
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
@@ -152,29 +164,32 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const hash = hashOf(key, 0, key.length);
-    let value = this.#active.find(key, hash);
-    if (value === undefined) value = this.#leaving?.find(key, hash);
-    if (value === undefined) value = this.#recent.find(key, hash);
-    if (value === undefined) {
-      const stored = this.#engine.get(key);
-      this.#recent.note(key, hash, stored ?? null);
-      return stored;
-    }
     if (this.#closing !== undefined) throw closedError();
-    return value ?? undefined;
+    return this.#view.get(key);
+  }
+
+  /** Reads a row of the database through the row cache. */
+  #stored(key: Uint8Array): Uint8Array | undefined {
+    const hash = hashOf(key, 0, key.length);
+    const cached = this.#recent.find(key, hash);
+    if (cached !== undefined) return cached ?? undefined;
+    const stored = this.#engine.get(key);
+    this.#recent.note(key, hash, stored ?? null);
+    return stored;
   }
 
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
-    return this.#enqueue(ops, ops instanceof PackedOps ? ops.bytes : Infinity);
+    return ops instanceof WriteBatch
+      ? this.#enqueue(ops, ops.bytes)
+      : this.#enqueue(WriteBatch.from(ops), Infinity);
   }
 
   get acceptsOnlySmallWrites(): boolean {
     return this.#isFull && this.#held.length === 0 && this.#cancelLook === undefined;
   }
 
-  #enqueue(ops: Iterable<BatchOp>, bytes: number): Promise<void> | undefined {
+  #enqueue(ops: WriteBatch, bytes: number): Promise<void> | undefined {
     if (this.#exclusive > 0 || this.#held.length > 0 || !this.#hasRoomFor(bytes)) {
       return new Promise((done, failed) => this.#held.push({ ops, bytes, done, failed }));
     }
@@ -188,7 +203,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
     if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
     // The caller waits for the database, which bounds its memory. Holding its rows would only block the applies behind them.
-    await this.#enqueue(copiesOf(ops), 0);
+    await this.#enqueue(WriteBatch.from(ops), 0);
     await this.#settled();
   }
 
@@ -201,23 +216,32 @@ export class WriteBehindEngine implements ReplicaEngine {
     } finally {
       if (few === undefined) {
         this.#recent.clear();
-        this.kept.clear();
+        this.kept.forget();
+        this.watchers.replaced();
       }
     }
     for (const { key } of few ?? []) {
       this.#recent.forget(hashOf(key, 0, key.length));
       this.kept.forgetKey(key);
+      this.watchers.replaced(key);
     }
   }
 
   range(options: RangeOptions): EngineIterator {
     if (this.#closing !== undefined) throw closedError();
     if (this.#isEmpty) return this.#engine.range(options);
-    if (this.#failure !== undefined) {
-      const ops = [...this.#active.ops(), ...this.#leaving?.ops() ?? []];
-      return new OverlaidIterator(this.#engine.range(options), ops, options);
+    const from = options.gte ?? options.gt ?? EMPTY;
+    const to = options.lte === undefined ? options.lt : successor(options.lte);
+    const isCostly = this.#view.batches.some((batch) =>
+      batch.candidates(from, to, MERGED_OPS_MAX + 1).length > MERGED_OPS_MAX
+    );
+    if (isCostly && this.#failure === undefined) {
+      return new LateIterator(this.#settled(true).then(() => this.#engine.range(options)));
     }
-    return new LateIterator(this.#settled(true).then(() => this.#engine.range(options)));
+    // The database may already have the batch that is being written. Merging it again changes nothing.
+    const changes = this.#view.changes(from, to);
+    const stored = this.#engine.range(options);
+    return changes.length === 0 ? stored : new OverlaidIterator(stored, changes, options);
   }
 
   snapshot(): EngineSnapshot {
@@ -289,7 +313,8 @@ export class WriteBehindEngine implements ReplicaEngine {
   close(): Promise<void> {
     this.#closing ??= (async () => {
       this.#giveUp(closedError());
-      this.kept.clear();
+      this.kept.forget();
+      this.watchers.replaced();
       try {
         await this.#settled();
       } catch {
@@ -304,11 +329,11 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   get #isEmpty(): boolean {
-    return this.#leaving === undefined && this.#active.size === 0;
+    return this.#leaving === undefined && this.#active.count === 0;
   }
 
   get #waitingBytes(): number {
-    return this.#active.bytes + (this.#leaving?.bytes ?? 0);
+    return memoryOf(this.#active) + memoryOf(this.#leaving);
   }
 
   #hasRoomFor(bytes: number): boolean {
@@ -326,7 +351,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   get #isBatchDue(): boolean {
-    return this.#active.bytes >= this.#batchBytes || this.#memory?.isExceeded === true;
+    return memoryOf(this.#active) >= this.#batchBytes || this.#memory?.isExceeded === true;
   }
 
   #account(bytes: number): void {
@@ -358,12 +383,17 @@ export class WriteBehindEngine implements ReplicaEngine {
     }
   }
 
-  #take(ops: Iterable<BatchOp>): void {
-    const [wasFull, before] = [this.#isFull, this.#active.bytes];
-    this.#active.add(ops);
-    if (wasFull) this.#excessBytes += this.#active.bytes - before;
+  #take(ops: WriteBatch): void {
+    const [wasFull, before] = [this.#isFull, memoryOf(this.#active)];
+    this.#active.append(ops);
+    for (let i = 0; i < ops.count; i++) {
+      const { bytes, keyAt, keyLength } = ops.at(i);
+      this.#recent.forget(hashOf(bytes, keyAt, keyLength));
+    }
+    if (wasFull) this.#excessBytes += memoryOf(this.#active) - before;
     this.#account(this.#waitingBytes);
     this.kept.note(ops);
+    this.watchers.applied(ops);
     if (this.#leaving !== undefined || this.#failure !== undefined) return;
     if (this.#isBatchDue) this.#startBatch();
     else this.#planBatch();
@@ -382,9 +412,9 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isEmpty) return Promise.resolve();
     if (isRead && this.#cancelLook !== undefined) return Promise.reject(fullError());
-    const layer = this.#active.size > 0 ? this.#active : this.#leaving!;
+    const batch = this.#active.count > 0 ? this.#active : this.#leaving!;
     const settled = new Promise<void>((done, failed) => {
-      layer.waiters.push({ done, failed, isRead });
+      this.#waiters.push({ batch, done, failed, isRead });
     });
     this.#startBatch();
     return settled;
@@ -393,28 +423,29 @@ export class WriteBehindEngine implements ReplicaEngine {
   #startBatch(): void {
     this.#cancel?.();
     this.#cancel = undefined;
-    const layer = this.#active;
-    if (this.#leaving !== undefined || layer.size === 0) return;
-    this.#leaving = layer;
+    const batch = this.#active;
+    if (this.#leaving !== undefined || batch.count === 0) return;
+    this.#leaving = batch;
     this.#excessBytes = 0;
-    this.#active = this.#spare ?? new RowLayer(this.#recent);
-    this.#spare = undefined;
-    this.#writeBatch(layer, (error) => this.#onRefused(layer, error, isShortOfRoom(error)));
+    this.#active = new WriteBatch(HASH_SEED);
+    this.#view = new ReadView([this.#active, batch], this.#view.base);
+    this.#writeBatch(batch, (error) => this.#onRefused(batch, error, isShortOfRoom(error)));
   }
 
-  #writeBatch(layer: RowLayer, failed: (error: unknown) => void): void {
+  #writeBatch(batch: WriteBatch, failed: (error: unknown) => void): void {
     const startedAt = this.#written === undefined ? 0 : performance.now();
-    const ops = layer.ops();
-    const writing = layer.size < LARGE_ROWS ? this.#engine.write(ops) : this.#engine.apply(ops);
+    const newest = batch.newest();
+    const ops = newest.values().map((position) => batch.opAt(position));
+    const writing = newest.length < LARGE_ROWS ? this.#engine.write(ops) : this.#engine.apply(ops);
     Promise.resolve(writing).then(() => {
-      this.#written?.(layer.size, performance.now() - startedAt);
+      this.#written?.(newest.length, performance.now() - startedAt);
       // A flush has failed meanwhile: ranges may be made of these rows.
       if (this.#failure !== undefined) return;
       this.#leaving = undefined;
-      for (const { done } of layer.waiters) done();
-      layer.clear();
+      this.#view = new ReadView([this.#active], this.#view.base);
+      for (const { done } of this.#takeWaiters((waiter) => waiter.batch === batch)) done();
+      batch.release();
       this.#account(this.#waitingBytes);
-      this.#spare = layer;
       // A microtask later, so that the waiting callers find the database as it was promised.
       queueMicrotask(() => this.#onBatch());
     }, failed);
@@ -424,42 +455,44 @@ export class WriteBehindEngine implements ReplicaEngine {
    * Once there is room the batch is tried once more: a database that still refuses must be opened anew, unless it says
    * that it lacks nothing but an open file.
    */
-  #onRefused(layer: RowLayer, error: unknown, mayWait: boolean): void {
+  #onRefused(batch: WriteBatch, error: unknown, mayWait: boolean): void {
     const room = this.#room;
     if (room === undefined || !mayWait) return this.#fail(error);
     room.refused(error);
-    this.#awaitRoom(layer, true);
+    this.#awaitRoom(batch, true);
   }
 
   /**
    * @param mayRetryEarly Whether to retry once as soon as the batch itself fits. That succeeds if only the database's log was
    *   refused, and then allows the checkpoint without which the disk might stay full.
    */
-  #awaitRoom(layer: RowLayer, mayRetryEarly: boolean): void {
+  #awaitRoom(batch: WriteBatch, mayRetryEarly: boolean): void {
     const room = this.#room!;
     if (this.#hasGivenUp) return this.#fail(fullError());
     const look = () => {
       this.#cancelLook = undefined;
       if (!room.isFull) {
-        return this.#writeBatch(layer, (again) => {
-          this.#onRefused(layer, again, isOutOfFiles(again));
+        return this.#writeBatch(batch, (again) => {
+          this.#onRefused(batch, again, isOutOfFiles(again));
         });
       }
       // The rows are written to the database's log, and again to a table file.
-      if (mayRetryEarly && room.reserve?.(2 * layer.bytes) === true) {
-        return this.#writeBatch(layer, (again) => {
-          if (isShortOfRoom(again)) this.#awaitRoom(layer, false);
+      if (mayRetryEarly && room.reserve?.(2 * memoryOf(batch)) === true) {
+        return this.#writeBatch(batch, (again) => {
+          if (isShortOfRoom(again)) this.#awaitRoom(batch, false);
           else this.#fail(again);
         });
       }
       this.#cancelLook = this.#later(look, ROOM_LOOK_MS);
     };
     this.#cancelLook = this.#later(look, ROOM_LOOK_MS);
-    for (const { waiters } of [layer, this.#active]) {
-      const all = waiters.splice(0);
-      waiters.push(...all.filter(({ isRead }) => !isRead));
-      for (const { isRead, failed } of all) if (isRead) failed(fullError());
-    }
+    for (const { failed } of this.#takeWaiters(({ isRead }) => isRead)) failed(fullError());
+  }
+
+  #takeWaiters(matches: (waiter: Waiter) => boolean): Waiter[] {
+    const taken = this.#waiters.filter(matches);
+    this.#waiters = this.#waiters.filter((waiter) => !matches(waiter));
+    return taken;
   }
 
   /** Refuses what waits for room, now and from now on: it is in the logs. */
@@ -473,10 +506,10 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   #onBatch(): void {
     this.#release();
-    const { size, waiters } = this.#active;
-    if (size === 0) return;
-    if (this.#isBatchDue || waiters.length > 0) this.#startBatch();
-    else this.#planBatch();
+    if (this.#active.count === 0) return;
+    if (this.#isBatchDue || this.#waiters.some(({ batch }) => batch === this.#active)) {
+      this.#startBatch();
+    } else this.#planBatch();
   }
 
   /** Applies what was held, as far as there is room. */
@@ -495,11 +528,13 @@ export class WriteBehindEngine implements ReplicaEngine {
       ? cause
       : new EngineError("other", `Cannot write a batch: ${String(cause)}`, { cause });
     this.#cancel?.();
-    const layers = [this.#leaving, this.#active];
-    const waiters = layers.flatMap((layer) => layer?.waiters.splice(0) ?? []);
-    for (const { failed } of waiters) failed(this.#failure);
+    for (const { failed } of this.#waiters.splice(0)) failed(this.#failure);
     this.#release();
   }
+}
+
+function memoryOf(batch: WriteBatch | undefined): number {
+  return batch === undefined ? 0 : batch.bytes + OP_BYTES * batch.count;
 }
 
 function later(run: () => void, ms: number): () => void {

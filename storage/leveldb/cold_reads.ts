@@ -8,7 +8,7 @@
 
 import process from "node:process";
 import { equalBytes } from "../../src/base/bytes.ts";
-import { hashOf } from "../engine/row_layer.ts";
+import { hashOf } from "../engine/recent_rows.ts";
 
 /**
  * A lookup that takes longer has waited for the disk, ms: one in memory takes 2 to 60 us, depending on what else the machine

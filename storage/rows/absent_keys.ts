@@ -3,10 +3,10 @@
 // written. The versions live in memory: one that is lost to a failover, a split or eviction reads as a change, which is safe.
 // docs/internals/transactions.md, "Absent keys".
 
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import { hashOfGroup, isHeadKey } from "../../src/schema/key_format.ts";
 import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
 import { isTombstone } from "../../src/schema/value_format.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** More than one connection may WATCH. */
 const TRACKED_MAX = 16_384;
@@ -53,12 +53,15 @@ export class AbsentKeys {
   }
 
   /** Revokes the versions of the keys that a write creates. @param first Index of its first operation. */
-  written(ops: readonly PhysicalOp[], first: number): void {
+  written(batch: WriteBatch, first: number): void {
     if (this.#versions.size === 0) return;
-    for (let i = first; i < ops.length; i++) {
-      const { key, value } = ops[i]!;
-      if (value === undefined || !isHeadKey(key) || isTombstone(value)) continue;
-      this.#versions.delete(hashOfGroup(key));
+    for (let i = first; i < batch.count; i++) {
+      const op = batch.at(i);
+      const hash = hashOfGroup(op.bytes, op.keyAt, op.keyLength);
+      if (!this.#versions.has(hash)) continue;
+      const value = op.value();
+      if (value === undefined || !isHeadKey(op.key()) || isTombstone(value)) continue;
+      this.#versions.delete(hash);
     }
   }
 }

@@ -3,18 +3,17 @@
 // exactly-once window of its last checkpoint and the format of its data. docs/internals/storage.md, "Engine".
 
 import { assert } from "../../src/base/assert.ts";
-import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { getU64BE, putU64BE } from "../../src/base/integers.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
-import { encodeBody } from "../../src/schema/mutation_body.ts";
+import { opsOf } from "../../src/schema/mutation_body.ts";
 import { type RulePass, rulePass } from "../../src/schema/rule_pass.ts";
 import { DATA_VERSION } from "../../src/schema/value_format.ts";
 import { type BatchOp, type Engine, EngineError, META_KEY_PREFIX } from "../engine/engine.ts";
-import { PackedOps } from "../engine/packed_ops.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Reads one row: an {@link Engine} or a snapshot of it. */
 export type RowSource = Pick<Engine, "get">;
@@ -47,8 +46,6 @@ export const FORMAT_KEY: Uint8Array = metaKey("format");
 /** Row of how far the rules for rows have come: the record of src/schema/rule_pass.ts. */
 export const RULES_KEY: Uint8Array = metaKey("rules");
 
-const slab = new ByteSlab();
-
 /**
  * Turns committed mutations into one batch, which refers to their bodies.
  *
@@ -62,9 +59,9 @@ export function applyOps(
   mutations: readonly Mutation[],
   applied: Decree,
   stands?: LogPosition,
-): PackedOps {
-  const ops = new PackedOps();
-  if (mutations.length === 0) return ops;
+): WriteBatch {
+  const batch = new WriteBatch();
+  if (mutations.length === 0) return batch;
   let decree = applied;
   for (const mutation of mutations) {
     decree++;
@@ -72,14 +69,13 @@ export function applyOps(
       expected: decree,
       got: mutation.decree,
     });
-    if (!ops.addBody(mutation.body)) {
+    if (!batch.addEncoded(opsOf(mutation.body))) {
       throw new EngineError("corruption", `Mutation ${decree} cannot be decoded`);
     }
   }
   const end = stands ?? mutations[mutations.length - 1]!;
-  const value = appliedValue(end.decree, end.timestampUs);
-  ops.addBody(encodeBody([], [{ key: APPLIED_KEY, value }], 0, slab));
-  return ops;
+  batch.put(APPLIED_KEY, appliedValue(end.decree, end.timestampUs));
+  return batch;
 }
 
 /** The row of the applied decree. @param timestampUs Of its mutation, 0 = not known. */

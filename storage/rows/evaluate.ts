@@ -152,7 +152,7 @@ export function evaluateAmend({ rows, pass }: OpOf<"amend">, context: WriteConte
   }
   const beganUs = pass.beganUs === 0 ? context.timestampUs : pass.beganUs;
   const value = encode(rulePass, { ...pass, beganUs, removed, changed });
-  context.ops.push({ key: RULES_KEY, value });
+  context.batch.put(RULES_KEY, value);
   return { error: Err.OK, result: value };
 }
 

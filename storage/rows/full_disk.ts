@@ -5,19 +5,20 @@
 import type { Evaluate } from "../../src/redis/evaluator/command.ts";
 import { fullDiskBytesMax } from "../../src/redis/evaluator/removing_commands.ts";
 import { refusal, replyBytesOf } from "../../src/redis/evaluator/reply.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { isTombstone, userDataOf } from "../../src/schema/value_format.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
-export function withinReserve(evaluate: Evaluate, ops: readonly PhysicalOp[]): Evaluate {
+export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
   return (scene, call) => {
-    const first = ops.length;
+    const first = batch.count;
     const reply = evaluate(scene, call);
-    if (ops.length === first) return reply;
+    if (batch.count === first) return reply;
     let bytes = replyBytesOf(reply);
-    for (const { key, value } of ops.slice(first)) {
-      const row = decodeKey(key);
+    for (let i = first; i < batch.count; i++) {
+      const op = batch.at(i);
+      const [row, value] = [decodeKey(op.key()), op.value()];
       if (row === undefined || value === undefined || isTombstone(value)) continue;
       bytes += row.sortKey.length + userDataOf(value).length;
     }

@@ -3,7 +3,6 @@
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
 import { compareBytes, concatBytes, equalBytes, latin, toHex } from "../../src/base/bytes.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
 import {
@@ -15,6 +14,7 @@ import {
   type TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
 import { metaKey, type RowSource } from "./apply.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Row of what is open: `openTransactions`. */
 export const OPEN_KEY: Uint8Array = metaKey("locks");
@@ -381,7 +381,7 @@ export class Locks {
   }
 
   /** Its effects are all there: the changes count, and the row of what is open is written with them. */
-  keep(ops: PhysicalOp[]): void {
+  keep(batch: WriteBatch): void {
     if (this.#staged === undefined) return;
     this.#staged();
     this.#staged = undefined;
@@ -399,11 +399,8 @@ export class Locks {
       ),
     });
     this.#bytes = value?.length ?? 0;
-    const op = { key: OPEN_KEY, value };
     // Of several steps in one mutation the last one has it all.
-    const at = ops.findLastIndex(({ key }) => key === OPEN_KEY);
-    if (at < 0) ops.push(op);
-    else ops[at] = op;
+    batch.overwrite(OPEN_KEY, value);
   }
 }
 

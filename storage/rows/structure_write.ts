@@ -1,6 +1,5 @@
 // Evaluation of Redis commands as one write. docs/internals/redis-format.md.
 
-import { compareBytes } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import { RowsMissing, type Translation } from "../../src/replication/io.ts";
 import type { StructureOp } from "./write_op.ts";
@@ -21,12 +20,12 @@ import { withinReserve } from "./full_disk.ts";
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
   const { keys, commands, watched } = op;
   if (keys.length === 0 || !keys.every(isUserKey)) return INVALID;
-  const { ops, timestampUs, state } = context;
-  const first = ops.length;
+  const { batch, timestampUs, state } = context;
+  const first = batch.count;
   // A script may use keys that it does not declare, and no one has waited for their locks.
-  let hasReadLocked = false;
+  let usesLockedKey = false;
   const isLocked = (key: Uint8Array) => !state.locks.isIdle && state.locks.isLocked(key);
-  const source = writeSource(op, context, (key) => hasReadLocked ||= isLocked(key));
+  const source = writeSource(op, context, (key) => usesLockedKey ||= isLocked(key));
   const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = state.envs;
   const { defaultTtlSeconds } = state;
   const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
@@ -45,7 +44,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
-  const evaluate = context.isDiskFull ? withinReserve(op.evaluate, ops) : op.evaluate;
+  const evaluate = context.isDiskFull ? withinReserve(op.evaluate, batch) : op.evaluate;
   try {
     const replies = op.pipelined === undefined ? scene.run(commands, evaluate) : scene.runPipeline(
       commands,
@@ -53,9 +52,10 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
       evaluate,
     );
     if (replies === undefined) throw new RowsMissing();
-    if (
-      !state.locks.isIdle && (hasReadLocked || ops.slice(first).some(({ key }) => isLocked(key)))
-    ) {
+    for (let i = first; i < batch.count && !state.locks.isIdle; i++) {
+      usesLockedKey ||= isLocked(batch.at(i).key());
+    }
+    if (usesLockedKey) {
       throw new RowsMissing("A transaction has locked a key that the command does not declare");
     }
     return {
@@ -94,37 +94,31 @@ function writeSource(
   context: WriteContext,
   onRead: (key: Uint8Array) => void,
 ): RowSource {
-  const { ops, pending, state } = context;
+  const { batch, state } = context;
   return {
     get: (key) => {
       onRead(key);
       return context.stored(key);
     },
-    getNew: (key) => state.index.find(ops, key)?.value,
+    getNew: (key) => batch.get(key) ?? undefined,
     // Heads were fetched before the evaluation.
     mustLoad: (key) =>
       !isHeadKey(key) && state.engine.isCold(key) &&
-      state.index.find(ops, key) === undefined && pending.lookup(key) === undefined &&
+      !context.view.isChanged(key) &&
       mustFetch?.(key) === true,
-    changesIn: (from, to, take) => {
-      const places = state.groups.placesOf(ops, from);
-      for (let i = places.length - 1; i >= 0; i--) {
-        const { key, value = null } = ops[places[i]!]!;
-        if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
-      }
-      pending.within(from, to, take);
-      return places.length;
+    changesIn: (from, to, pay) => {
+      pay(batch.candidates(from, to).length);
+      return context.view.changes(from, to);
     },
     ranges: state.engine.kept,
     want,
     // Members live as long as their head, whatever the table's default.
     put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
     remove: (key) => context.remove(key),
-    appender: (prefix) => context.appender(prefix),
-    mark: () => ops.length,
+    mark: () => batch.count,
     undo: (mark) => {
-      if (ops.length === mark) return;
-      ops.length = mark;
+      if (batch.count === mark) return;
+      batch.rollBack(mark);
       state.versions.forgetState();
     },
   };

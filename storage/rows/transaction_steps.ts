@@ -33,6 +33,7 @@ import {
   type Locks,
 } from "./locks.ts";
 import type { WriteContext } from "./write_context.ts";
+import { ByteSlab } from "../../src/base/byte_slab.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
@@ -147,11 +148,13 @@ function lock(
   // Settling a lock cannot be refused, so its size is checked now.
   const bytes = Math.max(value.length, transactionBytes(parts)) + replacedBytes(plans, rows);
   if (bytes > rows.state.effectBytesMax) return TOO_LARGE;
-  rows.ops.push({ key: lockedKey(hashKey), value });
+  rows.batch.put(lockedKey(hashKey), value);
   const sinceUs = held?.sinceUs ?? rows.timestampUs;
   locks.lock({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }, held);
   return answer("done", 0, 0, values);
 }
+
+const slab = new ByteSlab();
 
 const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
 const TOO_LARGE: Translation = { error: Err.INVALID_DATA, result: undefined };
@@ -223,16 +226,16 @@ function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translati
   if (!mayEnd) return { error: Err.ACL_DENY, result: undefined };
   const key = lockedKey(hashKey);
   const stored = isCommitted ? rows.stored(key) : undefined;
-  const first = rows.ops.length;
+  const first = rows.batch.count;
   if (stored !== undefined) {
     for (const plan of changesOfLock(hashKey, stored)) {
       change(plan, rows);
     }
   }
-  if (held.keys.size > 1 && rows.ops.length > first) {
-    rows.ops.push({ key: APPLIED_KEY, value: undefined });
+  if (held.keys.size > 1 && rows.batch.count > first) {
+    rows.batch.delete(APPLIED_KEY);
   }
-  rows.ops.push({ key, value: undefined });
+  rows.batch.delete(key);
   locks.unlock(held, rows.timestampUs);
   if (isHome && isCommitted) locks.open(name, held.voters, rows.timestampUs);
   return { ...answer("done"), bytes: stored?.length ?? 0 };
@@ -241,12 +244,12 @@ function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translati
 function shed(
   { hashKeys }: Of<"shed">,
   locks: Locks,
-  { ops, timestampUs }: WriteContext,
+  { batch, timestampUs }: WriteContext,
 ): Translation {
   for (const hashKey of hashKeys) {
     const held = locks.of(hashKey);
     if (held === undefined) continue;
-    ops.push({ key: lockedKey(hashKey), value: undefined });
+    batch.delete(lockedKey(hashKey));
     locks.unlock(held, timestampUs);
   }
   const gone = new Set(hashKeys.map(latin));
@@ -298,7 +301,7 @@ function planOf(
 
 function change(plan: KeyChanges, rows: WriteContext): void {
   for (const { isRemoved, sortKey, value, expireTs } of plan.rows) {
-    const key = encodeKey(plan.hashKey, sortKey, rows.state.slab);
+    const key = encodeKey(plan.hashKey, sortKey, slab);
     if (isRemoved === 1) rows.remove(key);
     else rows.put(key, value.length === 0 ? EMPTY : value, Math.min(expireTs, EXPIRE_TS_MAX));
   }

@@ -3,14 +3,12 @@
 // in flight, the operations before in the same mutation, the mutation's timestamp and the table's default TTL.
 // ops.ts has the rules for each kind of operation.
 
-import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { Err, type ErrorCode, StoreError } from "../../src/base/errors.ts";
 import { EngineError } from "../engine/engine.ts";
 import { reportFailure } from "../../src/observe/background.ts";
 import {
   type GroupView,
   type PendingView,
-  type PhysicalOp,
   RowsMissing,
   type Translation,
   type WriteTranslator,
@@ -23,22 +21,15 @@ import { AbsentKeys } from "./absent_keys.ts";
 import { ExpiringRows } from "./expiring_rows.ts";
 import { Locks } from "./locks.ts";
 import { Versions } from "./versions.ts";
-import {
-  OpsGroups,
-  OpsIndex,
-  type RowSource,
-  type RowState,
-  WriteContext,
-} from "./write_context.ts";
+import { type RowSource, type RowState, WriteContext } from "./write_context.ts";
 import { effectBytes, effectBytesMaxFor, sizeRefusal } from "./write_limit.ts";
 import { specOf, WRITE_TRAITS } from "./ops.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import { ReadView } from "../../src/schema/read_view.ts";
+import { HASH_SEED } from "../engine/recent_rows.ts";
 
 const WRONG_CLUSTER: Translation = { error: Err.WRONG_CLUSTER, result: undefined };
 const WITHOUT_ROLE: Translation = { error: Err.TRY_AGAIN, result: undefined };
-
-// Both retain the last list of operations, which may be tens of megabytes, so the replicas of a thread share them.
-const threadIndex = new OpsIndex();
-const threadGroups = new OpsGroups();
 
 /** See the file comment. One per replica. */
 export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
@@ -62,9 +53,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   readonly absentKeys = new AbsentKeys();
   envs: RowState["envs"] = NO_ENVS;
   readonly generation = { newest: 0n };
-  readonly index: OpsIndex = threadIndex;
-  readonly groups: OpsGroups = threadGroups;
-  readonly slab = new ByteSlab();
+  readonly hashSeed: number = HASH_SEED;
   readonly traits = WRITE_TRAITS;
 
   constructor(
@@ -121,10 +110,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     op: WriteOp,
     timestampUs: number,
     pending: PendingView,
-    ops: PhysicalOp[],
+    batch: WriteBatch,
     group?: GroupView,
   ): Translation {
-    const first = ops.length;
+    const first = batch.count;
     const { locks } = this;
     locks.load();
     // The write was not done, and is sent again.
@@ -133,9 +122,9 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     }
     locks.begin();
     this.expiringRows.begin(pending.appliedUs ?? Infinity);
-    const context = new WriteContext(this, timestampUs, pending, ops, group?.isDiskFull);
+    const context = new WriteContext(this, timestampUs, pending, batch, group?.isDiskFull);
     const translation = this.#evaluate(op, context);
-    const bytes = effectBytes(ops, first);
+    const bytes = effectBytes(batch, first);
     const refusal = specOf(op).isUserWrite(op)
       ? sizeRefusal(bytes, this.effectBytesMax, group, translation.result?.length)
       : undefined;
@@ -143,24 +132,24 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
       this.versions.forgetState();
       throw new StoreError(refusal);
     }
-    locks.keep(ops);
-    if (ops.length > first) this.expiringRows.commit();
-    this.absentKeys.written(ops, first);
-    this.engine.kept?.announce(ops, first);
+    locks.keep(batch);
+    if (batch.count > first) this.expiringRows.commit();
+    this.absentKeys.written(batch, first);
+    this.engine.watchers?.evaluated(batch, first);
     // Old values fill the mutation too.
     return this.keepsOld ? { ...translation, bytes } : translation;
   }
 
   #evaluate(op: WriteOp, context: WriteContext): Translation {
     const { evaluate, isUserWrite } = specOf(op);
-    const first = context.ops.length;
+    const first = context.batch.count;
     try {
       const role = this.versions.isPlain ? undefined : this.versions.role(context.versioned);
       if (role !== undefined && !takesWrites(role) && isUserWrite(op)) return WRONG_CLUSTER;
       if (role === undefined && this.#needsRole && isUserWrite(op)) return WITHOUT_ROLE;
       context.role = role;
       const translation = evaluate(op, context);
-      if (this.keepsOld) this.#addOld(context.ops, first, context.pending);
+      if (this.keepsOld) this.#addOld(context.batch, first, context.pending);
       return translation;
     } catch (error) {
       this.versions.forgetState();
@@ -172,16 +161,14 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   }
 
   /** Of rows of users; what this very mutation did before does not count. */
-  #addOld(ops: PhysicalOp[], first: number, pending: PendingView): void {
-    for (let i = first; i < ops.length; i++) {
-      const op = ops[i]!;
-      if (!isUserKey(op.key)) continue;
-      const inFlight = pending.lookup(op.key);
-      const old = inFlight === undefined ? this.engine.get(op.key) : inFlight ?? undefined;
-      if (old !== undefined) ops[i] = { key: op.key, value: op.value, old };
+  #addOld(batch: WriteBatch, first: number, pending: PendingView): void {
+    const before = new ReadView(pending.batches, this.engine);
+    for (let i = first; i < batch.count; i++) {
+      const key = batch.at(i).key();
+      if (isUserKey(key)) batch.oldValues[i] = before.get(key);
     }
   }
 }
 
 /** A view onto nothing in flight. */
-export const NOTHING_PENDING: PendingView = { lookup: () => undefined, within: () => {} };
+export const NOTHING_PENDING: PendingView = { batches: [] };

@@ -7,7 +7,7 @@ import { Err } from "../../src/base/errors.ts";
 import { compareVersions, localVersionUs, type Seen, wins } from "../../src/duplication/merge.ts";
 import { hasAllOld } from "../../src/duplication/target.ts";
 import type { StoredRow } from "../../src/duplication/walk.ts";
-import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
+import type { Translation } from "../../src/replication/io.ts";
 import type { AdoptOp, ForgetOp, MergeOp, RenewOp, RoleOp, TakeOp } from "./write_op.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
 import { choice, type Of, optional, struct, u32 } from "../../src/schema/codec/field.ts";
@@ -40,6 +40,7 @@ import {
   ROLE_KEY,
   type RoleRow,
 } from "./dup_rows.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** What became of a `merge`. */
 export const mergeResult = struct({
@@ -62,7 +63,7 @@ const RECENT_MAX = 1000;
 export interface VersionScope {
   readonly timestampUs: number;
   readonly nowSeconds: number;
-  readonly ops: PhysicalOp[];
+  readonly batch: WriteBatch;
   /** The newest value of a row, with everything that is on its way. */
   readonly find: (key: Uint8Array) => Uint8Array | undefined;
 }
@@ -129,7 +130,7 @@ export class Versions {
       ? this.timeOf(key, true, role, scope)
       : localVersionUs(read, 0, role.self, true);
     this.#notice(versionUs, scope);
-    scope.ops.push({ key, value: encodeTombstone(versionUs, role.self) });
+    scope.batch.put(key, encodeTombstone(versionUs, role.self));
     this.#buried(key, versionUs);
   }
 
@@ -149,7 +150,7 @@ export class Versions {
     this.#notice(Math.max(newestUs, isBegun ? op.upTo.timestampUs : 0), scope);
     const next = nextFrom(op, from);
     const value = encode(fromRow, next);
-    if (stored === undefined || !equalBytes(stored, value)) scope.ops.push({ key, value });
+    if (stored === undefined || !equalBytes(stored, value)) scope.batch.put(key, value);
     if (from !== undefined) keepHalves(op.source, from, next.count, scope);
     return answer({ state, from: next, won, lost: op.rows.length - won, conflicts });
   }
@@ -178,7 +179,7 @@ export class Versions {
         continue;
       }
       won++;
-      scope.ops.push(row);
+      scope.batch.put(row.key, row.value);
       newestUs = Math.max(newestUs, timestampUsOf(row.value));
       if (isTombstone(row.value)) this.#buried(row.key, timestampUsOf(row.value));
     }
@@ -196,7 +197,7 @@ export class Versions {
 
   /** Answers with how many are removed, as a sweep does. */
   forget({ rows, nowSeconds }: ForgetOp, scope: VersionScope): Translation {
-    const before = scope.ops.length;
+    const before = scope.batch.count;
     // Both clocks must agree, as for a sweep.
     const now = Math.min(nowSeconds, scope.nowSeconds);
     for (const { key, versionUs } of rows) {
@@ -204,9 +205,9 @@ export class Versions {
       if (versionUs > scope.timestampUs || !isUserKey(key)) continue;
       const stored = scope.find(key);
       if (stored === undefined || timestampUsOf(stored) !== versionUs) continue;
-      if (isExpired(stored, now)) scope.ops.push({ key, value: undefined });
+      if (isExpired(stored, now)) scope.batch.delete(key);
     }
-    const count = scope.ops.length - before;
+    const count = scope.batch.count - before;
     return { error: Err.OK, result: encode(multiRemoveResult, { count }) };
   }
 
@@ -222,7 +223,7 @@ export class Versions {
       const value = lives
         ? encodeValue(userDataOf(stored), expireTsOf(stored), versionUs, role.self)
         : encodeTombstone(versionUs, role.self);
-      scope.ops.push({ key, value });
+      scope.batch.put(key, value);
       if (!lives) this.#buried(key, versionUs);
     }
     return DONE;
@@ -241,7 +242,7 @@ export class Versions {
       const due = stored === undefined ? "nothing" : dueFor(stored, own, scope.nowSeconds);
       if (stored === undefined || due === "nothing") continue;
       if (due === "undo") {
-        scope.ops.push({ key, value: undefined });
+        scope.batch.delete(key);
         continue;
       }
       if (due === "delete") {
@@ -250,14 +251,14 @@ export class Versions {
       }
       const versionUs = this.timeOf(key, false, own.role, scope);
       const value = encodeValue(userDataOf(stored), expireTsOf(stored), versionUs, own.role.self);
-      scope.ops.push({ key, value });
+      scope.batch.put(key, value);
     }
     this.#keep({ ...own, ...until.length === 0 ? NOTHING_LOADED : { adopted: until } }, scope);
     return DONE;
   }
 
-  #keep(own: RoleRow, { ops }: VersionScope): void {
-    ops.push({ key: ROLE_KEY, value: encodeRoleRow(own) });
+  #keep(own: RoleRow, { batch }: VersionScope): void {
+    batch.put(ROLE_KEY, encodeRoleRow(own));
     this.#own = own;
   }
 
@@ -275,10 +276,10 @@ export class Versions {
   }
 
   /** Keeps the newest version in mind, if a clock might come to write an older one. */
-  #notice(us: number, { timestampUs, ops }: VersionScope): void {
+  #notice(us: number, { timestampUs, batch }: VersionScope): void {
     if (us <= timestampUs || us <= this.#aheadUs) return;
     this.#aheadUs = us;
-    ops.push({ key: AHEAD_KEY, value: encodeAhead(us) });
+    batch.put(AHEAD_KEY, encodeAhead(us));
   }
 
   #buried(key: Uint8Array, versionUs: number): void {
@@ -322,7 +323,7 @@ function keepHalves(source: DupSource, from: FromRow, count: number, scope: Vers
   for (let index = source.index + from.count; index < count; index += from.count) {
     const key = fromKey({ ...source, index });
     if (scope.find(key) !== undefined) continue;
-    scope.ops.push({ key, value: encode(fromRow, halfOf(from, count)) });
+    scope.batch.put(key, encode(fromRow, halfOf(from, count)));
   }
 }
 

@@ -2,9 +2,9 @@
 // never be replicated. Requests are smaller than this, but commands such as SETRANGE, and old values, can make them grow.
 
 import { Err, type ErrorCode } from "../../src/base/errors.ts";
-import type { GroupView, PhysicalOp } from "../../src/replication/io.ts";
-import { EncodedPut, valueLengthOf } from "../../src/schema/body_ops.ts";
+import type { GroupView } from "../../src/replication/io.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const MIB = 1024 * 1024;
 
@@ -19,13 +19,11 @@ export function effectBytesMaxFor(frameBytesMax: number): number {
 }
 
 /** The size of the operations from index `first` on. */
-export function effectBytes(ops: readonly PhysicalOp[], first: number): number {
+export function effectBytes(batch: WriteBatch, first: number): number {
   let bytes = 0;
-  for (let i = first; i < ops.length; i++) {
-    const op = ops[i]!;
-    bytes += op instanceof EncodedPut
-      ? op.keyLength + op.valueLength
-      : op.key.length + Math.max(0, valueLengthOf(op)) + (op.old?.length ?? 0);
+  for (let i = first; i < batch.count; i++) {
+    const { keyLength, valueLength } = batch.at(i);
+    bytes += keyLength + Math.max(0, valueLength) + (batch.oldValues[i]?.length ?? 0);
   }
   return bytes;
 }

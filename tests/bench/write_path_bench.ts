@@ -6,17 +6,16 @@ import { partitionId } from "../../src/base/ids.ts";
 import { NEW_REPLICA, type ReplicaEffect, type ReplicaEvent } from "../../src/replication/io.ts";
 import { encodedOf, PrepareList } from "../../src/replication/window/prepare_list.ts";
 import { ReplicaCore } from "../../src/replication/replica.ts";
-import { encodeBody } from "../../src/schema/mutation_body.ts";
+import { encodeBody, opsOf } from "../../src/schema/mutation_body.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
 import { BlockBuffer } from "../../storage/wal/block_buffer.ts";
 import type { BatchOp } from "../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { RecordKind } from "../../storage/wal/log.ts";
-import { PackedOps } from "../../storage/engine/packed_ops.ts";
-import { RowLayer } from "../../storage/engine/row_layer.ts";
 import { StorageTranslator } from "../../storage/rows/translate.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { SETTINGS } from "../unit/replication/group.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const PARTITION = partitionId(1, 0);
 const value = new Uint8Array(100).fill(7);
@@ -158,17 +157,14 @@ Deno.bench("log: append and seal a group of 8 records of 350 bytes", () => {
 const rowsOf = (count: number): BatchOp[] =>
   Array.from({ length: count }, () => ({ type: "put", key: someKey(), value: payload }));
 const hundred = rowsOf(100);
-const layer = new RowLayer();
-Deno.bench("row layer: 100 rows", () => {
-  layer.add(hundred);
-  layer.clear();
-});
+Deno.bench("write batch: 100 puts", () => WriteBatch.from(hundred).release());
 const hundredBody = encodeBody([], hundred.map(({ key }) => ({ key, value: payload })));
-Deno.bench("row layer: a mutation of 100 rows", () => {
-  const packed = new PackedOps();
-  packed.addBody(hundredBody);
-  layer.add(packed);
-  layer.clear();
+Deno.bench("write batch: buffer and index a mutation of 100 rows", () => {
+  const [applied, buffer] = [new WriteBatch(), new WriteBatch()];
+  applied.addEncoded(opsOf(hundredBody));
+  buffer.append(applied);
+  buffer.newest();
+  buffer.release();
 });
 
 // ---- LevelDB --------------------------------------------------------------------------------------------------

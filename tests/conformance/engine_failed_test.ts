@@ -35,7 +35,7 @@ Deno.test("WriteBehindEngine is read on after a failed batch, and promises nothi
   const range = engine.range({});
   const held = engine.apply([put("d", "1")]);
   assert.ok(held !== undefined, "It waits for room");
-  await assert.rejects(range.next(1), { kind: "corruption" });
+  assert.deepEqual((await range.next(9)).map(([key]) => fromUtf8(key)), ["a", "e"]);
   await range.close();
   await held;
   // What is committed is read, whatever becomes of the database.

@@ -15,6 +15,8 @@ import {
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
 import { waitFor } from "../support/wait.ts";
+import { MERGED_OPS_MAX } from "../../storage/engine/late_ranges.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_behind_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
@@ -145,15 +147,64 @@ Deno.test("WriteBehindEngine takes an exact snapshot while applies go on", async
   await gated.close();
 });
 
-Deno.test("WriteBehindEngine ranges hold what was applied before them", async () => {
-  const gated = new Gated();
-  gated.engine.apply([put("a", "1"), put("b", "1")]);
+Deno.test("A range merges a snapshot of the buffered rows, and writes no batch", async () => {
+  const gated = new Gated({ later: () => () => {} });
+  const key = (name) => `\0\x01h${name}`;
+  gated.inner.writeNow(["a", "b", "c"].map((name) => put(key(name), "0")));
+  gated.engine.apply(Array.from({ length: 1000 }, (_, i) => put(`\0\x01i${i}`, "other")));
+  gated.engine.apply([put(key("a"), "1"), del(key("b")), put(key("d"), "1")]);
+  const bounds = { gte: utf8(key("")), lt: utf8("\0\x01i") };
+  const ranges = [bounds, { gt: utf8(key("a")), lte: utf8(key("d")), reverse: true }].map((one) =>
+    gated.engine.range(one)
+  );
+  gated.engine.apply([put(key("c"), "later")]);
+  assert.deepEqual(await rows(ranges[0].next(10)), ["a=1", "c=0", "d=1"].map(key));
+  assert.deepEqual(await rows(ranges[1].next(10)), ["d=1", "c=0"].map(key));
+  assert.deepEqual(gated.batches, []);
+  for (const range of ranges) await range.close();
+  await gated.close();
+});
+
+const tooManyToMerge = (op) => Array(MERGED_OPS_MAX + 1).fill(op);
+
+Deno.test("A range over many buffered operations waits until they are written", async () => {
+  const gated = new Gated({ later: () => () => {} });
+  gated.engine.apply([...tooManyToMerge(put("a", "1")), put("b", "1")]);
   const range = gated.engine.range({});
+  assert.deepEqual(gated.batches, [2]);
   const found = rows(range.next(10));
   await gated.pass();
   assert.deepEqual(await found, ["a=1", "b=1"]);
   await range.close();
   await gated.close();
+});
+
+Deno.test("Rewrites of one key fill a batch too", async () => {
+  const gated = new Gated({ batchBytes: 10_000, later: () => () => {} });
+  for (let i = 0; i < 100; i++) gated.engine.apply([put("a", "x".repeat(100))]);
+  assert.deepEqual(gated.batches, [1]);
+  await gated.close();
+});
+
+Deno.test("A watcher is woken once, by its own keys, when reads see the change", async () => {
+  const gated = new Gated();
+  const { watchers } = gated.engine;
+  const [a, b] = ["\0\x01a", "\0\x01b"];
+  const woken = [];
+  const watch = (name, isEarly) =>
+    watchers.watch([a, a, b].map(utf8), () => woken.push(`${name} ${gated.text(a)}`), isEarly);
+  watch("canceled")();
+  watch("early", true);
+  watch("plain");
+  gated.engine.apply([put(`${a}member`, "1")]);
+  watchers.evaluated(WriteBatch.from([put(a, "1"), del(a)]), 1);
+  assert.deepEqual(woken, []);
+  watchers.evaluated(WriteBatch.from([put(a, "1")]), 0);
+  gated.engine.apply([put(b, "1"), put(a, "1")]);
+  assert.deepEqual(woken.splice(0), ["early undefined", "plain 1"]);
+  watchers.watch([a, b].map(utf8), () => woken.push("closed"));
+  await gated.close();
+  assert.deepEqual(woken, ["closed"]);
 });
 
 Deno.test("WriteBehindEngine agrees with a map under any order of applies, reads, batches and failures", async () => {
@@ -212,7 +263,7 @@ Deno.test("WriteBehindEngine agrees with a map under any order of applies, reads
 });
 
 /** A database on a disk without room, and one that needs to be opened anew after that. */
-function onFullDisk(kind: "noSpace" | "noFile" = "noSpace") {
+function onFullDisk(kind: "noSpace" | "noFile" = "noSpace", waitingBytesMax = 200) {
   const state = { full: true, fitsBatch: false, broken: false, refused: 0, attempts: 0 };
   const inner = new MemoryEngine({
     write: () => {
@@ -228,7 +279,7 @@ function onFullDisk(kind: "noSpace" | "noFile" = "noSpace") {
     refused: () => void state.refused++,
     reserve: () => state.fitsBatch,
   };
-  return { state, engine: new WriteBehindEngine(inner, { room, waitingBytesMax: 200 }) };
+  return { state, engine: new WriteBehindEngine(inner, { room, waitingBytesMax }) };
 }
 
 Deno.test("WriteBehindEngine keeps rows readable on a full disk and writes them when there is room", async () => {
@@ -305,9 +356,9 @@ function failureOf(running: Promise<unknown>): { kind: string } {
   return seen;
 }
 
-Deno.test("WriteBehindEngine refuses ranges and snapshots on a full disk instead of letting them wait", async () => {
-  const { state, engine } = onFullDisk();
-  engine.apply([put("a", "1")]);
+Deno.test("WriteBehindEngine refuses costly ranges and snapshots on a full disk instead of letting them wait", async () => {
+  const { state, engine } = onFullDisk("noSpace", 10_000);
+  engine.apply(tooManyToMerge(put("a", "1")));
   // Asked for before the batch was refused, and after that.
   const early = engine.range({});
   const refused = failureOf(early.next(1));

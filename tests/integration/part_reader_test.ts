@@ -14,7 +14,7 @@ import { type PartOrder, rebuildPart } from "../../storage/objects/part_reader.t
 import { sha256Hex } from "../../storage/objects/record_text.ts";
 import { transactionId } from "../../storage/objects/transaction_history.ts";
 import { lockedKey, OPEN_KEY } from "../../storage/rows/locks.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../storage/rows/translate.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import {
   type Change,
@@ -24,6 +24,7 @@ import {
   mutationOf,
   storePart,
 } from "../unit/storage/objects/part_fixture.ts";
+import { translateInto } from "../support/batch_ops.ts";
 
 const HASH_KEYS = 300;
 const WRITES = 4000;
@@ -187,8 +188,12 @@ Deno.test("A lock that a child inherited is restored after its parent has discar
       user: "",
     };
     const lock = [];
-    new StorageTranslator(new MemoryEngine())
-      .translate({ kind: "transaction", step }, 1, NOTHING_PENDING, lock);
+    translateInto(
+      new StorageTranslator(new MemoryEngine()),
+      { kind: "transaction", step },
+      1,
+      lock,
+    );
     const parent = [lock, [{ key: lockedKey(hashKey) }, { key: OPEN_KEY }]]
       .map((ops, i) => ({ ...mutationOf(3501 + i, []), body: encodeBody([], ops) }));
     const child = [{ ...mutationOf(3600, []), decree: 3502 + CHILD_DECREE_GAP }];

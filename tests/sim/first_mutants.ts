@@ -36,8 +36,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M214 a row that was read lately outlives its next version",
-    file: "storage/engine/row_layer.ts",
-    edits: [["    this.#recent?.forget(hash);\n", ""]],
+    file: "storage/engine/write_behind.ts",
+    edits: [["this.#recent.forget(hashOf(bytes, keyAt, keyLength));", ""]],
   },
   {
     name: "M215 a batch says that its first mutation is applied",

@@ -49,6 +49,10 @@ export class HashedEngine extends FilelessEngine implements Engine {
     return hash >>> 0;
   }
 
+  get watchers() {
+    return this.#inner.watchers;
+  }
+
   get failure() {
     return this.#inner.failure;
   }

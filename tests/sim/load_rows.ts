@@ -2,9 +2,9 @@
 // the same.
 
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 /** Hash keys of one load: those that clients use now, and some that they will use. */
 const HASH_KEYS = 40;
@@ -46,7 +46,7 @@ export function contentOf(load: number): LoadedRows[] {
 }
 
 /** What a load puts into the database. */
-export function rowsOfLoad(load: number): PhysicalOp[] {
+export function rowsOfLoad(load: number): BodyOp[] {
   return contentOf(load).flatMap(({ hashKey, rows }) =>
     rows.map(([sortKey, value]) => {
       const key = encodeKey(utf8(hashKey), utf8(sortKey));

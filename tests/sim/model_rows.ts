@@ -1,6 +1,6 @@
 // The rows that the committed history of a partition produces, with a hash by which the judge compares replicas with them.
 
-import type { PhysicalOp } from "../../src/replication/io.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 export class ModelRows {
   readonly #rows = new Map<string, Uint8Array>();
@@ -19,7 +19,7 @@ export class ModelRows {
     return this.#rows.get(keyText(key));
   }
 
-  write(ops: readonly PhysicalOp[]): void {
+  write(ops: readonly BodyOp[]): void {
     for (const { key, value } of ops) this.#set(keyText(key), value);
   }
 

@@ -363,7 +363,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M30 reads miss rows on their way to the database",
     file: "storage/engine/write_behind.ts",
-    edits: [["    if (value === undefined) value = this.#leaving?.find(key, hash);\n", ""]],
+    edits: [["[this.#active, batch]", "[this.#active]"]],
   },
   {
     name: "M44 meta's store is read from one of its two copies",

@@ -43,7 +43,7 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
     edits: [[
       "if (stored === undefined || timestampUsOf(stored) !== versionUs) continue;",
       "if (stored === undefined) continue;\n" +
-      "      if (!isExpired(stored, now)) scope.ops.push({ key, value: undefined });\n" +
+      "      if (!isExpired(stored, now)) scope.batch.delete(key);\n" +
       "      if (timestampUsOf(stored) !== versionUs) continue;",
     ]],
   },

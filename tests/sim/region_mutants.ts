@@ -112,9 +112,9 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/versions.ts",
     regions: true,
     edits: [[
-      "if (isExpired(stored, now)) scope.ops.push({ key, value: undefined });",
+      "if (isExpired(stored, now)) scope.batch.delete(key);",
       "const value = encodeTombstone(scope.timestampUs, 1);\n" +
-      "      if (isExpired(stored, now)) scope.ops.push({ key, value });",
+      "      if (isExpired(stored, now)) scope.batch.put(key, value);",
     ]],
   },
   {
@@ -122,9 +122,9 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/versions.ts",
     regions: true,
     edits: [[
-      "      scope.ops.push(row);\n",
+      "      scope.batch.put(row.key, row.value);\n",
       "      const value = row.value.slice();\n      if (!isTombstone(value)) value[2]! ^= 1;\n" +
-      "      scope.ops.push({ key: row.key, value });\n",
+      "      scope.batch.put(row.key, value);\n",
     ]],
   },
   {

@@ -39,7 +39,7 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
   {
     name: "M626 a result row is never written",
     file: RETENTION,
-    edits: [["ops.push({ key: resultKey(record), value: result });", ""]],
+    edits: [["batch.put(resultKey(record), result);", ""]],
   },
   {
     name: "M630 caches do not count against the memory budget",

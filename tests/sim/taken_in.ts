@@ -2,19 +2,19 @@
 // go, but those of a table in several clusters stay until the log has deleted them. docs/internals/duplication.md, "Bulk-loaded rows".
 
 import { EMPTY } from "../../src/base/bytes.ts";
-import type { PhysicalOp } from "../../src/replication/io.ts";
 import type { Ingest } from "../../src/schema/ingest_body.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY } from "../../storage/rows/dup_rows.ts";
 import { keyBytes, type ModelRows } from "./model_rows.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 /** See the file comment. @param timestampUs Of the mutation */
 export function takenIn(
   before: ModelRows,
-  rows: readonly PhysicalOp[],
+  rows: readonly BodyOp[],
   { replace }: Ingest,
   timestampUs: number,
-): PhysicalOp[] {
+): BodyOp[] {
   const own = readRoleRow(before);
   if (own === undefined) {
     const gone = replace ? [...before.rows.keys()] : [];

@@ -13,12 +13,7 @@ import {
   tableOf,
 } from "../../src/base/ids.ts";
 import { keyBytes } from "./model_rows.ts";
-import type {
-  PhysicalOp,
-  RecoveredState,
-  ReplicaEffect,
-  ReplicaEvent,
-} from "../../src/replication/io.ts";
+import type { RecoveredState, ReplicaEffect, ReplicaEvent } from "../../src/replication/io.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
@@ -33,6 +28,7 @@ import { SplitWatch } from "./watch_split.ts";
 import type { WatchedReplica, WatchedServer } from "./watched.ts";
 import type { Machine } from "./machine.ts";
 import { ownsKey } from "../../src/schema/key_format.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 /** What a server has just done. */
 export type Moment = "ballot" | "checkpoint" | "image" | "logGivenBack" | "subscribed";
@@ -87,7 +83,7 @@ export class Watch {
   }
 
   /** What a load brings to a partition. @default its number says that */
-  rowsOfLoad: ((partition: PartitionId, load: number) => PhysicalOp[]) | undefined;
+  rowsOfLoad: ((partition: PartitionId, load: number) => BodyOp[]) | undefined;
 
   /** What is known of a partition. */
   ghost(partition: PartitionId): PartitionGhost {

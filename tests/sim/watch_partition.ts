@@ -4,12 +4,12 @@
 import { equalBytes, fromUtf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
-import type { PhysicalOp, ReplicaEvent, Translation } from "../../src/replication/io.ts";
+import type { ReplicaEvent, Translation } from "../../src/replication/io.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { isRowDeleted } from "../../src/schema/result_rows.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
-import { readBody } from "../../src/schema/mutation_body.ts";
+import { type BodyOp, readBody } from "../../src/schema/mutation_body.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
 import { expireTsOf, isTombstone, userDataOf } from "../../src/schema/value_format.ts";
@@ -37,13 +37,13 @@ export interface TranslatedWrite {
   readonly op: WriteOp;
   readonly translation: Translation;
   /** Its part of the mutation. */
-  readonly ops: readonly PhysicalOp[];
+  readonly ops: readonly BodyOp[];
 }
 
 /** A mutation that is committed, and the rows before it. */
 export interface Committed {
   readonly mutation: Mutation;
-  readonly ops: readonly PhysicalOp[];
+  readonly ops: readonly BodyOp[];
   readonly writes: readonly TranslatedWrite[];
   readonly rows: ReadonlyMap<string, Uint8Array>;
 }
@@ -108,7 +108,7 @@ export class PartitionGhost {
   onCommitted: (committed: Committed) => void = () => {};
 
   /** What a load brings to this partition. @default its number says that */
-  rowsOfLoad: ((load: number) => PhysicalOp[]) | undefined;
+  rowsOfLoad: ((load: number) => BodyOp[]) | undefined;
 
   /** Engines remember the time of their newest mutation; models of engines do not. */
   readonly #keepsTime: boolean;
@@ -404,7 +404,7 @@ export class PartitionGhost {
   }
 
   /** What a mutation makes of the partition's rows. */
-  #opsOf({ body, timestampUs }: Mutation): PhysicalOp[] {
+  #opsOf({ body, timestampUs }: Mutation): BodyOp[] {
     const ingest = ingestIn(body);
     const { rowsOfLoad } = this;
     if (ingest !== undefined && rowsOfLoad !== undefined) {

@@ -1,21 +1,18 @@
 // The production translator with a witness looking over its shoulder, so that the order of all client writes is
 // known.
 
-import type {
-  PendingView,
-  PhysicalOp,
-  Translation,
-  WriteTranslator,
-} from "../../src/replication/io.ts";
+import type { PendingView, Translation, WriteTranslator } from "../../src/replication/io.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
-import { readBody } from "../../src/schema/mutation_body.ts";
+import { type BodyOp, readBody } from "../../src/schema/mutation_body.ts";
 
 import { Err, type ErrorCode } from "../../src/base/errors.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { Violation } from "./env.ts";
 import { rowsOfLoad } from "./load_rows.ts";
 import type { TranslatedWrite } from "./watch_partition.ts";
+import { opsIn } from "../support/batch_ops.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** See the file comment. */
 export class WatchedTranslator implements WriteTranslator {
@@ -60,20 +57,20 @@ export class WatchedTranslator implements WriteTranslator {
     op: WriteOp,
     timestampUs: number,
     pending: PendingView,
-    ops: PhysicalOp[],
+    batch: WriteBatch,
   ): Translation {
-    const first = ops.length;
-    const translation = this.#inner.translate(op, timestampUs, pending, ops);
-    this.#onTranslated(timestampUs, { op, translation, ops: ops.slice(first) });
+    const first = batch.count;
+    const translation = this.#inner.translate(op, timestampUs, pending, batch);
+    this.#onTranslated(timestampUs, { op, translation, ops: opsIn(batch, first) });
     return translation;
   }
 }
 
 /** The physical operations of a mutation's body. */
-export function bodyOps(body: Uint8Array): PhysicalOp[] {
+export function bodyOps(body: Uint8Array): BodyOp[] {
   const ingest = ingestIn(body);
   if (ingest !== undefined) return rowsOfLoad(ingest.load);
-  const ops: PhysicalOp[] = [];
+  const ops: BodyOp[] = [];
   readBody(body, {
     put: (key, value) => ops.push({ key, value }),
     remove: (key) => ops.push({ key, value: undefined }),

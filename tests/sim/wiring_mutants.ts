@@ -152,7 +152,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M521 the row of a checkpoint blocks small writes",
     file: "storage/engine/write_behind.ts",
-    edits: [["copiesOf(ops), 0)", "copiesOf(ops), Infinity)"]],
+    edits: [["WriteBatch.from(ops), 0)", "WriteBatch.from(ops), Infinity)"]],
     test: "tests/unit/roles/replica/requests/overload_test.ts",
     filter: "row of a checkpoint",
   },

@@ -29,7 +29,6 @@ import {
   isShortOfRoom,
   type ReplicaEngine,
 } from "../../../storage/engine/engine.ts";
-import type { PackedOps } from "../../../storage/engine/packed_ops.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { PartitionGuard } from "./partition_guard.ts";
@@ -59,6 +58,7 @@ import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
 import { isIoError } from "../../../storage/replicas/repair_logs.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
+import type { WriteBatch } from "../../../src/schema/write_batch.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost {
@@ -162,7 +162,7 @@ export class ReplicaDriver implements Replica {
   readonly locks: Locks | undefined;
   readonly skipped: SkippedRows[] = [];
   readonly #listeners = new Set<() => void>();
-  readonly #batchListeners = new Set<(ops: PackedOps, decree: number) => void>();
+  readonly #batchListeners = new Set<(ops: WriteBatch, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
   readonly #translator: Pick<StorageTranslator, "describe"> | undefined;
   readonly #queue: ReplicaEvent[] = [];
@@ -282,7 +282,7 @@ export class ReplicaDriver implements Replica {
     return () => void this.#listeners.delete(listener);
   }
 
-  onBatch(listener: (ops: PackedOps, decree: number) => void): () => void {
+  onBatch(listener: (ops: WriteBatch, decree: number) => void): () => void {
     this.#batchListeners.add(listener);
     return () => void this.#batchListeners.delete(listener);
   }

@@ -286,6 +286,9 @@ export class ShardInbox implements ReplicaDriverHost {
     const translator = new StorageTranslator({
       get: (key) => store.engine.get(key),
       isCold: (key) => store.engine.isCold(key),
+      get watchers() {
+        return store.engine.watchers;
+      },
       get kept() {
         return store.engine.kept;
       },

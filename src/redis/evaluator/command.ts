@@ -69,12 +69,7 @@ export interface KeyView {
   /** @param expireTs Seconds since 2016; 0 = never, whatever the table's default. */
   put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void;
   remove(sortKey: Uint8Array): void;
-  /** A cheaper form of {@link put} for many short rows without a TTL whose sort keys start with `prefix`. */
-  appender?(prefix: Uint8Array): Appender | undefined;
 }
-
-/** Puts a row whose key ends with `index` and `name`. It copies its arguments. */
-export type Appender = (index: Uint8Array, name: Uint8Array, value: Uint8Array) => void;
 
 /** What a server knows about a request across its evaluations. */
 export interface Pacing {

@@ -15,7 +15,6 @@ import {
   VALUE_HEADER_BYTES,
 } from "../../schema/value_format.ts";
 import {
-  type Appender,
   BYTES_PER_STEP,
   checkRows,
   type CommandCall,
@@ -34,15 +33,10 @@ import {
   type WrittenKey,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
-import {
-  type Changed,
-  newestChanges,
-  RangeCache,
-  type RawRow,
-  type RowRange,
-} from "./range_cache.ts";
+import { RangeCache, type RawRow, type RowRange } from "./range_cache.ts";
 import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
+import type { Change } from "../../schema/write_batch.ts";
 
 /** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
 const STEPS_PER_CHANGE = 3;
@@ -110,21 +104,11 @@ export interface RowSource {
   } | undefined;
   /** Records the part of a range beyond its `edge`. */
   want(range: RowRange): void;
-  /**
-   * Lists the uncommitted changes in a range, the newest first; `null` = deleted.
-   *
-   * @returns The steps to charge for the search.
-   */
-  changesIn(
-    from: Uint8Array,
-    to: Uint8Array,
-    take: (key: Uint8Array, value: Uint8Array | null) => void,
-  ): number | void;
+  /** The newest uncommitted change of each row in a range, in key order. @param pay Takes the steps that the search costs. */
+  changesIn(from: Uint8Array, to: Uint8Array, pay: (steps: number) => void): Change[];
   /** @param expireTs Seconds since 2016; 0 = never */
   put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
   remove(key: Uint8Array): void;
-  /** See {@link KeyView.appender}. */
-  appender?(prefix: Uint8Array): Appender | undefined;
   /** The keys with a changed head; `undefined` if their committed heads have to be loaded first, which the source records. */
   writtenKeys?(): readonly WrittenKey[] | undefined;
   /** A savepoint for {@link undo}. */
@@ -488,16 +472,6 @@ export class EvaluationContext implements Scene {
     }
   }
 
-  /** No range may be read while the appender is in use. */
-  appender(prefix: Uint8Array): Appender | undefined {
-    const append = this.#source.appender?.(prefix);
-    this.#caches = undefined;
-    return append && ((index, name, value) => {
-      this.#countChange(prefix.length + index.length + name.length + value.length);
-      append(index, name, value);
-    });
-  }
-
   /** Records the raw prefix of a new collection when its first member is written. */
   #notePrefix(
     created: Map<bigint, Uint8Array | undefined>,
@@ -584,10 +558,8 @@ export class EvaluationContext implements Scene {
   }
 
   /** The newest uncommitted change of each row in a range, in key order. */
-  #searchChanges(from: Uint8Array, to: Uint8Array): Changed[] {
-    const changed: Changed[] = [];
-    this.pay(this.#source.changesIn(from, to, (key, value) => changed.push([key, value])) ?? 0);
-    return newestChanges(changed);
+  #searchChanges(from: Uint8Array, to: Uint8Array): Change[] {
+    return this.#source.changesIn(from, to, (steps) => this.pay(steps));
   }
 
   /** The cache of a row's hash key. The first ranges of an evaluation get none, because most requests read no more. */
@@ -659,10 +631,6 @@ class View implements KeyView {
 
   remove(sortKey: Uint8Array): void {
     this.#context.writeRow(this.#rawKey(sortKey), sortKey, undefined);
-  }
-
-  appender(prefix: Uint8Array): Appender | undefined {
-    return this.#context.appender(this.#rawKey(prefix));
   }
 
   range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
@@ -761,7 +729,7 @@ function headKeyOf(key: Uint8Array, sortKey: Uint8Array): Uint8Array {
 /** Rows of the database in their order, with those in their places that are newer. */
 class MergedRows {
   readonly rows: RawRow[] = [];
-  readonly #changed: readonly Changed[];
+  readonly #changed: readonly Change[];
   readonly #reverse: boolean;
   readonly #isLeftOut: (stored: Uint8Array) => boolean;
   /** So many changes are merged. */
@@ -769,7 +737,7 @@ class MergedRows {
 
   /** @param changed One for each row, in the order of the rows. */
   constructor(
-    changed: readonly Changed[],
+    changed: readonly Change[],
     reverse: boolean,
     isLeftOut: (stored: Uint8Array) => boolean,
   ) {

@@ -4,12 +4,11 @@
 
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { hashKeyOf, nextHashKey } from "../../schema/key_format.ts";
+import { newestChanges } from "../../schema/read_view.ts";
+import type { Change } from "../../schema/write_batch.ts";
 
 /** A raw key and its stored value. */
 export type RawRow = readonly [Uint8Array, Uint8Array];
-
-/** A raw key and its uncommitted value, which is `null` if the row is deleted. */
-export type Changed = readonly [Uint8Array, Uint8Array | null];
 
 /** The first `count` rows of one hash key between two raw keys. `to` is exclusive. */
 export interface RowRange {
@@ -22,7 +21,7 @@ export interface RowRange {
 /** The uncommitted changes, as the evaluation sees them. */
 export interface ChangeSource {
   /** The newest change of each row in a range, in key order. */
-  search(from: Uint8Array, to: Uint8Array): Changed[];
+  search(from: Uint8Array, to: Uint8Array): Change[];
   /** The value of a row that the evaluation has written; `null` if it is deleted or has expired. */
   written(key: Uint8Array): Uint8Array | null;
   /** Charges the evaluation for a merge of `changes` rows, of which `rewrites` had been changed before. */
@@ -53,7 +52,7 @@ export class RangeCache {
   readonly #source: ChangeSource;
   readonly #written: Uint8Array[] = [];
   readonly #windows: Window[] = [];
-  #changes: Changed[] | undefined;
+  #changes: Change[] | undefined;
   #searches = 0;
 
   constructor(headKey: Uint8Array, source: ChangeSource) {
@@ -93,7 +92,7 @@ export class RangeCache {
   }
 
   /** As {@link ChangeSource.search}. */
-  search(from: Uint8Array, to: Uint8Array): Changed[] {
+  search(from: Uint8Array, to: Uint8Array): Change[] {
     this.#catchUp();
     if (++this.#searches <= SEARCHES_MAX) return this.#source.search(from, to);
     const head = this.#headKey;
@@ -108,7 +107,7 @@ export class RangeCache {
 
   #catchUp(): void {
     if (this.#written.length > WRITES_MAX && this.#changes !== undefined) {
-      const all = this.#written.splice(0).map((key): Changed => [key, this.#source.written(key)])
+      const all = this.#written.splice(0).map((key): Change => [key, this.#source.written(key)])
         .concat(this.#changes);
       this.#changes = newestChanges(all);
       this.#source.merged(all.length, all.length - this.#changes.length);
@@ -125,14 +124,8 @@ export class RangeCache {
   }
 }
 
-/** Sorts changes that are given newest first, and returns the newest one of each row. */
-export function newestChanges(changes: Changed[]): Changed[] {
-  return changes.sort(([a], [b]) => compareBytes(a, b))
-    .filter(([key], i) => i === 0 || !equalBytes(key, changes[i - 1]![0]));
-}
-
 /** The number of rows before a key. */
-export function positionOf(rows: readonly Changed[], key: Uint8Array): number {
+export function positionOf(rows: readonly Change[], key: Uint8Array): number {
   let [low, high] = [0, rows.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
@@ -142,7 +135,7 @@ export function positionOf(rows: readonly Changed[], key: Uint8Array): number {
   return low;
 }
 
-function replace<Row extends Changed>(rows: Row[], key: Uint8Array, row: Row | undefined): void {
+function replace<Row extends Change>(rows: Row[], key: Uint8Array, row: Row | undefined): void {
   const at = positionOf(rows, key);
   const existing = at < rows.length && equalBytes(rows[at]![0], key) ? 1 : 0;
   if (row === undefined) rows.splice(at, existing);

@@ -4,7 +4,6 @@
 import { EMPTY, equalBytes } from "../../base/bytes.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
-  type Appender,
   BYTES_PER_STEP,
   checkRows,
   type KeyView,
@@ -189,11 +188,6 @@ export class StructureKey {
     }
     this.#scene.pay(value.length / BYTES_PER_STEP);
     this.#view.put(this.#memberKey(generation, kind, rest), value, 0);
-  }
-
-  /** A cheaper form of {@link putMember} for many members, if the view has one. It does not shorten long names. */
-  appender(generation: bigint, kind: MemberKind): Appender | undefined {
-    return this.#view.appender?.(memberKey(generation, kind, EMPTY));
   }
 
   removeMember(generation: bigint, kind: MemberKind, rest: Uint8Array): void {

@@ -13,6 +13,7 @@ import {
 } from "../../schema/mutation.ts";
 import type { MemberAnswer, MutationTimes, Token, WriteWait } from "../io.ts";
 import { MutationCache } from "./mutation_cache.ts";
+import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** A client waiting for a mutation, and what to tell it. */
 export interface PendingReply {
@@ -31,6 +32,8 @@ export interface Entry extends MutationTimes {
   readonly mutation: Mutation;
   /** The mutation's one encoding, shared by wire and logs. */
   readonly encoded: Uint8Array;
+  /** Its operations, once the evaluation of a later write has read them. */
+  batch: WriteBatch | undefined;
   /** Token of the append effect that makes this version durable. */
   readonly token: number;
   /** Whether this version is durable in the own log. */
@@ -137,6 +140,7 @@ export class PrepareList {
     const entry: Entry = {
       mutation,
       encoded,
+      batch: undefined,
       token,
       logged: false,
       preparedAt: now,

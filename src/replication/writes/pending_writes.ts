@@ -1,13 +1,16 @@
 // What a conditional write must see beside the engine: the newest version of a row among the mutations that are not
 // applied yet. Rules: docs/internals/replication.md, "Write path" (§5.2).
 
-import { compareBytes, successor } from "../../base/bytes.ts";
+import { successor } from "../../base/bytes.ts";
 import type { PendingView } from "../io.ts";
 import type { ReplicaState } from "../state.ts";
-import { newestIn, visitHashKey } from "./body_index.ts";
+import { WriteBatch } from "../../schema/write_batch.ts";
+import { opsOf } from "../../schema/mutation_body.ts";
 
-/** The writes in flight as seen by an operation that must know a row's newest value. */
+/** The writes in flight as seen by an operation that must know a row's newest value. It serves one mutation. */
 export class PendingWrites implements PendingView {
+  #batches: WriteBatch[] | undefined;
+
   constructor(readonly s: ReplicaState) {}
 
   get appliedUs(): number {
@@ -18,38 +21,26 @@ export class PendingWrites implements PendingView {
     return this.s.wall;
   }
 
-  lookup(key: Uint8Array): Uint8Array | null | undefined {
-    const { list, applied } = this.s;
+  get batches(): readonly WriteBatch[] {
+    if (this.#batches !== undefined) return this.#batches;
+    const { list, applied, translator } = this.s;
+    this.#batches = [];
     for (let decree = list.maxPrepared; decree > applied; decree--) {
-      const { body } = list.get(decree)!.mutation;
-      const found = newestIn(body, key);
-      if (found !== undefined) return found;
+      const entry = list.get(decree)!;
+      if (entry.batch === undefined) {
+        entry.batch = new WriteBatch(translator.hashSeed);
+        entry.batch.addEncoded(opsOf(entry.mutation.body));
+      }
+      this.#batches.push(entry.batch);
     }
-    return undefined;
+    return this.#batches;
   }
 
   /** Whether an unapplied mutation stores a value under the key, even if a later one deletes it. */
   hasPut(key: Uint8Array): boolean {
-    let found = false;
-    this.within(key, successor(key), (_, value) => found ||= value !== null);
-    return found;
-  }
-
-  within(
-    from: Uint8Array,
-    to: Uint8Array,
-    take: (key: Uint8Array, value: Uint8Array | null) => void,
-  ): void {
-    const { list, applied } = this.s;
-    for (let decree = list.maxPrepared; decree > applied; decree--) {
-      const { body } = list.get(decree)!.mutation;
-      const found: [Uint8Array, Uint8Array | null][] = [];
-      visitHashKey(body, from, (op) => {
-        const key = op.key();
-        if (compareBytes(key, from) < 0 || compareBytes(key, to) >= 0) return;
-        found.push([key, op.value() ?? null]);
-      });
-      for (const [key, value] of found.reverse()) take(key, value);
-    }
+    const end = successor(key);
+    return this.batches.some((batch) =>
+      batch.changes(key, end).some(([, value]) => value !== null)
+    );
   }
 }

@@ -6,8 +6,8 @@ import { Err, type ErrorCode } from "../../base/errors.ts";
 import type { Decree } from "../../base/ids.ts";
 import type { SessionRecord } from "../../schema/mutation_body.ts";
 import { IN_ROW, resultKey, ROW_DELETED } from "../../schema/result_rows.ts";
-import type { PhysicalOp } from "../io.ts";
 import { RESULT_BYTES_MAX, type SessionWindow } from "../window/session_window.ts";
+import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** A row would save no memory for these. The default number of outcomes of this size fills half of the window. */
 const SMALL_RESULT_BYTES = 64;
@@ -47,7 +47,7 @@ export class ResultRetention {
   }
 
   /** Completes mutation `decree`: moves the results that do not fit into rows, and deletes the rows that are no longer needed. */
-  complete(decree: Decree, records: SessionRecord[], ops: PhysicalOp[]): void {
+  complete(decree: Decree, records: SessionRecord[], batch: WriteBatch): void {
     for (let i = 0; i < records.length; i++) {
       const record = records[i]!;
       const { result, sequence, error } = record;
@@ -55,14 +55,14 @@ export class ResultRetention {
       // An error response carries no result.
       if (error !== Err.OK) records[i] = { ...record, result: undefined };
       else if (!this.#reserve(decree, result.length)) {
-        ops.push({ key: resultKey(record), value: result });
+        batch.put(resultKey(record), result);
         records[i] = { ...record, ...IN_ROW };
       }
     }
     if (!this.hasGarbage) return;
     this.#deletingAt = decree;
     for (const id of this.#window.unneededRows(this.#expiredThrough, DELETIONS_MAX)) {
-      ops.push({ key: resultKey(id), value: undefined });
+      batch.delete(resultKey(id));
       records.push({ ...id, ...ROW_DELETED, answeredBelow: 0, fingerprint: 0 });
     }
   }

@@ -3,13 +3,7 @@
 // once" (§16).
 
 import { Err, type ErrorCode, StoreError } from "../../base/errors.ts";
-import {
-  type GroupView,
-  type PhysicalOp,
-  RowsMissing,
-  type Translation,
-  type WriteRequest,
-} from "../io.ts";
+import { type GroupView, RowsMissing, type Translation, type WriteRequest } from "../io.ts";
 import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
@@ -17,6 +11,7 @@ import { OWN_VERSION } from "../../schema/cluster_version.ts";
 import { isInRow, resultKey } from "../../schema/result_rows.ts";
 import { note, type ReplicaState } from "../state.ts";
 import { groupCheck } from "../group_check.ts";
+import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** See {@link GroupView}. */
 class Group implements GroupView {
@@ -61,15 +56,15 @@ export function translated(
   request: WriteRequest,
   timestampUs: number,
   pending: PendingWrites,
-  ops: PhysicalOp[],
+  batch: WriteBatch,
 ): Translation | undefined {
   const group = new Group(s);
   const checked = s.translator.traits.precheck(request.op, group);
   if (typeof checked === "number") return void s.out.push(refusal(request, checked));
   if (checked !== undefined) return checked;
-  const before = ops.length;
+  const before = batch.count;
   try {
-    const translation = s.translator.translate(request.op, timestampUs, pending, ops, group);
+    const translation = s.translator.translate(request.op, timestampUs, pending, batch, group);
     const { error } = translation;
     const isRefused = error === Err.WRONG_CLUSTER || error === Err.TRY_AGAIN ||
       error === Err.DISK_INSUFFICIENT;
@@ -78,7 +73,7 @@ export function translated(
     s.out.push(refusal(request, error));
     return undefined;
   } catch (cause) {
-    ops.length = before;
+    batch.rollBack(before);
     if (cause instanceof RowsMissing) {
       s.out.push(refusal(request, Err.TRY_AGAIN));
       return undefined;

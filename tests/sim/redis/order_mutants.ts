@@ -49,9 +49,9 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M606 a write does not reset the age of its key",
-    file: "storage/engine/kept_ranges.ts",
+    file: "storage/engine/row_watchers.ts",
     ...checker("multi-key"),
-    edits: [["this.observer?.applied(ops);", ""]],
+    edits: [["this.observer?.applied(batch);", ""]],
   },
   {
     name: "M607 expiry does not reset the age of a key",

@@ -4,13 +4,13 @@
 import { createHash } from "node:crypto";
 import { concatBytes, EMPTY, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { indexOf, parsePartition, type PartitionId } from "../../../src/base/ids.ts";
-import type { PhysicalOp } from "../../../src/replication/io.ts";
 import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../src/schema/value_format.ts";
 import { TAG_BYTES } from "../../../storage/leveldb/level_manifest.ts";
 import { bulkSetText, readBulkSet, SET_FILE } from "../../../storage/objects/bulk_set.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import type { FetchPart } from "../../../roles/replica/services/bulk_load/part_fetch.ts";
+import type { BodyOp } from "../../../src/schema/mutation_body.ts";
 
 const ROWS = 12;
 
@@ -45,10 +45,10 @@ export async function putSet(store: ObjectStore, folder: string, madeAt: number)
 
 /** What servers of a cluster have copied. */
 export class LoadedParts {
-  readonly #rows = new Map<string, PhysicalOp[]>();
+  readonly #rows = new Map<string, BodyOp[]>();
 
   /** What a partition takes in with a load. */
-  rowsOf(partition: PartitionId, load: number): PhysicalOp[] {
+  rowsOf(partition: PartitionId, load: number): BodyOp[] {
     return this.#rows.get(`${partition} ${load}`) ?? [];
   }
 

@@ -148,7 +148,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/translate.ts",
     together: true,
     transactions: true,
-    edits: [["if (ops.length > first) this.expiringRows.commit();", ""]],
+    edits: [["if (batch.count > first) this.expiringRows.commit();", ""]],
   },
   {
     name: "M275 a version check sees expiry only in whole seconds",

@@ -28,7 +28,6 @@ import {
   seenBySource,
 } from "../../../src/duplication/target.ts";
 import { rowNumbers, type StoredRow, sumOf, toRange } from "../../../src/duplication/walk.ts";
-import type { PhysicalOp } from "../../../src/replication/io.ts";
 import type { MergeOp, WriteOp } from "../../../storage/rows/write_op.ts";
 import { decode } from "../../../src/schema/codec/codec.ts";
 import { type DupRole, isFellow, takesWrites } from "../../../src/schema/dup_records.ts";
@@ -41,7 +40,7 @@ import {
 import type { DupPosition, DupSource, SeenUntil } from "../../../src/schema/messages/dup_rpc.ts";
 import { encodeIngest } from "../../../src/schema/ingest_body.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
-import { encodeBody } from "../../../src/schema/mutation_body.ts";
+import { type BodyOp, encodeBody } from "../../../src/schema/mutation_body.ts";
 import {
   encodeValue,
   EPOCH_2016_SECONDS,
@@ -59,9 +58,10 @@ import {
   readRoleSince,
   ROLE_KEY,
 } from "../../../storage/rows/dup_rows.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { mergeResult } from "../../../storage/rows/versions.ts";
 import { MemoryEngine } from "../../sim/memory_engine.ts";
+import { translateInto } from "../../support/batch_ops.ts";
 
 const START_MS = (EPOCH_2016_SECONDS + 1_000_000) * 1000;
 const HASH_KEYS = 12;
@@ -95,10 +95,10 @@ export class Partition {
 
   run(...writes: WriteOp[]): { error: number; result: Uint8Array | undefined } {
     this.#timestampUs = Math.max(this.#timestampUs + 1, this.wall() * 1000);
-    const ops: PhysicalOp[] = [];
+    const ops: BodyOp[] = [];
     let last: { error: number; result: Uint8Array | undefined } = { error: 0, result: undefined };
     for (const op of writes) {
-      last = this.translator.translate(op, this.#timestampUs, NOTHING_PENDING, ops);
+      last = translateInto(this.translator, op, this.#timestampUs, ops);
     }
     // What changes nothing leaves nothing in the log.
     if (ops.length === 0 && writes[0]?.kind !== "empty") return last;

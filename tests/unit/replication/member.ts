@@ -4,7 +4,6 @@
 import { Err } from "../../../src/base/errors.ts";
 import { fromUtf8, toHex, utf8 } from "../../../src/base/bytes.ts";
 import type {
-  PhysicalOp,
   RecoveredState,
   ReplicaEffect,
   Translation,
@@ -15,6 +14,8 @@ import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import { decodeMutation, type Mutation } from "../../../src/schema/mutation.ts";
 import { readBody } from "../../../src/schema/mutation_body.ts";
 import { WRITE_TRAITS } from "../../../storage/rows/ops.ts";
+import type { WriteBatch } from "../../../src/schema/write_batch.ts";
+import { ReadView } from "../../../src/schema/read_view.ts";
 
 export type LogRecord = Extract<ReplicaEffect, { kind: "append" }>["record"];
 
@@ -66,22 +67,20 @@ export class Member implements WriteTranslator {
   translate(
     op: WriteOp,
     _timestampUs: number,
-    pending: { lookup(key: Uint8Array): Uint8Array | null | undefined },
-    ops: PhysicalOp[],
+    pending: { batches: readonly WriteBatch[] },
+    batch: WriteBatch,
   ): Translation {
     if (op.kind === "put") {
-      for (const { key, value } of op.rows) ops.push({ key, value });
+      for (const { key, value } of op.rows) batch.put(key, value);
       const isLong = op.rows.some(({ key }) => fromUtf8(key) === this.slowKey);
       return { error: Err.OK, result: undefined, isLong };
     }
     if (op.kind === "incr") {
       if (fromUtf8(op.key) === this.damagedKey) throw this.damage;
-      const own = ops.findLast((o) => toHex(o.key) === toHex(op.key));
-      const held = own !== undefined
-        ? own.value
-        : pending.lookup(op.key) ?? this.rows.get(toHex(op.key));
+      const base = { get: (key) => this.rows.get(toHex(key)) };
+      const held = new ReadView([batch, ...pending.batches], base).get(op.key);
       const value = BigInt(held === undefined ? "0" : fromUtf8(held)) + op.increment;
-      ops.push({ key: op.key, value: utf8(String(value)) });
+      batch.put(op.key, utf8(String(value)));
       return { error: Err.OK, result: utf8(String(value).padEnd(this.resultBytes)) };
     }
     return { error: Err.OK, result: undefined };

@@ -2,8 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { equalBytes, toHex, utf8 } from "../../../src/base/bytes.ts";
-import { PutEncoder, SplitPut } from "../../../src/schema/body_ops.ts";
+import { toHex, utf8 } from "../../../src/base/bytes.ts";
 import {
   type BodyOp,
   encodeBody,
@@ -138,31 +137,4 @@ Deno.test("Versions that know no values from before find the fingerprints behind
   const old = "00" + "02" + "0000" + "03" + "02" + "6f";
   const prints = "00" + "01" + "0000" + "05" + "00000000";
   assert.equal(toHex(body), "03" + old + prints + "ac02" + "01" + "0000" + "00" + "026b");
-});
-
-Deno.test("Every form of an operation gives the same body, also if others were undone", () => {
-  const bytes = fc.constantFrom(0, 1, 17, 63, 64, 128, 70_000).map((n) =>
-    new Uint8Array(n).fill(n)
-  );
-  const form = fc.constantFrom("plain", "delete", "encoded", "encoded", "undone", "split");
-  const rows = fc.array(fc.record({ form, key: bytes, value: bytes }));
-  fc.assert(fc.property(rows, (rows) => {
-    const encoder = new PutEncoder();
-    const plain = rows.map(({ form, key, value }) => ({
-      key,
-      value: form === "delete" ? undefined : value,
-    }));
-    const ops = rows.map(({ form, key, value }, i) => {
-      if (form === "plain" || form === "delete") return plain[i];
-      if (form === "split") return new SplitPut(key, value.subarray(0, 12), value.subarray(12));
-      const op = encoder.add(key.subarray(0, 2), key.subarray(2, 9), key.subarray(9), value.length);
-      op.chunk.set(value, op.end - value.length);
-      return op;
-    });
-    const bodyOf = (ops) => encodeBody([], ops.filter((_, i) => rows[i].form !== "undone"));
-    const expected = bodyOf(plain);
-    assert.ok(equalBytes(bodyOf(ops), expected));
-    assert.ok(equalBytes(bodyOf(ops.map(({ key, value }) => ({ key, value }))), expected));
-    assert.ok(equalBytes(bodyOf(ops), expected), "after the values were read");
-  }));
 });

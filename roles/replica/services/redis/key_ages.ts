@@ -6,9 +6,9 @@ import type { Ballot } from "../../../../src/base/ids.ts";
 import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/heads.ts";
 import { hashOfGroup } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
-import type { BatchOp, RowMemory, RowObserver } from "../../../../storage/engine/engine.ts";
-import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import type { RowObserver, RowWatchers } from "../../../../storage/engine/row_watchers.ts";
 
 /** A power of two. */
 const SLOTS = 16_384;
@@ -44,7 +44,7 @@ export class ShardAges {
   }
 
   /** Ages start at zero with each ballot, because another primary may have shown a write later than this replica applied it. */
-  of(rows: Pick<RowMemory, "observer">, ballot: Ballot): KeyAges {
+  of(rows: RowWatchers, ballot: Ballot): KeyAges {
     const known = rows.observer;
     if (known instanceof KeyAges && known.ballot === ballot) return known;
     this.#changedAt ??= new WriteTimes();
@@ -65,16 +65,11 @@ export class KeyAges implements RowObserver {
     this.#knownSince = monoOf(clock);
   }
 
-  applied(ops: Iterable<BatchOp>): void {
+  applied(ops: WriteBatch): void {
     const [changedAt, now] = [this.#changedAt, monoOf(this.#clock)];
-    if (!(ops instanceof PackedOps)) {
-      for (const { key } of ops) changedAt.set(hashOfGroup(key), now);
-      return;
-    }
-    for (const op of ops.cursors()) {
-      while (op.next()) {
-        changedAt.set(hashOfGroup(op.bytes, op.keyAt, op.keyLength), now);
-      }
+    for (let i = 0; i < ops.count; i++) {
+      const op = ops.at(i);
+      changedAt.set(hashOfGroup(op.bytes, op.keyAt, op.keyLength), now);
     }
   }
 

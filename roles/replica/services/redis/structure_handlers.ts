@@ -284,7 +284,7 @@ class StructureDesk {
       return new ExistenceSource(engine, locks, now, missing);
     }
     const ages = request.wantsAges === true && !request.stale
-      ? this.#ages.of(engine.kept, driver.core.ballot)
+      ? this.#ages.of(engine.watchers, driver.core.ballot)
       : undefined;
     return new ReadSource(engine, locks, now, missing, ages);
   }
@@ -345,7 +345,7 @@ class StructureDesk {
       if (refusal === undefined) call.reply({ isThere, replies: undefined });
       else call.fail(refusal.error, refusal.detail);
     };
-    const callOff = engine.kept.watch(keys, () => end(true), request.isSoon);
+    const callOff = engine.watchers.watch(keys, () => end(true), request.isSoon);
     const ms = Math.min(WAIT_MS_MAX, Math.max(0, call.deadline - now.mono - ANSWER_MS));
     const timer = setTimeout(() => {
       callOff();
@@ -469,8 +469,11 @@ class ReadSource implements RowSource {
   }
 
   getNew(): undefined {}
-  changesIn(): void {}
   undo(): void {}
+
+  changesIn(): [] {
+    return [];
+  }
 
   mark(): number {
     return 0;

@@ -19,7 +19,7 @@ import {
 } from "../../../../src/redis/evaluator/heads.ts";
 import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import type { PackedOps } from "../../../../storage/engine/packed_ops.ts";
+import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {
@@ -50,35 +50,34 @@ export function isMember(bytes: Uint8Array, start = 0, length = bytes.length): b
 }
 
 /** What a batch does to each hash key. It allocates nothing for a member row, of which one command may write 200,000. */
-function changesOf(ops: PackedOps): Map<string, Change> {
+function changesOf(ops: WriteBatch): Map<string, Change> {
   const changes = new Map<string, Change>();
   let change: Change | undefined;
-  for (const op of ops.cursors()) {
-    while (op.next()) {
-      const { bytes: body, keyAt, keyLength, valueAt, valueLength } = op;
-      const length = 2 + ((body[keyAt]! << 8) | body[keyAt + 1]!);
-      const isHead = length > 2 && length === keyLength;
-      if (!isHead && !isMember(body, keyAt, keyLength)) continue;
-      // The rows of a collection mostly follow each other.
-      if (change === undefined || !startsWithBytes(body, change.key, keyAt)) {
-        const key = body.subarray(keyAt, keyAt + length);
-        const name = latin(key);
-        change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
-        changes.set(name, change);
-      }
-      const isLive = valueLength !== REMOVED && !isTombstoneAt(body, valueAt, valueLength);
-      if (!isHead) change.memberRows += isLive ? 1 : -1;
-      else {
-        const head = isLive ? collectionOf(op.value()) : undefined;
-        if (change.heads.push(head) === 1) change.isBlind = isLive && head === undefined;
-      }
+  for (let i = 0; i < ops.count; i++) {
+    const op = ops.at(i);
+    const { bytes: body, keyAt, keyLength, valueAt, valueLength } = op;
+    const length = 2 + ((body[keyAt]! << 8) | body[keyAt + 1]!);
+    const isHead = length > 2 && length === keyLength;
+    if (!isHead && !isMember(body, keyAt, keyLength)) continue;
+    // The rows of a collection mostly follow each other.
+    if (change === undefined || !startsWithBytes(body, change.key, keyAt)) {
+      const key = body.subarray(keyAt, keyAt + length);
+      const name = latin(key);
+      change = changes.get(name) ?? { key, heads: [], memberRows: 0, isBlind: false };
+      changes.set(name, change);
+    }
+    const isLive = valueLength !== REMOVED && !isTombstoneAt(body, valueAt, valueLength);
+    if (!isHead) change.memberRows += isLive ? 1 : -1;
+    else {
+      const head = isLive ? collectionOf(op.value()) : undefined;
+      if (change.heads.push(head) === 1) change.isBlind = isLive && head === undefined;
     }
   }
   return changes;
 }
 
 /** The hash keys in which a batch leaves orphans. Call it before the engine has the batch. @throws {EngineError} */
-export function orphansOf(ops: PackedOps, engine: Engine): Orphans[] {
+export function orphansOf(ops: WriteBatch, engine: Engine): Orphans[] {
   const found: Orphans[] = [];
   for (const [head, { key, heads, memberRows, isBlind }] of changesOf(ops)) {
     if (heads.length === 0) continue;

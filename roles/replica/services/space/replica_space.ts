@@ -17,10 +17,10 @@ import {
 import { ExpiryRanges } from "../../../../src/space/expiry_ranges.ts";
 import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_effort.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import type { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { DeletedRows } from "./deleted_rows.ts";
 import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
 import type { Replica } from "../../replica.ts";
+import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** Keys of one hash key to scan for orphans. */
 export interface OrphanScan {
@@ -183,38 +183,37 @@ export class ReplicaSpace {
     }
   }
 
-  #observe(ops: PackedOps, decree: number): void {
+  #observe(ops: WriteBatch, decree: number): void {
     if (!this.isCurrent) return;
     const { wall, mono } = this.#clock.now();
     const now = secondsSince2016(wall);
     // A replica has one apply outstanding at a time, so the engine has the batch before this one.
     if (this.#pending !== undefined) this.#note(now);
     const rows: ExpiringRow[] = [];
-    for (const op of ops.cursors()) {
-      while (op.next()) {
-        const { bytes: body, keyAt, keyLength, valueLength: length } = op;
-        const hashKeyLength = (body[keyAt]! << 8) | body[keyAt + 1]!;
-        // The replica's own rows.
-        if (hashKeyLength === 0xffff) continue;
-        const at = length === REMOVED ? 0 : getU32BE(body, op.valueAt);
-        const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
-        this.hasTtl ||= at > 0;
-        if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
-        else this.#flow.written += weightOf(keyLength + length);
-        if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
-        const key = op.key();
-        this.hasMembers ||= isMarked && isMember(key);
-        if (length === REMOVED) this.#deletedRows.add(key, mono);
-        else if (at > 0 && this.isLeading) {
-          rows.push(expiringRow(key, op.value()!, now));
-        }
+    for (let i = 0; i < ops.count; i++) {
+      const op = ops.at(i);
+      const { bytes: body, keyAt, keyLength, valueLength: length } = op;
+      const hashKeyLength = (body[keyAt]! << 8) | body[keyAt + 1]!;
+      // The replica's own rows.
+      if (hashKeyLength === 0xffff) continue;
+      const at = length === REMOVED ? 0 : getU32BE(body, op.valueAt);
+      const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
+      this.hasTtl ||= at > 0;
+      if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
+      else this.#flow.written += weightOf(keyLength + length);
+      if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
+      const key = op.key();
+      this.hasMembers ||= isMarked && isMember(key);
+      if (length === REMOVED) this.#deletedRows.add(key, mono);
+      else if (at > 0 && this.isLeading) {
+        rows.push(expiringRow(key, op.value()!, now));
       }
     }
     const orphans = this.#removesOrphans && this.hasMembers ? this.#orphansOf(ops) : [];
     if (rows.length > 0 || orphans.length > 0) this.#pending = { decree, rows, orphans };
   }
 
-  #orphansOf(ops: PackedOps): Orphans[] {
+  #orphansOf(ops: WriteBatch): Orphans[] {
     try {
       return orphansOf(ops, this.engine);
     } catch {

@@ -44,6 +44,8 @@ import {
 import { positionOf } from "../range_cache.ts";
 import type { Reply } from "../reply.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
+import { newestChanges } from "../../../schema/read_view.ts";
+import type { Change } from "../../../schema/write_batch.ts";
 
 /** Of all rows that are read: they are held in memory. */
 const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
@@ -327,7 +329,7 @@ export function evaluateFetched(
 }
 
 /** A put, or a remove if `stored` is `null`. */
-interface Change {
+interface LoggedChange {
   readonly key: Uint8Array;
   readonly stored: Uint8Array | null;
   /** As it counts toward the size of the transaction. */
@@ -338,10 +340,10 @@ interface Change {
 
 /** How to revert a change. */
 interface UndoRecord {
-  readonly changes: Map<string, Change>;
+  readonly changes: Map<string, LoggedChange>;
   readonly name: string;
   readonly growth: number;
-  before: Change | undefined;
+  before: LoggedChange | undefined;
 }
 
 /** The changes of one evaluation on top of the fetched rows. */
@@ -350,7 +352,7 @@ class Overlay implements RowSource {
   readonly ranges = { find: (range: RowRange): LoadedRange => this.#find(range) };
   readonly #rows: FetchedRows;
   /** The newest change of each row, by sort key. */
-  readonly #changes = new Map<FetchedKey, Map<string, Change>>();
+  readonly #changes = new Map<FetchedKey, Map<string, LoggedChange>>();
   readonly #undoLog: UndoRecord[] = [];
   readonly #requested = new Set<string>();
   readonly #requestedRanges = new Map<string, { count: number }>();
@@ -428,12 +430,14 @@ class Overlay implements RowSource {
   /** `#find` has recorded it. */
   want(): void {}
 
-  changesIn(from: Uint8Array, to: Uint8Array, take: Parameters<RowSource["changesIn"]>[2]): number {
+  changesIn(from: Uint8Array, to: Uint8Array, pay: (steps: number) => void): Change[] {
     const { changes } = this.#locate(from);
+    pay(changes.size);
+    const found: Change[] = [];
     for (const { key, stored } of changes.values()) {
-      if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, stored);
+      if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) found.push([key, stored]);
     }
-    return changes.size;
+    return newestChanges(found);
   }
 
   put(key: Uint8Array, userData: Uint8Array | undefined, expireTs: number): void {
@@ -489,7 +493,7 @@ class Overlay implements RowSource {
 
   /** Keys without changes are left out. */
   changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
-    const rowOf = ({ key, stored }: Change): ChangedRow => ({
+    const rowOf = ({ key, stored }: LoggedChange): ChangedRow => ({
       sortKey: decodeKey(key)!.sortKey,
       row: stored === null
         ? undefined

@@ -13,6 +13,7 @@ import {
   type RowSource,
 } from "../../../../src/redis/evaluator/context.ts";
 import { seeded } from "../../../support/seed.ts";
+import { newestChanges } from "../../../../src/schema/read_view.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;
@@ -40,6 +41,11 @@ function memoryOf(names: ReadonlySet<number>, edge: number | undefined) {
     return { rows, edge: isCut ? undefined : known };
   };
 }
+
+const within = (changes, from, to) =>
+  newestChanges(changes).filter(([key]) =>
+    compareBytes(key, from) >= 0 && compareBytes(key, to) < 0
+  );
 
 /** Each request counts on, and has its own chance. */
 const generation = { newest: 0n };
@@ -81,7 +87,7 @@ Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
     },
     get: () => encodeValue(encodeHead(head, false), 0, 1, 0),
     mustLoad: () => false,
-    changesIn: () => {},
+    changesIn: () => [],
     mark: () => 0,
     undo: () => {},
   } as unknown as RowSource;
@@ -120,17 +126,8 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
       want: () => {},
       mark: () => 0,
       undo: () => {},
-      changesIn: (
-        from: Uint8Array,
-        to: Uint8Array,
-        take: Parameters<RowSource["changesIn"]>[2],
-      ) => {
-        for (const { name, isThere } of changes) {
-          const key = raw(name);
-          if (compareBytes(key, from) < 0 || compareBytes(key, to) >= 0) continue;
-          take(key, isThere ? STORED : null);
-        }
-      },
+      changesIn: (from, to) =>
+        within(changes.map(({ name, isThere }) => [raw(name), isThere ? STORED : null]), from, to),
     } as unknown as RowSource;
     const [from, to, reverse] = [chance.below(NAMES), chance.below(NAMES + 1), chance.chance(0.5)];
     const count = 1 + chance.below(12);
@@ -162,11 +159,7 @@ function loggingSource(find, log): RowSource {
     remove: (key) => log.push([key, null]),
     mark: () => log.length,
     undo: (mark) => log.length = mark,
-    changesIn: (from, to, take) => {
-      for (const [key, value] of log.toReversed()) {
-        if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
-      }
-    },
+    changesIn: (from, to) => within(log.toReversed(), from, to),
   };
 }
 

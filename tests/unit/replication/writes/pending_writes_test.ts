@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { hashBytes, utf8 } from "../../../../src/base/bytes.ts";
+import { utf8 } from "../../../../src/base/bytes.ts";
 import { PendingWrites } from "../../../../src/replication/writes/pending_writes.ts";
 import type { ReplicaState } from "../../../../src/replication/state.ts";
 import { type BodyOp, encodeBody } from "../../../../src/schema/mutation_body.ts";
@@ -14,8 +14,11 @@ function inFlight(mutations: readonly (readonly BodyOp[])[], applied: number): P
     maxPrepared: bodies.length,
     get: (decree: number) => ({ mutation: { body: bodies[decree - 1]! } }),
   };
-  return new PendingWrites({ list, applied } as unknown as ReplicaState);
+  return new PendingWrites({ list, translator: {}, applied } as unknown as ReplicaState);
 }
+
+const lookup = ({ batches }, key) =>
+  batches.map((batch) => batch.get(key)).find((value) => value !== undefined);
 
 Deno.test("PendingWrites finds the newest version of a row, and nothing that is applied", () => {
   const key = fc.constantFrom("", "a", "b", "ab").map(utf8);
@@ -36,8 +39,8 @@ Deno.test("PendingWrites finds the newest version of a row, and nothing that is 
       );
       const expected = newest === undefined ? undefined : newest.value ?? null;
       // Twice: the second time the keys of large bodies are known.
-      assert.deepEqual(pending.lookup(utf8(name)), expected);
-      assert.deepEqual(pending.lookup(utf8(name)), expected);
+      assert.deepEqual(lookup(pending, utf8(name)), expected);
+      assert.deepEqual(lookup(pending, utf8(name)), expected);
     }
   }));
 });
@@ -60,22 +63,11 @@ Deno.test("A lookup in a large mutation reads only its own key", () => {
     get: (_, name) => (reads++, name === "subarray" ? bytes.subarray.bind(bytes) : bytes[name]),
   });
   const list = { maxPrepared: 1, get: () => ({ mutation: { body } }) };
-  const pending = new PendingWrites({ list, applied: 0 });
-  pending.lookup(utf8("absent"));
+  const pending = new PendingWrites({ list, translator: {}, applied: 0 });
+  lookup(pending, utf8("absent"));
   reads = 0;
-  assert.deepEqual(pending.lookup(utf8("k0")), utf8("v0"));
+  assert.deepEqual(lookup(pending, utf8("k0")), utf8("v0"));
   assert.ok(reads < 20, `${reads} reads`);
-});
-
-Deno.test("Keys with the same hash keep their own values", () => {
-  const [first, second] = ["costarring", "liquid"].map(utf8);
-  const hash = (key) => hashBytes(key, 0, key.length, 0x811c9dc5);
-  assert.equal(hash(first), hash(second));
-  const ops = [first, second].map((key, i) => ({ key, value: new Uint8Array(2000).fill(i) }));
-  for (const { key, value } of ops) assert.deepEqual(inFlight([ops], 0).lookup(key), value);
-  assert.equal(inFlight([ops.slice(1)], 0).lookup(first), undefined);
-  const indexed = [ops[0], ...Array(20).fill(ops[1])];
-  assert.deepEqual(inFlight([indexed], 0).lookup(first), ops[0].value);
 });
 
 Deno.test("Lookups and ranges find the rows of interleaved hash keys, newest first", () => {
@@ -87,14 +79,11 @@ Deno.test("Lookups and ranges find the rows of interleaved hash keys, newest fir
   const own = { key: Uint8Array.of(0xff, 0xff, 1), value: utf8("own") };
   const pending = inFlight([ops.slice(0, 400), [own, ...ops.slice(400)]], 0);
   for (const [, { key, value }] of new Map([own, ...ops].map((op) => [op.key.join(), op]))) {
-    assert.deepEqual(pending.lookup(key), value ?? null);
+    assert.deepEqual(lookup(pending, key), value ?? null);
   }
-  assert.equal(pending.lookup(raw("a", 99)), undefined);
-  const found = [];
-  pending.within(
-    raw("b", 20),
-    raw("b", 30),
-    (key, value) => found.push({ key, value: value ?? undefined }),
-  );
+  assert.equal(lookup(pending, raw("a", 99)), undefined);
+  const found = pending.batches.flatMap((batch) => batch.changes(raw("b", 20), raw("b", 30))).map((
+    [key, value],
+  ) => ({ key, value: value ?? undefined }));
   assert.deepEqual(found, ops.filter(({ key }) => key[2] === 0x62 && key[3] === 0x32).reverse());
 });

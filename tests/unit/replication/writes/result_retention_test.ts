@@ -12,6 +12,8 @@ import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import { isResultRow } from "../../../../src/schema/result_rows.ts";
 import { seeded } from "../../../support/seed.ts";
 import { formed, SETTINGS } from "../group.ts";
+import { opsIn } from "../../../support/batch_ops.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const MIB = 1 << 20;
 const op = { kind: "incr", key: utf8("n"), increment: 1n, expireTs: 0 };
@@ -75,8 +77,9 @@ Deno.test("Results in flight count against the share, and no row is leaked by ev
   const [rows, inFlight, sessions] = [new Set(), [], []];
   let [decree, written] = [0, 0];
   const form = (records) => {
-    const ops = [];
-    retention.complete(++decree, records, ops);
+    const batch = new WriteBatch();
+    retention.complete(++decree, records, batch);
+    const ops = opsIn(batch);
     for (const { key, value } of ops) {
       if (value === undefined) assert(rows.delete(String(key)));
       else written += rows.add(String(key)).size > 0;

@@ -5,10 +5,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, equalBytes, successor, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { BatchOp, Entry, LoadedRows, WantedRows } from "../../../../storage/engine/engine.ts";
 import { evictRanges, KeptRanges } from "../../../../storage/engine/kept_ranges.ts";
-import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 
@@ -133,12 +131,7 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
             if (op.type === "del") model.delete(toHex(op.key));
             else model.set(toHex(op.key), [op.key, op.value]);
           }
-          const packed = new PackedOps();
-          packed.addBody(encodeBody(
-            [],
-            ops.map((op) => ({ key: op.key, value: op.type === "del" ? undefined : op.value })),
-          ));
-          await engine.apply(one.rows.length % 2 === 0 ? packed : ops);
+          await engine.apply(ops);
         } else if (one.do === "load") {
           const { wanted } = one;
           loading.push({ wanted, range: rangeOf(model, wanted), rows: engine.kept.load(wanted) });

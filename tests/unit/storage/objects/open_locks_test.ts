@@ -6,8 +6,9 @@ import { encodeKey, partitionIndexOf } from "../../../../src/schema/key_format.t
 import { userDataOf } from "../../../../src/schema/value_format.ts";
 import { OpenLocks } from "../../../../storage/objects/open_locks.ts";
 import { transactionId } from "../../../../storage/objects/transaction_history.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { translateInto } from "../../../support/batch_ops.ts";
 
 const KEYS = Array.from({ length: 20 }, (_, i) => utf8(`key ${i}`));
 const [OF_PARENT, OF_CHILD] = [0, 1].map((index) =>
@@ -34,7 +35,7 @@ function logOf(steps) {
   const translator = new StorageTranslator(engine);
   return steps.map((step, i) => {
     const ops = [];
-    translator.translate({ kind: "transaction", step }, i + 1, NOTHING_PENDING, ops);
+    translateInto(translator, { kind: "transaction", step }, i + 1, ops);
     const batch = ops.map((op) => ({ ...op, type: op.value === undefined ? "del" : "put" }));
     engine.writeNow(batch);
     return batch;

@@ -13,10 +13,11 @@ import { findCut } from "../../../../storage/objects/archived_transactions.ts";
 import { bundleName, BundleWriter } from "../../../../storage/objects/log_bundle.ts";
 import { rebuildPart } from "../../../../storage/objects/part_reader.ts";
 import { recordText, sha256Hex } from "../../../../storage/objects/record_text.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MapStore } from "./part_fixture.ts";
 import { seeded } from "../../../support/seed.ts";
+import { translateInto } from "../../../support/batch_ops.ts";
 
 const START_MS = 1_800_000_000_000;
 
@@ -35,7 +36,7 @@ class Partition {
     const timestampUs = Math.max(lastUs + 1, Math.floor(this.clock.ms + this.skewMs) * 1000);
     const ops = [];
     const op = { kind: "transaction", step };
-    const { result } = this.translator.translate(op, timestampUs, NOTHING_PENDING, ops);
+    const { result } = translateInto(this.translator, op, timestampUs, ops);
     this.engine.writeNow(
       ops.map((op) => ({ ...op, type: op.value === undefined ? "del" : "put" })),
     );

@@ -1,4 +1,4 @@
-// Large writes reach the mutation in cheaper forms than small ones. They must store the same rows.
+// Writes of many rows or of large values store the same rows as small ones.
 
 import assert from "node:assert/strict";
 import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
@@ -6,8 +6,9 @@ import { evaluate, isWriteCall } from "../../../../src/redis/evaluator/command_t
 import { decodeReply } from "../../../../src/redis/evaluator/reply.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody, readBody, readOld } from "../../../../src/schema/mutation_body.ts";
-import { encodeValue, userDataOf } from "../../../../src/schema/value_format.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { encodeValue } from "../../../../src/schema/value_format.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { translateInto } from "../../../support/batch_ops.ts";
 
 const NOW_US = 1.8e15;
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
@@ -18,7 +19,7 @@ function translate(op, settings = {}, stored = undefined) {
   const translator = new StorageTranslator(engine, { isWhole: () => true });
   Object.assign(translator, { envs: { hasCollections: true } }, settings);
   const ops = [];
-  const { result } = translator.translate(op, NOW_US, NOTHING_PENDING, ops);
+  const { result } = translateInto(translator, op, NOW_US, ops);
   const body = encodeBody([], ops);
   const rows = new Map();
   assert.ok(readBody(body, {
@@ -102,18 +103,4 @@ Deno.test("A pipeline yields after a command that writes many rows", () => {
     return run([set, set], {}, 2).replies.length;
   };
   assert.deepEqual([executed(100), executed(6000)], [2, 1]);
-});
-
-Deno.test("Replicas that share their indexes see only the writes of their own mutation", () => {
-  const key = encodeKey(utf8("counter"), EMPTY);
-  const replicas = [1n, 100n].map((increment) => ({
-    translator: new StorageTranslator({ get: () => undefined }),
-    op: { kind: "incr", key, increment, expireTs: 0 },
-    ops: [],
-  }));
-  assert.equal(replicas[0].translator.index, replicas[1].translator.index);
-  for (const { translator, op, ops } of times(40, () => replicas).flat()) {
-    translator.translate(op, NOW_US, NOTHING_PENDING, ops);
-  }
-  assert.deepEqual(replicas.map(({ ops }) => latin(userDataOf(ops.at(-1).value))), ["40", "4000"]);
 });

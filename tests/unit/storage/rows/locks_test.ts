@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { EMPTY, fromHex, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { type PhysicalOp, RowsMissing } from "../../../../src/replication/io.ts";
+import { RowsMissing } from "../../../../src/replication/io.ts";
 import type { TransactionStep, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
@@ -19,8 +19,10 @@ import { encodeValue, secondsSince2016, userDataOf } from "../../../../src/schem
 import { encodeHead, memberKey } from "../../../../src/redis/evaluator/heads.ts";
 import { metaKey } from "../../../../storage/rows/apply.ts";
 import { isLockRow, lockedKey } from "../../../../storage/rows/locks.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { translateInto } from "../../../support/batch_ops.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
 
 const FIRST_US = 1_800_000_000_000_000;
 
@@ -42,9 +44,9 @@ class Partition {
   translator = new StorageTranslator(this.engine);
   us = FIRST_US;
 
-  write(op: WriteOp): { readonly result: Uint8Array | undefined; readonly ops: PhysicalOp[] } {
-    const ops: PhysicalOp[] = [];
-    const { result } = this.translator.translate(op, ++this.us, NOTHING_PENDING, ops);
+  write(op: WriteOp): { readonly result: Uint8Array | undefined; readonly ops: BodyOp[] } {
+    const ops: BodyOp[] = [];
+    const { result } = translateInto(this.translator, op, ++this.us, ops);
     this.engine.writeNow(
       ops.map(({ key, value }) =>
         value === undefined ? { type: "del", key } : { type: "put", key, value }

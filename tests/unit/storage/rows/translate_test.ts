@@ -6,7 +6,7 @@ import { fromUtf8, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { backgroundErrors } from "../../../../src/observe/background.ts";
-import type { PhysicalOp, Translation } from "../../../../src/replication/io.ts";
+import type { Translation } from "../../../../src/replication/io.ts";
 import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import {
   checkResult,
@@ -21,8 +21,10 @@ import {
   EXPIRE_TS_MAX,
 } from "../../../../src/schema/value_format.ts";
 import { readRulePass } from "../../../../storage/rows/apply.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { opsIn, translateInto } from "../../../support/batch_ops.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** Seconds since 2016 of every mutation here. */
 const NOW = 1000;
@@ -38,18 +40,18 @@ class Bench {
   timestampUs = TIMESTAMP_US;
   /** The time of the primary, if it differs from that of the mutation. */
   wallMs: number | undefined;
-  ops: PhysicalOp[] = [];
-  pending = new Map<string, Uint8Array | null>();
+  batch = new WriteBatch();
+  pending: WriteBatch[] = [];
+
+  get ops() {
+    return opsIn(this.batch);
+  }
 
   run(op: WriteOp): Translation {
-    const before = this.ops.length;
-    const pending = {
-      ...NOTHING_PENDING,
-      wallMs: this.wallMs,
-      lookup: (k: Uint8Array) => this.pending.get(toHex(k)),
-    };
-    const translation = this.translator.translate(op, this.timestampUs, pending, this.ops);
-    if (translation.error !== Err.OK) assert.equal(this.ops.length, before, "error with effects");
+    const before = this.batch.count;
+    const pending = { wallMs: this.wallMs, batches: this.pending };
+    const translation = this.translator.translate(op, this.timestampUs, pending, this.batch);
+    if (translation.error !== Err.OK) assert.equal(this.batch.count, before, "error with effects");
     return translation;
   }
 
@@ -60,13 +62,13 @@ class Bench {
         value === undefined ? { type: "del", key } : { type: "put", key, value }
       ),
     );
-    this.ops = [];
+    this.batch = new WriteBatch();
   }
 
   /** Moves what was translated so far into flight. */
   fly(): void {
-    for (const { key, value } of this.ops) this.pending.set(toHex(key), value ?? null);
-    this.ops = [];
+    this.pending.unshift(this.batch);
+    this.batch = new WriteBatch();
   }
 
   put(sortKey: string, value: string, expireTs = 0): Translation {
@@ -317,7 +319,7 @@ Deno.test("StorageTranslator finds earlier writes in long mutations and in reuse
       assert.equal(bench.incr(`n${i % 40}`, round).newValue, i < 40 ? round : 2n * round);
     }
     // A core may empty and refill the same array for its next mutation.
-    bench.ops.length = 0;
+    bench.batch.rollBack(0);
   }
 });
 
@@ -327,7 +329,7 @@ Deno.test("StorageTranslator finds the newest of thousands of writes, also when 
   const written: [name: string, value: bigint][] = [];
   const newest = (name: string) => written.findLast(([other]) => other === name)?.[1] ?? 0n;
   for (let i = 0; i < 5000; i++) {
-    if (i % 700 === 699) bench.ops.length = written.length -= i % 400;
+    if (i % 700 === 699) bench.batch.rollBack(written.length -= i % 400);
     const name = `n${(i * i) % 1009}`;
     const { newValue } = bench.incr(name, BigInt(i));
     assert.equal(newValue, newest(name) + BigInt(i), `operation ${i}`);
@@ -350,7 +352,7 @@ Deno.test("StorageTranslator sweep deletes only what both clocks call expired", 
     0,
   );
   assert.equal(bench.effects, "dead-");
-  bench.ops = [];
+  bench.batch = new WriteBatch();
   bench.run({ kind: "sweep", keys, nowSeconds: NOW - 2 });
   assert.equal(bench.effects, "");
 });
@@ -365,7 +367,7 @@ Deno.test("StorageTranslator amends rows that are still as they were read, and w
   bench.put("flying", "new", NOW + 50);
   bench.fly();
   bench.put("rewritten", "new", NOW + 50);
-  const before = bench.ops.length;
+  const before = bench.batch.count;
   const pass = { beganUs: 0, signature: 7, after: key("x"), isOver: false, examined: 9 };
   const { error, result } = bench.run({
     kind: "amend",
@@ -427,20 +429,11 @@ Deno.test("StorageTranslator results do not depend on where earlier writes are",
       if (move === "fly") moving.fly();
       if (move === "apply") {
         moving.fly();
-        for (const [hex, value] of moving.pending) {
-          const bytes = Uint8Array.from(hex.match(/../g)!, (pair) => parseInt(pair, 16));
-          moving.engine.writeNow([
-            value === null ? { type: "del", key: bytes } : { type: "put", key: bytes, value },
-          ]);
-        }
-        moving.pending.clear();
+        for (const batch of moving.pending.toReversed()) moving.engine.writeNow([...batch]);
+        moving.pending = [];
       }
     }
   }));
-});
-
-Deno.test("NOTHING_PENDING knows no key", () => {
-  assert.equal(NOTHING_PENDING.lookup(key("a")), undefined);
 });
 
 Deno.test("A bug in an evaluator is counted and not retryable, unlike a row that cannot be read", () => {
@@ -448,7 +441,7 @@ Deno.test("A bug in an evaluator is counted and not retryable, unlike a row that
   const translator = new StorageTranslator(engine);
   translator.locks.load();
   const op = { kind: "incr", key: encodeKey(utf8("h"), utf8("s")), increment: 1n, expireTs: 0 };
-  const translate = (op) => () => translator.translate(op, 1, NOTHING_PENDING, []);
+  const translate = (op) => () => translateInto(translator, op, 1, []);
   const before = backgroundErrors.get("evaluate_write") ?? 0;
   const failure = { code: Err.EVALUATION_FAILED, retryable: false, outcome: "not done" };
   assert.throws(translate({ ...op, key: undefined }), failure);

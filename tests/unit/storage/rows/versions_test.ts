@@ -5,7 +5,7 @@ import { EMPTY, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { wins } from "../../../../src/duplication/merge.ts";
 import { seenBySource } from "../../../../src/duplication/target.ts";
-import type { PhysicalOp, Translation } from "../../../../src/replication/io.ts";
+import type { Translation } from "../../../../src/replication/io.ts";
 import type { MergeOp, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type DupRole, isLater, takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -33,9 +33,11 @@ import {
 } from "../../../../storage/rows/dup_rows.ts";
 import { NO_ENVS } from "../../../../src/schema/table_envs.ts";
 import { ImageExport, ImageImport } from "../../../../storage/rows/image.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { mergeResult } from "../../../../storage/rows/versions.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { translateInto } from "../../../support/batch_ops.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
 
 /** Seconds since 2016. */
 const NOW = 1000;
@@ -53,7 +55,7 @@ class Partition {
   /** Rows that met a newer version. */
   conflicts = 0;
   timestampUs = START_US;
-  ops: PhysicalOp[] = [];
+  ops: BodyOp[] = [];
   readonly translator = new StorageTranslator({
     get: (key) => {
       this.reads++;
@@ -68,7 +70,7 @@ class Partition {
   run(op: WriteOp): Translation {
     this.timestampUs++;
     this.ops = [];
-    const translation = this.translator.translate(op, this.timestampUs, NOTHING_PENDING, this.ops);
+    const translation = translateInto(this.translator, op, this.timestampUs, this.ops);
     this.engine.writeNow(
       this.ops.map(({ key, value }) =>
         value === undefined ? { type: "del", key } : { type: "put", key, value }

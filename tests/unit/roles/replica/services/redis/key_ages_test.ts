@@ -15,7 +15,7 @@ Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", as
   const shard = new ShardAges({ now: () => now });
   let ballot = 1;
   const ageOf = (key, stored) =>
-    shard.of(engine.kept, ballot).ageOf(encodeKey(utf8(key), EMPTY), stored, now);
+    shard.of(engine.watchers, ballot).ageOf(encodeKey(utf8(key), EMPTY), stored, now);
   const put = (key) => ({ type: "put", key: encodeKey(utf8(key), utf8("member")), value: EMPTY });
   assert.equal(ageOf("a"), 0);
   now.mono = 100;

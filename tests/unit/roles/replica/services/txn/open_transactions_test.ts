@@ -5,13 +5,14 @@ import { utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../../../src/base/errors.ts";
 import { decode, encode } from "../../../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../../../src/schema/messages/transaction_records.ts";
-import { NOTHING_PENDING, StorageTranslator } from "../../../../../../storage/rows/translate.ts";
+import { StorageTranslator } from "../../../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import {
   OpenTransactions,
   type TransactionHost,
 } from "../../../../../../roles/replica/services/txn/open_transactions.ts";
 import { backgroundErrors } from "../../../../../../src/observe/background.ts";
+import { translateInto } from "../../../../../support/batch_ops.ts";
 
 Deno.test("A partition that is split while it asks writes nothing for the other half", async () => {
   let isOwn = true;
@@ -53,7 +54,7 @@ function coordinator(tables) {
     appliedUs: Infinity,
     propose: (op) => Promise.resolve(translate(op)),
   };
-  const translate = (op) => translator.translate(op, 1, NOTHING_PENDING, []);
+  const translate = (op) => translateInto(translator, op, 1, []);
   const open = new OpenTransactions({
     admission: { driverOf: () => driver },
     drivers: new Map([[driver.partition, driver]]),
