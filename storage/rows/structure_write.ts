@@ -9,12 +9,13 @@ import { array, encodeReply, NIL, NIL_ARRAY } from "../../src/redis/evaluator/re
 import {
   EvaluationContext,
   OtherPartition,
-  type RowSource,
   TooMuchWork,
 } from "../../src/redis/evaluator/context.ts";
 import type { WriteContext } from "./write_context.ts";
 import { INVALID } from "./evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
+import type { RowSource } from "../../src/redis/evaluator/row_source.ts";
+import { threadMemory } from "../../src/base/memory_budget.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
@@ -30,6 +31,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   const { defaultTtlSeconds } = state;
   const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
   const scene = new EvaluationContext(source, {
+    memory: threadMemory,
     rules,
     isWhole: state.isWhole(),
     timestampUs,

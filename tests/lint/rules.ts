@@ -128,6 +128,8 @@ export function checkPurity(source: Source): string[] {
   const allowed = new Set(PURE_EXCEPTIONS[source.path]);
   const used = new Set(importsOf(source).filter((name) => !name.startsWith(".")));
   for (const match of maskText(source.text).matchAll(IMPURE)) used.add(match[1]!);
+  // The thread's budget can force a garbage collection, so the layers above the utilities take a budget as an argument.
+  if (own[1] > 0 && /\bthreadMemory\b/.test(source.text)) used.add("threadMemory");
   return [...used].filter((name) => !allowed.has(name))
     .map((name) => `${source.path}: uses "${name}" on a pure floor`);
 }

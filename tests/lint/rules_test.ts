@@ -141,6 +141,7 @@ Deno.test("house rules: every rule complains about a sample that breaks it", () 
   assert.match(checkFloors(at("storage/a.ts", 'await import("../tests/b.ts");'))[0]!, /not below/);
   assert.deepEqual(checkFloors(at("storage/a.ts", 'import x from "../src/base/b.ts";')), []);
   assert.equal(checkPurity(at("src/replication/a.ts", "const t = Date.now();")).length, 1);
+  assert.equal(checkPurity(at("src/redis/evaluator/a.ts", "threadMemory.onCopy(1);")).length, 1);
   assert.equal(checkPurity(at("src/meta/a.ts", 'import { x } from "node:fs";')).length, 1);
   assert.equal(checkPurity(at("src/schema/a.ts", "let x: Promise<void>; await x;")).length, 2);
   assert.deepEqual(checkPurity(at("src/schema/a.ts", '// Date\nconst a = "await"; /async/;')), []);

@@ -26,6 +26,7 @@ import { Group } from "../../../src/redis/evaluator/streams/groups.ts";
 import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
+import { threadMemory } from "../../../src/base/memory_budget.ts";
 
 /** Not a Redis command: it marks a key as one that cannot be moved, with the reason as its second argument. */
 export const UNMOVABLE = "UNMOVABLE";
@@ -61,6 +62,7 @@ export class MemoryKeyspace {
   #generation = 0n;
   readonly #scene: Scene = {
     ...EMPTY_SCENE,
+    memory: threadMemory,
     isWhole: true,
     nextGeneration: () => ++this.#generation,
     view: (hashKey) => {

@@ -34,6 +34,7 @@ import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -256,7 +257,7 @@ export class ApartCommands {
     let locksReads = true;
     let holdMs: number | undefined;
     for (let tries = 1;; tries++) {
-      const rows = new FetchedRows(readAhead.isOn);
+      const rows = new FetchedRows(threadMemory, readAhead.isOn);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
       const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX
         ? 1

@@ -5,6 +5,7 @@
 import { fromUtf8 } from "../../base/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { refusal, type Reply } from "./reply.ts";
+import type { MemoryBudget } from "../../base/memory_budget.ts";
 
 /** The arguments of a command, without its name. */
 export type Args = readonly Uint8Array[];
@@ -100,8 +101,12 @@ export interface StructureRules {
   readonly keyspaceEvents?: string | undefined;
 }
 
+/** The memory budget that the caller of the evaluator passes in. Commands obey its limit, and report large allocations to it. */
+export type EvaluationMemory = Pick<MemoryBudget, "scriptBytesMax" | "onCopy" | "willHandleRows">;
+
 /** What a command has besides its arguments. */
 export interface Scene {
+  readonly memory: EvaluationMemory;
   readonly rules: StructureRules;
   /** A command may use any key of the table: it has one partition, or the command can run as a transaction. */
   readonly isWhole: boolean;
@@ -128,6 +133,7 @@ export interface Scene {
 /** A scene that passes everything on to another one, except for `changes`. */
 export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
   return {
+    memory: scene.memory,
     rules: scene.rules,
     isWhole: scene.isWhole,
     nowMs: scene.nowMs,
@@ -144,6 +150,7 @@ export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
 
 /** What commands see where nothing is stored. */
 export const EMPTY_SCENE: Scene = {
+  memory: { scriptBytesMax: 0, onCopy: () => {}, willHandleRows: () => {} },
   rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
   isWhole: false,
   nowMs: 0,

@@ -1,10 +1,8 @@
-// The evaluation context of Redis commands: budgets, undo, generations, and the merge of ranges with uncommitted changes. The rows
-// come from a `RowSource`, which is a replica, or what a client has fetched for a cross-partition transaction. Invariant:
+// Runs the Redis commands of one request: it enforces their budgets, undoes those that fail, and assigns generations. Invariant:
 // evaluation is synchronous; if rows are missing it has no effect, and is repeated when the source has loaded them.
 
 import { ByteSlab } from "../../base/byte_slab.ts";
-import { compareBytes, EMPTY, equalBytes, latin, startsWithBytes } from "../../base/bytes.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
+import { EMPTY, equalBytes, latin, startsWithBytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
 import {
@@ -12,43 +10,30 @@ import {
   expireTsOf,
   isExpired,
   userDataOf,
-  VALUE_HEADER_BYTES,
 } from "../../schema/value_format.ts";
 import {
-  BYTES_PER_STEP,
-  checkRows,
   type CommandCall,
   type Evaluate,
+  type EvaluationMemory,
   type KeyView,
   type Pacing,
-  type RankedRows,
   Refusal,
-  type Row,
-  ROWS_READ_MAX,
   type Scene,
-  STEPS_PER_ROW,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
   type WrittenKey,
 } from "./command.ts";
-import { behind, generationOf } from "./heads.ts";
-import { RangeCache, type RawRow, type RowRange } from "./range_cache.ts";
+import { generationOf } from "./heads.ts";
+import type { RawRow, RowRange } from "./range_cache.ts";
 import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
-import type { Change } from "../../schema/write_batch.ts";
+import { HashKeyView, type RawRows } from "./key_view.ts";
+import { type MergeHost, RangeMerger, STEPS_PER_CHANGE } from "./range_merger.ts";
+import type { RowSource } from "./row_source.ts";
 
-/** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
-const STEPS_PER_CHANGE = 3;
-/** Repeated LREM commands move the same elements, and every version is logged and applied. */
-const STEPS_PER_REWRITE = 50;
 /** Rewrites of shorter values are not tracked. */
 const REWRITE_BYTES_MIN = 1024;
-/** Counting the rows of a cached range only copies references. */
-const CACHED_ROWS_PER_STEP = 32;
-const UNCACHED_RANGES = 2;
-/** A range with fewer uncommitted changes is cheap to merge again. */
-const KEPT_CHANGES_MIN = 8;
 /** Sorting and merging this many changes takes about as long as {@link LONG_STEPS}. */
 const LONG_CHANGES = 10_000;
 /** So does writing this many rows, which costs almost no steps. */
@@ -77,46 +62,7 @@ const GENERATION_BYTES = 9;
 const GENERATIONS_PER_US = 4096n;
 const EPOCH_US = BigInt(EPOCH_2016_SECONDS) * 1_000_000n;
 
-/** For raw keys, of which a large command needs tens of thousands. */
 const slab = new ByteSlab();
-
-export type { RawRow, RowRange };
-
-/** The rows of a range that are in memory. `edge` is where they end if the rest is not. */
-export interface LoadedRange {
-  readonly rows: readonly RawRow[];
-  readonly edge: Uint8Array | undefined;
-}
-
-/** Where a context reads and writes. Keys are raw keys, and values that are read have their header. */
-export interface RowSource {
-  /** Whether a row has to be loaded first. If so, the source records that. */
-  mustLoad(key: Uint8Array): boolean;
-  /** The newest value of a row, even if it has expired. */
-  get(key: Uint8Array): Uint8Array | undefined;
-  /** The same for a row that this request has written, or that cannot have existed before it. */
-  getNew(key: Uint8Array): Uint8Array | undefined;
-  /** Committed ranges; `undefined` if the source has none. */
-  readonly ranges: {
-    find(range: RowRange): LoadedRange;
-    /** No committed row has this prefix. */
-    begin?(prefix: Uint8Array): void;
-  } | undefined;
-  /** Records the part of a range beyond its `edge`. */
-  want(range: RowRange): void;
-  /** The newest uncommitted change of each row in a range, in key order. @param pay Takes the steps that the search costs. */
-  changesIn(from: Uint8Array, to: Uint8Array, pay: (steps: number) => void): Change[];
-  /** @param expireTs Seconds since 2016; 0 = never */
-  put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
-  remove(key: Uint8Array): void;
-  /** The keys with a changed head; `undefined` if their committed heads have to be loaded first, which the source records. */
-  writtenKeys?(): readonly WrittenKey[] | undefined;
-  /** A savepoint for {@link undo}. */
-  mark(): number;
-  undo(mark: number): void;
-  /** The changes since `mark` will be undone only together with all those since `outer`. */
-  release?(mark: number, outer: number): void;
-}
 
 /** The random seed of a request. It outlives an evaluation, so that the next one needs the same rows. */
 export interface Draw {
@@ -124,6 +70,7 @@ export interface Draw {
 }
 
 export interface ContextOptions {
+  readonly memory: EvaluationMemory;
   readonly rules: StructureRules;
   readonly isWhole: boolean;
   readonly mayPublish: boolean;
@@ -170,10 +117,9 @@ export class KeyLocked extends Error {
 /** Aborts an evaluation that cannot continue without its missing rows. */
 const ROWS_MISSING = new Error("Rows have to be loaded first");
 
-const NO_ROWS: RowSource["ranges"] = { find: () => ({ rows: [], edge: undefined }) };
-
 /** See the file comment. One is created for every read, so it allocates its maps only when they are needed. */
-export class EvaluationContext implements Scene {
+export class EvaluationContext implements Scene, RawRows, MergeHost {
+  readonly memory: EvaluationMemory;
   readonly nowMs: number;
   readonly rules: StructureRules;
   readonly isWhole: boolean;
@@ -199,16 +145,12 @@ export class EvaluationContext implements Scene {
   /** {@link changedBytes} before the current command. */
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
-  #changes = 0;
+  changes = 0;
   /** The savepoint of the innermost command or attempt that is running. */
   #savepoint = 0;
   /** The raw keys of the long values that were written. */
   #longValues: Uint8Array[] | undefined;
-  #rangeReads = 0;
-  /** Uncommitted changes that were merged into ranges, including those of other requests. */
-  #mergedChanges = 0;
-  /** By the raw key of the head. */
-  #caches: Map<string, RangeCache> | undefined;
+  #merger: RangeMerger | undefined;
   /** The steps beyond which the evaluation needs a turn; `Infinity` once it has one. */
   #pacedFrom = UNPACED_STEPS_MAX;
 
@@ -216,6 +158,7 @@ export class EvaluationContext implements Scene {
     this.#source = source;
     this.#options = options;
     this.#firstKey = options.keys?.[0];
+    this.memory = options.memory;
     this.rules = options.rules;
     this.isWhole = options.isWhole || options.mayLeave === true || options.keys === undefined;
     this.mayPublish = options.mayPublish;
@@ -353,11 +296,11 @@ export class EvaluationContext implements Scene {
     if ((this.steps += steps) > TOGETHER_MAX.steps) {
       throw new TooMuchWork("The request needs over a second: split it up");
     }
-    this.#pace(this.steps);
+    this.pace(this.steps);
   }
 
   /** Stops an evaluation that will have taken so many steps, if it is long and gets no turn. */
-  #pace(steps: number): void {
+  pace(steps: number): void {
     if (steps <= this.#pacedFrom) return;
     if (this.#options.pacing?.mayRunLong() === false) {
       // No further command is evaluated to find out what else is missing.
@@ -369,14 +312,14 @@ export class EvaluationContext implements Scene {
 
   /** Whether other requests were delayed noticeably. */
   get isLong(): boolean {
-    return this.steps > LONG_STEPS || this.#mergedChanges > LONG_CHANGES ||
-      this.#changes > LONG_WRITES;
+    return this.steps > LONG_STEPS || (this.#merger?.mergedChanges ?? 0) > LONG_CHANGES ||
+      this.changes > LONG_WRITES;
   }
 
   view(hashKey: Uint8Array): KeyView {
     const first = this.#firstKey;
     if (first !== undefined && isHeadOf(first, hashKey)) {
-      return this.#firstView ??= new View(this, hashKey, first);
+      return this.#firstView ??= new HashKeyView(this, hashKey, first);
     }
     const name = latin(hashKey);
     let view = this.#views?.get(name);
@@ -391,7 +334,7 @@ export class EvaluationContext implements Scene {
         "CROSSSLOT the key is not in the partition of the declared keys: see docs/develop/redis.md",
       );
     }
-    (this.#views ??= new Map()).set(name, view = new View(this, hashKey, headKey));
+    (this.#views ??= new Map()).set(name, view = new HashKeyView(this, hashKey, headKey));
     return view;
   }
 
@@ -407,7 +350,7 @@ export class EvaluationContext implements Scene {
     if (this.#source.writtenKeys === undefined) return [];
     const keys = this.#source.writtenKeys();
     if (keys === undefined) this.#miss();
-    this.pay(this.#changes * STEPS_PER_CHANGE);
+    this.pay(this.changes * STEPS_PER_CHANGE);
     return keys ?? [];
   }
 
@@ -426,20 +369,18 @@ export class EvaluationContext implements Scene {
     return (this.#prng ??= new Prng(draw.seed)).float();
   }
 
-  /** For {@link View}, as the next two methods are. */
   readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined {
     const source = this.#source;
-    const isNew = this.#isNew(sortKey);
+    const isNew = this.isNew(sortKey);
     if (!isNew && source.mustLoad(key)) {
       this.#miss();
       return undefined;
     }
     const stored = isNew ? source.getNew(key) : source.get(key);
-    if (stored === undefined || this.#isExpired(stored)) return undefined;
+    if (stored === undefined || this.isExpired(stored)) return undefined;
     return { value: userDataOf(stored), expireTs: expireTsOf(stored) };
   }
 
-  /** @param value `undefined` removes the row. */
   writeRow(
     key: Uint8Array,
     sortKey: Uint8Array,
@@ -449,17 +390,17 @@ export class EvaluationContext implements Scene {
     if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
       (this.#longValues ??= []).push(key);
       // The command and the source each copy the value, and a transaction may rewrite it hundreds of times.
-      threadMemory.onCopy(2 * value.length);
+      this.memory.onCopy(2 * value.length);
     }
     this.#countChange(key.length + (value?.length ?? 0));
-    this.#caches?.get(latin(headKeyOf(key, sortKey)))?.wrote(key);
+    this.#merger?.wrote(key, sortKey);
     if (value === undefined) return this.#source.remove(key);
     if (this.#created !== undefined) this.#notePrefix(this.#created, key, sortKey);
     this.#source.put(key, value, expireTs);
   }
 
   #countChange(bytes: number): void {
-    this.#changes++;
+    this.changes++;
     this.changedBytes += bytes;
     if (this.changedBytes > TOGETHER_MAX.changedBytes && this.#options.keys !== undefined) {
       // A mutation holds every version of a row, whereas a cross-partition transaction commits only the last one.
@@ -485,66 +426,14 @@ export class EvaluationContext implements Scene {
     created.set(generation, this.#lastPrefix = created.get(generation) ?? key.slice(0, length));
   }
 
-  /**
-   * @param sortKey Of the lower bound.
-   * @param having See {@link KeyView.range}.
-   * @param isRanked The caller does not pay for each row, so the merge is paid for here, and cached.
-   */
   readRange(
     range: RowRange,
     sortKey: Uint8Array,
-    having?: Uint8Array,
-    isRanked = false,
+    having: Uint8Array | undefined,
+    isRanked: boolean,
   ): readonly RawRow[] {
-    const { reverse, count } = range;
-    let { from, to } = range;
-    if (compareBytes(from, to) >= 0) return [];
-    const ranges = this.#isNew(sortKey) ? NO_ROWS : this.#source.ranges;
-    if (ranges === undefined) throw new Refusal("ERR this server cannot read ranges");
-    const changeCache = this.#cacheOf(from, sortKey);
-    const cache = having === undefined ? changeCache : undefined;
-    const cached = cache?.find(range);
-    if (cached !== undefined) return cached;
-    if (cache?.isMissing(range) === true) return this.#missRange();
-    const changed = changeCache?.search(from, to) ?? this.#searchChanges(from, to);
-    if (reverse) changed.reverse();
-    // The changes of other requests take time too, but must not make this one exceed its limit.
-    this.pay(Math.min(changed.length, this.#changes) * STEPS_PER_CHANGE);
-    this.#mergedChanges += changed.length;
-    let [skipped, skippedBytes] = [0, 0];
-    const found = new MergedRows(changed, reverse, (stored) => {
-      if (having === undefined || hasValue(stored, having)) return this.#isExpired(stored);
-      skipped++;
-      skippedBytes += stored.length - VALUE_HEADER_BYTES;
-      return true;
-    });
-    const isKept = cache !== undefined && (isRanked || changed.length >= KEPT_CHANGES_MIN);
-    const ahead = isKept ? Math.min(changed.length, cache.demand - count) : 0;
-    // Each change may delete a row. If rows are left out for other reasons, the pages double.
-    for (let size = count + changed.length + ahead;; size *= 2) {
-      const page = Math.min(size, ROWS_READ_MAX);
-      const { rows, edge } = ranges.find({ from, to, reverse, count: page });
-      this.#pace(this.steps + rows.length * STEPS_PER_ROW);
-      if (isRanked) this.pay(rows.length);
-      found.add(rows, isKept ? Infinity : count);
-      const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
-      found.addChanged(last);
-      // From here on, `from` and `to` enclose the part that is not merged.
-      if (reverse) to = last ?? from;
-      else from = edge ?? (last === undefined ? to : behind(last));
-      if (found.rows.length >= count || last === undefined) {
-        this.pay(skipped + skippedBytes / BYTES_PER_STEP);
-        if (!isKept) return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
-        const result = found.rows.slice(0, count);
-        if (reverse) cache.keep({ from: to, to: range.to, rows: found.rows.reverse() });
-        else cache.keep({ from: range.from, to: from, rows: found.rows });
-        return result;
-      }
-      if (edge === undefined) continue;
-      this.#source.want({ from, to, reverse, count: count - found.rows.length + changed.length });
-      if (cache !== undefined) cache.missing = range;
-      return this.#missRange();
-    }
+    this.#merger ??= new RangeMerger(this.#source, this);
+    return this.#merger.read(range, sortKey, having, isRanked) ?? this.#missRange();
   }
 
   #missRange(): readonly RawRow[] {
@@ -557,30 +446,8 @@ export class EvaluationContext implements Scene {
     throw ROWS_MISSING;
   }
 
-  /** The newest uncommitted change of each row in a range, in key order. */
-  #searchChanges(from: Uint8Array, to: Uint8Array): Change[] {
-    return this.#source.changesIn(from, to, (steps) => this.pay(steps));
-  }
-
-  /** The cache of a row's hash key. The first ranges of an evaluation get none, because most requests read no more. */
-  #cacheOf(key: Uint8Array, sortKey: Uint8Array): RangeCache | undefined {
-    if (++this.#rangeReads <= UNCACHED_RANGES) return undefined;
-    const headKey = headKeyOf(key, sortKey);
-    const name = latin(headKey);
-    const cache = (this.#caches ??= new Map()).get(name) ?? new RangeCache(headKey, {
-      search: (from, to) => this.#searchChanges(from, to),
-      written: (key) => {
-        const stored = this.#source.getNew(key);
-        return stored === undefined || this.#isExpired(stored) ? null : stored;
-      },
-      merged: (changes, rewrites) => this.pay(changes + rewrites * STEPS_PER_REWRITE),
-    });
-    this.#caches.set(name, cache);
-    return cache;
-  }
-
   #undo(mark: number): void {
-    if (this.#source.mark() !== mark) this.#caches = undefined;
+    if (this.#source.mark() !== mark) this.#merger?.undone();
     this.#source.undo(mark);
   }
 
@@ -590,126 +457,13 @@ export class EvaluationContext implements Scene {
   }
 
   /** Whether a member belongs to a collection that this evaluation has created. */
-  #isNew(sortKey: Uint8Array): boolean {
+  isNew(sortKey: Uint8Array): boolean {
     return this.#created !== undefined && this.#created.has(generationOf(sortKey) ?? 0n);
   }
 
-  #isExpired(stored: Uint8Array): boolean {
+  isExpired(stored: Uint8Array): boolean {
     return isExpired(stored, Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS);
   }
-}
-
-/** The rows of one hash key. It translates sort keys to raw keys. */
-class View implements KeyView {
-  readonly #context: EvaluationContext;
-  readonly #hashKey: Uint8Array;
-  readonly #headKey: Uint8Array;
-  /** Most rows that are written were just read, with the same sort key object. */
-  #lastSortKey: Uint8Array | undefined;
-  #lastKey: Uint8Array = EMPTY;
-
-  constructor(context: EvaluationContext, hashKey: Uint8Array, headKey: Uint8Array) {
-    this.#context = context;
-    this.#hashKey = hashKey;
-    this.#headKey = headKey;
-  }
-
-  #rawKey(sortKey: Uint8Array): Uint8Array {
-    if (sortKey.length === 0) return this.#headKey;
-    if (sortKey === this.#lastSortKey) return this.#lastKey;
-    this.#lastSortKey = sortKey;
-    return this.#lastKey = encodeKey(this.#hashKey, sortKey, slab);
-  }
-
-  get(sortKey: Uint8Array): StoredRow | undefined {
-    return this.#context.readRow(this.#rawKey(sortKey), sortKey);
-  }
-
-  put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void {
-    this.#context.writeRow(this.#rawKey(sortKey), sortKey, value, expireTs);
-  }
-
-  remove(sortKey: Uint8Array): void {
-    this.#context.writeRow(this.#rawKey(sortKey), sortKey, undefined);
-  }
-
-  range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
-    return this.#rowsOf(this.#read(low, high, reverse, most, having, false));
-  }
-
-  ranked(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RankedRows {
-    const found = this.#read(low, high, reverse, most, undefined, true);
-    this.#context.pay(found.length / CACHED_ROWS_PER_STEP);
-    return { length: found.length, slice: (start, end) => this.#rowsOf(found.slice(start, end)) };
-  }
-
-  #read(
-    low: Uint8Array,
-    high: Uint8Array,
-    reverse: boolean,
-    most: number,
-    having: Uint8Array | undefined,
-    isRanked: boolean,
-  ): readonly RawRow[] {
-    const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
-    const count = Math.min(most, ROWS_READ_MAX);
-    const found = this.#context.readRange({ from, to, reverse, count }, low, having, isRanked);
-    checkRows(found.length);
-    return found;
-  }
-
-  #rowsOf(found: readonly RawRow[]): readonly Row[] {
-    threadMemory.willHandleRows(found.length);
-    let bytes = 0;
-    const rows = found.map(([key, stored]): Row => {
-      bytes += stored.length - VALUE_HEADER_BYTES;
-      return new FoundRow(key, stored, this.#headKey.length);
-    });
-    this.#context.pay(bytes / BYTES_PER_STEP);
-    return rows;
-  }
-}
-
-/**
- * A row of a range. Its parts are allocated on demand, because most commands use only one. They are not kept, because the garbage
- * collector would copy them.
- */
-class FoundRow implements Row {
-  readonly #key: Uint8Array;
-  readonly #stored: Uint8Array;
-  readonly #sortKeyAt: number;
-
-  constructor(key: Uint8Array, stored: Uint8Array, sortKeyAt: number) {
-    this.#key = key;
-    this.#stored = stored;
-    this.#sortKeyAt = sortKeyAt;
-  }
-
-  get sortKey(): Uint8Array {
-    return this.#key.subarray(this.#sortKeyAt);
-  }
-
-  sortKeyFrom(offset: number): Uint8Array {
-    return this.#key.subarray(this.#sortKeyAt + offset);
-  }
-
-  get sortKeyBytes(): number {
-    return this.#key.length - this.#sortKeyAt;
-  }
-
-  get value(): Uint8Array {
-    const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
-    return isEmpty ? EMPTY : userDataOf(this.#stored);
-  }
-}
-
-/** Whether a stored row has this value. Values of a list mostly differ at their ends, as numbers that count do. */
-function hasValue(stored: Uint8Array, value: Uint8Array): boolean {
-  if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
-  for (let i = value.length - 1; i >= 0; i--) {
-    if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
-  }
-  return true;
 }
 
 /** Whether a raw key is that of the head of a hash key. */
@@ -720,74 +474,6 @@ function isHeadOf(raw: Uint8Array, hashKey: Uint8Array): boolean {
   }
   for (let i = 0; i < length; i++) if (raw[i + 2] !== hashKey[i]) return false;
   return true;
-}
-
-function headKeyOf(key: Uint8Array, sortKey: Uint8Array): Uint8Array {
-  return key.subarray(0, key.length - sortKey.length);
-}
-
-/** Rows of the database in their order, with those in their places that are newer. */
-class MergedRows {
-  readonly rows: RawRow[] = [];
-  readonly #changed: readonly Change[];
-  readonly #reverse: boolean;
-  readonly #isLeftOut: (stored: Uint8Array) => boolean;
-  /** So many changes are merged. */
-  #merged = 0;
-
-  /** @param changed One for each row, in the order of the rows. */
-  constructor(
-    changed: readonly Change[],
-    reverse: boolean,
-    isLeftOut: (stored: Uint8Array) => boolean,
-  ) {
-    this.#changed = changed;
-    this.#reverse = reverse;
-    this.#isLeftOut = isLeftOut;
-  }
-
-  /** Adds rows until there are so many. */
-  add(rows: readonly RawRow[], count: number): void {
-    for (let at = 0; at < rows.length && this.rows.length < count;) {
-      // Up to the next change nothing is compared.
-      const next = this.#changed[this.#merged];
-      const end = next === undefined ? rows.length : this.#placeOf(rows, next[0], at);
-      for (; at < end && this.rows.length < count; at++) {
-        if (!this.#isLeftOut(rows[at]![1])) this.rows.push(rows[at]!);
-      }
-      if (at < rows.length && this.rows.length < count && this.addChanged(rows[at]![0])) at++;
-    }
-  }
-
-  /** The first row from a place on that is not before a key. */
-  #placeOf(
-    rows: readonly RawRow[],
-    key: Uint8Array,
-    from: number,
-  ): number {
-    let [low, high] = [from, rows.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const order = compareBytes(rows[middle]![0], key);
-      if (this.#reverse ? order > 0 : order < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-
-  /** Adds what was changed up to a key, or to the end. @returns Whether the row of that key was */
-  addChanged(until: Uint8Array | undefined): boolean {
-    const changed = this.#changed;
-    while (this.#merged < changed.length) {
-      const [key, value] = changed[this.#merged]!;
-      const order = until === undefined ? -1 : compareBytes(key, until) * (this.#reverse ? -1 : 1);
-      if (order > 0) return false;
-      this.#merged++;
-      if (value !== null && !this.#isLeftOut(value)) this.rows.push([key, value]);
-      if (order === 0) return true;
-    }
-    return false;
-  }
 }
 
 /** The reply to a command whose own reply is too long. */

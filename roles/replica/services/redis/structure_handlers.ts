@@ -44,8 +44,6 @@ import {
   EvaluationContext,
   KeyLocked,
   OtherPartition,
-  type RowRange,
-  type RowSource,
   TooMuchWork,
 } from "../../../../src/redis/evaluator/context.ts";
 import type { WriteCall } from "../../driver/write_calls.ts";
@@ -61,6 +59,9 @@ import { MissingRows } from "../../requests/pending_request.ts";
 import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
+import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
+import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -230,6 +231,7 @@ class StructureDesk {
       try {
         const source = this.#sourceOf(request, engine, now, missing);
         const context = new EvaluationContext(source, {
+          memory: threadMemory,
           rules: guard.envs,
           isWhole: guard.isWhole,
           mayPublish: false,

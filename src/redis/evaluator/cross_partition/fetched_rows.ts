@@ -5,7 +5,6 @@ import { ByteSlab } from "../../../base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { encloses, unionOf } from "../../../base/key_ranges.ts";
-import { threadMemory } from "../../../base/memory_budget.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
 import {
   SMALL_TRANSACTION_KEYS_MAX,
@@ -19,20 +18,14 @@ import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_forma
 import {
   type CommandCall,
   type Evaluate,
+  type EvaluationMemory,
   ROWS_READ_MAX,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
   type WrittenKey,
 } from "../command.ts";
-import {
-  EvaluationContext,
-  type LoadedRange,
-  type RawRow,
-  type RowRange,
-  type RowSource,
-  TooMuchWork,
-} from "../context.ts";
+import { EvaluationContext, TooMuchWork } from "../context.ts";
 import {
   generationOf,
   headExpiryMs,
@@ -41,11 +34,12 @@ import {
   positionBytes,
   restOf,
 } from "../heads.ts";
-import { positionOf } from "../range_cache.ts";
+import { positionOf, type RawRow, type RowRange } from "../range_cache.ts";
 import type { Reply } from "../reply.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
 import { newestChanges } from "../../../schema/read_view.ts";
 import type { Change } from "../../../schema/write_batch.ts";
+import type { LoadedRange, RowSource } from "../row_source.ts";
 
 /** Of all rows that are read: they are held in memory. */
 const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
@@ -150,7 +144,7 @@ export class FetchedKey {
   }
 
   /** @returns How many bytes it has more. */
-  take({ single, ranges }: WantedRows, found: FoundRows): number {
+  take({ single, ranges }: WantedRows, found: FoundRows, memory: EvaluationMemory): number {
     let bytes = 0;
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
@@ -158,7 +152,7 @@ export class FetchedKey {
       bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
-      threadMemory.willHandleRows(found.ranges[i]!.length);
+      memory.willHandleRows(found.ranges[i]!.length);
       const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
@@ -216,7 +210,7 @@ export class FetchedRows {
   hasReadAhead = false;
   readonly #mayReadAhead: boolean;
 
-  constructor(mayReadAhead = true) {
+  constructor(readonly memory: EvaluationMemory, mayReadAhead = true) {
     this.#mayReadAhead = mayReadAhead;
   }
 
@@ -274,7 +268,7 @@ export class FetchedRows {
 
   /** @throws {BeyondTransaction} */
   take(key: FetchedKey, wanted: WantedRows, found: FoundRows): void {
-    this.#bytes += key.take(wanted, found);
+    this.#bytes += key.take(wanted, found, this.memory);
     if (this.#bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
   }
 }
@@ -307,6 +301,7 @@ export function evaluateFetched(
 ): Evaluation {
   const source = new Overlay(rows);
   const context = new EvaluationContext(source, {
+    memory: rows.memory,
     rules,
     isWhole: false,
     mayPublish: true,

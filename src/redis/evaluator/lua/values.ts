@@ -1,8 +1,6 @@
 // Values of Lua 5.1 as this interpreter has them: strings are bytes, a character for each; numbers are doubles. What a script
 // may cost is counted in steps. Invariant: whatever a script does ends with its steps, and no script can catch that end.
 
-import { threadMemory } from "../../../base/memory_budget.ts";
-
 /** A value that a script can only hand on: null of JSON. */
 export class LuaToken {
   constructor(readonly text: string) {}
@@ -87,7 +85,8 @@ export class Run {
   #createdBytes = 0;
   #storedBytes = 0;
 
-  constructor(readonly globals: Globals, steps: number) {
+  /** @param bytesMax The memory that its tables may hold. */
+  constructor(readonly globals: Globals, steps: number, readonly bytesMax: number) {
     this.#steps = steps;
   }
 
@@ -142,7 +141,7 @@ export class Run {
       this.#storedBytes += TABLE_BYTES;
       this.#createdBytes += TABLE_BYTES;
     } else return;
-    const limitBytes = threadMemory.scriptBytesMax;
+    const limitBytes = this.bytesMax;
     if (Math.min(this.#createdBytes, this.#storedBytes) > limitBytes) {
       throw new ScriptTooLarge(limitBytes);
     }

@@ -5,7 +5,15 @@
 import { cacheShares } from "../../../base/cache_shares.ts";
 import { latin } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
-import { type Args, type Command, commandsOf, NO_KEYS, Refusal, type Scene } from "../command.ts";
+import {
+  type Args,
+  type Command,
+  commandsOf,
+  type EvaluationMemory,
+  NO_KEYS,
+  Refusal,
+  type Scene,
+} from "../command.ts";
 import { type Arguments, library } from "../lua/arguments.ts";
 import { readScript } from "../lua/parser.ts";
 import {
@@ -178,8 +186,8 @@ function libraryOf(text: Uint8Array): Library {
 }
 
 /** The functions that a library registers. @throws {Refusal} */
-function registeredBy({ run: script }: Library, pay: (steps: number) => void) {
-  const run = new LoadRun(LOADING, LOAD_STEPS);
+function registeredBy({ run: script }: Library, scene: Pick<Scene, "memory" | "pay">) {
+  const run = new LoadRun(LOADING, LOAD_STEPS, scene.memory.scriptBytesMax);
   try {
     run.call(script, []);
   } catch (error) {
@@ -189,7 +197,7 @@ function registeredBy({ run: script }: Library, pay: (steps: number) => void) {
     if (!(error instanceof LuaError)) throw error;
     throw new Refusal(`ERR Error registering functions: ${errorText(error)}`);
   } finally {
-    pay(LOAD_STEPS - run.stepsLeft);
+    scene.pay(LOAD_STEPS - run.stepsLeft);
   }
   return run.functions;
 }
@@ -197,9 +205,10 @@ function registeredBy({ run: script }: Library, pay: (steps: number) => void) {
 /** What a text is as a library. @throws {Refusal} If it is none */
 export function readLibrary(
   text: Uint8Array,
+  memory: EvaluationMemory,
 ): { readonly name: string; readonly functions: readonly FunctionFacts[] } {
   const found = libraryOf(text);
-  const functions = [...registeredBy(found, () => {}).values()];
+  const functions = [...registeredBy(found, { memory, pay: () => {} }).values()];
   if (functions.length === 0) throw new Refusal("ERR No functions registered");
   return { name: found.name, functions };
 }
@@ -214,7 +223,7 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
   return (scene: Scene, args) => {
     const [text, name] = args;
     const keys = keysOfCall(args);
-    const found = registeredBy(libraryOf(text!), (steps) => scene.pay(steps)).get(latin(name!));
+    const found = registeredBy(libraryOf(text!), scene).get(latin(name!));
     if (found === undefined) throw new Refusal("ERR Function not found");
     const isReading = found.flags.includes("no-writes");
     if (!mayWrite && !isReading) {

@@ -172,7 +172,7 @@ export class ScriptRun extends Run {
     text: Uint8Array,
     listings: Listings,
   ) {
-    super(globals, STEPS_MAX);
+    super(globals, STEPS_MAX, scene.memory.scriptBytesMax);
     this.#toldBytes = isTold(text) ? 0 : TOLD_BYTES_MAX;
     // The script pays for its commands.
     const paid = sceneOver(scene, { pay: (steps) => this.pay(steps) });

@@ -31,6 +31,7 @@ import {
   wordOf,
 } from "./own_command.ts";
 import { NOT_BUSY, scriptCommand } from "./scripting.ts";
+import { threadMemory } from "../../../base/memory_budget.ts";
 
 /** Each user has tables of his own. */
 const librariesIn = memoize((table: Keyspace) => new Libraries(table));
@@ -44,7 +45,7 @@ function librariesOf({ account }: Client): Libraries {
 function libraryFrom(view: Uint8Array): Library {
   // It is a part of what was read from the client.
   const text = new Uint8Array(view);
-  const library = readLibrary(text);
+  const library = readLibrary(text, threadMemory);
   const names = new Set(library.functions.map(({ name }) => name.toLowerCase()));
   if (names.size < library.functions.length) {
     throw new Refusal(

@@ -15,6 +15,7 @@ import { failureReply, unlessMissing } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
 import { APPROVALS, FUNCTIONS } from "./hidden_keys.ts";
+import { threadMemory } from "../../../base/memory_budget.ts";
 
 /** A library as it is stored. */
 export interface Library {
@@ -115,7 +116,7 @@ export class Libraries {
 
 /** A library that cannot be read here can still be seen, and deleted. */
 function functionsIn(text: Uint8Array): readonly FunctionFacts[] {
-  const library = orRefusal(() => readLibrary(text));
+  const library = orRefusal(() => readLibrary(text, threadMemory));
   return "kind" in library ? [] : library.functions;
 }
 

@@ -16,6 +16,7 @@ import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import { encodeReply, type Reply } from "../../../../src/redis/evaluator/reply.ts";
 import { MapScene } from "./map_scene.ts";
 import { randomCommand } from "./random_commands.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 let generation = 1n << 63n;
 
@@ -25,7 +26,7 @@ function runApart(
   calls: readonly CommandCall[],
   roundsMax = 100,
 ): readonly Reply[] {
-  const rows = new FetchedRows();
+  const rows = new FetchedRows(threadMemory);
   for (let rounds = 0;; rounds++) {
     assert.ok(rounds < roundsMax, "the commands ask for rows again and again");
     const { rules, nowMs } = stored;

@@ -14,6 +14,7 @@ import type {
 } from "../../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 /** Rows by the hexadecimal text of their sort keys, which sorts as the bytes do. */
 type Rows = Map<string, StoredRow>;
@@ -26,6 +27,7 @@ export class MapScene implements Scene {
     isSlotted: false,
     defaultTtlSeconds: 0,
   };
+  memory = threadMemory;
   isWhole = false;
   mayPublish = true;
   nowMs = 1_800_000_000_000;

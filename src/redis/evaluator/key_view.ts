@@ -1,0 +1,151 @@
+// Presents raw rows to a command as the rows of one hash key, addressed by sort key.
+
+import { ByteSlab } from "../../base/byte_slab.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { encodeKey } from "../../schema/key_format.ts";
+import { userDataOf, VALUE_HEADER_BYTES } from "../../schema/value_format.ts";
+import {
+  BYTES_PER_STEP,
+  checkRows,
+  type EvaluationMemory,
+  type KeyView,
+  type RankedRows,
+  type Row,
+  ROWS_READ_MAX,
+  type StoredRow,
+} from "./command.ts";
+import type { RawRow, RowRange } from "./range_cache.ts";
+
+/** Counting the rows of a cached range only copies references. */
+const CACHED_ROWS_PER_STEP = 32;
+
+/** For raw keys, of which a large command needs tens of thousands. */
+const slab = new ByteSlab();
+
+/** The rows of an evaluation by raw key. `sortKey` is always the sort key within `key`, or within the lower bound of `range`. */
+export interface RawRows {
+  readonly memory: EvaluationMemory;
+  readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined;
+  /** @param value `undefined` removes the row. */
+  writeRow(
+    key: Uint8Array,
+    sortKey: Uint8Array,
+    value: Uint8Array | undefined,
+    expireTs?: number,
+  ): void;
+  /**
+   * @param having See {@link KeyView.range}.
+   * @param isRanked The caller does not pay for each row, so the merge is paid for, and cached.
+   */
+  readRange(
+    range: RowRange,
+    sortKey: Uint8Array,
+    having: Uint8Array | undefined,
+    isRanked: boolean,
+  ): readonly RawRow[];
+  pay(steps: number): void;
+}
+
+/** The rows of one hash key. It translates sort keys to raw keys. */
+export class HashKeyView implements KeyView {
+  readonly #context: RawRows;
+  readonly #hashKey: Uint8Array;
+  readonly #headKey: Uint8Array;
+  /** Most rows that are written were just read, with the same sort key object. */
+  #lastSortKey: Uint8Array | undefined;
+  #lastKey: Uint8Array = EMPTY;
+
+  constructor(context: RawRows, hashKey: Uint8Array, headKey: Uint8Array) {
+    this.#context = context;
+    this.#hashKey = hashKey;
+    this.#headKey = headKey;
+  }
+
+  #rawKey(sortKey: Uint8Array): Uint8Array {
+    if (sortKey.length === 0) return this.#headKey;
+    if (sortKey === this.#lastSortKey) return this.#lastKey;
+    this.#lastSortKey = sortKey;
+    return this.#lastKey = encodeKey(this.#hashKey, sortKey, slab);
+  }
+
+  get(sortKey: Uint8Array): StoredRow | undefined {
+    return this.#context.readRow(this.#rawKey(sortKey), sortKey);
+  }
+
+  put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void {
+    this.#context.writeRow(this.#rawKey(sortKey), sortKey, value, expireTs);
+  }
+
+  remove(sortKey: Uint8Array): void {
+    this.#context.writeRow(this.#rawKey(sortKey), sortKey, undefined);
+  }
+
+  range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
+    return this.#rowsOf(this.#read(low, high, reverse, most, having, false));
+  }
+
+  ranked(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number): RankedRows {
+    const found = this.#read(low, high, reverse, most, undefined, true);
+    this.#context.pay(found.length / CACHED_ROWS_PER_STEP);
+    return { length: found.length, slice: (start, end) => this.#rowsOf(found.slice(start, end)) };
+  }
+
+  #read(
+    low: Uint8Array,
+    high: Uint8Array,
+    reverse: boolean,
+    most: number,
+    having: Uint8Array | undefined,
+    isRanked: boolean,
+  ): readonly RawRow[] {
+    const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
+    const count = Math.min(most, ROWS_READ_MAX);
+    const found = this.#context.readRange({ from, to, reverse, count }, low, having, isRanked);
+    checkRows(found.length);
+    return found;
+  }
+
+  #rowsOf(found: readonly RawRow[]): readonly Row[] {
+    this.#context.memory.willHandleRows(found.length);
+    let bytes = 0;
+    const rows = found.map(([key, stored]): Row => {
+      bytes += stored.length - VALUE_HEADER_BYTES;
+      return new FoundRow(key, stored, this.#headKey.length);
+    });
+    this.#context.pay(bytes / BYTES_PER_STEP);
+    return rows;
+  }
+}
+
+/**
+ * A row of a range. Its parts are allocated on demand, because most commands use only one. They are not kept, because the garbage
+ * collector would copy them.
+ */
+class FoundRow implements Row {
+  readonly #key: Uint8Array;
+  readonly #stored: Uint8Array;
+  readonly #sortKeyAt: number;
+
+  constructor(key: Uint8Array, stored: Uint8Array, sortKeyAt: number) {
+    this.#key = key;
+    this.#stored = stored;
+    this.#sortKeyAt = sortKeyAt;
+  }
+
+  get sortKey(): Uint8Array {
+    return this.#key.subarray(this.#sortKeyAt);
+  }
+
+  sortKeyFrom(offset: number): Uint8Array {
+    return this.#key.subarray(this.#sortKeyAt + offset);
+  }
+
+  get sortKeyBytes(): number {
+    return this.#key.length - this.#sortKeyAt;
+  }
+
+  get value(): Uint8Array {
+    const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
+    return isEmpty ? EMPTY : userDataOf(this.#stored);
+  }
+}
