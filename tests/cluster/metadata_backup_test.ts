@@ -77,11 +77,27 @@ async function checkAccess(cluster) {
   await assert.rejects(gone.admin.listTables(), { code: Err.UNAUTHENTICATED });
 }
 
+const warningOf = async (admin) => (await admin.clusterInfo()).details.get("warning") ?? "";
+
+/** Deletes the metadata store and recovers the tables. Returns the last backup of that store. */
+async function recoverStore(cluster, admin, newest) {
+  await cluster.kill("m1");
+  const last = newest();
+  Deno.removeSync(`${cluster.dir}/m1/data`, { recursive: true });
+  await cluster.start("m1");
+  await waitFor("the server is seen", async () => (await warningOf(admin)).includes("127.0.0.1"));
+  assert.equal((await admin.recover()).state, "done");
+  await waitFor(
+    "the warning",
+    async () => /backups have stopped.*restore_metadata/.test(await warningOf(admin)),
+  );
+  return last;
+}
+
 async function loseStore(cluster, { newest, shell }) {
   await cluster.createTable("t", 1, 1);
   await using root = open(cluster);
   const { admin } = root;
-  const warning = async () => (await admin.clusterInfo()).details.get("warning") ?? "";
   for (const name of ["app", "gone"]) await admin.users.create(name, { password: PASSWORD });
   await admin.remoteCommand(cluster.metas[0], "store-setting", [
     "replica",
@@ -100,16 +116,7 @@ async function loseStore(cluster, { newest, shell }) {
   );
   assert.equal(Deno.statSync(newest()).mode & 0o077, 0);
 
-  await cluster.kill("m1");
-  const last = newest();
-  Deno.removeSync(`${cluster.dir}/m1/data`, { recursive: true });
-  await cluster.start("m1");
-  await waitFor("the server is seen", async () => (await warning()).includes("127.0.0.1"));
-  assert.equal((await admin.recover()).state, "done");
-  await waitFor(
-    "the warning",
-    async () => /backups have stopped.*restore_metadata/.test(await warning()),
-  );
+  const last = await recoverStore(cluster, admin, newest);
   await admin.restores.metadata({ store: "here", dryRun: true });
   assert.deepEqual([await admin.users.list(), newest()], [[], last]);
 
@@ -128,7 +135,7 @@ async function loseStore(cluster, { newest, shell }) {
     await admin.remoteCommand(cluster.metas[0], "stored-config", []),
     /"log-level":"warn"/,
   );
-  await waitFor("backups resume", async () => await warning() === "" && newest() !== last);
+  await waitFor("backups resume", async () => await warningOf(admin) === "" && newest() !== last);
 }
 
 async function rebuild(cluster, { dir, newest, shell }) {
@@ -166,5 +173,31 @@ Deno.test("one command restores the metadata after the loss of its store, and in
   for (const story of [loseStore, rebuild]) {
     await withCluster({ replicas: 1, settings, dial }, (cluster) => story(cluster, setup));
   }
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("the metadata is restored from an encrypted repository, and resumes on request", async () => {
+  const { dir, settings, newest, shell } = setUp();
+  Deno.writeTextFileSync(`${dir}/key`, "5a".repeat(32), { mode: 0o600 });
+  Deno.writeTextFileSync(`${dir}/stores.toml`, `key-file = "${dir}/key"\n`, { append: true });
+  await withCluster({ replicas: 1, settings, dial }, async (cluster) => {
+    await cluster.createTable("t", 1, 1);
+    await using root = open(cluster);
+    const { admin } = root;
+    await admin.users.create("app", { password: PASSWORD });
+    await link(cluster, admin);
+    await shell(
+      cluster,
+      "use t; set h s v; grant app read t; add_backup_policy -p nightly -b here -a t -c 3; backup_metadata",
+    );
+    const last = await recoverStore(cluster, admin, newest);
+    assert.doesNotMatch(Deno.readTextFileSync(last), /nightly/);
+
+    const report = await shell(cluster, "restore_metadata --resume_retention --resume_replication");
+    assert.match(report, /restored +policy nightly\n.*restored +link t to east\n/s);
+    await checkAccess(cluster);
+    assert.equal(tableDups((await tableOf(admin)).envs).dups.get(1).state, "running");
+    assert.equal((await admin.backups.policies())[0].retentionPaused, false);
+  });
   Deno.removeSync(dir, { recursive: true });
 });
