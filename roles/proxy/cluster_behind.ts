@@ -26,6 +26,8 @@ const LOOK_MS = 1500;
 const NODES_MS = 10_000;
 /** So long a client waits for routes before it gets the known ones; it has a second and a half itself, ms. */
 const ROUTES_MS = 1000;
+const UNREACHABLE = "no meta leader responds to the proxy, so writes may fail: " +
+  'see /proxy/clusters for the error, and run "cluster_info" in that cluster';
 
 type Routes = ResponseOf<typeof QueryConfig>;
 
@@ -45,6 +47,7 @@ export class ClusterBehind implements ClusterView {
   access: AccessState = NO_USERS;
   #nodesAt = -Infinity;
   #store = "";
+  #writeProblem = "";
   readonly #clock: Clock;
   readonly #meta: MetaClient;
   readonly #logger: Logger;
@@ -66,6 +69,12 @@ export class ClusterBehind implements ClusterView {
     });
   }
 
+  /** Why clients may be unable to write. It names no table, because health checks need no login. */
+  get warning(): string | undefined {
+    const text = this.isUp ? this.#writeProblem : UNREACHABLE;
+    return text === "" ? undefined : `Cluster ${this.name}: ${text}`;
+  }
+
   /** Asks which tables there are. @param withUsers Also who may log in */
   async look(withUsers: boolean): Promise<void> {
     const options = { timeoutMs: LOOK_MS, isRead: true, attemptMs: LOOK_MS / 2 };
@@ -74,6 +83,7 @@ export class ClusterBehind implements ClusterView {
       const { details } = await this.#meta.call(ClusterInfo, {}, options);
       const { tables } = await this.#meta.call(ListTables, { status: "available" }, options);
       this.#store = details.get("store") ?? "";
+      this.#writeProblem = details.get("write_problem") ?? "";
       this.infos = tables;
       this.tables = new Map(tables.map(({ name, envs }) => [name, tableDups(envs).role]));
       for (const name of this.#routes.keys()) if (!this.tables.has(name)) this.#routes.delete(name);

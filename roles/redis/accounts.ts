@@ -235,9 +235,14 @@ export class Accounts {
     }
   }
 
-  async close(): Promise<void> {
+  /** The open connections to the cluster, one for each user. */
+  get clusters(): Cluster[] {
     const clusters = [...this.#known.values()].map(({ account }) => account.cluster);
-    if (this.anyone !== undefined) clusters.push(this.anyone.cluster);
-    await Promise.all(clusters.map((cluster) => cluster.close()));
+    if (this.anyone !== undefined) clusters.unshift(this.anyone.cluster);
+    return clusters;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.clusters.map((cluster) => cluster.close()));
   }
 }

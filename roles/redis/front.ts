@@ -15,6 +15,7 @@ import type { Account, Host } from "../../src/redis/gateway/host.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
 import { VERSION } from "../process/version.ts";
 import { Accounts, type ClusterAccount, type Opened } from "./accounts.ts";
+import { watchCluster } from "./cluster_warning.ts";
 import type { FrontSettings } from "./front_settings.ts";
 
 /** See the file comment. */
@@ -110,6 +111,17 @@ export class Front {
   /** For a gateway in its own process: learns of replica servers, which provide routes during a meta outage. */
   preload(): void {
     void this.#accounts.preload(this.#closing.signal);
+  }
+
+  /** Starts to poll the cluster's health. @returns A function that provides the latest warning. */
+  watchHealth(): () => string {
+    let warning = "";
+    void watchCluster(
+      () => this.#accounts.clusters,
+      (text) => warning = text,
+      this.#closing.signal,
+    );
+    return () => warning;
   }
 
   /** Ends the connections to the cluster. */

@@ -68,5 +68,6 @@ async function assemble(process: ServerProcess): Promise<string> {
   // The cluster checks the logins of Redis clients, so this process has no users to wait for.
   process.book.update([]);
   http?.setReadiness(() => "");
+  http?.setWarning(front.watchHealth());
   return bound;
 }

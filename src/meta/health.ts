@@ -1,6 +1,7 @@
 // The health of partitions, and why some cannot be written. A complete configuration does not prove that writes work, so this
 // combines it with what the members report. It decides nothing. docs/operate/troubleshooting.md, "Writes fail".
 
+import { wrongClockText } from "../base/clock_offset.ts";
 import { counted } from "../base/format.ts";
 import { indexOf, type NodeId, type PartitionId } from "../base/ids.ts";
 import { listNames } from "../base/name_list.ts";
@@ -89,12 +90,21 @@ function countHealth({ detector }: Reign, table: TableState): Health {
   return { healthy, readUnhealthy, unwritable };
 }
 
+/** Names the clock that differs most from the leader's. */
+function disputeText(s: MetaState, { detector }: Reign): string {
+  const [worst] = [...detector.nodes].map(({ node }) => ({
+    node,
+    ms: s.clocks.offsetMs(node, s.now) ?? 0,
+  })).sort((a, b) => Math.abs(b.ms) - Math.abs(a.ms));
+  const text = (worst && wrongClockText(worst.node, worst.ms, true)) ??
+    "The clocks of the servers disagree without a majority";
+  return `${text}; "nodes" lists the clocks`;
+}
+
 /** Why meta repairs nothing, if it does not. */
 function standstill(s: MetaState, reign: Reign): string | undefined {
   if (s.storeProblem?.isBlocking === true) return s.storeProblem.text;
-  if (s.clocks.isDisputed) {
-    return 'The clocks of the servers disagree without a majority: run "nodes", and correct them';
-  }
+  if (s.clocks.isDisputed) return disputeText(s, reign);
   if (reign.doubt !== undefined) return doubtText(reign, reign.doubt);
   return allows(levelNow(s, reign), "steady") ? undefined : levelText(s, reign);
 }
@@ -153,7 +163,7 @@ export function healthDetails(s: MetaState, reign: Reign): [string, string][] {
       `${counted(indices.length, "partition")} cannot be written: ${text}`
     );
     details.push(["write_problem", texts.join(". ")]);
-  }
+  } else if (s.clocks.isDisputed) details.push(["write_problem", disputeText(s, reign)]);
   const store = s.storeProblem?.text;
   if (store !== undefined && problems.every(({ text }) => text !== store)) {
     details.push(["store_problem", store]);

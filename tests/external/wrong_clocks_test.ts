@@ -1,7 +1,7 @@
 // Real servers whose system clocks step, or are wrong from the start. docs/operate/clocks.md.
 
 import assert from "node:assert/strict";
-import { wrongClockText } from "../../roles/cluster/clock_offset.ts";
+import { wrongClockText } from "../../src/base/clock_offset.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { assertNear, type ClockedCluster, withClocks, YEAR } from "../support/wrong_clocks.ts";

@@ -22,7 +22,7 @@ export class Front implements AsyncDisposable {
       "redis",
       "--listen=127.0.0.1:0",
       `--meta=${metas}`,
-      "--http=none",
+      ...flags.some((flag) => flag.startsWith("--http=")) ? [] : ["--http=none"],
     ];
     this.#child = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, main, ...own, ...flags],

@@ -106,6 +106,10 @@ export interface NodeDriverOptions {
   readonly command: (shard: number, command: ShardCommand) => void;
 }
 
+const CLOCK_DISPUTE =
+  "The clocks of the servers disagree without a majority, so nothing is served: " +
+  'run "nodes" to list them, then correct the wrong clock or start more replica servers';
+
 /** What the log and the health endpoints say during a meta outage. */
 const OUTAGE_WARNING =
   "No meta server leads; serving continues, but failed servers cannot be replaced";
@@ -194,9 +198,7 @@ export class NodeDriver {
   get trouble(): string {
     const { lease, disks } = this.#options;
     if (this.leaving) return "The server is shutting down";
-    if (this.#time?.isDisputed) {
-      return "The clocks of the servers disagree without a majority; `nodes` lists them";
-    }
+    if (this.#time?.isDisputed) return CLOCK_DISPUTE;
     if (!this.#usable) {
       return "A shared log failed: check its disk. The server resumes when the disk works";
     }
@@ -212,6 +214,7 @@ export class NodeDriver {
 
   /** What health checks add although the server is ready; "" if there is nothing. */
   get warning(): string {
+    if (this.#time?.isDisputed) return CLOCK_DISPUTE;
     const obstacles = this.#obstacles.flat();
     if (obstacles.length === 0) return this.isInOutage ? OUTAGE_WARNING : "";
     const count = obstacles.reduce((sum, { partitions }) => sum + partitions.length, 0);

@@ -14,7 +14,7 @@ import { SERVER_COMMANDS } from "./servers.ts";
 import { alternative, partitionOf } from "./common.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { INTERVAL, intervalOf, serverCells, tellMissing } from "./stats.ts";
-import { wrongClockText } from "../../cluster/clock_offset.ts";
+import { wrongClockText } from "../../../src/base/clock_offset.ts";
 
 const LEVELS: readonly FunctionLevel[] = ["stopped", "blind", "freezed", "steady", "lively"];
 const CHANGES: readonly ConfigChange[] = [

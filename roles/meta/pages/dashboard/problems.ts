@@ -5,7 +5,7 @@
 import { counted } from "../../../../src/base/format.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { NodeView, Overview, PartitionView, Problem, TableView } from "./view.ts";
-import { wrongClockText } from "../../../cluster/clock_offset.ts";
+import { wrongClockText } from "../../../../src/base/clock_offset.ts";
 
 type Cluster = Pick<Overview, "level" | "warning" | "metas" | "nodes" | "tables" | "hotspots">;
 

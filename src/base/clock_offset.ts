@@ -1,6 +1,6 @@
-// What the shell and the dashboard say about a server whose system clock is wrong.
+// What the shell, the health checks and the dashboard say about a server whose system clock is wrong.
 
-import { CLOCK_TOLERANCE_MS } from "../../src/base/cluster_time.ts";
+import { CLOCK_TOLERANCE_MS } from "./cluster_time.ts";
 
 const UNITS = [["days", 86_400_000], ["hours", 3_600_000], ["minutes", 60_000]] as const;
 

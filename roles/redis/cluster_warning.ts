@@ -1,0 +1,33 @@
+// The warning in the health checks of a separate gateway. It is refreshed in the background, so that a health check never waits
+// for the cluster. docs/operate/troubleshooting.md, "Writes fail".
+
+import { sleep } from "../../src/base/async.ts";
+import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+
+const REFRESH_MS = 2000;
+const NO_LEADER = "No meta leader responds, so writes may fail: " +
+  'start a meta server or check the network, and run "cluster_info"';
+
+/**
+ * Reports the current warning, or "" if there is none, until the signal aborts.
+ *
+ * @param connections Those of the gateway's users, because it has no credentials of its own.
+ */
+export async function watchCluster(
+  connections: () => readonly Cluster[],
+  report: (warning: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  // Retrying an outdated password would throttle its user's logins.
+  const rejected = new WeakSet<Cluster>();
+  while (!signal.aborted) {
+    const cluster = connections().find((one) => !rejected.has(one));
+    try {
+      report((await cluster?.admin.clusterInfo())?.details.get("write_problem") ?? "");
+    } catch (error) {
+      if (error instanceof StoreError && error.code === Err.UNAUTHENTICATED) rejected.add(cluster!);
+      else if (connections().includes(cluster!)) report(NO_LEADER);
+    }
+    await sleep(REFRESH_MS, signal);
+  }
+}
