@@ -9,6 +9,8 @@ export interface ClusterView {
   readonly name: string;
   /** Whether it answers. */
   readonly isUp: boolean;
+  /** Whether its replica servers can be asked for routes until it first responds. */
+  readonly hasServers?: boolean;
   /** What each table says of who writes it; `undefined`: it was never duplicated. Absent: it has never answered. */
   readonly tables: ReadonlyMap<string, DupRole | undefined> | undefined;
 }
@@ -66,6 +68,8 @@ function pinnedTo(cluster: string, clusters: readonly ClusterView[]): Choice {
 }
 
 function missing(table: string, clusters: readonly ClusterView[]): Choice {
+  const served = clusters.find(({ tables, hasServers }) => tables === undefined && hasServers);
+  if (served !== undefined) return { cluster: served.name };
   const silent = clusters.filter(({ tables }) => tables === undefined).map(({ name }) => name);
   if (silent.length === 0) {
     const names = clusters.map(({ name }) => name).join(", ");

@@ -35,6 +35,7 @@ type Routes = ResponseOf<typeof QueryConfig>;
 export class ClusterBehind implements ClusterView {
   readonly name: string;
   readonly metas: readonly string[];
+  readonly hasServers: boolean;
   isUp = false;
   tables: ReadonlyMap<string, DupRole | undefined> | undefined;
   /** As the cluster lists them. */
@@ -59,6 +60,7 @@ export class ClusterBehind implements ClusterView {
     rpc: RpcClient,
     clock: Clock,
     logger: Logger,
+    servers: readonly string[] = [],
   ) {
     this.name = name;
     this.metas = metas;
@@ -66,7 +68,8 @@ export class ClusterBehind implements ClusterView {
     this.#clock = clock;
     this.#meta = new MetaClient(rpc, metas, clock, (level, message, details) => {
       logger[level](message, { cluster: name, ...details });
-    });
+    }, servers);
+    this.hasServers = servers.length > 0;
   }
 
   /** Why clients may be unable to write. It names no table, because health checks need no login. */
@@ -114,6 +117,12 @@ export class ClusterBehind implements ClusterView {
   async routes(request: RequestOf<typeof QueryConfig>): Promise<Routes> {
     const { table, indices } = request;
     const known = this.#routes.get(table);
+    if (known === undefined && !this.isUp && this.hasServers) {
+      const served = await this.#meta.servers.find({ table, tableId: 0 });
+      // Servers respond only during an outage. Their routes may be incomplete, so they are not cached.
+      const unknown = { store: this.#store, asOf: undefined, otherNamedAt: undefined };
+      if (served !== undefined) return { ...served, ...unknown, writesGoTo: [] };
+    }
     // No client needs to wait for a cluster that is away.
     const timeoutMs = known === undefined || this.isUp ? ROUTES_MS : ROUTES_MS / 10;
     try {

@@ -104,12 +104,19 @@ function openClusters({ settings, log, security, certificates, dialMap }: Server
       throw new Error(`Cannot start: "${name}" is not one of the clusters in --clusters`);
     }
   }
+  // Replica servers provide neither the users nor the store identity by which clients tell clusters apart.
+  const servers = clusters.size === 1 && security.auth === "off"
+    ? settings.proxyServer.servers
+    : [];
+  if (servers.length < settings.proxyServer.servers.length) {
+    log.logger("proxy").warn("The servers setting is ignored: it needs one cluster and auth off");
+  }
   return [...clusters].map(([name, metas]) => {
     const [file] = secrets.get(name) ?? [];
     const clusterSecret = file === undefined ? security.clusterSecret : readSecret(file, "secrets");
     const dial = serverDialSecurity({ ...security, clusterSecret }, certificates?.book);
     const rpc = new TcpRpcClient({ ...network, identity: IDENTITY, dialMap, dial });
     const logger = log.logger("proxy.clusters");
-    return { behind: new ClusterBehind(name, metas, rpc, systemClock, logger), rpc };
+    return { behind: new ClusterBehind(name, metas, rpc, systemClock, logger, servers), rpc };
   });
 }

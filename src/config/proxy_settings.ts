@@ -1,7 +1,7 @@
 // Settings of proxies. settings.ts joins all groups and explains names.
 
 import { stopTimeout } from "./common_settings.ts";
-import { hostPort, isHostPort, named } from "./field.ts";
+import { hostPort, hostPorts, isHostPort, named } from "./field.ts";
 import { group } from "./group.ts";
 
 /** Where it listens, and which clusters stand behind it (docs/operate/cross-region-replication.md). */
@@ -22,6 +22,11 @@ export const PROXY_SERVER = group("Proxy", ["proxy"], {
     expected: "NAME=HOST:PORT,HOST:PORT such as west=w1:34601,w2:34601",
     doc:
       "Clusters and their meta servers; repeat the flag for each cluster, or list them all in one",
+  }),
+  servers: hostPorts({
+    default: [],
+    doc: "Addresses of a few replica servers, which provide routes if the proxy starts while no " +
+      "meta server leads; used only with a single cluster and with auth off",
   }),
   pin: named({
     fits: (clusters) => clusters.length === 1 && clusters[0] !== "",
