@@ -82,6 +82,11 @@ export class Proxy {
     for (const cluster of this.clusters) cluster.close();
   }
 
+  /** The warnings of all clusters; "" if there are none. */
+  get warning(): string {
+    return this.clusters.flatMap(({ warning }) => warning ?? []).join(". ");
+  }
+
   /** What is known of a table where its clients are sent. */
   infoOf(table: string): TableInfo | undefined {
     const choice = this.choose(table);
@@ -226,6 +231,8 @@ export function serveProxy(server: RpcServer, proxy: Proxy, facts: ProxyFacts): 
     const details = proxy.clusters.map(({ name, problem }) =>
       [name, problem === "" ? "answers" : problem] as const
     );
+    // A Redis gateway behind the proxy repeats this in its own health checks.
+    if (proxy.warning !== "") details.push(["write_problem", proxy.warning]);
     call.reply({
       cluster: proxy.clusters.map(({ name }) => name).join(","),
       metaServers: [address()],

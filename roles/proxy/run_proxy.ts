@@ -74,7 +74,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     return silent.length < proxy.clusters.length ? "" : "No cluster is responding: " +
       `${silent.join(", ")}`;
   });
-  http?.setWarning(() => proxy.clusters.flatMap(({ warning }) => warning ?? []).join(". "));
+  http?.setWarning(() => proxy.warning);
   await looked;
   return address;
 }

@@ -19,6 +19,8 @@ Deno.test("A proxy that starts without a meta leader serves routes", async () =>
       async (proxy) => {
         await using client = openCluster({ meta: [proxy.address], timeoutMs: 30_000 });
         assert.equal(await client.table("t").incr("h", "n"), 2n);
+        const { details } = await client.admin.clusterInfo();
+        assert.match(details.get("write_problem"), /^Cluster west: no meta leader responds/);
         const thrift = await waitForSuccess(
           "Thrift routes",
           () => OriginalTable.open(proxy.address, "t", 1),
