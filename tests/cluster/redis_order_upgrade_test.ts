@@ -88,3 +88,35 @@ Deno.test(
       assert.equal(await redis.mset(oversized), "OK");
     }, RELEASES[4]),
 );
+
+Deno.test(
+  "add_dup creates its table in a cluster that does not know redis.pipelines",
+  needs("git", releasesMissing),
+  () =>
+    withPrevious(async (dir, old) => {
+      const servers = [];
+      await using _servers = {
+        [Symbol.asyncDispose]: () => Promise.all(servers.map((server) => server.kill())),
+      };
+      const start = async (name, program) => {
+        const [meta, replica] = ["meta", "replica"].map((role) =>
+          new Server(role, `${name}-${role}`, dir)
+        );
+        servers.push(meta, replica);
+        await meta.start(program, []);
+        await replica.start(program, [`--meta=${meta.address}`]);
+        const shell = (line) =>
+          run(ROOT, "shell", `--meta=${meta.address}`, "--timeout=60000", "-e", line);
+        await waitFor(name, () => shell(`create ${name} -p 1 -r 1`).then(() => true, () => false));
+        return { shell, address: meta.address };
+      };
+      const east = await start("other", old);
+      const west = await start("plain", ROOT);
+      await west.shell(
+        `add_cluster west 1 --self; add_cluster east 2 -m ${east.address}; use plain; set h s one; ` +
+          "create tuned -p 1 -r 1; use tuned; set_app_envs redis.pipelines concurrent; set h s two; " +
+          "add_dup plain east --wait; add_dup tuned east --wait",
+      );
+      assert.match(await east.shell("use plain; get h s; use tuned; get h s"), /\bone\b.*\btwo\b/s);
+    }, RELEASES[4]),
+);

@@ -49,9 +49,11 @@ export interface Sharing {
 type Request = RequestOf<typeof AddDup>;
 type Response = ResponseOf<typeof AddDup>;
 
+const PIPELINE_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV];
+
 /** Variables that a copy has, too. Throttles are for the clients of a cluster, and so are rules for compactions. */
 const SHARED_ENVS = [
-  ...[PIPELINES_ENV, PIPELINES_DEFAULT_ENV],
+  ...PIPELINE_ENVS,
   ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV],
   ...Object.keys(RIGHT_ENVS),
 ];
@@ -342,9 +344,12 @@ async function makeTable(
     }, 20_000);
   await byAdministrator(peer, command, () =>
     create().catch((error) => {
-      // A cluster of an earlier build refuses the default, which the operator cannot remove.
+      // A cluster of an earlier build knows neither setting, and names the one that it refuses.
       const isRefused = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
-      if (!isRefused || !envs.delete(PIPELINES_DEFAULT_ENV)) throw error;
+      if (!isRefused || !PIPELINE_ENVS.some((env) => error.detail.includes(`"${env}"`))) {
+        throw error;
+      }
+      for (const env of PIPELINE_ENVS) envs.delete(env);
       return create();
     }));
   return true;
