@@ -5,7 +5,7 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import { listNames } from "../../src/base/name_list.ts";
 import type { MetaRequest } from "../../src/meta/state/io.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
-import { RIGHT_ENVS } from "../../src/schema/access.ts";
+import { ACCESS_ENVS } from "../../src/schema/access.ts";
 import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import type { TaskHost } from "./leader_tasks.ts";
 
@@ -48,7 +48,7 @@ export function accessChangeOf({ name, body }: MetaRequest): AccessChange | unde
         : { scope: "tables", mayRevoke: true };
     case "updateTableEnvs": {
       const keys = [...body.set.keys(), ...body.keys];
-      const isAccess = Object.keys(RIGHT_ENVS)
+      const isAccess = ACCESS_ENVS
         .some((env) => keys.some((key) => env === key || env.startsWith(`${key}.`)));
       return isAccess ? { scope: "tables", mayRevoke: true } : undefined;
     }

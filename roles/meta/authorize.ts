@@ -14,6 +14,7 @@ import {
   tableRights,
 } from "../../src/schema/access.ts";
 import { refusalOf } from "../../src/schema/messages/rpc.ts";
+import { withGuests } from "../../src/schema/redis_guests.ts";
 
 type Reigning = Pick<MetaCore, "reign">;
 
@@ -42,7 +43,9 @@ export function judgeOf(core: Reigning): Judge {
 }
 
 function envsOf({ reign }: Reigning, table: string) {
-  return reign?.cluster.byName(table)?.info.envs;
+  const find = (name: string) => reign?.cluster.byName(name)?.info;
+  const info = find(table);
+  return info && withGuests(info, find).envs;
 }
 
 /** A certificate ends, and is not renewed for a user who left; a password that the user made would outlive both. */

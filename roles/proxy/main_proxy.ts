@@ -20,6 +20,7 @@ import {
   strangerTo,
   TRUSTED,
 } from "../../src/schema/access.ts";
+import { withGuests } from "../../src/schema/redis_guests.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import { type Choice, chooseCluster } from "./choice.ts";
 import type { ClusterBehind } from "./cluster_behind.ts";
@@ -96,7 +97,8 @@ export class Proxy {
 
   /** Why a user may not know where a table is. */
   denialOf(table: string, who: Principal): string | undefined {
-    const envs = this.infoOf(table)?.envs;
+    const info = this.infoOf(table);
+    const envs = info && withGuests(info, (name) => this.infoOf(name)).envs;
     return envs && strangerTo(table, envs, this.#there(table, who));
   }
 

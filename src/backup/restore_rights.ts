@@ -4,6 +4,7 @@
 
 import { listNames } from "../base/name_list.ts";
 import {
+  ACCESS_ENVS,
   namesOf,
   namesOfBits,
   NOBODY_LISTED,
@@ -43,7 +44,7 @@ export function finalEnvs(
   // The store of an archive that no policy ends is never cleaned: only a replacement goes on with it.
   envs.delete(ARCHIVE_ENV);
   if (replaced === undefined) return envs;
-  for (const env of [...Object.keys(RIGHT_ENVS), ARCHIVE_ENV]) {
+  for (const env of [...ACCESS_ENVS, ARCHIVE_ENV]) {
     const value = replaced.get(env);
     if (value === undefined) envs.delete(env);
     else envs.set(env, value);
@@ -53,10 +54,9 @@ export function finalEnvs(
 
 /** Variables to set, and then those to delete, for a table to have the rights of another one. */
 export function rightsChange(other: Envs): { set: Map<string, string>; keys: string[] } {
-  const names = Object.keys(RIGHT_ENVS);
   return {
-    set: new Map([...other].filter(([name]) => names.includes(name))),
-    keys: names.filter((name) => !other.has(name)),
+    set: new Map([...other].filter(([name]) => ACCESS_ENVS.includes(name))),
+    keys: ACCESS_ENVS.filter((name) => !other.has(name)),
   };
 }
 

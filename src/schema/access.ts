@@ -179,7 +179,7 @@ export type Access = "user" | "admin" | "server" | keyof typeof DATA_RIGHTS;
 export type Touch =
   /** The cluster as a whole. */
   | "admin"
-  /** A table, with a right on it; `any`: one of read, write and duplicate. */
+  /** A table, with a right on it; `any`: one of read, write and duplicate, or being its guest. */
   | { readonly table: string; readonly right: RightName | "any" }
   /** A name that leads programs to another table from now on: needs the place `name:NAME`. */
   | { readonly newName: string }
@@ -308,12 +308,42 @@ export function mayUse(rights: TableRights, who: Principal, needed: number): boo
   return (has & needed) === needed;
 }
 
+/** Lists the tables whose users are this table's guests (redis_guests.ts). */
+export const SHARED_WITH_ENV = "redis.shared_with";
+
+/** The settings that decide who has access to a table. */
+export const ACCESS_ENVS: readonly string[] = [...Object.keys(RIGHT_ENVS), SHARED_WITH_ENV];
+
+/** The derived lists of guests, by the permission that they have on their own tables. */
+export const GUEST_ENVS: Readonly<Record<string, number>> = {
+  "guests.read": Right.READ,
+  "guests.write": Right.WRITE,
+};
+
+/** Appears in both lists if one of those tables is open to every user. */
+export const EVERY_GUEST = "*";
+
+/** Is added to the bits of {@link Right} that a request needs, if guests may send it. */
+export const OR_GUEST = 16;
+
+/** The permissions of a table's guests; `undefined` if the table is not shared. */
+export function guestRights(envs: ReadonlyMap<string, string>): TableRights | undefined {
+  if (!envs.has(SHARED_WITH_ENV)) return undefined;
+  const users = new Map<string, number>();
+  for (const [env, bit] of Object.entries(GUEST_ENVS)) {
+    for (const name of namesOf(envs.get(env))) users.set(name, (users.get(name) ?? 0) | bit);
+  }
+  return { restricted: !users.has(EVERY_GUEST), users };
+}
+
 /** A user who may do something with a table may know where it is. @returns Why this one may not */
 export function strangerTo(
   table: string,
   envs: ReadonlyMap<string, string>,
   who: Principal,
 ): string | undefined {
+  const guests = guestRights(envs) ?? CLOSED_TABLE;
+  if (mayUse(guests, who, Right.READ) || mayUse(guests, who, Right.WRITE)) return undefined;
   const rights = tableRights(envs);
   const some = [Right.READ, Right.WRITE, Right.DUPLICATE].some((right) =>
     mayUse(rights, who, right)

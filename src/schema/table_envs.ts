@@ -3,7 +3,14 @@
 // setting. Meta checks, stores and distributes them; replica servers act on those they know. Invariant: whatever
 // `envProblem` lets pass, `parseTableEnvs` understands. See docs/reference/table-settings.md, "Table variables".
 
-import { RIGHT_ENVS, type TableRights, tableRights, USER_NAME } from "./access.ts";
+import {
+  guestRights,
+  RIGHT_ENVS,
+  SHARED_WITH_ENV,
+  type TableRights,
+  tableRights,
+  USER_NAME,
+} from "./access.ts";
 import { type DupRole, tableDups } from "./dup_records.ts";
 import { NO_ROW_RULES, readRowRules, type RowRules } from "./row_rules.ts";
 import { type RedisLayout, redisLayoutOf } from "./redis_layout.ts";
@@ -80,6 +87,10 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   },
   [PIPELINES_ENV]: { pattern: /^(ordered|concurrent)$/, expected: "ordered or concurrent" },
   "redis.plain_expiry": BOOL,
+  [SHARED_WITH_ENV]: {
+    pattern: /^[\w.:-]{1,128}( *, *[\w.:-]{1,128}){0,63}$/,
+    expected: "at most 64 comma-separated table names",
+  },
   [SLOTS_ENV]: BOOL,
   "redis.types": { pattern: /^(all|strings)$/, expected: "all or strings" },
   "replica.deny_client_request": {
@@ -189,6 +200,8 @@ export interface TableEnvs {
   /** The flags of keyspace notifications; "" if they are off. */
   readonly keyspaceEvents: string;
   readonly rights: TableRights;
+  /** Present if users of other tables may use the Redis channels and function libraries. */
+  readonly guests: TableRights | undefined;
   readonly deny: DenyRule | undefined;
   /** Requests per second. */
   readonly reads: RateLimit | undefined;
@@ -264,6 +277,7 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     isSlotted: isSlotted(envs),
     redis: redisLayoutOf(envs),
     rights: tableRights(envs),
+    guests: guestRights(envs),
     deny: parseDeny(valid("replica.deny_client_request")),
     reads: limit("replica.read_throttling"),
     staleReads: limit("replica.backup_request_throttling"),

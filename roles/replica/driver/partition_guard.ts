@@ -11,6 +11,7 @@ import {
   CLOSED_TABLE,
   denial,
   mayUse,
+  OR_GUEST,
   type Principal,
   type TableRights,
 } from "../../../src/schema/access.ts";
@@ -187,9 +188,11 @@ export class PartitionGuard {
    */
   forbids(
     who: Principal | undefined,
-    needed: number,
+    bits: number,
   ): { readonly error: number; readonly detail: string } | undefined {
+    const needed = bits & ~OR_GUEST;
     if (who === undefined || mayUse(this.#rights, who, needed)) return undefined;
+    if (bits & OR_GUEST && mayUse(this.#envs.guests ?? CLOSED_TABLE, who, needed)) return undefined;
     if (this.#rights === CLOSED_TABLE) return NOT_DESCRIBED;
     return { error: Err.ACL_DENY, detail: denial(who, needed, this.#tableName) };
   }

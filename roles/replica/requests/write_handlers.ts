@@ -8,6 +8,7 @@ import { Err } from "../../../src/base/errors.ts";
 import type { WriteRequest } from "../../../src/replication/io.ts";
 import type { PutRow, WriteOp } from "../../../storage/rows/write_op.ts";
 import type { RpcServer } from "../../../src/rpc/contract.ts";
+import { OR_GUEST } from "../../../src/schema/access.ts";
 import {
   BatchPut,
   CHECK_TYPES,
@@ -105,7 +106,8 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
     const op: WriteOp = { kind: "openSession" };
     const head = { session: 0, sequence: 0, answeredBelow: 0, user: userOf(call) };
     const write = { token: call, op, ...head, bytes: WRITE_OVERHEAD_BYTES };
-    submit(request.partition, write, call, OpenSession.rights);
+    // A guest needs a session to publish exactly once.
+    submit(request.partition, write, call, OpenSession.rights | OR_GUEST);
   });
   write(Put, decodePut);
   write(Remove, decodeRemove);

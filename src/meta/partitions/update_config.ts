@@ -7,6 +7,7 @@ import { judgeRemoval } from "./cut_off.ts";
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId } from "../../base/ids.ts";
 import { sameMembers } from "../../schema/partition_config.ts";
+import { withGuests } from "../../schema/redis_guests.ts";
 import type { ConfigChange, PartitionConfig } from "../../schema/types.ts";
 import {
   type Action,
@@ -341,7 +342,7 @@ export function sendProposal(
       change,
       node,
       config,
-      table: table.info,
+      table: withGuests(table.info, (name) => reign.cluster.byName(name)?.info),
       nodes,
       empty: empty === true,
       incarnation: reign.detector.incarnation(target),

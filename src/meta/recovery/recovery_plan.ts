@@ -14,6 +14,7 @@ import {
   type TableId,
   tableOf,
 } from "../../base/ids.ts";
+import { withoutGuests } from "../../schema/redis_guests.ts";
 import { listNames } from "../../base/name_list.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
 import { LAST_DROPS_MAX } from "../state/config_change.ts";
@@ -195,7 +196,12 @@ function isNewer(a: TableInfo, b: TableInfo): boolean {
 function settled(info: TableInfo): TableInfo {
   const isWaiting = info.status === "creating" || info.status === "recalling";
   const name = nameProblem(info.name) === undefined ? info.name : `table_${info.tableId}`;
-  return { ...info, name, status: isWaiting ? "available" : info.status };
+  return {
+    ...info,
+    name,
+    envs: withoutGuests(info.envs),
+    status: isWaiting ? "available" : info.status,
+  };
 }
 
 /** Of two living tables with one name the older one gets another. */

@@ -5,6 +5,7 @@
 
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";
+import { withGuests } from "../../schema/redis_guests.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import type { NodeState } from "../state/failure_detector.ts";
@@ -84,7 +85,7 @@ export function onConfigSync(
     garbage,
     nodes: [...reign.detector.allAddresses()],
     handOver: waiting,
-    tables: [...tables],
+    tables: [...tables].map((info) => withGuests(info, (other) => cluster.byName(other)?.info)),
     spareHalves,
     clusters: [...reign.clusters.records],
     voters: [...reign.detector.voters()],

@@ -11,19 +11,12 @@ import { refusal, type Reply, textReply } from "../evaluator/reply.ts";
 import { nameArg, nameText } from "../evaluator/streams/entries.ts";
 import type { Client, Subscription, SubscriptionKind } from "./client.ts";
 import { failureReply, isFinal } from "./errors.ts";
-import { MESSAGES, SHARD_MESSAGES } from "./kept/hidden_keys.ts";
+import { ENTRY_BYTES, MESSAGES, PAGE, publishCall, SHARD_MESSAGES } from "./kept/hidden_keys.ts";
 import type { Keyspace } from "./host.ts";
 import { replyMemory } from "./reply_memory.ts";
 
-/** Entries that are read at a time, as many as would fill so many bytes with the size of late. */
-const PAGE = 100;
+/** A page has fewer entries if, at their recent size, they would exceed this. */
 const PAGE_BYTES = 4 * 1024 * 1024;
-/** Entries that stay, for fronts that are behind: so many bytes of the size of the newest, and never less than a page. */
-const KEPT_BYTES = 256 * 1024 * 1024;
-const KEPT_MAX = 10_000;
-const KEPT_MIN = 2 * PAGE;
-/** What an entry takes beside the message. */
-const ENTRY_BYTES = 100;
 /** Who has left is noticed after so long, ms. */
 const LOOK_MS = 1500;
 /** So often it is made certain that the stream does not end, ms: it may have been removed, and be new. */
@@ -175,11 +168,7 @@ export class Messages {
 
   /** What writes a message. */
   publishing(channel: Uint8Array, message: Uint8Array): CommandCall {
-    const fitting = Math.floor(KEPT_BYTES / (channel.length + message.length + ENTRY_BYTES));
-    const kept = Math.max(KEPT_MIN, Math.min(KEPT_MAX, fitting));
-    // No message has to wait until thousands of others are gone.
-    const how = ["maxlen", "~", String(kept), "limit", "100", "*"].map(utf8);
-    return { name: "xadd", args: [this.#stream, ...how, channel, message] };
+    return publishCall(this.#stream, channel, message);
   }
 
   /** Writes messages, each behind its channel. @returns An error, or the name of the first. @throws {StoreError} */

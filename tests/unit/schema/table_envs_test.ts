@@ -88,6 +88,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
     {
       defaultTtlSeconds: 60,
       redis: { hasCollections: true, hasPlainExpiry: true, isSlotted: false },
+      guests: undefined,
       hasCollections: true,
       hasPlainExpiry: true,
       isSlotted: false,

@@ -12,7 +12,7 @@ import type { Logger } from "../../../../src/observe/logger.ts";
 import type { StructureOp } from "../../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
-import { DATA_RIGHTS } from "../../../../src/schema/access.ts";
+import { DATA_RIGHTS, OR_GUEST } from "../../../../src/schema/access.ts";
 import { isHeadKey, isUserKey } from "../../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import {
@@ -58,6 +58,7 @@ import { writeRequestOf } from "../../requests/write_handlers.ts";
 import { MissingRows } from "../../requests/pending_request.ts";
 import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
+import { isGuestRequest } from "./guest_requests.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
 import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
@@ -93,6 +94,12 @@ const READ_NEEDS: ReadNeeds<
 
 /** The same for a user who only needs to know which keys a write will find. */
 const WRITER_NEEDS: typeof READ_NEEDS = { ...READ_NEEDS, rpc: { rights: DATA_RIGHTS.write } };
+
+/** The same for a read of messages or function libraries. */
+const GUEST_NEEDS: typeof READ_NEEDS = {
+  ...READ_NEEDS,
+  rpc: { rights: DATA_RIGHTS.read | OR_GUEST },
+};
 
 /** Higher ages are reported as this. */
 const AGE_MS_MAX = 600_000;
@@ -148,7 +155,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
   server.handle(Structure, (sent, call) => {
     // What a shard keeps for its users comes from them alone.
     const hasTexts = sent.scripts.length > 0;
-    const rights = structureRights(sent);
+    const rights = structureRights(sent) | (desk.admitsGuests(sent) ? OR_GUEST : 0);
     if (hasTexts && !host.admission.find(sent.partition, refusable(call), rights)) return;
     const request = texts.wholeOf(sent);
     if (request === undefined) {
@@ -209,6 +216,16 @@ class StructureDesk {
     this.#ages = new ShardAges(host.clock);
   }
 
+  /** Whether the table has guests, and they may send this request. */
+  admitsGuests(request: WaitRequest | ReadRequest | WriteRequest): boolean {
+    const envs = this.#host.admission.driverOf(request.partition)?.guard.envs;
+    return envs?.guests !== undefined && isGuestRequest(request, envs.isSlotted);
+  }
+
+  #needsOf(request: WaitRequest | ReadRequest): typeof READ_NEEDS {
+    return this.admitsGuests(request) ? GUEST_NEEDS : READ_NEEDS;
+  }
+
   read(
     request: ReadRequest,
     call: IncomingCall<ResponseOf<typeof StructureRead>>,
@@ -221,7 +238,7 @@ class StructureDesk {
     const { partition, stale, stalenessMaxMs, keys, commands } = request;
     const pipelined = this.#pipelined("read", request);
     const head = { partition, stale, stalenessMaxMs, keys, pipelined };
-    const needs = request.existenceOnly === "write" ? WRITER_NEEDS : READ_NEEDS;
+    const needs = request.existenceOnly === "write" ? WRITER_NEEDS : this.#needsOf(request);
     // The hold starts before the read waits for locks, so that no new lock follows them.
     if (request.holdMs !== undefined) {
       if (admission.find(partition, refusable(call), needs.rpc.rights) === undefined) return;
@@ -317,7 +334,7 @@ class StructureDesk {
     this.#host.admission.read(
       request,
       refusable(call),
-      READ_NEEDS,
+      this.#needsOf(request),
       (replica, now) => this.#watch(request, call, replica, now),
     );
   }
@@ -343,7 +360,7 @@ class StructureDesk {
       this.#waiting--;
       clearTimeout(timer);
       // Rights may have been taken away meanwhile.
-      const refusal = guard.forbids(call.who, StructureWait.rights);
+      const refusal = guard.forbids(call.who, this.#needsOf(request).rpc.rights);
       if (refusal === undefined) call.reply({ isThere, replies: undefined });
       else call.fail(refusal.error, refusal.detail);
     };

@@ -37,6 +37,10 @@ export class Gateway implements AsyncDisposable {
     return gateway;
   }
 
+  get metas(): string[] {
+    return [this.#servers.addresses.meta];
+  }
+
   get address(): string {
     return this.#servers.redis.all;
   }
@@ -54,8 +58,8 @@ export class Gateway implements AsyncDisposable {
     return client;
   }
 
-  async connect(user = "admin", database = 0): Promise<RawClient> {
-    const client = await RawClient.connect(this.address);
+  async connect(user = "admin", database = 0, address = this.address): Promise<RawClient> {
+    const client = await RawClient.connect(address);
     this.#clients.push(client);
     const login = `AUTH ${user} "${user} password"`;
     await waitFor(`${user} to log in`, async () => await client.say(login) === "+OK");
