@@ -8,7 +8,7 @@ import { needs } from "../support/requirements.ts";
 const SCENARIOS = {
   embedded: "with the embedded coordinator survives the loss of its meta host",
   zookeeper: "with ZooKeeper survives the loss of a meta host",
-  rotation: "removes a host and rotates its secret without downtime",
+  rotation: "removes a dead and a live host, and rotates its secret without downtime",
 };
 
 for (const [scenario, title] of Object.entries(SCENARIOS)) {

@@ -206,15 +206,13 @@ async function remove(
   flags: Flags,
   names: readonly string[],
 ): Promise<void> {
-  const { removing, ...plan } = dir.needPlan();
+  const { removing = [], ...plan } = dir.needPlan();
   const [host = ""] = names;
   if (names.length !== 1) throw new UsageError("Expected one host");
   const hosts = plan.hosts.filter((one) => one !== host);
-  const node = `${host}:${REPLICA_PORT}`;
-  if (removing !== host) {
-    if (removing !== undefined) {
-      throw new UsageError(`Finish "pegasus cluster remove ${removing}" first`);
-    }
+  // A rotation needs every remaining host, so an earlier removal may be waiting for this one.
+  const leaving = [...new Set([...removing, host])];
+  if (!removing.includes(host)) {
     checkHosts(plan, names);
     if (metaHosts(plan).includes(host)) {
       throw new UsageError(
@@ -225,29 +223,32 @@ async function remove(
       throw new UsageError('A cluster needs three hosts; add one with "pegasus init HOST" first');
     }
     await using cluster = connect(dir);
-    await evacuate(cluster.admin, node, hosts.length, flags.wait);
+    await evacuate(cluster.admin, `${host}:${REPLICA_PORT}`, hosts.length, flags.wait);
     await sudo(host, "systemctl disable --now pegasus-replica").catch(() => {
       console.error(`Warning: the server on ${host} was not stopped. It will be locked out.`);
     });
     // Until the removal is complete, the bundle records which secrets the host may know.
     await writeBundles(dir, plan);
     dir.revoke(`hosts/${host}/etc/server`);
-    dir.savePlan({ ...plan, hosts, removing: host });
+    dir.savePlan({ ...plan, hosts, removing: leaving });
   }
   // The host may know the new secret of a rotation that started before its removal.
-  const known = ["cluster", "alternate"].map((name) => `hosts/${host}/etc/${name}.secret`)
+  const known = leaving
+    .flatMap((one) => ["cluster", "alternate"].map((name) => `hosts/${one}/etc/${name}.secret`))
     .filter((file) => dir.has(file)).map((file) => dir.read(file));
   while (dir.has(ROTATION) || known.includes(dir.read(SECRET))) {
     await rotateSecret(dir, flags, []);
     if (flags.pause) return;
   }
   await using cluster = connect(dir);
-  const forget = (): Promise<string> =>
-    cluster.admin.forgetNode(node).catch(ignoreUnknown).then(() => "");
-  await waitUntil(forget, flags.wait);
-  dir.remove(`hosts/${host}`);
+  for (const one of leaving) {
+    const forget = (): Promise<string> =>
+      cluster.admin.forgetNode(`${one}:${REPLICA_PORT}`).catch(ignoreUnknown).then(() => "");
+    await waitUntil(forget, flags.wait);
+    dir.remove(`hosts/${one}`);
+    console.log(`Removed ${one}. Its disks still hold rows, so erase them.`);
+  }
   dir.savePlan({ ...plan, hosts });
-  console.log(`Removed ${host}. Its disks still hold rows, so erase them.`);
 }
 
 /** Waits until the other servers have all replicas of a server, which may be down. */

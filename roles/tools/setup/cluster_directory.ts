@@ -44,8 +44,8 @@ export interface Plan {
   /** The one of them that runs the meta server on the embedded store. Absent: all three run a meta server and ZooKeeper. */
   readonly embeddedHost?: string;
   readonly backupDirectory: string;
-  /** A former host whose removal is not complete. */
-  readonly removing?: string;
+  /** The former hosts whose removal is not complete. */
+  readonly removing?: readonly string[];
 }
 
 /** The hosts that run a meta server. */

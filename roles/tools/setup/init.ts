@@ -134,8 +134,9 @@ function planOf(
       `"${wildcard}" is not the address of a host; give the one at which other hosts reach it`,
     );
   }
-  if (previous?.removing !== undefined && names.includes(previous.removing)) {
-    throw new UsageError(`Finish "pegasus cluster remove ${previous.removing}" first`);
+  const leaving = previous?.removing?.find((host) => names.includes(host));
+  if (leaving !== undefined) {
+    throw new UsageError(`Finish "pegasus cluster remove ${leaving}" first`);
   }
   const hosts = [...new Set([...previous?.hosts ?? [], ...names])];
   if (hosts.length < COORDINATORS) {

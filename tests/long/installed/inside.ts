@@ -10,8 +10,8 @@ import { waitFor } from "../../support/wait.ts";
 
 const [dir, scenario] = Deno.args as [string, string];
 const NAMES = ["db1", "db2", "db3"];
-const SLOW = { timeoutMs: 90_000 };
-const hosts = new Hosts([...NAMES, "db4"]);
+const SLOW = { timeoutMs: 240_000 };
+const hosts = new Hosts([...NAMES, "db4", "db5"]);
 
 async function sh(lines: string): Promise<string> {
   const env = {
@@ -82,6 +82,7 @@ script(
 script(
   "ssh",
   `[ "$1" != -t ] || shift; host=$1; shift; [ "$1" != sudo ] || shift
+[ -f ${dir}/$host.pid ] || exit 255
 exec nsenter --target "$(cat ${dir}/$host.pid)" --mount --net sh -c "cd ${dir}/home; $*"`,
 );
 for (const name of NAMES) await boot(name);
@@ -116,14 +117,20 @@ while (written < 100) await write();
 
 if (scenario === "rotation") {
   await sh("cp pegasus-cluster/secrets/cluster.secret old.secret");
-  await boot("db4");
+  for (const name of ["db4", "db5"]) await boot(name);
   await sh(
-    "pegasus init db4; pegasus cluster install db4; cp -r pegasus-cluster/hosts/db4/etc old",
+    "pegasus init db4 db5; pegasus cluster install db4 db5; cp -r pegasus-cluster/hosts/db4/etc old",
   );
-  await until('pegasus shell -e "app t -d"', /db4:34801/);
+  await until('pegasus shell -e "app t -d"', /db4:34801.*db5:34801|db5:34801.*db4:34801/s);
   const asOldHost =
     'env -u PEGASUS_CLUSTER_SECRET_FILE pegasus shell --tls-cert old/server.pem --tls-key old/server.key -e "list_users"';
   assert.match(await sh(asOldHost), /root/);
+  // The removal of a host that is down stops at a second host, which ssh cannot reach.
+  await destroy("db5");
+  await sh("rm db5.pid; mv db4.pid unreachable.pid");
+  assert.match(await sh("! pegasus cluster remove db5"), /db5 was not stopped.*from: ssh db4/s);
+  await sh("mv unreachable.pid db4.pid");
+  step("evacuated db5");
   const remove = blocksOf(DEPLOY, "Removing a host")[0]!.trim();
   let isRemoved = false;
   const removal = sh(
@@ -138,7 +145,7 @@ if (scenario === "rotation") {
   assert.match(await sh(`! ${asOldHost}`), /revoked/);
   assert.doesNotMatch(
     await sh('pegasus init; ls pegasus-cluster/hosts; pegasus shell -e "nodes"'),
-    /db4/,
+    /db[45]/,
   );
   assert.match(
     await sh('pegasus shell --cluster-secret-file old.secret -e "ls" || true'),
