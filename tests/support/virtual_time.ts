@@ -1,15 +1,20 @@
 // Virtual time for tests that do no I/O. The clock stands still while anything can run, and then jumps to the next timer.
 // A sleep therefore lasts until all earlier work is done, and no timeout depends on the speed of the machine.
 
+import nodeTimers from "node:timers";
 import { setImmediate } from "node:timers/promises";
 import { replace } from "../sim/ambient.ts";
 
-/** The code under test defers work by at most this many consecutive immediates. */
+/** The clock advances after this many event-loop iterations in which `timers.setImmediate` was not called. */
 const IMMEDIATES = 4;
 /** A test that is still running after this much virtual time is waiting for I/O, or will never finish. */
 const DURATION_MAX_MS = 3_600_000;
 
-const real = { clearTimeout, now: performance.now.bind(performance) };
+const real = {
+  clearTimeout,
+  setImmediate: nodeTimers.setImmediate,
+  now: performance.now.bind(performance),
+};
 /** The time that earlier tests have skipped. It stays added, because modules keep readings of the monotonic clock. */
 let skippedMs = 0;
 
@@ -44,7 +49,9 @@ export async function inVirtualTime(work: () => unknown): Promise<void> {
   performance.now = () => now;
   const timerFunction = (repeats: boolean) => (run, ms = 0, ...args) =>
     new Timer(() => run(...args), Math.max(1, Math.ceil(ms)), repeats).schedule(now);
+  let idle = 0;
   const restore = [
+    replace(nodeTimers, "setImmediate", (...args) => (idle = 0, real.setImmediate(...args))),
     replace(Date, "now", () => wall + now - start),
     replace(globalThis, "setTimeout", timerFunction(false)),
     replace(globalThis, "setInterval", timerFunction(true)),
@@ -54,7 +61,7 @@ export async function inVirtualTime(work: () => unknown): Promise<void> {
   result.catch(() => {}).then(() => isDone = true);
   try {
     for (;;) {
-      for (let i = 0; i < IMMEDIATES; i++) await setImmediate();
+      for (idle = 0; idle < IMMEDIATES && !isDone; idle++) await setImmediate();
       if (isDone) return void await result;
       const timer = timers.shift();
       if (timer === undefined || timer.at > start + DURATION_MAX_MS) {
