@@ -104,6 +104,11 @@ async function startPegasus(name: string, root: string, dir: string): Promise<vo
     },
   });
   await cluster.admin.createTable("rows");
+  // Builds without this setting have only concurrent pipelines. redis_pipelines.ts measures ordered ones.
+  if (Deno.readTextFileSync(`${root}/src/schema/table_envs.ts`).includes('"redis.pipelines"')) {
+    const line = "use redis; set_app_envs redis.pipelines concurrent";
+    await run(root, "shell", "--meta", servers[0]!.address, "-e", line);
+  }
 }
 
 async function startPeer(setup: Load["peer"]): Promise<System> {
