@@ -45,7 +45,8 @@ function obstacleText({ cause, node }: Pick<WriteObstacle, "cause" | "node">): s
 export function obstacleTexts(
   obstacles: readonly Pick<WriteObstacle, "cause" | "node">[],
 ): string[] {
-  return [...Map.groupBy(obstacles, ({ cause }) => cause)].map(([cause, same]) => {
+  return [...new Set(obstacles.map(({ cause }) => cause))].map((cause) => {
+    const same = obstacles.filter((one) => one.cause === cause);
     const [node, ...others] = [...new Set(same.map((one) => one.node))].sort();
     const also = others.length === 0 ? "" : ` (also ${listNames(others)})`;
     return obstacleText({ cause, node: node + also });
