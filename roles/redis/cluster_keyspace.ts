@@ -120,7 +120,7 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
 /** Whether the same keys share a partition under both routes, and the servers accept the same requests. */
 function isSameLayout(a: RouteMap, b: RouteMap): boolean {
   return a.partitionCount === b.partitionCount && a.isSlotted === b.isSlotted &&
-    a.tableId === b.tableId && a.clusterVersion === b.clusterVersion &&
+    a.tableId === b.tableId && a.moves === b.moves && a.clusterVersion === b.clusterVersion &&
     isSamePolicy(a.redisPolicy, b.redisPolicy);
 }
 
@@ -194,7 +194,10 @@ export class ClusterKeyspace implements Keyspace, Slots {
       takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
       policy: routes.redisPolicy ?? LEGACY_POLICY,
       of: indexOf,
-      isOutdated: () => !isSameLayout(routes, this.rows.routes ?? this.known!),
+      isOutdated: () => {
+        const current = this.rows.routes;
+        return current === undefined || !isSameLayout(routes, current);
+      },
       run: (calls, isPipeline) => {
         let replies = this.rows.structurePart(calls, routes, isPipeline, this.mayLeave);
         if (!isPipeline) {

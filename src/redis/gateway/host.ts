@@ -73,7 +73,7 @@ export interface Parts {
   readonly policy: RedisPolicy;
   /** The partition of a key. */
   of(key: Uint8Array): number;
-  /** Whether the table is known to have other partitions now. */
+  /** Whether the name leads to other partitions now, or has to be confirmed again. */
   isOutdated(): boolean;
   /**
    * Executes commands for one partition in order, as one request.

@@ -90,6 +90,8 @@ export class PartitionBatch {
   readonly #mode: Mode;
   /** The start of a snapshot, in monotonic and in Unix ms. */
   readonly #start: { readonly mono: number; readonly wall: number } | undefined;
+  /** The partitions of the first round. */
+  #firstParts: Parts | undefined;
 
   constructor(target: Target, mode: Mode = "concurrent") {
     this.#target = target;
@@ -168,6 +170,7 @@ export class PartitionBatch {
   }
 
   #sendAll(parts: Parts): Promise<unknown> {
+    this.#firstParts ??= parts;
     const requestsMax = this.#waitingBytes > WAITING_BYTES_MAX ? 1 : ROUND_REQUESTS_MAX;
     const requests = new Map<number, Request>();
     for (const command of this.#window) {
@@ -255,6 +258,8 @@ export class PartitionBatch {
   /** An upper bound of the time since the start of the snapshot, as any server measures it. */
   #elapsedUs(): number {
     if (this.#start === undefined) return -Infinity;
+    // The reply may come from a table that has taken the name since the start, and its ages prove nothing.
+    if (this.#firstParts!.isOutdated()) return Infinity;
     // The monotonic clock does not count a suspend. The wall clock does, in whole milliseconds.
     const ms = Math.max(performance.now() - this.#start.mono, Date.now() - this.#start.wall - 1);
     return 1000 * ms * CLOCK_RATE_MAX;
