@@ -9,7 +9,7 @@ const PAIRS_TEST = "tests/integration/sim_fault_pairs_test.ts";
 const EXCLUSION_TEST = "tests/unit/meta/servers/exclusion_test.ts";
 const TRAILING_TEST = "tests/unit/replication/trailing_test.ts";
 
-/** See the file comment. */
+/** Planted bugs in exclusion, failover and meta outages that the tests must detect. */
 export const LIVENESS_MUTANTS: readonly Mutant[] = [
   {
     name: "M641 only members confirm the metadata store",

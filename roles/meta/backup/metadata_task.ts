@@ -51,7 +51,7 @@ interface Repository {
   warning: string;
 }
 
-/** See the file comment. */
+/** The leader task that writes and expires metadata backups, and handles `backup_metadata` and `restore_metadata`. */
 export class MetadataTask implements LeaderTask {
   readonly name = "metadata backups";
   readonly root = "/metadata-backup";

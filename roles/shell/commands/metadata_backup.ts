@@ -76,5 +76,5 @@ const restoreMetadata: Command = {
   },
 };
 
-/** See the file comment. */
+/** The shell commands `backup_metadata` and `restore_metadata`. */
 export const METADATA_COMMANDS: readonly Command[] = [backupMetadata, restoreMetadata];

@@ -37,7 +37,10 @@ export interface KeyImportOptions {
 
 type PlacedRow = FullRow & { readonly file: string; readonly line: number };
 
-/** See the file comment. It lasts for all files of a directory, because the rows of a key may be spread over them. */
+/**
+ * Groups imported rows into Redis keys, and writes each complete key. One instance handles all files of a directory, because the
+ * rows of a key may be spread over them.
+ */
 export class KeyImport {
   /** The keys that were written. */
   keys = 0;

@@ -49,7 +49,7 @@ export interface KeyWriteOptions {
 
 export type KeyOutcome = "written" | "existed" | { readonly error: unknown };
 
-/** See the file comment. */
+/** Changes whole Redis keys in one table, and places them according to that table's layout. */
 export class KeyWriter {
   readonly #cluster: Cluster;
   readonly #table: Table;

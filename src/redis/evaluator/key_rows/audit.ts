@@ -99,7 +99,7 @@ class Balance {
   }
 }
 
-/** See the file comment. */
+/** Accumulates the counts and checksums of one collection row by row, and reports where they disagree. */
 export class Audit {
   readonly #head: Collection;
   readonly #indexes = new Balance();

@@ -36,7 +36,7 @@ export interface RewriteOptions {
   readonly hasPlainExpiry?: boolean;
 }
 
-/** See the file comment. */
+/** Produces the new rows of one key: first its members, and then the head that summarizes them. */
 export class KeyRewriter {
   /** The number of rows of the new key so far, including the head. */
   rows = 1;

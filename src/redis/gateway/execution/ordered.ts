@@ -20,7 +20,7 @@ const SNAPSHOT_ATTEMPTS = 3;
 
 const SEVERAL = -1;
 
-/** See the file comment. */
+/** Runs a batch of one connection's commands segment by segment, so that they take effect in the order sent. */
 export class OrderedBatch {
   readonly #target: Target;
   readonly #steps: readonly Step[];
