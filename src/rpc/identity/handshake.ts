@@ -253,6 +253,9 @@ export class AcceptorHandshake {
     }
     const { book, auth } = this.#context.accept!;
     const admitted = book.admit(exchange.user, verifier, auth);
+    // The verifier dates from the challenge, and a change of users closes only connections that are already open.
+    const revocation = book.recheck(admitted, auth);
+    if (revocation !== undefined) return fault(revocation, Err.UNAUTHENTICATED);
     return this.#open(admitted, signatureOf(verifier, exchange));
   }
 
