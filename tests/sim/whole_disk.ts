@@ -30,8 +30,8 @@ export class WholeDisk implements SimDisk {
   poisoned = false;
   rotten: RotPlace | undefined;
   isRotUnread = false;
-  /** Replicas whose directory is being moved aside as damaged (true) or useless: a crash may do it or not. */
-  readonly leaving = new Map<PartitionId, boolean>();
+  /** Replicas whose directory is being moved aside as damaged or useless: after a crash or a failed sync, either outcome is possible. */
+  readonly leaving = new Map<PartitionId, { damaged: boolean; generation: number | undefined }>();
   readonly #engines = new Map<string, EngineFiles>();
   /** An older copy of everything here. */
   #kept: { readonly files: MemoryDir; readonly engines: Map<string, EngineFiles> } | undefined;
@@ -40,6 +40,28 @@ export class WholeDisk implements SimDisk {
     this.chance = chance;
     this.files.makeDir(BOOT_ID.slice(0, BOOT_ID.lastIndexOf("/")));
     this.#boot();
+  }
+
+  /** Records that the server is about to quarantine a replica. */
+  beginLeaving(partition: PartitionId, damaged: boolean): void {
+    this.leaving.set(partition, { damaged, generation: this.#generation(partition) });
+  }
+
+  /** Whether a quarantine that never reported success took effect: the directory is gone, or a newer replica replaced it. */
+  hasLeft(partition: PartitionId): boolean {
+    const old = this.leaving.get(partition);
+    if (old === undefined) return false;
+    return !this.holds(partition) ||
+      (this.#generation(partition) ?? 0) > (old.generation ?? Infinity);
+  }
+
+  #generation(partition: PartitionId): number | undefined {
+    try {
+      return this.manifest(partition).generation;
+    } catch {
+      // The manifest is missing or corrupt.
+      return undefined;
+    }
   }
 
   /** The operating system starts. */

@@ -252,6 +252,12 @@ export class WatchedStores implements ReplicaStores {
   async create(partition: PartitionId, table: TableInfo | undefined): Promise<OpenedReplica> {
     this.#env.coverage.hit("server.create");
     const opened = await this.#inner.create(partition, table);
+    const { disk, id, isDead } = this.#home;
+    // Creation syncs the parent directory, which completes a quarantine whose own sync failed.
+    if (!isDead && disk.hasLeft(partition)) {
+      this.#env.watch.forgotten(id, partition, disk.leaving.get(partition)!.damaged);
+      disk.leaving.delete(partition);
+    }
     this.found(partition, opened.recovered, undefined);
     return opened;
   }
@@ -268,7 +274,7 @@ export class WatchedStores implements ReplicaStores {
     dataDir?: string,
   ): Promise<void> {
     const { leaving } = this.#home.disk;
-    leaving.set(partition, reason === "err");
+    this.#home.disk.beginLeaving(partition, reason === "err");
     await this.#inner.moveAside(partition, reason, dataDir);
     if (this.#home.isDead) return;
     leaving.delete(partition);

@@ -386,8 +386,8 @@ export class WholeProcess implements SimProcess, WholeHome {
 
   async #boot(): Promise<void> {
     const { swarm, watch } = this.#env;
-    for (const [partition, damaged] of this.disk.leaving) {
-      if (!this.disk.holds(partition)) watch.forgotten(this.id, partition, damaged);
+    for (const [partition, { damaged }] of this.disk.leaving) {
+      if (this.disk.hasLeft(partition)) watch.forgotten(this.id, partition, damaged);
     }
     this.disk.leaving.clear();
     // A second is a hundredth of one, as everything else here takes less time: two starts, with another copy of the disk
