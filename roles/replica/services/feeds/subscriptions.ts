@@ -199,7 +199,8 @@ export class Subscriptions {
       for (const name of namesIn(driver)) names.add(name);
       const strange = former.filter((name) => beginningOf(driver, name) === undefined);
       for (const name of strange) holdLog(driver, formerHold(name));
-      if (strange.length === 0 || await this.#untilKept(driver, until)) known.push(partition);
+      // A retry finds the names in memory, although the other members may not have stored them yet.
+      if (former.length === 0 || await this.#untilKept(driver, until)) known.push(partition);
     }));
     return { names: [...names], known };
   }

@@ -251,3 +251,16 @@ Deno.test("A subscription request with routes from before a split is refused", (
       await assert.rejects(desk.subscription(step, ""), { code: Err.PARENT_PARTITION_MISUSED });
     }
   }));
+
+Deno.test("A retried transfer of subscription names is not acknowledged before all members have stored them", () =>
+  withDesk(async (desk) => {
+    const transfer = (former: string[]) =>
+      desk.ask(FormerSubscriptions, { partitions: [P], former }, "");
+    const responses = Promise.all([transfer(["index"]), transfer(["index"]), transfer([])]);
+    // No I/O has completed yet, so the name exists only in the primary's memory.
+    desk.feeds.stopServing();
+    const [first, retry, listing] = await responses;
+    assert.deepEqual(first.known, []);
+    assert.deepEqual(retry, { names: ["index"], known: [] });
+    assert.deepEqual(listing.known, [P], "listing the names does not wait");
+  }, 2));
