@@ -5,16 +5,12 @@ import { pathToFileURL } from "node:url";
 import { type Job, ROOT, usesBundle } from "./tiers.ts";
 import { CACHE_VARIABLE } from "../support/run_cache.ts";
 import { BUNDLE_VARIABLE } from "../support/program.ts";
-import { SEED } from "../support/seed.ts";
 
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
   .map((name) => `--allow-${name}`);
 
 /** Jobs run in parallel, so helper threads of the garbage collector only add work. */
 const V8_FLAGS = "--v8-flags=--min-semi-space-size=16,--no-parallel-scavenge";
-
-/** `--seed` covers `Math.random` and Web Crypto, including their use by the code under test. */
-const SEED_FLAGS = [`--seed=${SEED}`, "--preload=./tests/tools/preload.ts"];
 
 export interface Counts {
   passed: number;
@@ -113,7 +109,7 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
       "test",
       "--config=deno.json",
       ...flags,
-      ...SEED_FLAGS,
+      "--preload=./tests/tools/preload.ts",
       ...options.flags,
       entryOf(job, options.cacheDir),
     ],

@@ -1,6 +1,22 @@
-// Runs before the test files of every job. Without it, fast-check would take its seed from the clock.
+// Runs before the test files of every job, and seeds the generators that they and the code under test use implicitly. Deno's
+// `--seed` is unsuitable, because it gives every worker thread the same sequence, and so the same names for temporary files.
 
 import fc from "fast-check";
-import { SEED } from "../support/seed.ts";
+import { isMainThread } from "node:worker_threads";
+import { toHex } from "../../src/base/bytes.ts";
+import { randomBytes, SEED, seeded } from "../support/seed.ts";
 
-fc.configureGlobal({ seed: SEED });
+if (isMainThread) {
+  const random = seeded("runtime");
+  const hex = (bytes: number) => toHex(randomBytes(random, bytes));
+  const getRandomValues = crypto.getRandomValues.bind(crypto);
+  fc.configureGlobal({ seed: SEED });
+  Math.random = () => random.float();
+  crypto.randomUUID = () => `${hex(4)}-${hex(2)}-4${hex(2).slice(1)}-8${hex(2).slice(1)}-${hex(6)}`;
+  crypto.getRandomValues = (array) => {
+    // The runtime's own function checks the type and size of the array.
+    const { buffer, byteOffset, byteLength } = getRandomValues(array);
+    new Uint8Array(buffer, byteOffset, byteLength).set(randomBytes(random, byteLength));
+    return array;
+  };
+}

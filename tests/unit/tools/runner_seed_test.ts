@@ -25,3 +25,15 @@ Deno.test("An invalid seed is refused", async () => {
   assert.equal(code, 2);
   assert.match(output, /TEST_SEED/);
 });
+
+Deno.test("Worker threads do not repeat each other's UUIDs", async () => {
+  const draw = async () => {
+    const worker = new Worker("data:text/javascript,postMessage(crypto.randomUUID())", {
+      type: "module",
+    });
+    const { data } = await new Promise((resolve) => worker.onmessage = resolve);
+    worker.terminate();
+    return data;
+  };
+  assert.notEqual(await draw(), await draw());
+});
