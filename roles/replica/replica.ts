@@ -17,6 +17,7 @@ import type { WriteOp } from "../../storage/rows/write_op.ts";
 import type { PartitionGuard } from "./driver/partition_guard.ts";
 import { StoreError } from "../../src/base/errors.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import type { KeyFormats } from "../../src/schema/redis_formats.ts";
 
 /** The outcome of a write that was committed and applied. */
 export interface Written {
@@ -51,6 +52,8 @@ export interface Replica {
   readonly core: Omit<ReplicaMachine, "step">;
   /** The table's settings, permissions and key ownership. */
   readonly guard: PartitionGuard;
+  /** The stored formats that Redis keys may adopt. */
+  readonly formats: KeyFormats;
   /** The rows; `undefined` while the engine is being replaced or closed. */
   readonly engine: ReplicaEngine | undefined;
   /** Approximate size of the engine, as last measured. */

@@ -554,6 +554,8 @@ export interface ReplicaView {
    * primary said; the time that word travelled apart. -Infinity if never.
    */
   readonly freshAt: number;
+  /** As a primary, the lowest version that a member has reported (cluster_version.ts). */
+  readonly membersVersion?: number;
   report(): Omit<ReplicaReport, "bytes" | "disk" | "foreignRows">;
 }
 

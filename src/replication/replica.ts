@@ -95,6 +95,7 @@ import {
   tickTeacher,
   timestampOf,
 } from "./teacher.ts";
+import { OWN_VERSION } from "../schema/cluster_version.ts";
 
 /** What a replica is made from. */
 export interface ReplicaOptions {
@@ -280,6 +281,15 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
 
   get outageProblem(): string {
     return outageProblem(this.#s);
+  }
+
+  get membersVersion(): number {
+    const { primary } = this.#s;
+    let lowest = OWN_VERSION;
+    primary?.parts.forEach(({ version }, node) => {
+      if (version < lowest && primary.secondaries.has(node)) lowest = version;
+    });
+    return lowest;
   }
 
   get freshAt(): number {

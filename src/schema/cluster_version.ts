@@ -14,10 +14,12 @@ export const Version = {
   GROUP_LEASES: 2,
   /** Pipelines of Redis commands, which a server may execute in part. */
   PIPELINES: 2,
+  /** The formats of Redis keys that redis_formats.ts controls. */
+  REDIS_FORMATS: 3,
 } as const;
 
 /** The version of this build. */
-export const OWN_VERSION: number = Version.LARGE_WRITES;
+export const OWN_VERSION: number = Version.REDIS_FORMATS;
 
 /** The version of a replica group's member, by its response to a group check. */
 export function memberVersion(

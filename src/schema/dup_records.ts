@@ -84,6 +84,8 @@ export interface DupRecord {
    * `both`: those of this cluster go there, too. Absent = it is one of ours.
    */
   readonly thrift?: "in" | "both";
+  /** The version of the other cluster (cluster_version.ts), as it last reported it. */
+  readonly version?: number;
   /** Unix milliseconds. */
   readonly createdAt: number;
 }
@@ -181,8 +183,8 @@ function isPair(value: unknown): value is [number, number] {
 }
 
 function readDup(value: string): DupRecord | undefined {
-  const { cluster, table, state, failMode, begin, isFirst, isUnheard, listed, thrift, createdAt } =
-    fieldsOf(value);
+  const { cluster, table, state, failMode, begin, ...optional } = fieldsOf(value);
+  const { isFirst, isUnheard, listed, thrift, version, createdAt } = optional;
   if (!isClusterId(cluster) || typeof table !== "string" || table === "") return undefined;
   return {
     cluster,
@@ -192,6 +194,7 @@ function readDup(value: string): DupRecord | undefined {
     begin: begin === "log" ? "log" : "rows",
     ...(isFirst === true ? { isFirst } : {}),
     ...(isUnheard === true ? { isUnheard } : {}),
+    ...(isNumber(version) ? { version } : {}),
     ...(isPair(listed) ? { listed } : {}),
     ...(thrift === "in" || thrift === "both" ? { thrift } : {}),
     createdAt: typeof createdAt === "number" ? createdAt : 0,

@@ -14,6 +14,7 @@ import {
 import { type DupRole, tableDups } from "./dup_records.ts";
 import { NO_ROW_RULES, readRowRules, type RowRules } from "./row_rules.ts";
 import { type RedisLayout, redisLayoutOf } from "./redis_layout.ts";
+import { ENCODINGS_ENV, type KeyFormats, tableFormats } from "./redis_formats.ts";
 
 /**
  * Characters of a value, whatever its pattern: 200 names of users fit. All values of a table together are some
@@ -81,6 +82,7 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   },
   "manual_compact.periodic.target_level": LEVEL,
   "manual_compact.periodic.bottommost_level_compaction": BOTTOMMOST,
+  [ENCODINGS_ENV]: { pattern: /^(compact|rows)$/, expected: "compact or rows" },
   [KEYSPACE_EVENTS_ENV]: {
     pattern: /^[KEAg$lshzxetdn]{1,32}$/,
     expected: "flags of keyspace notifications, such as Ex or KEA",
@@ -199,6 +201,8 @@ export interface TableEnvs {
   readonly redis: RedisLayout | undefined;
   /** The flags of keyspace notifications; "" if they are off. */
   readonly keyspaceEvents: string;
+  /** What Redis keys may use once all servers support it. */
+  readonly allowedFormats: KeyFormats;
   readonly rights: TableRights;
   /** Present if users of other tables may use the Redis channels and function libraries. */
   readonly guests: TableRights | undefined;
@@ -276,6 +280,7 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     hasPlainExpiry: valid("redis.plain_expiry") === "true",
     isSlotted: isSlotted(envs),
     redis: redisLayoutOf(envs),
+    allowedFormats: tableFormats(envs),
     rights: tableRights(envs),
     guests: guestRights(envs),
     deny: parseDeny(valid("replica.deny_client_request")),

@@ -16,6 +16,7 @@ import { INVALID } from "./evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
 import type { RowSource } from "../../src/redis/evaluator/row_source.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
+import { rulesWith } from "../../src/redis/evaluator/command.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
@@ -27,9 +28,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   let usesLockedKey = false;
   const isLocked = (key: Uint8Array) => !state.locks.isIdle && state.locks.isLocked(key);
   const source = writeSource(op, context, (key) => usesLockedKey ||= isLocked(key));
-  const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = state.envs;
-  const { defaultTtlSeconds } = state;
-  const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
+  const rules = rulesWith(state.envs, context.formats, state.defaultTtlSeconds);
   const scene = new EvaluationContext(source, {
     memory: threadMemory,
     rules,

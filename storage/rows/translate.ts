@@ -27,6 +27,7 @@ import { specOf, WRITE_TRAITS } from "./ops.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
 import { HASH_SEED } from "../engine/recent_rows.ts";
+import { BASIC_FORMATS, type KeyFormats } from "../../src/schema/redis_formats.ts";
 
 const WRONG_CLUSTER: Translation = { error: Err.WRONG_CLUSTER, result: undefined };
 const WITHOUT_ROLE: Translation = { error: Err.TRY_AGAIN, result: undefined };
@@ -40,6 +41,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   defaultTtlSeconds: number;
   /** Whether the table has one partition, and stays so. */
   readonly isWhole: () => boolean;
+  readonly formats: () => KeyFormats;
   readonly effectBytesMax: number;
   /** Operations come with the values from before: the table's `changes.old_value`. */
   keepsOld = false;
@@ -58,12 +60,13 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
 
   constructor(
     readonly engine: RowSource,
-    options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole">> & {
+    options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole" | "formats">> & {
       readonly frameBytesMax?: number | undefined;
     } = {},
   ) {
     this.locks = new Locks(engine);
     this.effectBytesMax = effectBytesMaxFor(options.frameBytesMax ?? Infinity);
+    this.formats = options.formats ?? (() => BASIC_FORMATS);
     this.isWhole = options.isWhole ?? (() => false);
     this.defaultTtlSeconds = options.defaultTtlSeconds ?? 0;
   }

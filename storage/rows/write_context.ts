@@ -27,6 +27,7 @@ import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
 import type { RowWatchers } from "../engine/row_watchers.ts";
+import { type KeyFormats, MULTI_MASTER_FORMATS } from "../../src/schema/redis_formats.ts";
 
 /** Where a replica's rows are; ranges of them are needed by data structures only. */
 export interface RowSource extends Pick<Engine, "get" | "isCold"> {
@@ -40,6 +41,7 @@ export interface RowState {
   readonly envs: Omit<StructureRules, "defaultTtlSeconds"> & Pick<TableEnvs, "redis">;
   readonly defaultTtlSeconds: number;
   readonly isWhole: () => boolean;
+  readonly formats: () => KeyFormats;
   /** Mutations include the values that they replace. */
   readonly keepsOld: boolean;
   /** The size limit of what one write puts into a mutation (write_limit.ts). */
@@ -89,6 +91,11 @@ export class WriteContext {
   /** It is created on demand, because a plain put reads nothing. */
   get view(): ReadView {
     return this.#view ??= new ReadView([this.batch, ...this.pending.batches], this.state.engine);
+  }
+
+  /** The stored role can be ahead of the table's settings. */
+  get formats(): KeyFormats {
+    return (this.role?.masters.length ?? 1) > 1 ? MULTI_MASTER_FORMATS : this.state.formats();
   }
 
   get versioned(): VersionScope {

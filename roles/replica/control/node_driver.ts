@@ -402,6 +402,7 @@ export class NodeDriver {
       case "outage":
       case "nodes":
       case "tables":
+      case "clusterVersion":
         return this.#toAll(effect);
       case "config":
       case "missing":

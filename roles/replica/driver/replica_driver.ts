@@ -59,6 +59,8 @@ import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
 import { isIoError } from "../../../storage/replicas/repair_logs.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
+import { formatsAt, type KeyFormats } from "../../../src/schema/redis_formats.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost {
@@ -91,6 +93,8 @@ export interface ReplicaDriverHost {
     effect: Extract<ReplicaEffect, { kind: "updateConfig" }>,
   ): void;
   requestConfigSync(): void;
+  /** As of the last config sync that included it. */
+  readonly clusterVersion?: number;
   /** Others have heard of a later start of this server. */
   outlived(incarnation: number): void;
   /** The replica has made its child. */
@@ -225,6 +229,12 @@ export class ReplicaDriver implements Replica {
   /** The engine to read from; `undefined` while it is replaced or closed. */
   get engine(): ReplicaEngine | undefined {
     return this.#readable ? this.store.engine : undefined;
+  }
+
+  get formats(): KeyFormats {
+    const { clusterVersion = Version.UNKNOWN } = this.#host;
+    const version = Math.min(clusterVersion, this.core.membersVersion ?? clusterVersion);
+    return formatsAt(version, this.guard.envs.allowedFormats);
   }
 
   get closed(): boolean {

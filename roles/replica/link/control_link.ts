@@ -20,6 +20,7 @@ export type ShardCommand =
   /** Effects of the server's core that the control part passes on. */
   | Extract<NodeEffect, { kind: "contact" | "outage" | "nodes" | "tables" | "config" | "missing" }>
   | Extract<NodeEffect, { kind: "proposal" | "closeReplica" | "garbage" | "spareHalf" }>
+  | Extract<NodeEffect, { kind: "clusterVersion" }>
   /** Answer to `updateConfig`. */
   | {
     readonly kind: "configReply";

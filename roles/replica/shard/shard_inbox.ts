@@ -61,6 +61,7 @@ import { TouchedReplicas } from "./touched_replicas.ts";
 import { registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
 
 /**
  * While no segment of the shared log waits to be given back, private logs are synced when they have so much more: the syncs of
@@ -149,6 +150,7 @@ export class ShardInbox implements ReplicaDriverHost {
   readonly #admission: Admission;
   readonly #reads: ReadWatch;
   readonly #room: RoomTeller;
+  clusterVersion: number = Version.UNKNOWN;
   #connected = false;
   #isInOutage = false;
   /** The start of the shard or the end of its last outage, after which no replica has granted a group lease; monotonic ms. */
@@ -293,6 +295,7 @@ export class ShardInbox implements ReplicaDriverHost {
         return store.engine.kept;
       },
     }, {
+      formats: () => driver.formats,
       isWhole: (): boolean => driver.guard.isWhole,
       frameBytesMax: this.#options.frameBytesMax,
     });
@@ -342,6 +345,9 @@ export class ShardInbox implements ReplicaDriverHost {
         return;
       case "nodes":
         return this.#book.update(command.nodes);
+      case "clusterVersion":
+        this.clusterVersion = command.version;
+        return;
       case "tables":
         return this.#onTables(command.tables);
       case "config":

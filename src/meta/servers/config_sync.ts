@@ -79,16 +79,16 @@ export function onConfigSync(
     tables.add(table.info);
     if (report?.foreignRows === true && hasSpareHalves(s, table)) spareHalves.push(id);
   }
-  const waiting = request.stats.draining ? handOver(s, reign, name) : 0;
   reply<"configSync">(s, token, {
     configs,
     garbage,
     nodes: [...reign.detector.allAddresses()],
-    handOver: waiting,
+    handOver: request.stats.draining ? handOver(s, reign, name) : 0,
     tables: [...tables].map((info) => withGuests(info, (other) => cluster.byName(other)?.info)),
     spareHalves,
     clusters: [...reign.clusters.records],
     voters: [...reign.detector.voters()],
+    clusterVersion: reign.detector.reportedVersion,
   });
 }
 

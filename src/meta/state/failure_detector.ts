@@ -146,6 +146,20 @@ export class FailureDetector {
     return this.#lowest.version;
   }
 
+  /**
+   * {@link clusterVersion} without the servers that died before this leader heard from them, so that a failover of the leader
+   * does not turn features off. It is `undefined` while a server may still report.
+   */
+  get reportedVersion(): number | undefined {
+    if (this.clusterVersion !== Version.UNKNOWN) return this.clusterVersion;
+    let lowest = OWN_VERSION;
+    for (const { incarnation, alive, version } of this.#nodes.values()) {
+      if (incarnation !== 0) lowest = Math.min(lowest, version);
+      else if (alive) return undefined;
+    }
+    return lowest;
+  }
+
   get(node: NodeId): NodeState | undefined {
     return this.#nodes.get(node);
   }

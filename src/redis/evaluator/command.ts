@@ -6,6 +6,7 @@ import { fromUtf8 } from "../../base/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { refusal, type Reply } from "./reply.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
+import type { KeyFormats } from "../../schema/redis_formats.ts";
 
 /** The arguments of a command, without its name. */
 export type Args = readonly Uint8Array[];
@@ -99,6 +100,18 @@ export interface StructureRules {
   readonly defaultTtlSeconds: number;
   /** The flags of keyspace notifications; absent or "" if they are off. */
   readonly keyspaceEvents?: string | undefined;
+  /** The stored formats that keys may adopt; only the basic ones if absent. */
+  readonly formats?: KeyFormats | undefined;
+}
+
+/** The rules of a table's settings, with the formats that the replica allows at present. */
+export function rulesWith(
+  settings: Omit<StructureRules, "defaultTtlSeconds">,
+  formats: KeyFormats | undefined,
+  defaultTtlSeconds: number,
+): StructureRules {
+  const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = settings;
+  return { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents, formats };
 }
 
 /** The memory budget that the caller of the evaluator passes in. Commands obey its limit, and report large allocations to it. */

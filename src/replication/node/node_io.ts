@@ -133,6 +133,7 @@ export type NodeEffect =
   | { readonly kind: "contact"; readonly connected: boolean }
   | { readonly kind: "nodes"; readonly nodes: readonly NodeAddress[] }
   | { readonly kind: "tables"; readonly tables: readonly TableInfo[] }
+  | { readonly kind: "clusterVersion"; readonly version: number }
   /** Meta's newest configuration of a partition this server stores; `self` may be no member. */
   | { readonly kind: "config"; readonly config: PartitionConfig }
   /** Meta counts on a replica that was not reported. If it is really not stored, ask to be removed. */

@@ -220,6 +220,8 @@ export const ConfigSync = defineRpc({
     clusters: withDefault(list(clusterRecord, CLUSTER_ID_MAX), []),
     /** The servers that vote on a meta outage. Unlike `nodes`, they include those that this leader has not heard from. */
     voters: optional(list(str, 10_000)),
+    /** The lowest version that a server has reported. Absent while a new leader waits for reports, and from earlier builds. */
+    clusterVersion: optional(u32),
   },
   // The library reads a thousand different names faster.
   direct: { request: "generated", response: "generated writer" },

@@ -93,6 +93,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
       hasPlainExpiry: true,
       isSlotted: false,
       keyspaceEvents: "",
+      allowedFormats: { mayExtend: true, mayReencode: false, isMultiMaster: false },
       rights: { restricted: true, users: new Map([["ada", 3], ["bob", 7]]) },
       deny: { mode: "reconfig", what: "write" },
       reads: { delay: { units: 2048, ms: 20 }, reject: { units: 1024 * 1024, ms: 30 } },

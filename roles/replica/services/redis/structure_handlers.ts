@@ -35,7 +35,7 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
-import { type Evaluate, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
+import { type Evaluate, rulesWith, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
 import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
@@ -247,9 +247,10 @@ class StructureDesk {
     admission.read(head, refusable(call), needs, ({ engine, guard }, now, pending) => {
       try {
         const source = this.#sourceOf(request, engine, now, missing);
+        const formats = admission.driverOf(partition)?.formats;
         const context = new EvaluationContext(source, {
           memory: threadMemory,
-          rules: guard.envs,
+          rules: rulesWith(guard.envs, formats, guard.envs.defaultTtlSeconds),
           isWhole: guard.isWhole,
           mayPublish: false,
           mayLeave: request.mayLeave,

@@ -26,6 +26,7 @@ import {
   type StructureRules,
 } from "../command.ts";
 import { headExpiryMs } from "../heads.ts";
+import { keyFormats } from "../../../schema/redis_formats.ts";
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({
@@ -46,10 +47,11 @@ const foundRows = messageField({
   }),
   single: list(optional(struct({ value: bytes, expireTs: u32 })), ROWS_READ_MAX),
   ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
-  /** It belongs to the rules, and was appended later. */
+  /** These belong to the rules, and were appended later. */
   keyspaceEvents: withDefault(str, ""),
+  formats: optional(keyFormats),
 }, "generated");
-export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents"> & {
+export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents" | "formats"> & {
   readonly rules: StructureRules;
 };
 
@@ -61,6 +63,7 @@ function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
     nowMs: scene.nowMs,
     rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds },
     keyspaceEvents: scene.rules.keyspaceEvents ?? "",
+    formats: scene.rules.formats,
     single: single.map((sortKey) => {
       const row = view.get(sortKey);
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.
@@ -87,6 +90,6 @@ export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): Command
 
 /** What the server answers. Its byte strings may be views. */
 export function foundRowsIn(answer: Uint8Array): FoundRows {
-  const { keyspaceEvents, ...found } = decode(foundRows, answer, "stored rows");
-  return { ...found, rules: { ...found.rules, keyspaceEvents } };
+  const { keyspaceEvents, formats, ...found } = decode(foundRows, answer, "stored rows");
+  return { ...found, rules: { ...found.rules, keyspaceEvents, formats } };
 }

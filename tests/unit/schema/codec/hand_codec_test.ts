@@ -239,6 +239,7 @@ const REPORTS: Message[] = [
       handOver: u32,
       spareHalves: fc.array(anyNumber),
       voters: fc.option(fc.array(fc.string()), { nil: undefined }),
+      clusterVersion: fc.option(fc.nat(), { nil: undefined }),
       clusters: fc.constant([]),
     }),
   },

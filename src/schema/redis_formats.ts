@@ -1,0 +1,45 @@
+// Decides which stored formats a Redis key may adopt. Every format is always readable, and a key that has one keeps it when the
+// decision changes, except in a multi-master table. docs/internals/redis-format.md, "Format gate".
+
+import { Version } from "./cluster_version.ts";
+import { bool, type Of, struct } from "./codec/field.ts";
+import { tableDups } from "./dup_records.ts";
+
+/** The table setting that allows encodings which change the rows that other protocols read. */
+export const ENCODINGS_ENV = "redis.encodings";
+
+export const keyFormats = struct({
+  /** A key may gain rows that only Redis commands use, such as an index. */
+  mayExtend: bool,
+  /** A key may also be stored in other rows than those of the basic encoding. */
+  mayReencode: bool,
+  /** Rows of concurrent writes are merged, so a write must return its key to the basic encoding. */
+  isMultiMaster: bool,
+});
+export type KeyFormats = Readonly<Of<typeof keyFormats>>;
+
+export const BASIC_FORMATS: KeyFormats = {
+  mayExtend: false,
+  mayReencode: false,
+  isMultiMaster: false,
+};
+export const ALL_FORMATS: KeyFormats = { mayExtend: true, mayReencode: true, isMultiMaster: false };
+export const MULTI_MASTER_FORMATS: KeyFormats = { ...BASIC_FORMATS, isMultiMaster: true };
+
+/** The formats that a table's settings and duplications allow. */
+export function tableFormats(envs: ReadonlyMap<string, string>): KeyFormats {
+  const { role, dups } = tableDups(envs);
+  if (role !== undefined && Math.max(role.masters.length, role.next?.length ?? 0) > 1) {
+    return MULTI_MASTER_FORMATS;
+  }
+  for (const { version = Version.UNKNOWN } of dups.values()) {
+    if (version < Version.REDIS_FORMATS) return BASIC_FORMATS;
+  }
+  const isCompact = envs.get(ENCODINGS_ENV) === "compact" && envs.get("redis.types") === "all";
+  return { ...ALL_FORMATS, mayReencode: isCompact };
+}
+
+/** Restricts a table's formats to those that servers of `version` can read. */
+export function formatsAt(version: number, table: KeyFormats): KeyFormats {
+  return version >= Version.REDIS_FORMATS || table.isMultiMaster ? table : BASIC_FORMATS;
+}
