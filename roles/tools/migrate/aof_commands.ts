@@ -1,7 +1,7 @@
 // Reads the commands of an append-only file (AOF).
 
 import { EMPTY } from "../../../src/base/bytes.ts";
-import type { ByteFile } from "./spool.ts";
+import type { ByteFile } from "../../process/spool.ts";
 
 const WINDOW_BYTES = 256 * 1024;
 const [LF, CR, HASH, DOLLAR, STAR, ZERO] = [0x0a, 0x0d, 0x23, 0x24, 0x2a, 0x30];

@@ -12,7 +12,7 @@ import { type KeyValue, librariesIn, payloadParts, type RdbFile } from "./rdb_fi
 import type { Report } from "./report.ts";
 import { encodeRequests, type Request } from "./resp.ts";
 import type { Dataset } from "./snapshot.ts";
-import { type ByteFile, Spool } from "./spool.ts";
+import { type ByteFile, Spool } from "../../process/spool.ts";
 import { commandsFor, keyExpiry } from "./value_commands.ts";
 
 const BUCKET_BYTES = 2 * 1024 * 1024;

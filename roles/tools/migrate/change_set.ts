@@ -4,7 +4,7 @@
 // to be that of the source just before the command. Any other key is copied again or overwritten, which can be repeated safely.
 // No key is tracked when a migration resumes, so no command is ever applied twice.
 
-import { latin } from "../../../src/base/bytes.ts";
+import { hashBytes, latin } from "../../../src/base/bytes.ts";
 import { RecentMap } from "../../../src/base/recent_map.ts";
 import { wordOf } from "../../../src/redis/evaluator/command.ts";
 import type { StreamCommand } from "./replication.ts";
@@ -102,6 +102,23 @@ export function showsLoss([first]: Request, response: Response): boolean {
   return response === 0 && (name === "HSETEX" || name === "PEXPIREAT");
 }
 
+/** A set of keys in constant memory. It may also contain keys that were never added. */
+export class KeyFilter {
+  readonly #slots = new Uint8Array(2 ** 24);
+
+  add(name: KeyName): void {
+    this.#slots[this.#slotOf(name)] = 1;
+  }
+
+  has(name: KeyName): boolean {
+    return this.#slots[this.#slotOf(name)] === 1;
+  }
+
+  #slotOf({ db, key }: KeyName): number {
+    return hashBytes(key, 0, key.length, db + 1) & (this.#slots.length - 1);
+  }
+}
+
 /** The changes that have not been sent to the target yet. */
 export class ChangeSet {
   /** The database that the stream has selected. */
@@ -112,6 +129,8 @@ export class ChangeSet {
   flushes = 0;
   /** While it is set, it collects the IDs of the keys that change. */
   touched: Set<string> | undefined;
+  /** While it is set, it collects the keys that are sent to the target. */
+  sent: KeyFilter | undefined;
   /** Streams whose groups may have outdated read counters in the target, because Redis 7.0 does not replicate them. */
   readonly readStreams = new Map<string, KeyName>();
   #changes = new Map<string, Change>();
@@ -125,6 +144,7 @@ export class ChangeSet {
   take(): Change[] {
     const changes = [...this.#changes.values()];
     this.#changes = new Map();
+    for (const change of changes) this.sent?.add(change);
     return changes;
   }
 

@@ -2,12 +2,12 @@
 // of no later migration, so only this record shows that its keys are missing. The last migration removes the record.
 
 import { counted } from "../../../src/base/format.ts";
+import { MIGRATED } from "../../../src/redis/gateway/kept/hidden_keys.ts";
 import type { Report } from "./report.ts";
 import { textOf } from "./resp.ts";
 import type { Shard, Slots } from "./slots.ts";
-import { OWN_PREFIX, type Target } from "./target.ts";
+import type { Target } from "./target.ts";
 
-const KEY = `${OWN_PREFIX}cluster`;
 /** The record expires if the other primaries are never migrated to this target. */
 const TTL_SECONDS = 30 * 86_400;
 
@@ -28,14 +28,14 @@ async function update(
   change: (finished: Shard[]) => Shard[],
 ): Promise<void> {
   for (;;) {
-    const stored = await target.must(0, ["GET", KEY]) as Uint8Array | null;
+    const stored = await target.must(0, ["GET", MIGRATED]) as Uint8Array | null;
     const before: Shard[] = stored === null ? [] : JSON.parse(textOf(stored));
     const after = change(before.filter((old) => others.some((one) => isSameShard(one, old))));
     if (after.length > 0) {
       const condition = stored === null ? ["NX"] : ["IFEQ", stored];
-      const request = ["SET", KEY, JSON.stringify(after), "EX", TTL_SECONDS, ...condition];
+      const request = ["SET", MIGRATED, JSON.stringify(after), "EX", TTL_SECONDS, ...condition];
       if (await target.must(0, request) !== null) return;
-    } else if (stored === null || await target.must(0, ["DELIFEQ", KEY, stored]) === 1) return;
+    } else if (stored === null || await target.must(0, ["DELIFEQ", MIGRATED, stored]) === 1) return;
   }
 }
 

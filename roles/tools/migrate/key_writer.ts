@@ -17,6 +17,8 @@ const WORD_BYTES = 32;
 const TRACKED_BYTES_MIN = 2048;
 /** How far the target's clock may be ahead. */
 const CLOCK_SKEW_MS = 1000;
+/** A shorter default TTL could end before PERSIST runs, so both commands form a transaction, which is slower than a pipeline. */
+const PIPELINED_TTL_MS_MIN = 600_000;
 
 /** Errors that would be the same for every key. */
 const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
@@ -25,8 +27,7 @@ const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
 interface Job extends KeyName {
   /** Absent for a copy. See `Change`. */
   readonly validUntilMs?: number;
-  /** Each command is followed by PERSIST, because it may create the key with the table's default TTL. */
-  persists?: boolean;
+
   /** See `Change`. */
   readonly keyExpireMs?: number | undefined;
   /** The first error. */
@@ -41,6 +42,13 @@ export interface Outcomes {
   track(name: KeyName, state: TrackedKey): void;
   /** The key's state in the target is unknown, so it has to be copied again. */
   copy(name: KeyName): void;
+}
+
+/** The commands that run a request which may create a key, and remove the default TTL that the key then gets. */
+function withoutTtl(request: Request, key: Uint8Array, defaultTtlMs: number): Request[] {
+  if (defaultTtlMs === Infinity) return [request];
+  const both = [request, ["PERSIST", key]];
+  return defaultTtlMs < PIPELINED_TTL_MS_MIN ? [["MULTI"], ...both, ["EXEC"]] : both;
 }
 
 export class KeyWriter {
@@ -64,7 +72,7 @@ export class KeyWriter {
   /** Replaces a key. @param offset Of the command stream, when the value was read */
   async copy({ db, key, expireMs, parts }: KeyValue, offset: number): Promise<void> {
     const job: Job = { db, key };
-    const hasDefaultTtl = await this.#target.hasDefaultTtl(db);
+    const defaultTtlMs = await this.#target.defaultTtlMs(db);
     let [weight, fieldExpireMs, type] = [0, Infinity, "none"];
     for (const part of parts) {
       if (part.type === "unmovable") job.failure = part.reason;
@@ -72,17 +80,15 @@ export class KeyWriter {
         await this.#report.pause();
         continue;
       }
-      job.persists = hasDefaultTtl && (part.type !== "string" || expireMs === 0);
       if (part.type === "string") {
-        await this.#add(job, [
-          "SET",
-          key,
-          part.value,
-          ...expireMs === 0 ? [] : ["PXAT", keyExpiry(expireMs)],
-        ]);
+        const request = ["SET", key, part.value];
+        if (expireMs === 0) await this.#add(job, ...withoutTtl(request, key, defaultTtlMs));
+        else await this.#add(job, [...request, "PXAT", keyExpiry(expireMs)]);
       } else {
         if (type === "none") await this.#add(job, ["DEL", key]);
-        for (const request of commandsFor(key, part)) await this.#add(job, request);
+        for (const request of commandsFor(key, part)) {
+          await this.#add(job, ...withoutTtl(request, key, defaultTtlMs));
+        }
       }
       for (const ms of part.type === "hash" && part.expiries || []) {
         fieldExpireMs = Math.min(fieldExpireMs, ms || Infinity);
@@ -93,7 +99,6 @@ export class KeyWriter {
       weight += weightOf(part);
       type = part.type;
     }
-    job.persists = false;
     if (type === "none") await this.#add(job, ["DEL", key]);
     else if (type !== "string" && expireMs !== 0) {
       await this.#add(job, ["PEXPIREAT", key, keyExpiry(expireMs)]);
@@ -111,13 +116,15 @@ export class KeyWriter {
     validUntilMs: number,
   ): Promise<void> {
     const job: Job = { db, key, validUntilMs, keyExpireMs };
-    const hasDefaultTtl = await this.#target.hasDefaultTtl(db);
+    const defaultTtlMs = await this.#target.defaultTtlMs(db);
     for (const request of commands) {
-      job.persists = hasDefaultTtl && request[0] === "SET" && request.length === 3;
-      await this.#add(job, request);
+      const isPlainSet = request[0] === "SET" && request.length === 3;
+      await this.#add(job, ...isPlainSet ? withoutTtl(request, key, defaultTtlMs) : [request]);
     }
     // The commands may have emptied a collection and created it again.
-    if (hasDefaultTtl && keyExpireMs !== undefined) await this.#add(job, ["PEXPIRETIME", key]);
+    if (defaultTtlMs < Infinity && keyExpireMs !== undefined) {
+      await this.#add(job, ["PEXPIRETIME", key]);
+    }
     this.#complete.push(job);
   }
 
@@ -131,12 +138,12 @@ export class KeyWriter {
     }
   }
 
-  async #add(job: Job, request: Request): Promise<void> {
+  async #add(job: Job, ...requests: Request[]): Promise<void> {
     const isFull = this.#requests.length >= PIPELINE_COMMANDS || this.#bytes >= PIPELINE_BYTES;
     if (isFull || job.db !== this.#db) await this.flush();
     if (job.failure !== undefined) return;
     this.#db = job.db;
-    for (const one of job.persists ? [request, ["PERSIST", job.key]] : [request]) {
+    for (const one of requests) {
       this.#requests.push(one);
       this.#owners.push(job);
       this.#bytes += bytesOf(one) + WORD_BYTES * one.length;
@@ -148,8 +155,9 @@ export class KeyWriter {
     const [requests, owners, complete] = [this.#requests, this.#owners, this.#complete];
     [this.#requests, this.#owners, this.#complete, this.#bytes] = [[], [], [], 0];
     let delay: string | undefined;
-    for (const [i, response] of (await this.#send(this.#db, requests)).entries()) {
+    for (const [i, reply] of (await this.#send(this.#db, requests)).entries()) {
       const job = owners[i]!;
+      const response = requests[i]![0] === "EXEC" && Array.isArray(reply) ? reply[0]! : reply;
       if (response instanceof ErrorReply) {
         if (FATAL.test(response.text) || response.text === NOT_ENABLED) {
           throw new Error(

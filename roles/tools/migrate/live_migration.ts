@@ -1,6 +1,6 @@
 // A migration from a running server, over one set of connections: snapshot, command stream, comparison, and the finish.
 
-import { idOf, type KeyName } from "./change_set.ts";
+import { idOf, KeyFilter, type KeyName } from "./change_set.ts";
 import { recordFinish, recordStart } from "./cluster_progress.ts";
 import { type Difference, differences, expectedOf } from "./comparison.ts";
 import { Follower } from "./follower.ts";
@@ -8,10 +8,10 @@ import { checkLibraries, moveLibraries } from "./libraries.ts";
 import { RdbFile } from "./rdb_file.ts";
 import { ReplicationLink } from "./replication.ts";
 import type { Report } from "./report.ts";
-import { loadSnapshot, noteModules, verifyChecksum } from "./snapshot.ts";
+import { compareSnapshot, loadSnapshot, noteModules, verifyChecksum } from "./snapshot.ts";
 import { reshardingError } from "./slots.ts";
 import type { Source } from "./source.ts";
-import { Spool } from "./spool.ts";
+import { Spool } from "../../process/spool.ts";
 import type { Target } from "./target.ts";
 
 /** The migration finishes when the source has had no write for this long. */
@@ -139,7 +139,18 @@ class LiveMigration {
     for (const db of databases) await target.clear(db);
     await loadSnapshot(rdb, this.#follower.writer, report, link.offset);
     noteModules(rdb, report);
-    this.#follower.changes.db = rdb.streamDb;
+    const { changes } = this.#follower;
+    changes.db = rdb.streamDb;
+    if (!this.#source.countsReads) return;
+    // Only the keys that change after this comparison have to be read from the source, so the others keep their idle times.
+    report.note("Comparing the target with the snapshot");
+    await compareSnapshot(
+      rdb,
+      target,
+      report,
+      ({ db, key }) => changes.copy({ db, key: key.slice() }),
+    );
+    changes.sent = new KeyFilter();
   }
 
   async run({ shouldFinish, finishHint }: LiveOptions): Promise<void> {
@@ -210,9 +221,12 @@ class LiveMigration {
     const sizes = await source.sizes();
     report.counts.compared = 0;
     report.enter("compare", "Comparing both sides", [...sizes.values()].reduce((a, b) => a + b, 0));
+    const changed = source.mayHaveLocalWrites ? undefined : this.#follower.changes.sent;
     for (const db of sizes.keys()) {
       for await (const keys of source.scan(db)) {
-        await this.#verify(keys.map((key) => ({ db, key })));
+        await this.#verify(
+          keys.map((key) => ({ db, key })).filter((name) => changed?.has(name) ?? true),
+        );
         report.done = report.counts.compared += keys.length;
       }
     }

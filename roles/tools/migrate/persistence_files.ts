@@ -8,7 +8,7 @@ import { AofReplay, type Log } from "./aof_replay.ts";
 import { RdbFile } from "./rdb_file.ts";
 import type { Report } from "./report.ts";
 import { type Dataset, noteModules, verifyChecksum } from "./snapshot.ts";
-import { type ByteFile, openByteFile } from "./spool.ts";
+import { type ByteFile, openByteFile } from "../../process/spool.ts";
 
 /** `redis-cli --rdb -` leaves the delimiter of a diskless transfer after the snapshot. */
 const DELIMITER = /^[0-9a-f]{40}$/;

@@ -12,7 +12,7 @@ import {
   type ValuePart,
 } from "../../../src/redis/evaluator/dump/value_parts.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
-import type { ByteFile } from "./spool.ts";
+import type { ByteFile } from "../../process/spool.ts";
 
 /** The last part of a value that cannot be moved. */
 export interface Unmovable {

@@ -6,7 +6,7 @@ import { latin } from "../../../src/base/bytes.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { checked, type Endpoint, FILE_ROUTE, Socket } from "./connection.ts";
 import { ErrorReply, type Request, RespReader, TransientError } from "./resp.ts";
-import { type Spool, SpoolQueue } from "./spool.ts";
+import { type Spool, SpoolQueue } from "../../process/spool.ts";
 
 /** A place in a source's command stream. */
 export interface Position {

@@ -1,7 +1,7 @@
 // RESP2 as a client speaks it. Unlike a client library, it never has to hold a large reply in memory.
 
 import { concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../../src/base/bytes.ts";
-import { Spool } from "./spool.ts";
+import { Spool } from "../../process/spool.ts";
 
 export type Word = Uint8Array | string | number;
 export type Request = readonly Word[];

@@ -1,7 +1,7 @@
 // Loads a snapshot into the target: the first step of a live migration, and the whole import of a file.
 
 import { idOf, type KeyName } from "./change_set.ts";
-import { differences, type Expected, expectedOf } from "./comparison.ts";
+import { type Difference, differences, type Expected, expectedOf } from "./comparison.ts";
 import { KeyWriter } from "./key_writer.ts";
 import { moveLibraries } from "./libraries.ts";
 import type { KeyValue, RdbFile } from "./rdb_file.ts";
@@ -78,11 +78,19 @@ export async function importFile(data: Dataset, target: Target, report: Report):
     await loadSnapshot(data, writer, report, 0, only);
   }
   report.enter("compare", "Comparing the keys", data.size);
+  await compareSnapshot(data, target, report, (one) => writer.reject(one, one.reason));
+}
+
+/** Compares the target with the keys of a snapshot that have been copied. */
+export async function compareSnapshot(
+  data: Dataset,
+  target: Target,
+  report: Report,
+  onDifference: (difference: Difference) => void | Promise<void>,
+): Promise<void> {
   let [group, bytes] = [[] as Expected[], 0];
   const compare = async (): Promise<void> => {
-    for (const one of await differences(target, group, report)) {
-      await writer.reject(one, one.reason);
-    }
+    for (const one of await differences(target, group, report)) await onDifference(one);
     report.counts.compared += group.length;
     [group, bytes] = [[], 0];
   };

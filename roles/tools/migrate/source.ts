@@ -14,7 +14,7 @@ import {
   TransientError,
 } from "./resp.ts";
 import { reshardingError, type Shard, type Slots, slotsIn } from "./slots.ts";
-import { Spool } from "./spool.ts";
+import { Spool } from "../../process/spool.ts";
 
 /** One transaction dumps at most this many keys and bytes, unless it has only one key, so that it delays other clients little. */
 const GROUP_KEYS = 200;
@@ -67,6 +67,8 @@ export const WHOLE_SCOPE: Scope = { name: "all" };
 export class Source extends Server {
   scope = WHOLE_SCOPE;
   isReplica = false;
+  /** Whether DUMP resets the idle time of a key. */
+  countsReads = false;
   /** It has been seen as a writable replica, whose own writes are not in the command stream. */
   mayHaveLocalWrites = false;
   /** As of the latest check; `undefined` if the source is not in a cluster. */
@@ -156,11 +158,12 @@ export class Source extends Server {
   async #limitEffects(info: Response): Promise<void> {
     const evicts = infoField(info, "maxmemory") !== "0" &&
       /lru|lfu/.test(infoField(info, "maxmemory_policy") ?? "");
-    if ((await this.ask(0, [NO_TOUCH]))[0] === "OK") this.setup.push(NO_TOUCH);
+    this.countsReads = (await this.ask(0, [NO_TOUCH]))[0] !== "OK";
+    if (!this.countsReads) this.setup.push(NO_TOUCH);
     else if (evicts && !this.isReplica) {
       this.notes.push(
-        "The source refuses CLIENT NO-TOUCH, so the comparison counts as a use of every key and affects which keys it " +
-          "evicts. To avoid this, follow one of its replicas",
+        "The source refuses CLIENT NO-TOUCH, so if the migration is interrupted and resumes, it reads every key, which affects " +
+          "which keys the source evicts. To avoid this, follow one of its replicas",
       );
     }
     if (infoField(info, "min_slaves_good_slaves") !== undefined && !this.isReplica) {

@@ -7,9 +7,10 @@ import { type Endpoint, NoDatabase, Server } from "./connection.ts";
 import type { Report } from "./report.ts";
 import { infoField, textOf, TransientError } from "./resp.ts";
 import { hasSlot, owns, type Scope } from "./source.ts";
+import { keyExpiry } from "./value_commands.ts";
 
 /** The prefix of the keys in which migrations keep their state. */
-export const OWN_PREFIX = "pegasus:migrate:";
+const OWN_PREFIX = "pegasus:migrate:";
 /** The lock of a process that was killed lasts this long, so its last writes have ended before another one starts. */
 const LOCK_MS = 6000;
 const RENEW_MS = 1000;
@@ -45,7 +46,7 @@ export class Target extends Server implements AsyncDisposable {
   readonly #report: Report;
   readonly #owner = `${crypto.randomUUID()} ${Deno.pid}`;
   readonly #released = new AbortController();
-  readonly #hasDefaultTtl = new Map<number, boolean>();
+  readonly #defaultTtlMs = new Map<number, number>();
   #renewing: Promise<void> | undefined;
   #failure: unknown;
   /** The number of pipelines whose outcome is unknown. */
@@ -128,8 +129,8 @@ export class Target extends Server implements AsyncDisposable {
   }
 
   async save(checkpoint: Checkpoint): Promise<void> {
-    await this.must(0, ["SET", this.#key("checkpoint"), JSON.stringify(checkpoint)]);
-    if (await this.hasDefaultTtl(0)) await this.must(0, ["PERSIST", this.#key("checkpoint")]);
+    const ttl = await this.defaultTtlMs(0) < Infinity ? ["PXAT", keyExpiry(Infinity)] : [];
+    await this.must(0, ["SET", this.#key("checkpoint"), JSON.stringify(checkpoint), ...ttl]);
     this.checkpoint = checkpoint;
   }
 
@@ -167,15 +168,15 @@ export class Target extends Server implements AsyncDisposable {
     throw new Error(`Cannot write to database ${db} of ${this.endpoint.name}: ${NOT_ENABLED}`);
   }
 
-  /** Whether the table of a database gives new keys a TTL. */
-  async hasDefaultTtl(db: number): Promise<boolean> {
-    if (!this.#hasDefaultTtl.has(db)) {
+  /** At most the TTL that the table of a database gives new keys; Infinity = none. */
+  async defaultTtlMs(db: number): Promise<number> {
+    if (!this.#defaultTtlMs.has(db)) {
       await this.#probe(db).catch((error) => {
         if (!(error instanceof NoDatabase)) throw error;
-        this.#hasDefaultTtl.set(db, false);
+        this.#defaultTtlMs.set(db, Infinity);
       });
     }
-    return this.#hasDefaultTtl.get(db)!;
+    return this.#defaultTtlMs.get(db)!;
   }
 
   /** @throws {NoDatabase} @throws {Error} If the database is not writable */
@@ -184,7 +185,7 @@ export class Target extends Server implements AsyncDisposable {
     await this.must(db, ["SET", probe, ""]);
     const ttl = await this.must(db, ["PTTL", probe]);
     await this.must(db, ["DEL", probe]);
-    this.#hasDefaultTtl.set(db, ttl !== -1);
+    this.#defaultTtlMs.set(db, ttl === -1 ? Infinity : ttl as number);
   }
 
   async #check(db: number): Promise<void> {

@@ -119,7 +119,7 @@ Deno.test(
         assert.ok(await target.one("PEXPIRETIME", key) > 2 ** 62);
       }
       if (program === "redis") assert.equal(await target.one("XLEN", "large"), "1");
-      else assert.ok(await source.one("OBJECT", "IDLETIME", "cold") > 80_000);
+      assert.ok(await source.one("OBJECT", "IDLETIME", "cold") > 80_000);
     }
   },
 );
@@ -167,26 +167,32 @@ Deno.test(
   },
 );
 
-Deno.test("migrate: keys do not get the target's default TTL", needs("redis"), async () => {
-  await using test = await setUp("redis");
-  const { source, target } = test;
-  await test.gateway.cluster.admin.updateEnvs("second", { set: { default_ttl: "9000" } });
-  await waitFor(async () =>
-    (await target.all(["SELECT 1", "SET a 1", "TTL a", "DEL a"]))[2] !== "-1"
+for (const ttl of ["9000", "1"]) {
+  Deno.test(
+    `migrate: keys do not get the target's default TTL of ${ttl} s`,
+    needs("redis"),
+    async () => {
+      await using test = await setUp("redis");
+      const { source, target } = test;
+      await test.gateway.cluster.admin.updateEnvs("second", { set: { default_ttl: ttl } });
+      await waitFor(async () =>
+        (await target.all(["SELECT 1", "SET a 1", "TTL a", "DEL a"]))[2] !== "-1"
+      );
+      const lists = ["grown", "grown-ttl", "refilled", "refilled-ttl"];
+      await source.all([
+        ...["SELECT 1", "SET plain 1", "SET ttl 1 EX 90000", "HSET hash f 1", "XADD stream * f 1"],
+        ...lists.map((key) => ["RPUSH", key, "x".repeat(3000)]),
+        ...["EXPIRE grown-ttl 90000", "EXPIRE refilled-ttl 90000"],
+      ]);
+      const migration = test.migrate();
+      await migration.reach("ready");
+      await source.all([
+        ...["MULTI", "SET new 1", "SET new-ttl 1 EX 90000", "MSET a 1 b 2", "INCR count"],
+        ...["LPOP refilled", "LPOP refilled-ttl", ...lists.map((key) => `RPUSH ${key} y`), "EXEC"],
+      ]);
+      migration.signal("SIGUSR2");
+      await migration.exit(0);
+      assert.deepEqual(await target.contents(1, false), await source.contents(1, false));
+    },
   );
-  const lists = ["grown", "grown-ttl", "refilled", "refilled-ttl"];
-  await source.all([
-    ...["SELECT 1", "SET plain 1", "SET ttl 1 EX 90000", "HSET hash f 1", "XADD stream * f 1"],
-    ...lists.map((key) => ["RPUSH", key, "x".repeat(3000)]),
-    ...["EXPIRE grown-ttl 90000", "EXPIRE refilled-ttl 90000"],
-  ]);
-  const migration = test.migrate();
-  await migration.reach("ready");
-  await source.all([
-    ...["MULTI", "SET new 1", "SET new-ttl 1 EX 90000", "MSET a 1 b 2", "INCR count"],
-    ...["LPOP refilled", "LPOP refilled-ttl", ...lists.map((key) => `RPUSH ${key} y`), "EXEC"],
-  ]);
-  migration.signal("SIGUSR2");
-  await migration.exit(0);
-  assert.deepEqual(await target.contents(1, false), await source.contents(1, false));
-});
+}

@@ -162,6 +162,7 @@ Deno.test(
     for (const { client } of [b, a]) await client.one("CLUSTER", "SETSLOT", 15495, "NODE", b.id);
     const last = finish(a);
     await last.exit(3);
+    assert.deepEqual((await test.target.scan("SCAN")).filter((key) => key.length > 1), []);
     assert.deepEqual(last.of("failed").map(({ what }) => what), [`1 slot of ${b.address}`]);
     await finish(b).exit(0);
     assert.equal(await test.target.one("GET", "a"), "4");

@@ -16,7 +16,10 @@ export const USERS: Uint8Array = utf8("\u00ff\u0000users");
 /** In every table but the first: the digests of the libraries that may run there (libraries.ts). */
 export const APPROVALS: Uint8Array = utf8("\u00ff\u0000approved-functions");
 
-const ALL = [MESSAGES, SHARD_MESSAGES, FUNCTIONS, USERS, APPROVALS];
+/** The primaries of a Redis Cluster that `pegasus migrate` has finished. */
+export const MIGRATED: Uint8Array = utf8("\u00ff\u0000migrated");
+
+const ALL = [MESSAGES, SHARD_MESSAGES, FUNCTIONS, USERS, APPROVALS, MIGRATED];
 
 export function isHidden(key: Uint8Array): boolean {
   return key[0] === MESSAGES[0] && ALL.some((one) => equalBytes(one, key));

@@ -64,7 +64,7 @@ Deno.test("migrate: a key is copied again if a replayed command may have gone wr
     ] as const
   ) {
     const changes = withTrackedKey(times);
-    const target = { hasDefaultTtl: () => false, claim() {}, ask: () => [response] };
+    const target = { defaultTtlMs: () => Infinity, claim() {}, ask: () => [response] };
     const writer = new KeyWriter(target, changes, { pause() {}, waitFor() {}, succeed() {} });
     changes.add(line.split(" ").map(utf8), 101);
     const [change] = changes.take();
@@ -83,4 +83,18 @@ Deno.test("migrate: responses are decoded wherever the stream is cut, and bytes 
     assert.deepEqual(await reader.response(5, true), expected);
     assert.equal(reader.consumed, bytes.length);
   }
+});
+
+Deno.test("migrate: a short default TTL is removed in the transaction that creates the key", async () => {
+  const changes = withTrackedKey({});
+  const ask = (_, requests) => {
+    assert.deepEqual(requests.map(([name]) => name), ["MULTI", "SET", "PERSIST", "EXEC"]);
+    return ["OK", "QUEUED", "QUEUED", [new ErrorReply("ERR too large"), 0]];
+  };
+  const writer = new KeyWriter({ defaultTtlMs: () => 1000, claim() {}, ask }, changes, {
+    pause() {},
+  });
+  await writer.replay({ db: 0, key: utf8("a") }, [["SET", "a", "1"]], Infinity);
+  await writer.flush();
+  assert.deepEqual(plan(changes, 102), ["copy 0 a"]);
 });

@@ -1,6 +1,6 @@
 // Bytes that are kept in a temporary file because they may not fit into memory: a snapshot, the command stream, a large value.
 
-import { fileProblem } from "../../process/file_problem.ts";
+import { fileProblem } from "./file_problem.ts";
 
 /** Random access to bytes on disk. */
 export interface ByteFile {
@@ -41,7 +41,7 @@ export class Spool implements ByteFile, Disposable {
 
   constructor() {
     try {
-      const path = Deno.makeTempFileSync({ prefix: "pegasus-migrate-" });
+      const path = Deno.makeTempFileSync({ prefix: "pegasus-spool-" });
       this.#file = Deno.openSync(path, { read: true, write: true });
       Deno.removeSync(path);
     } catch (error) {
