@@ -4,7 +4,7 @@ import type { Admin } from "../../../src/client/mod.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";
 import type { Context } from "../context.ts";
-import { parseTableEnvs, ROW_RULES } from "../../../src/schema/table_envs.ts";
+import { ROW_RULES } from "../../../src/schema/table_envs.ts";
 import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { actionOf } from "./common.ts";
@@ -50,14 +50,6 @@ export async function changeEnvs(
     context.warn(`Every user can now read and write table "${context.tableName}"`);
   }
   if ("set" in action && ROW_RULES in action.set) {
-    const { redis, rowRules } = parseTableEnvs(envs);
-    if (
-      redis && rowRules.operations.some(({ rules }) => rules.some(({ on }) => on === "sortKey"))
-    ) {
-      context.warn(
-        "A rule with a sort key pattern matches no Redis key, because it would select a part of one",
-      );
-    }
     context.note(
       `Compaction rules run when the table is compacted: manual_compact ${context.tableName}`,
     );

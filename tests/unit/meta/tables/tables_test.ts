@@ -593,3 +593,30 @@ Deno.test("Tables and replica counts that exceed the memory of the servers are r
   report(100, 11, 100);
   w.ok("recallTable", recall);
 });
+
+Deno.test("A table with Redis collections refuses a new compaction rule on sort keys", () => {
+  const w = new World(3);
+  w.ok("createTable", creation({}));
+  w.run(1000);
+  const setting = (key, value) => ({
+    table: "temp",
+    action: "set",
+    set: new Map([[key, value]]),
+    keys: [],
+  });
+  const rule = (type) => {
+    const params = JSON.stringify({ pattern: "a", match_type: "SMT_MATCH_PREFIX" });
+    return setting(
+      "user_specified_compaction",
+      JSON.stringify({ ops: [{ type: "COT_DELETE", params: "", rules: [{ type, params }] }] }),
+    );
+  };
+  w.ok("updateTableEnvs", rule("FRT_SORTKEY_PATTERN"));
+  w.ok("updateTableEnvs", setting("redis.types", "all"));
+  w.ok("updateTableEnvs", rule("FRT_HASHKEY_PATTERN"));
+  assertRefused(
+    w.ask("updateTableEnvs", rule("FRT_SORTKEY_PATTERN")),
+    "INVALID_ARGUMENT",
+    "part of a Redis",
+  );
+});
