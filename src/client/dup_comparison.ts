@@ -20,8 +20,8 @@ export interface CompareDupOptions {
    */
   readonly dropUnseen?: boolean;
   /**
-   * With `repair`: when a third cluster's row is kept, also skip the other rows of its hash key that are not repaired yet. Set
-   * it if those rows depend on each other, as in a Redis collection. @default false
+   * With `repair`: repair all differing rows of a hash key, or none if one of them must be kept. Set it if those rows depend
+   * on each other, as in a Redis collection. @default false
    */
   readonly wholeHashKeys?: boolean;
   /** Hears how many rows have been compared. */
@@ -90,8 +90,7 @@ export class Comparison {
   readonly #due: { readonly index: number; readonly after: Uint8Array }[];
   /** Own counts that differ from that of the table. */
   readonly #counts = new Map<number, number>();
-  /** The hash keys that `wholeHashKeys` excludes from the repair, in hexadecimal. */
-  readonly #skipped = new Set<string>();
+
   #rows = 0;
   #mended = 0;
   #left = 0;
@@ -177,13 +176,42 @@ export class Comparison {
       this.#rows += rows;
       this.#options.onRows?.(rows);
       if (differing.length > 0) suspects.push({ after, until, rows: byName(differing) });
+      const open = this.#unitOf(until);
+      const isSameUnit = open !== undefined && open === this.#unitOf(after);
       after = until;
+      if (isSameUnit) continue;
       const count = suspects.reduce((sum, one) => sum + one.rows.size, 0);
       if (count >= FOUND_MAX || (count > 0 && after.length === 0)) {
-        await this.#settle(index, suspects);
-        suspects = [];
+        // The last hash key may have further differences in the next part.
+        const waits = ({ key }: DifferingRow): boolean =>
+          open !== undefined && this.#unitOf(key) === open;
+        await this.#settle(index, narrowed(suspects, (row) => !waits(row)));
+        suspects = narrowed(suspects, waits);
       }
     } while (after.length > 0 && !this.#isOver);
+  }
+
+  /** Names the rows that are repaired together with a row; `undefined` if it is independent, as with an empty hash key. */
+  #unitOf(key: Uint8Array): string | undefined {
+    return this.#options.wholeHashKeys && toHex(decodeKey(key)?.hashKey ?? EMPTY) || undefined;
+  }
+
+  /** The rows to write again, in their order. */
+  #repairsOf(found: readonly DifferingRow[]): DifferingRow[] {
+    // Of several masters the one with the newer version writes it again.
+    const isMaster = this.#status.role === "master";
+    const { repair = false, dropUnseen = false } = this.#options;
+    const isDue = ({ isNewer, isUnseen }: DifferingRow): boolean =>
+      repair && (isMaster || !isNewer) && (dropUnseen || !isUnseen);
+    const units = new Map<string | DifferingRow, DifferingRow[]>();
+    for (const row of found) {
+      const unit = this.#unitOf(row.key) ?? row;
+      if (units.has(unit)) units.get(unit)!.push(row);
+      else units.set(unit, [row]);
+    }
+    // Another master would sweep members that arrive before their head.
+    return [...units.values()].filter((rows) => rows.every(isDue))
+      .flatMap((rows) => isMaster ? rows.sort((a, b) => repairStage(a) - repairStage(b)) : rows);
   }
 
   /** Looks again at what differed, and mends it. */
@@ -195,18 +223,7 @@ export class Comparison {
       if (this.#isOver) return;
     }
     const found = left.flatMap(({ rows }) => [...rows.values()]);
-    // Of several masters the one with the newer version writes it again.
-    const isMaster = this.#status.role === "master";
-    const { repair = false, dropUnseen = false, wholeHashKeys = false } = this.#options;
-    const hashKeyOf = (key: Uint8Array): string => toHex(decodeKey(key)!.hashKey);
-    for (const { key, isUnseen } of wholeHashKeys ? found : []) {
-      // Rows with an empty hash key are independent of each other.
-      if (isUnseen && hashKeyOf(key) !== "") this.#skipped.add(hashKeyOf(key));
-    }
-    const due = found.filter(({ key, isNewer, isUnseen }) => {
-      const isKept = isUnseen || this.#skipped.has(hashKeyOf(key));
-      return repair && (isMaster || !isNewer) && (dropUnseen || !isKept);
-    });
+    const due = this.#repairsOf(found);
     for (let at = 0; at < due.length; at += FOUND_MAX) {
       const renew = due.slice(at, at + FOUND_MAX).map(({ key, us }) => ({ key, us }));
       await this.#about({ index, after: EMPTY, until: EMPTY, renew });
@@ -242,6 +259,16 @@ export class Comparison {
     }
     return left;
   }
+}
+
+/** A head is written after its new members and before the old ones are deleted, so it never refers to a missing row. */
+function repairStage({ key, there }: DifferingRow): number {
+  return decodeKey(key)!.sortKey.length === 0 ? 1 : there === "extra" ? 2 : 0;
+}
+
+function narrowed(suspects: readonly Suspect[], test: (row: DifferingRow) => boolean): Suspect[] {
+  return suspects.map((one) => ({ ...one, rows: byName([...one.rows.values()].filter(test)) }))
+    .filter(({ rows }) => rows.size > 0);
 }
 
 function byName(rows: readonly DifferingRow[]): Map<string, DifferingRow> {

@@ -238,3 +238,46 @@ virtualTest(
     }
   },
 );
+
+virtualTest(
+  "compare_dup --repair decides for a whole Redis key, and writes a head after its members",
+  async () => {
+    const row = (hashKey, sortKey, there, isNewer = false) => ({
+      key: encodeKey(utf8(hashKey), utf8(sortKey)),
+      there,
+      us: 1,
+      isNewer,
+      isUnseen: false,
+    });
+    const [head, old, added] = [
+      row("a", "", "other"),
+      row("a", "1", "extra"),
+      row("a", "2", "missing"),
+    ];
+    const large = Array.from({ length: 997 }, (_, i) => row("b", `${1000 + i}`, "missing"));
+    const newer = row("b", "z", "other", true);
+    const parts = [
+      { until: large.at(-1).key, differing: [head, old, added, ...large] },
+      { until: utf8(""), differing: [newer] },
+    ];
+    for (
+      const [role, expected] of Object.entries({
+        master: [added, head, old, ...large, newer],
+        peer: [head, old, added],
+      })
+    ) {
+      const fake = new FakeCluster();
+      fake.addTable("t", 1).envs.set("redis.types", "all");
+      fake.fault = ({ name, request }) => {
+        if (name === "query_dup") return { answer: { dups: [{ ...STATUS, role, partitions: 1 }] } };
+        if (name !== "compare_dup") return undefined;
+        return { answer: { ...parts[Math.sign(request.after.length)], rows: 1, count: 1 } };
+      };
+      await runOn(fake, "-e", "compare_dup t 1 --repair");
+      assert.deepEqual(
+        fake.calls.flatMap(({ request }) => request.renew ?? []),
+        expected.map(({ key, us }) => ({ key, us })),
+      );
+    }
+  },
+);
