@@ -189,6 +189,7 @@ export const IMPORT_COMMAND: Command = {
     const folder = context.io.filesIn?.(path, args.has("unfinished"));
     const files = folder ?? [{ path, columns: [] }];
     const state = await startImport(context, args, width);
+    using _keys = state.redis;
     const startedAt = performance.now();
     for (const file of files) {
       state.begin(folder === undefined ? "" : file.path);

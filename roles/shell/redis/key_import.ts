@@ -10,6 +10,7 @@ import type { FileRecord } from "../../rows/fields.ts";
 import type { Context } from "../context.ts";
 import { showKey, warnOfInternalKey } from "./key_report.ts";
 import { KeyWriter } from "./key_writer.ts";
+import { RowSpill } from "./row_spill.ts";
 import { isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { rowFromFile } from "../../../src/redis/evaluator/key_rows/file_rows.ts";
 import { expiryOf } from "../../rows/expiry.ts";
@@ -41,7 +42,7 @@ type PlacedRow = FullRow & { readonly file: string; readonly line: number };
  * Groups imported rows into Redis keys, and writes each complete key. One instance handles all files of a directory, because the
  * rows of a key may be spread over them.
  */
-export class KeyImport {
+export class KeyImport implements Disposable {
   /** The keys that were written. */
   keys = 0;
   readonly #context: Context;
@@ -49,13 +50,22 @@ export class KeyImport {
   readonly #options: KeyImportOptions;
   readonly #grouper: UnsortedGrouper;
   readonly #ready: Unit[] = [];
+  readonly #spill = new RowSpill();
   #unreachable = 0;
 
   constructor(context: Context, tally: ImportTally, options: KeyImportOptions) {
     this.#context = context;
     this.#tally = tally;
     this.#options = options;
-    this.#grouper = new UnsortedGrouper(options.layout, (unit) => this.#ready.push(unit));
+    this.#grouper = new UnsortedGrouper(
+      options.layout,
+      (unit) => this.#ready.push(unit),
+      (rows) => this.#spill.limit(rows),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#spill[Symbol.dispose]();
   }
 
   /** Writes the keys that these records complete. @returns The records that are not a part of a Redis key. */
@@ -102,8 +112,8 @@ export class KeyImport {
     const [context, tally] = [this.#context, this.#tally];
     const { cluster, table } = context;
     const whole: { readonly key: StoredKey; readonly place: PlacedRow }[] = [];
-    for (const unit of this.#ready.splice(0)) {
-      if (!(unit instanceof StoredKey)) continue;
+    const keys = this.#ready.splice(0).filter((unit) => unit instanceof StoredKey);
+    for (const unit of keys) {
       const place = unit.row as PlacedRow;
       if (!unit.existsAt(table.now())) {
         tally.ended += unit.rows;
@@ -126,6 +136,7 @@ export class KeyImport {
     const { layout, concurrency } = this.#options;
     const writer = new KeyWriter(cluster, table, layout);
     const outcomes = await writer.write(whole.map(({ key }) => key), { concurrency });
+    for (const { members } of keys) this.#spill.release(members);
     for (const [i, outcome] of outcomes.entries()) {
       const { key, place: { line, file } } = whole[i]!;
       if (outcome === "existed") warnOfInternalKey(context, key);

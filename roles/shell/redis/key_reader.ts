@@ -21,6 +21,7 @@ import {
   foundRowsIn,
   storedRowsCall,
 } from "../../../src/redis/evaluator/cross_partition/stored_rows.ts";
+import { RowSpill } from "./row_spill.ts";
 
 /** At least the settings of a table that affect Redis keys; `undefined` if they cannot be found out. */
 export async function settingsOf(
@@ -64,21 +65,25 @@ export async function readKey(
   table: Table,
   hashKey: Uint8Array,
   keepsMembers: boolean,
-  onRow?: (row: TableRow) => void,
+  onRow?: (row: TableRow, key: StoredKey) => void,
 ): Promise<StoredKey | undefined> {
   let key: StoredKey | undefined;
   const grouper = new SortedGrouper(DEFAULT_LAYOUT, keepsMembers, (unit) => {
     if (unit instanceof StoredKey) key = unit;
   });
   for await (const rows of table.scan(hashKey, { returnVersion: true }).batches()) {
-    for (const row of rows) if (grouper.add(row as FullRow)) onRow?.(row);
+    for (const row of rows) {
+      const owner = grouper.add(row as FullRow);
+      if (owner !== undefined) onRow?.(row, owner);
+    }
   }
   grouper.end();
   return key;
 }
 
 /**
- * The keys and other rows of a table, in batches that may be empty. It includes keys that have just expired.
+ * The keys and other rows of a table, in batches that may be empty. It includes keys that have just expired. The members of a key
+ * can be read until the next batch is requested.
  *
  * @param options They must select whole hash keys.
  */
@@ -88,23 +93,32 @@ export async function* readUnits(
   options: FullScanOptions,
   keepsMembers: boolean,
 ): AsyncGenerator<Unit[], void> {
+  using spill = new RowSpill();
   const ready: Unit[] = [];
   const grouper = new SortedGrouper(layout, keepsMembers, (unit) => ready.push(unit));
-  const take = async (): Promise<Unit[]> => {
-    const units: Unit[] = [];
-    for (const unit of ready.splice(0)) {
+  async function* take(): AsyncGenerator<Unit[], void> {
+    const [found, units]: [Unit[], Unit[]] = [ready.splice(0), []];
+    for (const unit of found) {
       // After a failover or a split, a scan continues in another snapshot, possibly in the middle of a key.
       const isTorn = unit instanceof StoredKey && unit.problem !== undefined;
-      const current = isTorn ? await readKey(table, unit.hashKey, keepsMembers) : unit;
+      const current = isTorn
+        ? await readKey(table, unit.hashKey, keepsMembers, (_, key) => spill.limit(key.members))
+        : unit;
       if (current !== undefined) units.push(current);
     }
-    return units;
-  };
+    yield units;
+    for (const unit of [...found, ...units]) {
+      if (unit instanceof StoredKey) spill.release(unit.members);
+    }
+  }
   const scan = table.fullScan({ ...options, returnExpireTs: true, parallel: 1 });
   for await (const rows of scan.batches()) {
-    for (const row of rows) grouper.add(row as FullRow);
-    yield await take();
+    for (const row of rows) {
+      const key = grouper.add(row as FullRow);
+      if (key !== undefined) spill.limit(key.members);
+    }
+    yield* take();
   }
   grouper.end();
-  yield await take();
+  yield* take();
 }

@@ -43,7 +43,7 @@ export class SortedGrouper {
 
 /**
  * Groups rows that come in any order, as in a file that another program has rewritten. A key is held until its rows agree with
- * its head and a row of another hash key follows, so a file in key order needs the memory for one key.
+ * its head and a row of another hash key follows, so a file in key order holds one key at a time.
  */
 export class UnsortedGrouper {
   readonly #layout: RedisLayout;
@@ -51,9 +51,16 @@ export class UnsortedGrouper {
   /** By hash key. */
   readonly #open = new Map<string, StoredKey>();
   readonly #headless = new Map<string, RowBuffer>();
+  readonly #onGrowth: (rows: RowBuffer) => void;
   #previous = "";
 
-  constructor(layout: RedisLayout, emit: (unit: Unit) => void) {
+  /** @param onGrowth Is called after a row was added to a buffer, and may spill it. */
+  constructor(
+    layout: RedisLayout,
+    emit: (unit: Unit) => void,
+    onGrowth: (rows: RowBuffer) => void = () => {},
+  ) {
+    this.#onGrowth = onGrowth;
     this.#layout = layout;
     this.#emit = emit;
   }
@@ -67,16 +74,18 @@ export class UnsortedGrouper {
     const key = StoredKey.of(row);
     if (key !== undefined) return this.#begin(id, key);
     const open = this.#open.get(id);
-    if (open?.add(row)) return;
+    if (open?.add(row)) return this.#onGrowth(open.members);
     if (!isMemberRow(this.#layout, row)) return this.#emit(row);
     if (open !== undefined) return;
-    if (!this.#headless.has(id)) this.#headless.set(id, new RowBuffer());
-    this.#headless.get(id)!.add(row);
+    const rows = this.#headless.get(id) ?? new RowBuffer();
+    this.#headless.set(id, rows);
+    rows.add(row);
+    this.#onGrowth(rows);
   }
 
   #begin(id: string, key: StoredKey): void {
     this.#close(id);
-    for (const row of this.#headless.get(id) ?? []) key.add(row);
+    for (const row of this.#headless.get(id) ?? []) if (key.add(row)) this.#onGrowth(key.members);
     this.#headless.delete(id);
     if (key.isSingleRow) this.#emit(key);
     else this.#open.set(id, key);

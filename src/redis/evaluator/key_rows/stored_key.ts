@@ -19,15 +19,27 @@ const BLOCK_ROWS = 1024;
 
 /** Rows in the order in which they were added. They are packed, because the objects for a row take about 250 bytes of heap. */
 export class RowBuffer implements Iterable<KeyRow> {
+  length = 0;
+  /** The size of the rows that are in memory. */
+  heldBytes = 0;
+  readonly #spilled: (() => Uint8Array)[] = [];
   readonly #blocks: Uint8Array[] = [];
   #recent: KeyRow[] = [];
 
-  get length(): number {
-    return this.#blocks.length * BLOCK_ROWS + this.#recent.length;
+  add(row: KeyRow): void {
+    this.length++;
+    this.heldBytes += row.sortKey.length + row.value.length;
+    if (this.#recent.push(row) === BLOCK_ROWS) this.#pack();
   }
 
-  add(row: KeyRow): void {
-    if (this.#recent.push(row) < BLOCK_ROWS) return;
+  /** Moves the rows out of memory. @param store Saves a block, and returns the function that loads it. */
+  spill(store: (block: Uint8Array) => () => Uint8Array): void {
+    if (this.#recent.length > 0) this.#pack();
+    for (const block of this.#blocks.splice(0)) this.#spilled.push(store(block));
+    this.heldBytes = 0;
+  }
+
+  #pack(): void {
     const block = new RowBlock();
     for (const { sortKey, value, expireTs } of this.#recent) block.add(sortKey, value, expireTs);
     this.#blocks.push(block.bytes());
@@ -35,7 +47,8 @@ export class RowBuffer implements Iterable<KeyRow> {
   }
 
   *[Symbol.iterator](): Generator<KeyRow, void> {
-    for (const block of this.#blocks) {
+    for (const kept of [...this.#spilled, ...this.#blocks]) {
+      const block = typeof kept === "function" ? kept() : kept;
       for (const { key, value, expireTs } of RowBlock.received(block, "rows").toArray()) {
         yield { sortKey: key, value: value!, expireTs: expireTs! };
       }

@@ -29,3 +29,26 @@ Deno.test("A key that changes while a scan resumes inside it is read again", asy
     assert.deepEqual(units.flat().map(({ size, problem }) => [size, problem]), expected);
   }
 });
+
+Deno.test("The rows of a large key wait in a file until the next batch", async () => {
+  const scene = new MapScene();
+  const hashKey = utf8("k");
+  for (let i = 0; i < 2500; i++) scene.run({ name: "rpush", args: [hashKey, utf8("x")] });
+  const stored = scene.rows.get(toHex(hashKey));
+  const rows = [...stored.keys()].sort().map((key, i) => ({
+    hashKey,
+    sortKey: fromHex(key),
+    ...stored.get(key),
+    ...i > 0 && { value: new Uint8Array(4000).fill(i) },
+  }));
+  const table = { fullScan: () => ({ batches: () => [rows] }) };
+  const brief = ({ sortKey, value }) => `${toHex(sortKey)} ${value.length} ${value.at(-1)}`;
+  let members;
+  for await (const [key] of readUnits(table, redisLayoutOf([["redis.types", "all"]]), {}, true)) {
+    if (key === undefined) continue;
+    members = key.members;
+    assert.ok(members.heldBytes < key.bytes / 2);
+    assert.deepEqual(Array.from(members, brief), rows.slice(1).map(brief));
+  }
+  assert.throws(() => [...members], Deno.errors.BadResource);
+});
