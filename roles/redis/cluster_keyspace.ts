@@ -2,7 +2,6 @@
 // docs/develop/redis.md.
 
 import { partlyApplied } from "../../src/redis/gateway/errors.ts";
-import { cacheShares } from "../../src/base/cache_shares.ts";
 import { withTimeout } from "../../src/base/async.ts";
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
@@ -29,6 +28,7 @@ import { readyCount, type RouteMap } from "../../src/client/routes/route_map.ts"
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { isSamePolicy, LEGACY_POLICY } from "../../src/schema/redis_policy.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
@@ -140,7 +140,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   readonly #cluster: Cluster;
   readonly #shard: OwnShard | undefined;
   /** By {@link aheadOf}. */
-  readonly #ahead = new RecentMap<string, Ahead>(cacheShares.scannedKeys);
+  readonly #ahead = new RecentMap<string, Ahead>(threadMemory.caches.scannedKeys);
   /** By database within the table. */
   #counted: readonly TableSize[] | undefined;
   #counting: Promise<readonly TableSize[]> | undefined;

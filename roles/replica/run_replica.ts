@@ -1,6 +1,5 @@
 // `pegasus replica`: from settings to a running replica server (replica/main_replica.ts).
 
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { replicaHandlers } from "./replica_paths.ts";
@@ -10,6 +9,7 @@ import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { CACHE_BYTES_MAX } from "../../storage/leveldb/level_engine.ts";
 import { AsideCleaner, asideSettingsOf } from "./services/maintenance/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { startReplica } from "./main_replica.ts";
 import { CURRENT_BOOT } from "../process/boot_id.ts";
 import { absolutePath } from "../process/paths.ts";

@@ -2,8 +2,9 @@
 // indexes or the allocator's slack, so each serving thread watches the resident size. Near the limit it shrinks the shares
 // that can shrink, and asks for garbage collection. Work always continues, because no share falls to zero.
 
-import { type MemoryBudget, threadMemory } from "../../src/base/memory_budget.ts";
+import type { MemoryBudget } from "../../src/base/memory_budget.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { ExternalMemory, TOLD_AFTER_BYTES } from "../../src/runtime/external_memory.ts";
 
 /** From a part of the limit on, the shares are multiplied by a factor. The first level that applies counts. */

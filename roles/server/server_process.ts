@@ -4,7 +4,6 @@
 //   {"ready":"replica","address":"127.0.0.1:34801"}     (--log-format json)
 
 import { messageOf } from "../../src/base/errors.ts";
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { AssertionError } from "../../src/base/assert.ts";
 import type { ServerRole } from "../../src/config/group.ts";
 import { roleHelp } from "../../src/config/help.ts";
@@ -21,6 +20,7 @@ import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
 import { type AuditSink, openAudit } from "./audit.ts";
 import { CertificateWatch } from "./certificate_watch.ts";
 import { readDialMap } from "./dial_map.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { environmentWarnings, processEnvironment } from "../process/environment.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { awaitFreePort } from "./free_port.ts";

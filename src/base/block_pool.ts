@@ -2,8 +2,6 @@
 // zeroed and collected each time, and what is dropped and not collected yet makes the process grow. Invariant: the
 // code that gives a block back does not touch it any more.
 
-import { threadMemory } from "./memory_budget.ts";
-
 /** Size of the blocks that small demands share. */
 export const BLOCK_BYTES = 64 * 1024;
 /** Free ones kept: 4 MiB, what the rows of one database may take while they wait. */
@@ -24,7 +22,6 @@ export class BlockPool {
 
   /** A block of at least `bytes`; what it holds is anything. */
   take(bytes: number): Uint8Array {
-    threadMemory.onAllocation(bytes);
     if (bytes <= BLOCK_BYTES) return this.#free.pop() ?? new Uint8Array(BLOCK_BYTES);
     const size = bytes > LARGE_BYTES_MAX ? bytes : 2 ** Math.ceil(Math.log2(bytes));
     const kept = this.#large.get(size)?.pop();

@@ -48,3 +48,6 @@ export class ByteSlab {
     return this.#used;
   }
 }
+
+/** Allocates arrays that are dropped with their request. Use only `take` and `copy`, which behave like `new Uint8Array`. */
+export const slab: ByteSlab = new ByteSlab();

@@ -1,9 +1,13 @@
 // Divides the memory for the small caches of a thread. Each kind has a part of its own, because the entries of some are visible to
 // clients: a flood of scripts must not evict the cursor of a scan. docs/operate/capacity-planning.md, "Memory budget".
 
-import { type MemoryAccount, threadMemory } from "./memory_budget.ts";
-
 const MIB = 1024 * 1024;
+
+/** The part of the budget that a share draws from. */
+interface Account {
+  readonly limitBytes: number;
+  usedBytes: number;
+}
 
 /** An entry that its share can evict. */
 export interface CacheEntry {
@@ -14,7 +18,7 @@ export interface CacheEntry {
 
 /** The memory of all caches of one kind. A cache either hands its entries over, or reports its size and evicts by itself. */
 export class CacheShare {
-  readonly #account: MemoryAccount;
+  readonly #account: Account;
   readonly #part: number;
   readonly #bytesMax: number;
   readonly #bytesMin: number;
@@ -23,7 +27,7 @@ export class CacheShare {
   #usedBytes = 0;
 
   /** @param part Of the account's limit. @param bytesMax More would not be useful, however much memory there is. */
-  constructor(account: MemoryAccount, part = 1, bytesMax = Infinity, bytesMin = 0) {
+  constructor(account: Account, part = 1, bytesMax = Infinity, bytesMin = 0) {
     this.#bytesMin = bytesMin;
     this.#account = account;
     this.#part = part;
@@ -71,20 +75,23 @@ export class CacheShare {
   }
 }
 
-const { scripts, caches } = threadMemory.accounts;
+/** Creates the shares of a budget from its two cache accounts. */
+export function divideCaches(scripts: Account, caches: Account) {
+  return {
+    compiledScripts: new CacheShare(scripts, 1, 192 * MIB),
+    rowRanges: new CacheShare(caches, 0.25, 8 * MIB),
+    /** The largest script must fit, or EVALSHA could never run it. */
+    loadedScripts: new CacheShare(caches, 0.25, 64 * MIB, 2.5 * MIB),
+    receivedScripts: new CacheShare(caches, 0.1, 64 * MIB),
+    trackedKeys: new CacheShare(caches, 0.2),
+    scanCursors: new CacheShare(caches, 0.1, 64 * MIB),
+    scannedKeys: new CacheShare(caches, 0.05, 16 * MIB),
+    scriptCursors: new CacheShare(caches, 0.025, 4 * MIB),
+    streamNodes: new CacheShare(caches, 0.025, 4 * MIB),
+    /** A meta server has none of the others. */
+    adminResults: new CacheShare(caches, 1, 64 * MIB),
+  } as const;
+}
 
-/** The shares of this thread. */
-export const cacheShares = {
-  compiledScripts: new CacheShare(scripts, 1, 192 * MIB),
-  rowRanges: new CacheShare(caches, 0.25, 8 * MIB),
-  /** The largest script must fit, or EVALSHA could never run it. */
-  loadedScripts: new CacheShare(caches, 0.25, 64 * MIB, 2.5 * MIB),
-  receivedScripts: new CacheShare(caches, 0.1, 64 * MIB),
-  trackedKeys: new CacheShare(caches, 0.2),
-  scanCursors: new CacheShare(caches, 0.1, 64 * MIB),
-  scannedKeys: new CacheShare(caches, 0.05, 16 * MIB),
-  scriptCursors: new CacheShare(caches, 0.025, 4 * MIB),
-  streamNodes: new CacheShare(caches, 0.025, 4 * MIB),
-  /** A meta server has none of the others. */
-  adminResults: new CacheShare(caches, 1, 64 * MIB),
-} as const;
+/** The shares of one budget, by kind of cache. */
+export type CacheShares = ReturnType<typeof divideCaches>;

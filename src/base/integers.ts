@@ -7,7 +7,10 @@ const TWO_32 = 0x1_0000_0000;
 /** The largest upper half of a safe integer. */
 const HIGH_MAX = 0x1f_ffff;
 
-const number = new DataView(new ArrayBuffer(8));
+/** Eight bytes for converting a number. A function writes them and reads them back before it calls anything else. */
+export const scratch: Uint8Array = new Uint8Array(8);
+/** A view of {@link scratch}. */
+export const scratchView: DataView = new DataView(scratch.buffer);
 
 /** Reads 4 bytes, signed. */
 export function getI32BE(bytes: Uint8Array, at: number): number {
@@ -29,16 +32,16 @@ export function putU32BE(bytes: Uint8Array, at: number, value: number): void {
 
 /** The unsigned number of the 8 bytes at a place. */
 export function getBigU64BE(bytes: Uint8Array, at: number): bigint {
-  number.setUint32(0, getU32BE(bytes, at));
-  number.setUint32(4, getU32BE(bytes, at + 4));
-  return number.getBigUint64(0);
+  scratchView.setUint32(0, getU32BE(bytes, at));
+  scratchView.setUint32(4, getU32BE(bytes, at + 4));
+  return scratchView.getBigUint64(0);
 }
 
 /** Writes the lowest 64 bits of a number. */
 export function putBigU64BE(bytes: Uint8Array, at: number, value: bigint): void {
-  number.setBigUint64(0, value);
-  putU32BE(bytes, at, number.getUint32(0));
-  putU32BE(bytes, at + 4, number.getUint32(4));
+  scratchView.setBigUint64(0, value);
+  putU32BE(bytes, at, scratchView.getUint32(0));
+  putU32BE(bytes, at + 4, scratchView.getUint32(4));
 }
 
 /** Reads 8 bytes, unsigned. Returns NaN if the value exceeds the safe integers. */

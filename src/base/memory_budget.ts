@@ -3,6 +3,8 @@
 // flushes, evicts, pauses a reader or responds with BUSY), so consumers never wait for each other. The shares add up to
 // less than the limit because the runtime, garbage that awaits collection and the page cache need the rest.
 
+import { type CacheShares, divideCaches } from "./cache_shares.ts";
+
 const MIB = 1024 * 1024;
 
 /** Memory of a process that serves nothing. */
@@ -119,6 +121,8 @@ export function replicaCapacity(limitBytes: number, threads: number): number {
 export class MemoryBudget {
   /** The objects stay the same when the budget is configured again, so consumers may keep them. */
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
+  /** The subdivisions of the accounts `scripts` and `caches`. */
+  readonly caches: CacheShares;
   /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
   onTraffic: (bytes: number) => void = () => {};
   /** Called with the memory that is taken for a message, a log record or rows, and with the growth of the heap. */
@@ -137,6 +141,7 @@ export class MemoryBudget {
       name,
     ) => [name, new MemoryAccount(0)]);
     this.accounts = Object.fromEntries(entries);
+    this.caches = divideCaches(this.accounts.scripts, this.accounts.caches);
     this.configure(plan);
   }
 
@@ -171,6 +176,7 @@ export class MemoryBudget {
 
   /** The thread has received or sent so many bytes. A timer alone would notice a burst too late. */
   transferred(bytes: number): void {
+    this.onAllocation(bytes);
     this.#trafficBytes += bytes;
     if (this.#trafficBytes < TRAFFIC_BYTES) return;
     const all = this.#trafficBytes;
@@ -197,6 +203,3 @@ export class MemoryBudget {
     }
   }
 }
-
-/** The budget of this thread. */
-export const threadMemory: MemoryBudget = new MemoryBudget();

@@ -2,10 +2,10 @@
 // sent is bounded (the accepting end stops reading, the dialing end sees `congested`); a frame that has begun ends in
 // time, and so does a peer that reads nothing.
 
-import { threadMemory } from "../base/memory_budget.ts";
 import type { OutBuffer } from "../base/out_buffer.ts";
 import type { Cutter } from "./cutter.ts";
 import type { RpcContext } from "./options.ts";
+import { threadMemory } from "../runtime/thread_memory.ts";
 import { atTurnEnd, type Sender, soon } from "./outbox.ts";
 import type { Wire, WireEvents } from "./tcp_transport.ts";
 

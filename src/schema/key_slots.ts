@@ -28,11 +28,9 @@ export function slotOf(key: Uint8Array, start = 0, end: number = key.length): nu
   return crc % SLOTS;
 }
 
-const PLACES: (Uint8Array | undefined)[] = [];
-
-/** A slot as two bytes, the same ones each time. */
+/** A slot as two bytes. */
 export function slotBytes(slot: number): Uint8Array {
-  return PLACES[slot] ??= new Uint8Array([slot >> 8, slot & 0xff]);
+  return new Uint8Array([slot >> 8, slot & 0xff]);
 }
 
 /** Halves of a slot, 7 bits each, with their bits in reverse order. */

@@ -5,12 +5,11 @@
 // through `note`; a packed one is forgotten with the first change of its hash key; a span that is in use stays until its
 // user gives it back.
 
-import { cacheShares } from "../../src/base/cache_shares.ts";
 import { Semaphore } from "../../src/base/async.ts";
 import { compareBytes, EMPTY, equalBytes, successor } from "../../src/base/bytes.ts";
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type {
   BatchOp,
   EngineIterator,
@@ -25,7 +24,7 @@ import { RecentRows } from "./recent_rows.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Of all databases of a thread: beyond it, spans that are not in use go, the oldest first. */
-const memory = cacheShares.rowRanges;
+const memory = threadMemory.caches.rowRanges;
 /** So much of it stays when some go: to find the oldest of a set takes as long as many have gone. */
 const ROOM_SHARE = 7 / 8;
 /** Spans of one hash key. */

@@ -5,8 +5,8 @@
 // is counted from the beginning of time, so that what was overwritten is never taken for a row.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashBytes } from "../../src/base/bytes.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 
 /** Memory that is taken as rows come, if the budget allows so much. */
 const RING_BYTES_MAX = 64 * 1024 * 1024;

@@ -4,7 +4,6 @@
 // "Engine".
 
 import { compareBytes, EMPTY, plainBytes, successor } from "../../src/base/bytes.ts";
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
@@ -25,6 +24,7 @@ import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";

@@ -11,11 +11,12 @@ import {
   OtherPartition,
   TooMuchWork,
 } from "../../src/redis/evaluator/context.ts";
+import { memoryOf } from "../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type { WriteContext } from "./write_context.ts";
 import { INVALID } from "./evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
 import type { RowSource } from "../../src/redis/evaluator/row_source.ts";
-import { threadMemory } from "../../src/base/memory_budget.ts";
 import { rulesWith } from "../../src/redis/evaluator/command.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
@@ -30,7 +31,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   const source = writeSource(op, context, (key) => usesLockedKey ||= isLocked(key));
   const rules = rulesWith(state.envs, context.formats, state.defaultTtlSeconds);
   const scene = new EvaluationContext(source, {
-    memory: threadMemory,
+    memory: memoryOf(threadMemory),
     rules,
     isWhole: state.isWhole(),
     timestampUs,

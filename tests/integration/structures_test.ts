@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
-import { MemoryBudget, threadMemory } from "../../src/base/memory_budget.ts";
+import { MemoryBudget } from "../../src/base/memory_budget.ts";
 import {
   encodeKey,
   partitionIndexOf,
@@ -22,6 +22,7 @@ import {
 } from "../../src/schema/messages/structure_rpc.ts";
 import { hashKeyFor, memberKey } from "../../src/redis/evaluator/heads.ts";
 import { decodeReply, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type { EngineIterator, RangeOptions } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";

@@ -128,10 +128,56 @@ export function checkPurity(source: Source): string[] {
   const allowed = new Set(PURE_EXCEPTIONS[source.path]);
   const used = new Set(importsOf(source).filter((name) => !name.startsWith(".")));
   for (const match of maskText(source.text).matchAll(IMPURE)) used.add(match[1]!);
-  // The thread's budget can force a garbage collection, so the layers above the utilities take a budget as an argument.
-  if (own[1] > 0 && /\bthreadMemory\b/.test(source.text)) used.add("threadMemory");
   return [...used].filter((name) => !allowed.has(name))
     .map((name) => `${source.path}: uses "${name}" on a pure floor`);
+}
+
+// Allocators and scratch buffers that the evaluator may reach. They have a fixed size and carry no data from one call to the next.
+const SCRATCH_MEMORY: Readonly<Record<string, readonly string[]>> = {
+  "src/base/block_pool.ts": ["blocks"],
+  "src/base/byte_slab.ts": ["slab"],
+  "src/base/integers.ts": ["scratch", "scratchView"],
+  "src/schema/codec/codec.ts": ["packr", "packer", "unpacker"],
+  "src/schema/codec/well_formed.ts": ["left"],
+};
+
+/** Classes whose instances are constants, unless the file visibly modifies them. */
+const VALUE_CLASSES = /^(Map|Set|\w+Array|RegExp|Error|Refusal|Text(En|De)coder|LuaToken)$/;
+const MODIFICATION = String
+  .raw`(\.\w+|\[[^\]\n]*\]!?)+(\+\+|--| (\?\?|\|\||[-+*|&^])?= )|\.(set|add|delete|clear|push|pop|shift|unshift|splice|fill)\(`;
+
+/** The module-level variables and static fields of a file that can change after it has loaded. */
+function mutableGlobals({ text }: Source): string[] {
+  const code = maskText(text);
+  // Statements and loops at the top level fill tables while the module loads.
+  const later = code.replace(/^for .*\{\n[^]*?^\}|^(?!const|export)\S.*$/gm, "");
+  const declarations = code.matchAll(
+    /^(?:export )?(let|var|const| +static(?: readonly)?) (#?\w+|[[{].*?[\]}])(?=[:;]| =)((?:[^;\n]|(?<=[=[{(,])\n|\n(?= ))*)/gm,
+  );
+  return [...declarations].filter(([, kind, name, rest]) => {
+    if (!/const|readonly/.test(kind)) return true;
+    if (/^[[{]/.test(name)) return false;
+    // What follows the start of a function is created per call.
+    const created = rest.split(/=>|\) \{/)[0].matchAll(/\bnew (\w+)(?:<.*>)?(\(\))?/g);
+    const isStateful = [...created].some(([, type, isEmpty]) =>
+      !VALUE_CLASSES.test(type) || (isEmpty && /Map|Set/.test(type) && /[a-z]/.test(name))
+    );
+    return isStateful || new RegExp(`(?<![.#\\w])${name}(${MODIFICATION})`).test(later);
+  }).map(([, , name]) => name);
+}
+
+/** Neither the Redis evaluator nor any file that it loads, directly or indirectly, has mutable global state. */
+export function checkGlobalState(sources: readonly Source[]): string[] {
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  const loaded = new Set(sources.filter(({ path }) => path.startsWith("src/redis/evaluator/")));
+  for (const { path, text } of loaded) {
+    const code = { path, text: text.replace(/^(import|export) type\b/gm, "") };
+    for (const file of filesOf(code, importsOf(code))) loaded.add(byPath.get(file)!);
+  }
+  return [...loaded].flatMap((source) =>
+    mutableGlobals(source).filter((name) => !SCRATCH_MEMORY[source.path]?.includes(name))
+      .map((name) => `${source.path}: "${name}" is global state: keep it in EvaluationMemory`)
+  );
 }
 
 /** Each library is imported by one file, so that it can be replaced there. */

@@ -10,6 +10,7 @@ import {
   checkExports,
   checkFeatures,
   checkFloors,
+  checkGlobalState,
   checkLibraries,
   checkLinks,
   checkPurity,
@@ -90,6 +91,29 @@ Deno.test("house rules: floors 0 to 2 are pure", () => {
   assertNone(SOURCES.flatMap(checkPurity));
 });
 
+Deno.test("house rules: the evaluator reaches no global state", () => {
+  assertNone(checkGlobalState(PRODUCT));
+  const problems = (text, kind = "") =>
+    checkGlobalState([
+      { path: "src/redis/evaluator/a.ts", text: 'import { b } from "../../schema/b.ts";' },
+      { path: "src/schema/b.ts", text: `import ${kind} { c } from "../base/c.ts";` },
+      { path: "src/base/c.ts", text },
+    ]).length;
+  const stateful = [
+    "let count = 0;",
+    "let [a, b] = [0, 0];",
+    "export const budget: Budget = new Budget();",
+    "const cache = new Map<string, number>();",
+    "const shares = {\n  scripts: new Share(1),\n};",
+    "const seen = [];\nfunction f() {\n  seen.push(1);\n}",
+    "const counts = { calls: 0 };\nconst f = () => counts.calls++;",
+    "class A {\n  static #last = 0;\n}",
+  ];
+  for (const text of stateful) assert.equal(problems(text), 1, text);
+  assert.equal(problems(stateful[0], "type"), 0);
+  assert.equal(problems("const NAMES = new Set([1]);\nconst make = () => new Budget();"), 0);
+});
+
 Deno.test("house rules: one file imports a library", () => {
   assertNone(checkLibraries(SOURCES));
 });
@@ -141,7 +165,6 @@ Deno.test("house rules: every rule complains about a sample that breaks it", () 
   assert.match(checkFloors(at("storage/a.ts", 'await import("../tests/b.ts");'))[0]!, /not below/);
   assert.deepEqual(checkFloors(at("storage/a.ts", 'import x from "../src/base/b.ts";')), []);
   assert.equal(checkPurity(at("src/replication/a.ts", "const t = Date.now();")).length, 1);
-  assert.equal(checkPurity(at("src/redis/evaluator/a.ts", "threadMemory.onCopy(1);")).length, 1);
   assert.equal(checkPurity(at("src/meta/a.ts", 'import { x } from "node:fs";')).length, 1);
   assert.equal(checkPurity(at("src/schema/a.ts", "let x: Promise<void>; await x;")).length, 2);
   assert.deepEqual(checkPurity(at("src/schema/a.ts", '// Date\nconst a = "await"; /async/;')), []);

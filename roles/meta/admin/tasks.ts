@@ -4,11 +4,11 @@
 // kept is bounded in number, bytes and time; a task
 // ends with its meta server, and says so where the work goes on without it. docs/reference/admin-api.md, "Background tasks".
 
-import { cacheShares } from "../../../src/base/cache_shares.ts";
 import { unlessAborted } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
 import type { Json } from "../../rows/json_values.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { Needs } from "./needs.ts";
 import type { Listener, Outcome } from "./operations.ts";
 
@@ -19,7 +19,7 @@ const OF_USER_MAX = 16;
 const KEPT_MS = 3_600_000;
 const KEPT_MAX = 1000;
 /** Characters of the results that are kept. */
-const memory = cacheShares.adminResults;
+const memory = threadMemory.caches.adminResults;
 const NOTES_MAX = 100;
 /** An operation that is told to stop has so long to end in good order, ms. */
 const STOP_MS = 5000;

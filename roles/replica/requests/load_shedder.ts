@@ -2,8 +2,9 @@
 // request has waited, not how much of it there is, so the rule holds for any machine and any value size. Where tables
 // compete for the same resource, only those that have asked for at least their fair share are refused.
 
-import { type MemoryAccount, threadMemory } from "../../../src/base/memory_budget.ts";
+import type { MemoryAccount } from "../../../src/base/memory_budget.ts";
 import { shedCounts, type ShedReason } from "../../../src/base/shed_counts.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 
 /** The demand of a table is the sum over the current and the previous interval. */

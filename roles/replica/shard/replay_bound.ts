@@ -2,9 +2,9 @@
 // may have a megabyte and a shard may have a thousand replicas. When the bytes logged since the last checkpoints exceed
 // the bound, the replicas that have logged most take a checkpoint. The same pass measures the mutations and sessions in memory.
 
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { type ShardService, shareOf, type StartService } from "../service.ts";
 
 /** The default bound is this multiple of the memtable share, so that it rarely flushes a memtable early. */

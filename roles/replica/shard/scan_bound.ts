@@ -2,8 +2,9 @@
 // blocks of rows, and keeps the memtable of its snapshot alive after that has been flushed. When the share is exceeded, the
 // scans that have waited longest are closed. Their clients continue behind the last row, with a new snapshot.
 
-import { type MemoryAccount, threadMemory } from "../../../src/base/memory_budget.ts";
+import type { MemoryAccount } from "../../../src/base/memory_budget.ts";
 import type { ScanContexts } from "../driver/scans.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { ShardService, StartService } from "../service.ts";
 
 /** A scan whose client has asked more recently is closed only if the share is overrun. */

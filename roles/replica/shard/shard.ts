@@ -7,7 +7,7 @@ import { detectorTimings } from "../../../src/config/settings.ts";
 import { inParallel, sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Files } from "../../../src/base/files.ts";
-import { replicaCapacity, threadMemory } from "../../../src/base/memory_budget.ts";
+import { replicaCapacity } from "../../../src/base/memory_budget.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { formatPartition, type NodeId } from "../../../src/base/ids.ts";
 import { callbackOf, type Logger } from "../../../src/observe/logger.ts";
@@ -37,6 +37,7 @@ import {
 import { EngineMemory, memtableBytesOn } from "../../../storage/engine/engine_memory.ts";
 import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
 import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
 import { atEndOfTurn, turnsAreFast } from "../../../src/runtime/event_loop.ts";

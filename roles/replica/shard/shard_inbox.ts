@@ -14,7 +14,6 @@ import {
   tableOf,
 } from "../../../src/base/ids.ts";
 import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type {
   LeaseTerms,
@@ -43,6 +42,7 @@ import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.
 import { type DiskRoom, RoomTeller } from "../services/maintenance/disk_room.ts";
 import { DurableQueue } from "./durable_queue.ts";
 import { NodeBook } from "./node_book.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { ObstacleWatch } from "./obstacle_watch.ts";
 import { ShardChildren } from "./children.ts";
 import { registerReads } from "../requests/read_handlers.ts";

@@ -2,11 +2,11 @@
 // the last is measured at a scrape. Names follow Prometheus' own libraries (process_*).
 
 import nodeProcess from "node:process";
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 import { shedCounts } from "../../../src/base/shed_counts.ts";
 import { backgroundErrors } from "../../../src/observe/background.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { METRICS, Metrics } from "../../../src/observe/metrics.ts";
 import { COMMIT } from "../../process/commit.ts";
 import { BEAT_MS, everyBeat } from "../../../src/runtime/beat.ts";

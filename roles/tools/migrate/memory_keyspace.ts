@@ -21,12 +21,13 @@ import {
 import { Collection } from "../../../src/redis/evaluator/members.ts";
 import type { Reply } from "../../../src/redis/evaluator/reply.ts";
 import { ofMemberRow } from "../../../src/redis/evaluator/sorted_ranges.ts";
+import { memoryOf } from "../../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { decodeFields, NAME_MAX, rowName } from "../../../src/redis/evaluator/streams/entries.ts";
 import { Group } from "../../../src/redis/evaluator/streams/groups.ts";
 import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 
 /** Not a Redis command: it marks a key as one that cannot be moved, with the reason as its second argument. */
 export const UNMOVABLE = "UNMOVABLE";
@@ -62,7 +63,7 @@ export class MemoryKeyspace {
   #generation = 0n;
   readonly #scene: Scene = {
     ...EMPTY_SCENE,
-    memory: threadMemory,
+    memory: memoryOf(threadMemory),
     isWhole: true,
     nextGeneration: () => ++this.#generation,
     view: (hashKey) => {

@@ -25,6 +25,8 @@ import { type CommandCall, Refusal, type StructureRules } from "../../redis/eval
 import { isWriteCall } from "../../redis/evaluator/command_table.ts";
 import type { Reply } from "../../redis/evaluator/reply.ts";
 import type { TableState } from "../calls/call.ts";
+import { memoryOf } from "../../redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows, type RowQuery } from "./row_fetch.ts";
 import { accessOf, type TableAccess } from "./table_access.ts";
@@ -34,7 +36,6 @@ import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -257,7 +258,7 @@ export class ApartCommands {
     let locksReads = true;
     let holdMs: number | undefined;
     for (let tries = 1;; tries++) {
-      const rows = new FetchedRows(threadMemory, readAhead.isOn);
+      const rows = new FetchedRows(memoryOf(threadMemory), readAhead.isOn);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
       const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX
         ? 1

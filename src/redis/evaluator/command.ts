@@ -5,7 +5,7 @@
 import { fromUtf8 } from "../../base/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { refusal, type Reply } from "./reply.ts";
-import type { MemoryBudget } from "../../base/memory_budget.ts";
+import { EvaluationMemory } from "./evaluation_memory.ts";
 import type { KeyFormats } from "../../schema/redis_formats.ts";
 
 /** The arguments of a command, without its name. */
@@ -114,9 +114,6 @@ export function rulesWith(
   return { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents, formats };
 }
 
-/** The memory budget that the caller of the evaluator passes in. Commands obey its limit, and report large allocations to it. */
-export type EvaluationMemory = Pick<MemoryBudget, "scriptBytesMax" | "onCopy" | "willHandleRows">;
-
 /** What a command has besides its arguments. */
 export interface Scene {
   readonly memory: EvaluationMemory;
@@ -163,7 +160,9 @@ export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
 
 /** What commands see where nothing is stored. */
 export const EMPTY_SCENE: Scene = {
-  memory: { scriptBytesMax: 0, onCopy: () => {}, willHandleRows: () => {} },
+  get memory() {
+    return new EvaluationMemory();
+  },
   rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
   isWhole: false,
   nowMs: 0,

@@ -77,11 +77,8 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 /** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
 const INTERNAL: readonly Command[] = [STORED_ROWS, RESTORE_ROWS];
 
-/** The commands of other databases that have been used, by names such as "get@1". */
-const inDatabases = new Map<string, Command>();
-
 function named(name: string): Command | undefined {
-  return COMMANDS.get(name) ?? inDatabases.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
+  return COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
     INTERNAL.find((one) => one.name === name);
 }
 
@@ -90,14 +87,12 @@ function inDatabase(fullName: string): Command | undefined {
   const { name = "", database = 0 } = splitName(fullName) ?? {};
   const plain = named(name);
   if (plain?.name !== name) return undefined;
-  const command: Command = {
+  return {
     ...plain,
     database,
     findKeys: (args) => keysOf(plain, args).map((key) => storedName(database, key)),
     evaluate: (scene, args) => evaluate(sceneIn(database, scene), { name, args }),
   };
-  inDatabases.set(fullName, command);
-  return command;
 }
 
 /** The command that a call names, or the error it is answered with. */

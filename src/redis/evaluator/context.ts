@@ -1,7 +1,7 @@
 // Runs the Redis commands of one request: it enforces their budgets, undoes those that fail, and assigns generations. Invariant:
 // evaluation is synchronous; if rows are missing it has no effect, and is repeated when the source has loaded them.
 
-import { ByteSlab } from "../../base/byte_slab.ts";
+import { slab } from "../../base/byte_slab.ts";
 import { EMPTY, equalBytes, latin, startsWithBytes } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
@@ -14,7 +14,6 @@ import {
 import {
   type CommandCall,
   type Evaluate,
-  type EvaluationMemory,
   type KeyView,
   type Pacing,
   Refusal,
@@ -25,6 +24,7 @@ import {
   type WrittenKey,
 } from "./command.ts";
 import { generationOf } from "./heads.ts";
+import type { EvaluationMemory } from "./evaluation_memory.ts";
 import type { RawRow, RowRange } from "./range_cache.ts";
 import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
@@ -61,8 +61,6 @@ const GENERATION_BYTES = 9;
 /** A generation is a timestamp in this fraction of a microsecond. */
 const GENERATIONS_PER_US = 4096n;
 const EPOCH_US = BigInt(EPOCH_2016_SECONDS) * 1_000_000n;
-
-const slab = new ByteSlab();
 
 /** The random seed of a request. It outlives an evaluation, so that the next one needs the same rows. */
 export interface Draw {
@@ -390,7 +388,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
     if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
       (this.#longValues ??= []).push(key);
       // The command and the source each copy the value, and a transaction may rewrite it hundreds of times.
-      this.memory.onCopy(2 * value.length);
+      this.memory.budget?.onCopy(2 * value.length);
     }
     this.#countChange(key.length + (value?.length ?? 0));
     this.#merger?.wrote(key, sortKey);

@@ -3,8 +3,15 @@
 // one row. Invariant: members of another generation than the head's are nothing; the sweeper deletes them. Format and
 // vectors: docs/internals/redis-format.md.
 
-import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../base/integers.ts";
-import { ByteSlab } from "../../base/byte_slab.ts";
+import {
+  getBigU64BE,
+  getU32BE,
+  putBigU64BE,
+  putU32BE,
+  scratch,
+  scratchView,
+} from "../../base/integers.ts";
+import { slab } from "../../base/byte_slab.ts";
 import { concatBytes, EMPTY } from "../../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
 import {
@@ -369,24 +376,11 @@ export function kindOf(sortKey: Uint8Array): MemberKind | undefined {
   return KIND_NAMES.get(sortKey[MEMBER_HEAD_BYTES - 1]!);
 }
 
-/** Keys, and scores of members: a large command makes some ten thousand. */
-const slab = new ByteSlab();
-const number = new DataView(new ArrayBuffer(8));
-const numberBytes = new Uint8Array(number.buffer);
-
-/** The generation that was written last, and its bytes. */
-let lastGeneration = 0n;
-const generationBytes = new Uint8Array(8);
-
 /** The sort key of a member; with an empty rest the start of all of this kind. */
 export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
-  if (generation !== lastGeneration) {
-    lastGeneration = generation;
-    putBigU64BE(generationBytes, 0, generation);
-  }
   const key = slab.take(MEMBER_HEAD_BYTES + rest.length);
   key[0] = MARK;
-  key.set(generationBytes, 1);
+  putBigU64BE(key, 1, generation);
   key[9] = KINDS[kind];
   key.set(rest, MEMBER_HEAD_BYTES);
   return key;
@@ -469,15 +463,15 @@ export function positionBytes(position: bigint): Uint8Array {
 /** A score as the value of a member's row. */
 export function scoreBytes(score: number, bytes: Uint8Array = slab.take(8)): Uint8Array {
   // 0 and -0 are one score.
-  number.setFloat64(0, score === 0 ? 0 : score);
-  for (let i = 0; i < 8; i++) bytes[i] = numberBytes[i]!;
+  scratchView.setFloat64(0, score === 0 ? 0 : score);
+  for (let i = 0; i < 8; i++) bytes[i] = scratch[i]!;
   return bytes;
 }
 
 export function scoreOf(bytes: Uint8Array): number {
   // A view of its own costs more than eight bytes.
-  for (let i = 0; i < 8; i++) numberBytes[i] = bytes[i]!;
-  return number.getFloat64(0);
+  for (let i = 0; i < 8; i++) scratch[i] = bytes[i]!;
+  return scratchView.getFloat64(0);
 }
 
 /** A score as 8 bytes that sort as numbers do. */
@@ -488,8 +482,8 @@ export function sortableScore(score: number, bytes?: Uint8Array): Uint8Array {
 /** What names the row of a member by its score. */
 export function scoreIndex(score: number, member: Uint8Array): Uint8Array {
   const index = slab.take(8 + member.length);
-  number.setFloat64(0, score === 0 ? 0 : score);
-  index.set(flipped(numberBytes));
+  scratchView.setFloat64(0, score === 0 ? 0 : score);
+  index.set(flipped(scratch));
   index.set(member, 8);
   return index;
 }
@@ -498,9 +492,9 @@ export function scoreIndex(score: number, member: Uint8Array): Uint8Array {
 export function sortedScore(bytes: Uint8Array): number {
   const isPositive = bytes[0]! >= 0x80;
   for (let i = 0; i < 8; i++) {
-    numberBytes[i] = bytes[i]! ^ (isPositive ? (i === 0 ? 0x80 : 0) : 0xff);
+    scratch[i] = bytes[i]! ^ (isPositive ? (i === 0 ? 0x80 : 0) : 0xff);
   }
-  return number.getFloat64(0);
+  return scratchView.getFloat64(0);
 }
 
 function flipped(score: Uint8Array): Uint8Array {

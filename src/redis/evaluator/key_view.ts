@@ -1,13 +1,13 @@
 // Presents raw rows to a command as the rows of one hash key, addressed by sort key.
 
-import { ByteSlab } from "../../base/byte_slab.ts";
+import { slab } from "../../base/byte_slab.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { encodeKey } from "../../schema/key_format.ts";
 import { userDataOf, VALUE_HEADER_BYTES } from "../../schema/value_format.ts";
+import type { EvaluationMemory } from "./evaluation_memory.ts";
 import {
   BYTES_PER_STEP,
   checkRows,
-  type EvaluationMemory,
   type KeyView,
   type RankedRows,
   type Row,
@@ -18,9 +18,6 @@ import type { RawRow, RowRange } from "./range_cache.ts";
 
 /** Counting the rows of a cached range only copies references. */
 const CACHED_ROWS_PER_STEP = 32;
-
-/** For raw keys, of which a large command needs tens of thousands. */
-const slab = new ByteSlab();
 
 /** The rows of an evaluation by raw key. `sortKey` is always the sort key within `key`, or within the lower bound of `range`. */
 export interface RawRows {
@@ -106,7 +103,7 @@ export class HashKeyView implements KeyView {
   }
 
   #rowsOf(found: readonly RawRow[]): readonly Row[] {
-    this.#context.memory.willHandleRows(found.length);
+    this.#context.memory.budget?.willHandleRows(found.length);
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
       bytes += stored.length - VALUE_HEADER_BYTES;

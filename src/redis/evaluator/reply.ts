@@ -4,6 +4,7 @@
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { ByteSlab } from "../../base/byte_slab.ts";
+import { scratch, scratchView } from "../../base/integers.ts";
 import { putVarint, tryVarint, varintSize } from "../../base/varint.ts";
 
 /** One answer; `items` of a `map` and of `pairs` are flat: a, 1, b, 2. */
@@ -123,9 +124,6 @@ export function doubleText(value: number): string {
   return `${sign}${padded.slice(0, last)}.${padded.slice(last)}`;
 }
 
-/** Converts numbers. A view of a new array would move it out of the heap, which costs more than a small reply. */
-const scratch = new Uint8Array(8);
-const scratchView = new DataView(scratch.buffer);
 const OK_TEXT = utf8("OK");
 
 /** @param slab For a result that is not kept. */

@@ -3,7 +3,8 @@
 // command could wait for each other forever, so one of them may always exceed the share (an overdraft) until it has finished.
 // docs/operate/overload.md, "Redis clients".
 
-import { type MemoryAccount, threadMemory } from "../../base/memory_budget.ts";
+import type { MemoryAccount } from "../../base/memory_budget.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 
 /** A connection that holds no more than this is never paused. */
 const SMALL_BYTES = 16 * 1024;

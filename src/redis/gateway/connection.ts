@@ -2,7 +2,6 @@
 // answered; what waits, as commands or as answers, is bounded, and then nothing more is read; a write whose outcome is
 // open is answered and the connection stays, because clients repeat what a lost connection leaves open.
 
-import { threadMemory } from "../../base/memory_budget.ts";
 import { OutBuffer } from "../../base/out_buffer.ts";
 import { FrameStream, type StreamOwner } from "../../rpc/frame_stream.ts";
 import type { RpcContext } from "../../rpc/options.ts";
@@ -11,6 +10,7 @@ import { Client, type ClientList } from "./client.ts";
 import { type CommandHolder, commandMemory } from "./command_memory.ts";
 import { CommandParser } from "./command_parser.ts";
 import { findWord } from "./commands/catalogue.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { Conversation, type Said } from "./conversation.ts";
 import type { Host } from "./host.ts";
 import { fitsArity } from "../evaluator/command.ts";

@@ -3,7 +3,7 @@
 // none; one that cannot be done is refused and never done in part or with an option left out.
 
 import { fromUtf8 } from "../../base/bytes.ts";
-import { MANY_ROWS, ROW_OBJECT_BYTES, threadMemory } from "../../base/memory_budget.ts";
+import { MANY_ROWS, ROW_OBJECT_BYTES } from "../../base/memory_budget.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import { type Command, fitsArity } from "../evaluator/command.ts";
 import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/command_table.ts";
@@ -14,6 +14,7 @@ import { denial } from "./commands/users.ts";
 import type { Client, QueuedCommand } from "./client.ts";
 import type { CommandCount } from "./counts.ts";
 import { ARGUMENT_COST, COMMAND_BYTES_MAX } from "./command_parser.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { redirection } from "./commands/cluster.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { keysIn } from "./execution/plan.ts";

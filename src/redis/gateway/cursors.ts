@@ -2,9 +2,9 @@
 // each number. A number of another front, or from before a restart, still names its partition, which begins again: a scan
 // may give keys twice, and never leaves one out that lived all the time. docs/develop/redis-compatibility.md, "Scans".
 
-import { cacheShares } from "../../base/cache_shares.ts";
 import { RecentMap } from "../../base/recent_map.ts";
 import type { PlaceNumbers } from "../evaluator/members.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 
 /** Where a scan of a table stands: a partition, and the last key it gave from there; absent = its beginning. */
 export interface ScanPlace {
@@ -19,7 +19,7 @@ const PARTITION_MAX = 2 ** 14;
 
 /** See the file comment. */
 export class Cursors implements PlaceNumbers {
-  readonly #places = new RecentMap<string, ScanPlace>(cacheShares.scanCursors);
+  readonly #places = new RecentMap<string, ScanPlace>(threadMemory.caches.scanCursors);
   readonly #chance: () => number;
 
   /** @param chance 0 to below 1. */

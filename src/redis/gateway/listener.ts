@@ -2,13 +2,13 @@
 // most `connectionsMax` of them; at the end what runs is answered first.
 
 import { withTimeout } from "../../base/async.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
 import type { RpcContext } from "../../rpc/options.ts";
 import { TICK_MS } from "../../rpc/options.ts";
 import { listenCheaply } from "../../rpc/serving/deno_sockets.ts";
 import type { Listening, ListenSecurity, Wire } from "../../rpc/tcp_transport.ts";
 import type { Client } from "./client.ts";
 import { commandMemory } from "./command_memory.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { RedisConnection, type RedisListener } from "./connection.ts";
 import { reportFaults } from "./errors.ts";
 import type { Host } from "./host.ts";

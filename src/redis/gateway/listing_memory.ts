@@ -2,7 +2,7 @@
 // script or a pipeline, because they go by the first command and by the size of its reply.
 
 import { Semaphore } from "../../base/async.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 
 /** The objects that represent one listed key. */
 const KEY_OVERHEAD_BYTES = 256;

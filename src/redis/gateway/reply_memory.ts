@@ -5,8 +5,9 @@
 // docs/operate/overload.md, "Redis clients".
 
 import { setImmediate } from "node:timers";
-import { type MemoryAccount, threadMemory } from "../../base/memory_budget.ts";
+import type { MemoryAccount } from "../../base/memory_budget.ts";
 import { type Listed, RunningCalls } from "../../rpc/serving/running_calls.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { COMMANDS } from "../evaluator/command_table.ts";
 
 const MIB = 1024 * 1024;

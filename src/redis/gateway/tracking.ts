@@ -4,11 +4,12 @@
 // key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
 // docs/develop/redis-compatibility.md, "Client-side caching".
 
-import { type CacheEntry, cacheShares } from "../../base/cache_shares.ts";
+import type { CacheEntry } from "../../base/cache_shares.ts";
 import { sleep, withTimeout } from "../../base/async.ts";
 import { latin, startsWithBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { memoize } from "../../base/memoize.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import {
   array,
   bytes,
@@ -260,7 +261,7 @@ class Tracker {
         followed = { key, followers: new Set([follower]), endsAt: Infinity, bytes, evict };
         this.#keys.set(name, followed);
         fresh.push(followed.key);
-        cacheShares.trackedKeys.add(followed);
+        threadMemory.caches.trackedKeys.add(followed);
       }
       followed.followers.add(follower);
       if (!this.#isLive) this.#changed(followed.key);
@@ -334,7 +335,7 @@ class Tracker {
     if (followed === undefined) return;
     this.#keys.delete(name);
     this.#unschedule(name, followed);
-    cacheShares.trackedKeys.remove(followed);
+    threadMemory.caches.trackedKeys.remove(followed);
   }
 
   #unschedule(name: string, { tick = -1 }: Followed): void {

@@ -8,11 +8,11 @@
 
 import { clear } from "../../base/arrays.ts";
 import { Err } from "../../base/errors.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
 import { shedCounts } from "../../base/shed_counts.ts";
 import { longTurns } from "../../observe/long_turns.ts";
 import { traceIdOf } from "../../observe/trace/trace_context.ts";
 import type { Judge, Principal } from "../../schema/access.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import { type AnyRpc, rankDenial, refusalOf } from "../../schema/messages/rpc.ts";
 import type { Handler, IncomingCall, RequestPriority } from "../contract.ts";
 import type { RpcContext } from "../options.ts";

@@ -5,11 +5,11 @@
 
 import { setImmediate } from "node:timers";
 import { Err } from "../../base/errors.ts";
-import { threadMemory } from "../../base/memory_budget.ts";
 import { type Principal, TRUSTED } from "../../schema/access.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
 import type { AnyRpc, Rpc } from "../../schema/messages/rpc.ts";
 import { type Call, CallTable } from "../calls.ts";
+import { threadMemory } from "../../runtime/thread_memory.ts";
 import type { CallDone, CallTrace } from "../contract.ts";
 import type { Admitted } from "../identity/access_book.ts";
 import type { RpcContext } from "../options.ts";

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { Err, errorName } from "../../../src/base/errors.ts";
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import { acceptSecurity, OPEN } from "../../../src/rpc/identity/security.ts";
 import { secretVerifier } from "../../../src/rpc/identity/scram.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { OwnClient } from "../../../src/rpc/own_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import type { OwnConnection } from "../../../src/rpc/serving/own_connection.ts";

@@ -1,9 +1,9 @@
 // Unsent responses of all connections draw from one share of the memory budget.
 
 import assert from "node:assert/strict";
-import { threadMemory } from "../../../src/base/memory_budget.ts";
 import { OutBuffer } from "../../../src/base/out_buffer.ts";
 import { FrameStream } from "../../../src/rpc/frame_stream.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { rpcContext } from "../../../src/rpc/options.ts";
 
 const RESPONSE_BYTES = 500_000;

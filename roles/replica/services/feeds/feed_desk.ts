@@ -6,7 +6,6 @@ import { Semaphore } from "../../../../src/base/async.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
@@ -16,6 +15,7 @@ import {
   type ReachedPlace,
 } from "../../../../src/schema/messages/changes_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { oldestPosition, positionOf, readAgain, readChanges } from "../../copies/changes.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { type FeedMutation, feedMutation } from "./feed_mutation.ts";

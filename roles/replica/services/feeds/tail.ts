@@ -3,10 +3,10 @@
 // waits no more.
 
 import { latin } from "../../../../src/base/bytes.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
 import type { FeedFilter } from "../../../../src/schema/messages/changes_rpc.ts";
 import { decodeMutation } from "../../../../src/schema/mutation.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { type FeedMutation, feedMutation } from "./feed_mutation.ts";
 import { Found } from "./found.ts";
 import type { Replica } from "../../replica.ts";

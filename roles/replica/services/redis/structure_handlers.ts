@@ -37,6 +37,8 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import { type Evaluate, rulesWith, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
@@ -62,7 +64,6 @@ import { isGuestRequest } from "./guest_requests.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
 import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -151,7 +152,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
     desk.wait(request, request.commands.length === 0 ? call : reading(request, call, read));
   });
-  const texts = new KeptTexts();
+  const texts = new KeptTexts(threadMemory.caches.receivedScripts);
   server.handle(Structure, (sent, call) => {
     // What a shard keeps for its users comes from them alone.
     const hasTexts = sent.scripts.length > 0;
@@ -249,7 +250,7 @@ class StructureDesk {
         const source = this.#sourceOf(request, engine, now, missing);
         const formats = admission.driverOf(partition)?.formats;
         const context = new EvaluationContext(source, {
-          memory: threadMemory,
+          memory: memoryOf(threadMemory),
           rules: rulesWith(guard.envs, formats, guard.envs.defaultTtlSeconds),
           isWhole: guard.isWhole,
           mayPublish: false,

@@ -1,7 +1,7 @@
 // The row source of a cross-partition transaction: the rows that a client has fetched, and the changes of one evaluation.
 // Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
 
-import { ByteSlab } from "../../../base/byte_slab.ts";
+import { slab } from "../../../base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { encloses, unionOf } from "../../../base/key_ranges.ts";
@@ -18,13 +18,13 @@ import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_forma
 import {
   type CommandCall,
   type Evaluate,
-  type EvaluationMemory,
   ROWS_READ_MAX,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
   type WrittenKey,
 } from "../command.ts";
+import type { EvaluationMemory } from "../evaluation_memory.ts";
 import { EvaluationContext, TooMuchWork } from "../context.ts";
 import {
   generationOf,
@@ -67,7 +67,6 @@ export function checkKeys(count: number): void {
   if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`it has at least ${count} keys`);
 }
 
-const slab = new ByteSlab();
 /** The members of all sets share this value. */
 const STORED_EMPTY = encodeValue(EMPTY, 0, 0);
 
@@ -152,7 +151,7 @@ export class FetchedKey {
       bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
-      memory.willHandleRows(found.ranges[i]!.length);
+      memory.budget?.willHandleRows(found.ranges[i]!.length);
       const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");

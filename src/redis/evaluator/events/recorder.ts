@@ -40,8 +40,6 @@ export function recordsEvents({ keyspaceEvents }: StructureRules): boolean {
     /[Ag$lshztn]/.test(keyspaceEvents);
 }
 
-let eventRows = 0;
-
 /** The rows of one key. A change of the head is held back, because the event row must precede it. */
 class RecordingView implements KeyView {
   isChanged = false;
@@ -109,7 +107,7 @@ export function withEvents(
 
 /** Writes the event row and the head of a key. */
 function finish(
-  { rules, nowMs }: Scene,
+  { memory, rules, nowMs }: Scene,
   view: RecordingView,
   eventsOf: (change: KeyChange) => readonly string[],
 ): void {
@@ -123,7 +121,7 @@ function finish(
   const isMisleading = head === null || (head !== undefined && after?.type === "string");
   if (isMisleading || events.some((event) => isEnabled(rules.keyspaceEvents!, event))) {
     const value = encodeEvents({ events, changesHead: head !== undefined });
-    rows.put(eventSortKey(eventRows = (eventRows + 1) & 0xffff), value, EVENT_EXPIRE_TS);
+    rows.put(eventSortKey(memory.nextEventNumber()), value, EVENT_EXPIRE_TS);
   }
   if (head === null) rows.remove(EMPTY);
   else if (head !== undefined) rows.put(EMPTY, head.value, head.expireTs);

@@ -10,7 +10,6 @@ import {
   LuaTable,
   type LuaValue,
   NUMERAL_CHARS_MAX,
-  type Run,
   textOf,
   typeOf,
 } from "./values.ts";
@@ -257,13 +256,10 @@ const plain = (compute: (x: number) => number) => (args: Arguments) => compute(a
 const chosen = (choose: (...all: number[]) => number) => (args: Arguments) =>
   choose(...args.all.map((_, i) => args.number(i)), args.number(0));
 
-/** The number that each script drew last. */
-const drawn = new WeakMap<Run, number>();
-
 function random(args: Arguments): number {
-  const before = drawn.get(args.run) ?? Math.floor(args.run.chance() * 2 ** 32);
+  const before = args.run.randomState ?? Math.floor(args.run.chance() * 2 ** 32);
   const state = (before * 0x19660d + 0x3c6ef35f) >>> 0;
-  drawn.set(args.run, state);
+  args.run.randomState = state;
   const chance = state / 2 ** 32;
   if (args.all.length === 0) return chance;
   const [from, to] = args.all.length === 1
@@ -301,7 +297,7 @@ export const NUMBERS = library({
   rad: plain((x) => x * Math.PI / 180),
   random,
   randomseed: (args) => {
-    drawn.set(args.run, args.integer(0) >>> 0);
+    args.run.randomState = args.integer(0) >>> 0;
     return [];
   },
   sin: plain(Math.sin),

@@ -2,6 +2,7 @@
 
 import type { Arguments } from "./arguments.ts";
 import type { LuaValue, Run } from "./values.ts";
+import { memoize } from "../../../base/memoize.ts";
 
 const INTEGER_MAX = 2 ** 31 - 1;
 /** Encoding and decoding are recursive, so no setting raises the depth above this. */
@@ -23,12 +24,8 @@ const DEFAULTS = {
 type Settings = typeof DEFAULTS;
 type NamesOf<T> = { [K in keyof Settings]: Settings[K] extends T ? K : never }[keyof Settings];
 
-const CHANGED = new WeakMap<Run, Settings>();
-
 /** The settings that are in effect in a run. */
-export function settingsOf(run: Run): Readonly<Settings> {
-  return CHANGED.get(run) ?? DEFAULTS;
-}
+export const settingsOf: (run: Run) => Settings = memoize(() => ({ ...DEFAULTS }));
 
 /** Sets a number if the argument is given. @returns The current value */
 function integer(
@@ -40,7 +37,7 @@ function integer(
 ): number {
   const value = args.integer(index, settingsOf(args.run)[name]);
   if (value < min || value > max) args.fail(0, `expected integer between ${min} and ${max}`);
-  CHANGED.set(args.run, { ...settingsOf(args.run), [name]: value });
+  settingsOf(args.run)[name] = value;
   return value;
 }
 
@@ -52,7 +49,7 @@ function choice(args: Arguments, name: NamesOf<string>, ...others: string[]): Lu
     : args.text(0, settingsOf(args.run)[name]);
   const isOther = others.includes(value);
   if (!isOther && value !== "on" && value !== "off") args.fail(0, `invalid option '${value}'`);
-  CHANGED.set(args.run, { ...settingsOf(args.run), [name]: value });
+  settingsOf(args.run)[name] = value;
   return isOther ? value : value === "on";
 }
 

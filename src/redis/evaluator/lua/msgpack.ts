@@ -2,6 +2,7 @@
 
 import { type Arguments, library } from "./arguments.ts";
 import { NULL } from "./json.ts";
+import { scratchView } from "../../../base/integers.ts";
 import { LuaTable, type LuaValue, type Run } from "./values.ts";
 
 /** Tables within tables that are packed; deeper ones are nil, as with Redis. */
@@ -9,13 +10,12 @@ const PACK_DEPTH_MAX = 16;
 const UNPACK_DEPTH_MAX = 100;
 
 /** Holds one number at a time. */
-const number = new DataView(new ArrayBuffer(8));
 
 /** Bytes of a number. */
 function numberBytes(size: number, put: (view: DataView) => void): string {
-  put(number);
+  put(scratchView);
   let text = "";
-  for (let i = 0; i < size; i++) text += String.fromCharCode(number.getUint8(i));
+  for (let i = 0; i < size; i++) text += String.fromCharCode(scratchView.getUint8(i));
   return text;
 }
 
@@ -99,8 +99,8 @@ class Reader {
 
   #number(size: number, read: (view: DataView) => number | bigint): number {
     const text = this.#take(size);
-    for (let i = 0; i < size; i++) number.setUint8(i, text.charCodeAt(i));
-    return Number(read(number));
+    for (let i = 0; i < size; i++) scratchView.setUint8(i, text.charCodeAt(i));
+    return Number(read(scratchView));
   }
 
   /** Without a sign. */

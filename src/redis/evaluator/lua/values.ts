@@ -77,6 +77,8 @@ export class Run {
   chunk = "user_script";
   /** The script has called `redis.setresp(3)`. */
   isResp3 = false;
+  /** The state of `math.random`, once the script has used or seeded it. */
+  randomState: number | undefined;
   #steps: number;
   /** The steps since the last call of {@link onProgress}. */
   #unreported = 0;

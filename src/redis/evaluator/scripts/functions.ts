@@ -2,20 +2,11 @@
 // beginning each time, which registers the functions, and then the one that is meant. So a call finds nothing that an
 // earlier one left behind, and every server does the same. docs/develop/redis-compatibility.md, "Functions".
 
-import { cacheShares } from "../../../base/cache_shares.ts";
 import { latin } from "../../../base/bytes.ts";
-import { RecentMap } from "../../../base/recent_map.ts";
-import {
-  type Args,
-  type Command,
-  commandsOf,
-  type EvaluationMemory,
-  NO_KEYS,
-  Refusal,
-  type Scene,
-} from "../command.ts";
+import { type Args, type Command, commandsOf, NO_KEYS, Refusal, type Scene } from "../command.ts";
 import { type Arguments, library } from "../lua/arguments.ts";
 import { readScript } from "../lua/parser.ts";
+import type { EvaluationMemory, Library } from "../evaluation_memory.ts";
 import {
   LuaError,
   type LuaFunction,
@@ -136,14 +127,6 @@ const LOADING: ReadonlyMap<string, LuaValue> = new Map([
   ["redis", library({ register_function: register, log: () => [] }, LOAD_CONSTANTS)],
 ]);
 
-interface Library {
-  readonly name: string;
-  readonly run: LuaFunction;
-}
-
-/** Libraries that were used lately, by their text. */
-const libraries = new RecentMap<string, Library>(cacheShares.compiledScripts);
-
 /** The name that stands in the first line. @throws {Refusal} */
 function nameIn(head: string | undefined): string {
   if (head === undefined) throw new Refusal("ERR Missing library metadata");
@@ -166,7 +149,7 @@ function nameIn(head: string | undefined): string {
   return name;
 }
 
-function libraryOf(text: Uint8Array): Library {
+function libraryOf(text: Uint8Array, { libraries }: EvaluationMemory): Library {
   checkScriptSize(text);
   const code = latin(text);
   let found = libraries.get(code);
@@ -207,7 +190,7 @@ export function readLibrary(
   text: Uint8Array,
   memory: EvaluationMemory,
 ): { readonly name: string; readonly functions: readonly FunctionFacts[] } {
-  const found = libraryOf(text);
+  const found = libraryOf(text, memory);
   const functions = [...registeredBy(found, { memory, pay: () => {} }).values()];
   if (functions.length === 0) throw new Refusal("ERR No functions registered");
   return { name: found.name, functions };
@@ -223,7 +206,7 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
   return (scene: Scene, args) => {
     const [text, name] = args;
     const keys = keysOfCall(args);
-    const found = registeredBy(libraryOf(text!), scene).get(latin(name!));
+    const found = registeredBy(libraryOf(text!, scene.memory), scene).get(latin(name!));
     if (found === undefined) throw new Refusal("ERR Function not found");
     const isReading = found.flags.includes("no-writes");
     if (!mayWrite && !isReading) {

@@ -1,7 +1,7 @@
 // Values of scripts and those of Redis: answers as a script sees them, and what it gives back as an answer. Texts of Lua are
 // bytes, a character for each.
 
-import { ByteSlab } from "../../../base/byte_slab.ts";
+import { slab } from "../../../base/byte_slab.ts";
 import { latin, utf8 } from "../../../base/bytes.ts";
 import { Refusal } from "../command.ts";
 import { LuaTable, type LuaValue, type Run, wholeOf } from "../lua/values.ts";
@@ -126,9 +126,6 @@ function typedReply(table: LuaTable, run: Run, depth: number): Reply | undefined
 export function oneLine(text: string): string {
   return new TextDecoder().decode(bytesOf(text)).replace(/[\r\n]/g, " ");
 }
-
-/** Arguments of commands: all are over with their script. */
-const slab = new ByteSlab();
 
 /** An argument of a command; `undefined`: it can be none. */
 export function commandArg(value: LuaValue): Uint8Array | undefined {

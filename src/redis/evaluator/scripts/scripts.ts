@@ -2,10 +2,8 @@
 // done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
 // says so itself with `redis.error_reply`, as programs written for Redis expect. docs/develop/redis-compatibility.md, "Scripts".
 
-import { cacheShares } from "../../../base/cache_shares.ts";
 import { concatBytes, EMPTY, equalBytes, latin, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
-import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
 import {
   type Args,
@@ -25,11 +23,11 @@ import { JSON_LIBRARY } from "../lua/json.ts";
 import { MSGPACK } from "../lua/msgpack.ts";
 import { readScript } from "../lua/parser.ts";
 import { STRINGS } from "../lua/strings.ts";
+import type { EvaluationMemory, Script } from "../evaluation_memory.ts";
 import { STRUCT } from "../lua/struct.ts";
 import {
   type Globals,
   LuaError,
-  type LuaFunction,
   LuaTable,
   type LuaValue,
   Run,
@@ -113,21 +111,16 @@ const CURSOR_DIGITS = 13;
  * Where scans of members go on, for this run and for the next ones. A place always has the same number: a script may begin
  * again. On another server, or after many others, a scan begins with the first member.
  */
-class ScriptPlaces implements PlaceNumbers {
-  readonly #places = new RecentMap<string, Uint8Array>(cacheShares.scriptCursors);
-
-  numberOf(place: Uint8Array): string {
-    const cursor = String(parseInt(sha1(place).slice(0, CURSOR_DIGITS), 16) + 1);
-    this.#places.set(cursor, place.slice(), place.length);
-    return cursor;
-  }
-
-  placeBehind(cursor: string): Uint8Array | undefined {
-    return this.#places.get(cursor);
-  }
+function placesIn({ scriptCursors }: EvaluationMemory): PlaceNumbers {
+  return {
+    numberOf(place) {
+      const cursor = String(parseInt(sha1(place).slice(0, CURSOR_DIGITS), 16) + 1);
+      scriptCursors.set(cursor, place.slice(), place.length);
+      return cursor;
+    },
+    placeBehind: (cursor) => scriptCursors.get(cursor),
+  };
 }
-
-const places = new ScriptPlaces();
 
 /** Ends the text of a script whose commands are to be told with its answer; a server that does not know it sees a comment. */
 const TOLD = utf8("\n--told");
@@ -161,6 +154,7 @@ export class ScriptRun extends Run {
   /** The length of the longest array that it has read. */
   #mostItems = 0;
   readonly #scene: Scene;
+  readonly #places: PlaceNumbers;
   /** The steps that the request has been charged. */
   #chargedSteps = 0;
 
@@ -178,6 +172,7 @@ export class ScriptRun extends Run {
     const paid = sceneOver(scene, { pay: (steps) => this.pay(steps) });
     this.#keyspace = new ScriptKeyspace(paid, listings);
     this.#scene = scene;
+    this.#places = placesIn(scene.memory);
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = scene.mayPublish === true;
@@ -305,7 +300,7 @@ export class ScriptRun extends Run {
     if (KEYSPACE_CALLS.has(name) || (name === "copy" && copyDatabaseAt(args) >= 0)) {
       return this.#keyspace.run(name, args);
     }
-    return this.#evaluate({ name, args: placeArgs(name, args, places) }, access);
+    return this.#evaluate({ name, args: placeArgs(name, args, this.#places) }, access);
   }
 
   /** Runs a data command in the selected database. */
@@ -313,7 +308,7 @@ export class ScriptRun extends Run {
     const { scene } = this.#keyspace;
     if (access === "write") this.#keyspace.willWrite(this.#commands.keysOf, call);
     return scene.attempt(() =>
-      cursorReply(call.name, this.#commands.evaluate(scene, call), places)
+      cursorReply(call.name, this.#commands.evaluate(scene, call), this.#places)
     );
   }
 }
@@ -465,14 +460,6 @@ export const LIBRARIES: readonly (readonly [string, LuaValue])[] = [
   ["_VERSION", "Lua 5.1"],
 ];
 
-/** A script that was read. */
-interface Script {
-  readonly run: LuaFunction;
-  readonly sha: string;
-  /** It says of itself that it only reads. */
-  readonly isReading: boolean;
-}
-
 /** The memory of compiled code for each word or sign of its text: 170 to 330 bytes were measured. */
 const BYTES_PER_TOKEN = 250;
 
@@ -482,9 +469,6 @@ export function compiledBytes(code: string): number {
   for (const token = /\w+|\S/g; token.test(code);) tokens++;
   return 2 * code.length + tokens * BYTES_PER_TOKEN;
 }
-
-/** Scripts that were run lately, by their text. */
-const scripts = new RecentMap<string, Script>(cacheShares.compiledScripts);
 
 /** Converting a text takes as long as a short script. Only the key is remembered, so that an evicted script is freed. */
 const keyOf = memoize((text: Uint8Array) => latin(text));
@@ -512,7 +496,7 @@ export function checkScriptSize({ length }: Uint8Array): void {
   throw new Refusal(`ERR the script exceeds the size limit (${SCRIPT_BYTES_MAX} bytes)`);
 }
 
-function scriptOf(text: Uint8Array): Script {
+function scriptOf(text: Uint8Array, { scripts }: EvaluationMemory): Script {
   checkScriptSize(text);
   const name = keyOf(text);
   let script = scripts.get(name);
@@ -533,8 +517,8 @@ function scriptOf(text: Uint8Array): Script {
 }
 
 /** What is wrong with the text of a script. */
-export function scriptProblem(text: Uint8Array): Reply | undefined {
-  return orRefusal(() => void scriptOf(text));
+export function scriptProblem(text: Uint8Array, memory: EvaluationMemory): Reply | undefined {
+  return orRefusal(() => void scriptOf(text, memory));
 }
 
 /** What a client is told of a script that failed. */
@@ -554,7 +538,7 @@ function globalsWith(keys: LuaTable, args: LuaTable): Globals {
 function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"] {
   return (scene, [text, ...args]) => {
     const keys = keysBehind(args);
-    const script = scriptOf(text!);
+    const script = scriptOf(text!, scene.memory);
     const list = (values: Args) => LuaTable.from(values.map(latin));
     const listings = new Listings(args.slice(1 + keys.length));
     const globals = globalsWith(list(keys), list(listings.args));

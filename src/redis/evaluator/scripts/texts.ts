@@ -2,7 +2,7 @@
 // requests name in its place. Invariant: a request with names begins its keys with an empty one, so that a server that knows no
 // names refuses all of it. docs/internals/redis-format.md, "How a command runs".
 
-import { cacheShares } from "../../../base/cache_shares.ts";
+import type { CacheShare } from "../../../base/cache_shares.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
@@ -100,7 +100,11 @@ export class RequestForm {
 
 /** What a server was sent. */
 export class KeptTexts {
-  readonly #texts = new RecentMap<string, Uint8Array>(cacheShares.receivedScripts);
+  readonly #texts: RecentMap<string, Uint8Array>;
+
+  constructor(memory: CacheShare) {
+    this.#texts = new RecentMap(memory);
+  }
 
   /** A request with texts in place of names; `undefined`: one is not here. */
   wholeOf<Q extends Request>(request: Q): Q | undefined {

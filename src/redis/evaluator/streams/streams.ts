@@ -1,8 +1,6 @@
 // Commands on streams: entries that are added at the end, read in their order, and cut off at the start.
 
-import { cacheShares } from "../../../base/cache_shares.ts";
 import { EMPTY } from "../../../base/bytes.ts";
-import { RecentMap } from "../../../base/recent_map.ts";
 import {
   type Args,
   arityError,
@@ -84,6 +82,7 @@ function cutOf(args: Args): readonly [Cut, number] | undefined {
  * @param limit The lowest name that stays.
  */
 function oldestNodes(
+  { memory: { streamNodes } }: Scene,
   key: StructureKey,
   { generation, added }: StreamHead,
   most: number,
@@ -98,7 +97,7 @@ function oldestNodes(
       const entry = { name: rowName(row), fields: decodeFields(row.value) };
       if (!node.add(entry)) {
         const mayGo = rows.length <= most && rowName(rows.at(-1)!) < limit;
-        if (!mayGo && whole === 0) nodeSizes.set(generation, { size: rows.length, added }, 0);
+        if (!mayGo && whole === 0) streamNodes.set(generation, { size: rows.length, added }, 0);
         if (mayGo) whole = rows.length;
         if (!mayGo || bytes >= CUT_BYTES) return rows.slice(0, whole);
         node = new StreamNode();
@@ -109,20 +108,12 @@ function oldestNodes(
     }
     if (more.length < page) {
       // The newest node may still fill.
-      if (whole === 0) nodeSizes.set(generation, { size: rows.length, added }, 0);
+      if (whole === 0) streamNodes.set(generation, { size: rows.length, added }, 0);
       return rows.slice(0, whole);
     }
     from = rowName(rows.at(-1)!) + 1n;
   }
 }
-
-/**
- * How many entries the oldest nodes of streams have, by generation, and how many had been added to the stream when that was found
- * out: to cut fewer nothing has to be read.
- */
-const nodeSizes = new RecentMap<bigint, { readonly size: number; readonly added: bigint }>(
-  cacheShares.streamNodes,
-);
 
 /**
  * Writes the newest entries into a new life of the stream: the many others are not even read, and the sweeper finds them.
@@ -174,7 +165,13 @@ function cut(
   }
   const rows = isExact
     ? oldest(key, head, Math.min(excess, most ?? Infinity), by === "MINID" ? limit : undefined)
-    : loosely(key, head, Math.min(excess, most ?? LOOSE_MAX), by === "MINID" ? limit : undefined);
+    : loosely(
+      scene,
+      key,
+      head,
+      Math.min(excess, most ?? LOOSE_MAX),
+      by === "MINID" ? limit : undefined,
+    );
   for (const row of rows) key.removeMember(generation, "entry", entryNameBytes(rowName(row)));
   return { ...head, length: length - rows.length };
 }
@@ -193,19 +190,20 @@ function oldest(
 
 /** The same for a cut that need not be exact. */
 function loosely(
+  scene: Scene,
   key: StructureKey,
   head: StreamHead,
   count: number,
   limit?: bigint,
 ): readonly Row[] {
-  const known = nodeSizes.get(head.generation);
+  const known = scene.memory.streamNodes.get(head.generation);
   // What was found out later is of another stream.
   const size = known === undefined || known.added > head.added ? 1 : known.size;
   const isShort = count < size ||
     (limit !== undefined && oldest(key, head, size, limit).length < size);
   if (isShort) return [];
-  nodeSizes.delete(head.generation);
-  return oldestNodes(key, head, count, limit ?? NAME_MAX + 1n);
+  scene.memory.streamNodes.delete(head.generation);
+  return oldestNodes(scene, key, head, count, limit ?? NAME_MAX + 1n);
 }
 
 function add(scene: Scene, [name, ...args]: Args): Reply {

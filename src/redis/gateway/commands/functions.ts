@@ -20,6 +20,8 @@ import {
   simple,
   textReply,
 } from "../../evaluator/reply.ts";
+import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../runtime/thread_memory.ts";
 import type { Client } from "../client.ts";
 import type { Keyspace } from "../host.ts";
 import { digestOf, Libraries, type Library } from "../kept/libraries.ts";
@@ -31,7 +33,6 @@ import {
   wordOf,
 } from "./own_command.ts";
 import { NOT_BUSY, scriptCommand } from "./scripting.ts";
-import { threadMemory } from "../../../base/memory_budget.ts";
 
 /** Each user has tables of his own. */
 const librariesIn = memoize((table: Keyspace) => new Libraries(table));
@@ -45,7 +46,7 @@ function librariesOf({ account }: Client): Libraries {
 function libraryFrom(view: Uint8Array): Library {
   // It is a part of what was read from the client.
   const text = new Uint8Array(view);
-  const library = readLibrary(text, threadMemory);
+  const library = readLibrary(text, memoryOf(threadMemory));
   const names = new Set(library.functions.map(({ name }) => name.toLowerCase()));
   if (names.size < library.functions.length) {
     throw new Refusal(

@@ -2,13 +2,14 @@
 // (src/redis/evaluator/scripts/texts.ts); which name means which script is known to this process only, and a client that is told NOSCRIPT
 // sends it again.
 
-import { cacheShares } from "../../../base/cache_shares.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
 import type { Args, CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS } from "../../evaluator/command_table.ts";
 import { array, integer, OK, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
+import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../runtime/thread_memory.ts";
 import { scriptProblem, toldScript } from "../../evaluator/scripts/scripts.ts";
 import type { Client } from "../client.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
@@ -24,7 +25,7 @@ const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
 export const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
 /** By name; those that were not asked for longest are forgotten. */
-const known = new RecentMap<string, Uint8Array>(cacheShares.loadedScripts);
+const known = new RecentMap<string, Uint8Array>(threadMemory.caches.loadedScripts);
 
 function keep(script: Uint8Array): string {
   const name = sha1(script);
@@ -91,7 +92,11 @@ const SCRIPT = bySubcommand("script", {
   exists: { arity: -3, run: (_, names) => array(names.map(isKnown)) },
   flush: { arity: -2, run: flush },
   kill: { arity: 2, run: () => NOT_BUSY },
-  load: { arity: 3, run: (_, [script]) => scriptProblem(script!) ?? textReply(keep(script!)) },
+  load: {
+    arity: 3,
+    run: (_, [script]) =>
+      scriptProblem(script!, memoryOf(threadMemory)) ?? textReply(keep(script!)),
+  },
 });
 
 export const SCRIPTING_COMMANDS: readonly OwnCommand[] = [
@@ -103,7 +108,7 @@ export const SCRIPTING_COMMANDS: readonly OwnCommand[] = [
     // EVALSHA finds its script when it is queued.
     onQueued: (_, [word, script]) => {
       const isLoad = wordOf(word) === "load" && script !== undefined;
-      if (isLoad && scriptProblem(script) === undefined) keep(script);
+      if (isLoad && scriptProblem(script, memoryOf(threadMemory)) === undefined) keep(script);
     },
   }),
 ];

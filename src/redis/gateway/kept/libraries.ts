@@ -11,11 +11,12 @@ import { orRefusal, Refusal } from "../../evaluator/command.ts";
 import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
+import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../runtime/thread_memory.ts";
 import { failureReply, unlessMissing } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
 import { APPROVALS, FUNCTIONS } from "./hidden_keys.ts";
-import { threadMemory } from "../../../base/memory_budget.ts";
 
 /** A library as it is stored. */
 export interface Library {
@@ -116,7 +117,7 @@ export class Libraries {
 
 /** A library that cannot be read here can still be seen, and deleted. */
 function functionsIn(text: Uint8Array): readonly FunctionFacts[] {
-  const library = orRefusal(() => readLibrary(text, threadMemory));
+  const library = orRefusal(() => readLibrary(text, memoryOf(threadMemory)));
   return "kind" in library ? [] : library.functions;
 }
 

@@ -7,12 +7,13 @@ import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import { encodeHead, memberKey } from "../../../../src/redis/evaluator/heads.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { EvaluationContext } from "../../../../src/redis/evaluator/context.ts";
 import { seeded } from "../../../support/seed.ts";
 import { newestChanges } from "../../../../src/schema/read_view.ts";
 import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;
@@ -52,7 +53,7 @@ const generation = { newest: 0n };
 /** A scene that does something with the rows of {@link HASH_KEY}. */
 function sceneOf(rows: RowSource, evaluate: Evaluate) {
   const context = new EvaluationContext(rows, {
-    memory: threadMemory,
+    memory: memoryOf(threadMemory),
     rules: {
       hasCollections: true,
       hasPlainExpiry: false,

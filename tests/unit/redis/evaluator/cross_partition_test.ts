@@ -12,11 +12,12 @@ import {
   storedRowsCall,
 } from "../../../../src/redis/evaluator/cross_partition/stored_rows.ts";
 import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import { encodeReply, type Reply } from "../../../../src/redis/evaluator/reply.ts";
 import { MapScene } from "./map_scene.ts";
 import { randomCommand } from "./random_commands.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 let generation = 1n << 63n;
 
@@ -26,7 +27,7 @@ function runApart(
   calls: readonly CommandCall[],
   roundsMax = 100,
 ): readonly Reply[] {
-  const rows = new FetchedRows(threadMemory);
+  const rows = new FetchedRows(memoryOf(threadMemory));
   for (let rounds = 0;; rounds++) {
     assert.ok(rounds < roundsMax, "the commands ask for rows again and again");
     const { rules, nowMs } = stored;

@@ -4,6 +4,8 @@ import { compareBytes } from "../../../../src/base/bytes.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { EPOCH_2016_SECONDS } from "../../../../src/schema/value_format.ts";
 import { fromHex, toHex } from "../../../../src/base/bytes.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
 import type {
   CommandCall,
   KeyView,
@@ -14,7 +16,6 @@ import type {
 } from "../../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 
 /** Rows by the hexadecimal text of their sort keys, which sorts as the bytes do. */
 type Rows = Map<string, StoredRow>;
@@ -27,7 +28,7 @@ export class MapScene implements Scene {
     isSlotted: false,
     defaultTtlSeconds: 0,
   };
-  memory = threadMemory;
+  memory = memoryOf(threadMemory);
   isWhole = false;
   mayPublish = true;
   nowMs = 1_800_000_000_000;

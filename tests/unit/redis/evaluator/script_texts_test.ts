@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { isUserKey } from "../../../../src/schema/key_format.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import {
   KeptTexts,
   type ScriptText,
@@ -28,7 +29,7 @@ const sizeOf = ({ commands, scripts }: typeof REQUEST) =>
 
 Deno.test("script texts: a server gets each once, and again when it has forgotten it", () => {
   const sent = new SentTexts();
-  let server = new KeptTexts();
+  let server = new KeptTexts(threadMemory.caches.receivedScripts);
   const ask = (now: number) => {
     const form = sent.formOf(REQUEST.commands)!;
     const sizes: number[] = [];
@@ -45,7 +46,7 @@ Deno.test("script texts: a server gets each once, and again when it has forgotte
   };
   assert.deepEqual(ask(0), [true]);
   assert.deepEqual(ask(1), [false]);
-  server = new KeptTexts();
+  server = new KeptTexts(threadMemory.caches.receivedScripts);
   assert.deepEqual(ask(2), [false, true]);
   assert.deepEqual(ask(3), [false]);
 });
@@ -65,7 +66,7 @@ Deno.test("script texts: a server that knows no names refuses them, and gets req
 });
 
 Deno.test("script texts: no text is kept under the name of another", () => {
-  const server = new KeptTexts();
+  const server = new KeptTexts(threadMemory.caches.receivedScripts);
   const request = new SentTexts().formOf(REQUEST.commands)!.requestFor(REQUEST, "r1:1", 0);
   const [{ name }] = request.scripts as [ScriptText];
   const forged = { ...request, scripts: [{ name, text: utf8("return 'mine'") }] };

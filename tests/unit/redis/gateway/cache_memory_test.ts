@@ -2,10 +2,9 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { cacheShares } from "../../../../src/base/cache_shares.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import { Cursors } from "../../../../src/redis/gateway/cursors.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
 
@@ -31,13 +30,14 @@ Deno.test("Compiled scripts fill their share, and evicted ones still run", async
 Deno.test("The text of a script does not keep its evicted code in memory", async () => {
   const url = (path) => JSON.stringify(import.meta.resolve(`../../../../src/${path}`));
   const code = `import { scriptProblem } from ${url("redis/evaluator/scripts/scripts.ts")};
-    import { threadMemory } from ${url("base/memory_budget.ts")};
+    import { memoryOf } from ${url("redis/evaluator/evaluation_memory.ts")};
+    import { threadMemory } from ${url("runtime/thread_memory.ts")};
     threadMemory.configure({ ...threadMemory.plan, limitBytes: 128 << 20 });
     const heap = () => (gc(), Deno.memoryUsage().heapUsed);
     const text = (i) => new TextEncoder().encode("local a = " + i + " a = a + 1".repeat(100));
     globalThis.texts = Array.from({ length: 200 }, (_, i) => text(i));
     const before = heap();
-    texts.forEach(scriptProblem);
+    texts.forEach((text) => scriptProblem(text, memoryOf(threadMemory)));
     console.log(String((heap() - before) / threadMemory.accounts.scripts.usedBytes));`;
   const args = ["eval", "--v8-flags=--expose-gc", code];
   const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
@@ -53,8 +53,8 @@ Deno.test("Cursors share one limit, and evict no loaded script", async () => {
   const [one, other] = [0, 1].map(() => new Cursors(() => ++n / 1e6));
   const first = one.numberOf(utf8("key"));
   for (let i = 0; i < 5000; i++) other.numberOf(new Uint8Array(1000));
-  assertFull(cacheShares.scanCursors);
-  assert(threadMemory.accounts.caches.usedBytes > cacheShares.scanCursors.usedBytes);
+  assertFull(threadMemory.caches.scanCursors);
+  assert(threadMemory.accounts.caches.usedBytes > threadMemory.caches.scanCursors.usedBytes);
   assert.equal(one.placeBehind(first), undefined);
   assert.equal(await talk.say(`EVALSHA ${sha1(utf8("return(7)"))} 1 k`), ":7");
 });
@@ -66,7 +66,7 @@ Deno.test("Tracked keys beyond their share are invalidated, and their memory is 
   let heard = "";
   for (let i = 0; i < 500; i++) heard += await talk.say(`GET ${String(i).padEnd(1000, "k")}`);
   assert.match(heard, /invalidate \*1 \$5 first/);
-  assertFull(cacheShares.trackedKeys);
+  assertFull(threadMemory.caches.trackedKeys);
   await talk.say("FLUSHALL", "CLIENT TRACKING OFF");
-  assert.equal(cacheShares.trackedKeys.usedBytes, 0);
+  assert.equal(threadMemory.caches.trackedKeys.usedBytes, 0);
 });

@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { ROW_OBJECT_BYTES, threadMemory } from "../../../../src/base/memory_budget.ts";
+import { ROW_OBJECT_BYTES } from "../../../../src/base/memory_budget.ts";
 import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
 import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { replyMemory } from "../../../../src/redis/gateway/reply_memory.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { threadScheduler } from "../../../../src/runtime/scheduler.ts";
 import { waitFor } from "../../../support/wait.ts";
 import { ManualTimers } from "../../rpc/fixture.ts";

@@ -7,7 +7,8 @@ import {
   pressureCheck,
 } from "../../../../roles/server/memory_pressure.ts";
 import { blocks } from "../../../../src/base/block_pool.ts";
-import { MemoryBudget, threadMemory } from "../../../../src/base/memory_budget.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
+import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
 
 const MIB = 2 ** 20;
 

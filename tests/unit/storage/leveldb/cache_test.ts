@@ -1,8 +1,8 @@
 // The memory of rows that LevelDB has read: its block cache, and the reports to the memory budget.
 
 import assert from "node:assert/strict";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 
 Deno.test("LevelEngine caches blocks with a cache of 4 GiB as with one of 8 MiB", async () => {
   for (const cacheBytes of [8 * 2 ** 20, 4 * 2 ** 30, 64 * 2 ** 30]) {

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, equalBytes, utf8 } from "../../../../../src/base/bytes.ts";
-import { threadMemory } from "../../../../../src/base/memory_budget.ts";
 import { CheckAndSet, OpenSession } from "../../../../../src/schema/messages/client_rpc.ts";
+import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { waitFor } from "../../../../support/wait.ts";
 import { P, withCluster } from "../group_fixture.ts";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { threadMemory } from "../../../../../src/base/memory_budget.ts";
 import { Get, Incr, Put } from "../../../../../src/schema/messages/client_rpc.ts";
+import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { ROW_OBJECT_BYTES, threadMemory } from "../../../../../src/base/memory_budget.ts";
+import { ROW_OBJECT_BYTES } from "../../../../../src/base/memory_budget.ts";
 import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
+import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { sessionsOp } from "../../../../../storage/rows/apply.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";

@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
-import { threadMemory } from "../../../../../../src/base/memory_budget.ts";
 import { decode } from "../../../../../../src/schema/codec/codec.ts";
 import { decodeKey } from "../../../../../../src/schema/key_format.ts";
 import { LOG_BEGIN, type LogPosition } from "../../../../../../src/schema/log_position.ts";
+import { threadMemory } from "../../../../../../src/runtime/thread_memory.ts";
 import {
   type AskedPlace,
   changedRowsList,
