@@ -238,6 +238,12 @@ const TABLE = {
     advice: "never",
     meaning: "The server could not evaluate the write because of a bug; see the server's log",
   },
+  KEY_BUSY: {
+    code: 70,
+    advice: "never",
+    meaning:
+      "A large Redis command is changing or copying the key; the Redis gateway waits and retries",
+  },
 } as const satisfies Record<string, Row>;
 
 /** The detail that comes with BUSY when a limit of the table is reached; with any other one a queue is full. */

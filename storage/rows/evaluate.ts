@@ -1,6 +1,6 @@
 // Evaluation of the writes on plain rows. Semantics: docs/reference/data-operations.md.
 
-import { EMPTY, utf8 } from "../../src/base/bytes.ts";
+import { utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import type { Translation } from "../../src/replication/io.ts";
 import type { OpOf, PutRow } from "./write_op.ts";
@@ -21,13 +21,14 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../src/schema/value_format.ts";
-import { decodeHead, generationOf, isLeftOver } from "../../src/redis/evaluator/heads.ts";
+import { decodeHead } from "../../src/redis/evaluator/heads.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import type { LiveRow, WriteContext } from "./write_context.ts";
 import { withExpiry } from "../../src/redis/evaluator/key_rows/head_row.ts";
 import { headName } from "../../src/redis/evaluator/key_rows/names.ts";
 import { FULL_DISK_TTL_BYTES_MAX } from "../../src/schema/messages/write_size.ts";
+import { isGarbage } from "../../src/redis/evaluator/leases.ts";
 
 export const DONE: Translation = { error: Err.OK, result: undefined };
 export const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
@@ -123,10 +124,10 @@ export function evaluateSweep(op: OpOf<"sweep">, context: WriteContext): Transla
 function isOrphan(key: Uint8Array, now: number, context: WriteContext): boolean {
   if (!context.state.envs.hasCollections) return false;
   const { hashKey, sortKey } = decodeKey(key)!;
-  if (hashKey.length === 0 || generationOf(sortKey) === undefined) return false;
-  const head = context.stored(encodeKey(hashKey, EMPTY));
-  const lives = head !== undefined && !isExpired(head, now);
-  return isLeftOver(sortKey, lives ? userDataOf(head) : undefined);
+  return hashKey.length > 0 && isGarbage(sortKey, (other) => {
+    const stored = context.stored(encodeKey(hashKey, other));
+    return stored === undefined || isExpired(stored, now) ? undefined : userDataOf(stored);
+  });
 }
 
 /** Answers with the pass as it is now. */

@@ -18,7 +18,7 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/evaluate.ts",
     together: true,
     transactions: true,
-    edits: [["lives ? userDataOf(head) : undefined);", "undefined);"]],
+    edits: [["hashKey.length > 0 && isGarbage(", "hashKey.length > 0 || isGarbage("]],
   },
   {
     name: "M332 tombstones are swept without asking the other clusters",

@@ -65,6 +65,9 @@ function stateOf(key: Uint8Array, op: Reclaim, rows: Rows, now: number) {
   // The list of all locks is written only once per mutation, so it is not accurate between its writes.
   if (rows(lockedKey(hashKey)) !== undefined) return needed("locked");
   if (!isExpired(stored, now)) {
+    // The generations of a draft differ from that of its lease in the last two bytes.
+    const lease = rows(encodeKey(hashKey, Uint8Array.of(...sortKey.subarray(0, 7), 0, 0, 0x44)));
+    if (lease !== undefined && !isExpired(lease, now)) return needed("live");
     const head = rows(encodeKey(hashKey, EMPTY));
     const liveHead = head === undefined || isExpired(head, now) ? undefined : userDataOf(head);
     return op.kind === "sweep" && isLeftOver(sortKey, liveHead)

@@ -23,13 +23,13 @@ import { TRANSACTION_BYTES_MAX, WRITE_BYTES_MAX } from "../../../src/schema/mess
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { readKey } from "./key_reader.ts";
+import { LEASE_MS } from "../../../src/redis/evaluator/leases.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
 
 type Check = TransactionPart["checks"][number];
 
 /** Counted for each row besides its bytes. It bounds the rows of a request, and thus how long it occupies the server. */
 const ROW_OVERHEAD_BYTES = 64;
-/** If the next request of a large key takes longer, the sweeper removes the earlier ones. */
-const STAGING_MS = 60_000;
 /** The most changes that a transaction can have for one hash key. */
 const ATOMIC_ROWS_MAX = 100_000;
 const REPAIR_ATTEMPTS = 5;
@@ -103,6 +103,10 @@ export class KeyWriter {
   async #replace({ key, hashKey, keepsExisting, rewriter }: Job): Promise<boolean> {
     let rows: Iterable<RowChange> = Iterator.from(key.members).map((row) => rewriter.member(row))
       .filter((row) => row !== undefined);
+    if (!keepsExisting && await this.#hasLeases()) {
+      await this.#replaceByDraft(hashKey, rows, rewriter);
+      return true;
+    }
     if (!keepsExisting && await this.#needsLargeWrite(key, hashKey)) {
       rows = [...rows];
       try {
@@ -115,7 +119,7 @@ export class KeyWriter {
     const steps = Iterator.from(rows).map((row) => [row]);
     let staged: Uint8Array | undefined;
     for (const { changes, isLast } of batchesOf(hashKey, steps)) {
-      const head = isLast ? rewriter.head() : rewriter.stagingHead(this.#table.now() + STAGING_MS);
+      const head = isLast ? rewriter.head() : rewriter.stagingHead(this.#table.now() + LEASE_MS);
       const commit = (...checks: Check[]): Promise<boolean> =>
         this.#commit(hashKey, checks, [...changes, head]);
       if (staged !== undefined) {
@@ -131,6 +135,33 @@ export class KeyWriter {
       staged = head.value;
     }
     return true;
+  }
+
+  /** Whether all sweepers of the table know leases. Those of a second writable cluster may not. */
+  async #hasLeases(): Promise<boolean> {
+    const { clusterVersion = Version.UNKNOWN, redisPolicy } = await this.#table.loadRoutes();
+    return clusterVersion >= Version.REDIS_FORMATS && redisPolicy?.hasTransactions === true;
+  }
+
+  /** The old value stays visible until the last request. docs/internals/redis-large-writes.md, "Drafts". */
+  async #replaceByDraft(
+    hashKey: Uint8Array,
+    rows: Iterable<RowChange>,
+    rewriter: KeyRewriter,
+  ): Promise<void> {
+    let checks: Check[] = [];
+    for (const { changes, isLast } of batchesOf(hashKey, Iterator.from(rows).map((row) => [row]))) {
+      const lease = rewriter.lease(this.#table.now() + LEASE_MS);
+      const { sortKey } = lease;
+      changes.push(isLast ? rewriter.head() : lease);
+      if (isLast && checks.length > 0) changes.push({ sortKey });
+      if (!await this.#commit(hashKey, checks, changes)) {
+        throw new Error(
+          "Writing the key was interrupted for more than a minute, so it is unchanged",
+        );
+      }
+      checks = [{ ...headIs(EMPTY), sortKey }];
+    }
   }
 
   /** Whether staging would hide an existing key that one transaction can probably replace. */

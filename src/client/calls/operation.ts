@@ -219,7 +219,9 @@ function onRefused(op: Operation, code: number, now: number): Action {
   const advice = adviceOf(code);
   if (advice === "never") {
     // A broken rule is broken for every attempt alike; other refusals may have changed since the first.
-    const sameForAll = code === Err.INVALID_ARGUMENT || code === Err.INVALID_DATA;
+    // KEY_BUSY is recorded in the session as the outcome of the write.
+    const sameForAll = code === Err.INVALID_ARGUMENT || code === Err.INVALID_DATA ||
+      code === Err.KEY_BUSY;
     return finish(op, op.maybeDone && !sameForAll ? Err.OUTCOME_UNKNOWN : code);
   }
   op.error = code;

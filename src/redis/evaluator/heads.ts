@@ -19,6 +19,7 @@ import {
   EXPIRE_TS_MAX,
   VALUE_HEADER_BYTES,
 } from "../../schema/value_format.ts";
+import { type Mark, markOf, withMark } from "./marks.ts";
 
 /** First byte of heads that are not a plain string, and of the sort keys of members. */
 const MARK = 0xff;
@@ -53,6 +54,8 @@ const LETTERS: Readonly<Record<CollectionType, number>> = { hash: 0x68, set: 0x7
 interface Life {
   /** Unix ms; 0 = never. */
   readonly expireMs: number;
+  /** An unfinished edit. Only tools see it, and they keep it. */
+  readonly unfinished?: Mark;
 }
 
 export interface StringHead extends Life {
@@ -109,6 +112,7 @@ export type Head = StringHead | CollectionHead | ListHead | StreamHead;
 
 /** When a key stops existing, in Unix ms; 0 = never. A hash also does when its last field expires. */
 export function effectiveExpiryMs(head: Head): number {
+  if (head.unfinished !== undefined) return 0;
   const { expireMs } = head;
   const ttls = head.type === "hash" ? head.fieldTtls : undefined;
   if (ttls === undefined || ttls.count < (head as CollectionHead).members) return expireMs;
@@ -142,6 +146,14 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
     const expireMs = expireTs === 0 ? 0 : (expireTs + EPOCH_2016_SECONDS) * 1000;
     return { type: "string", expireMs, value: stored };
   }
+  const mark = markOf(stored);
+  if (mark !== undefined) {
+    const head = decodeHead(mark.plain, expireTs);
+    // A hold is dropped, so whoever rewrites the head ends it.
+    return typeof head === "string" || mark.edit.length === 0
+      ? head
+      : { ...head, unfinished: mark };
+  }
   if (letter === LIST && (stored[2] === STREAM_VERSION || stored[2] === GROUPED_VERSION)) {
     return decodeStream(stored);
   }
@@ -170,7 +182,10 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
 
 /** Tests a stored head, including its value header, without decoding it. */
 export function hasFieldTtls(row: Uint8Array): boolean {
-  const at = VALUE_HEADER_BYTES;
+  let at = VALUE_HEADER_BYTES;
+  if (row[at] === MARK && row[at + 1] === LIST) {
+    at = row.length - (markOf(row.subarray(at))?.plain.length ?? 0);
+  }
   return row[at] === MARK && row[at + 1] === LETTERS.hash && row[at + 2] === FIELD_TTL_VERSION;
 }
 
@@ -286,6 +301,10 @@ export function entryNameFrom(bytes: Uint8Array, at = 0): bigint {
 
 /** @param hasPlainExpiry Strings keep whole seconds only, and native readers see their value. */
 export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
+  if (head.unfinished !== undefined) {
+    const { unfinished, ...plain } = head;
+    return withMark(encodeHead(plain), unfinished);
+  }
   const { expireMs } = head;
   if (head.type === "string") {
     const { value } = head;
@@ -351,6 +370,7 @@ export type MemberKind =
   | "group"
   | "consumer"
   | "pending"
+  | "control"
   | "owned";
 const KINDS: Readonly<Record<MemberKind, number>> = {
   field: 0x66,
@@ -364,6 +384,7 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   group: 0x67,
   consumer: 0x63,
   pending: 0x70,
+  control: 0x44,
   owned: 0x6f,
 };
 

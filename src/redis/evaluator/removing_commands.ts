@@ -12,6 +12,9 @@ const REMOVING_COMMANDS: ReadonlySet<string> = new Set([
   ...["srem", "spop", "lpop", "rpop", "lmpop", "lrem", "ltrim"],
   ...["zrem", "zremrangebylex", "zremrangebyrank", "zremrangebyscore"],
   ...["zpopmin", "zpopmax", "zmpop", "xdel", "xdelex", "xtrim", "xack", "xackdel"],
+  // The steps of large writes that only remove, or that finish what has been committed.
+  ...["edit zremrangebylex", "edit zremrangebyrank", "edit zremrangebyscore", "edit xtrim"],
+  ...["edit step", "edit result", "draft release"],
 ]);
 
 /** Whether a command, in any database, only removes data or changes its TTL. */
@@ -26,7 +29,7 @@ const STORED_BYTES_MAX = 64 * 1024;
 export function fullDiskBytesMax({ name }: Pick<CommandCall, "name">): number {
   const plain = plainName(name);
   // DEL stores only event rows. The others rewrite the remaining elements only instead of deleting many more.
-  if (/^(del$|unlink$|xtrim$|zremrange)/.test(plain)) return Infinity;
+  if (/^(del$|unlink$|xtrim$|zremrange|edit )/.test(plain)) return Infinity;
   return /^p?expire/.test(plain) ? FULL_DISK_TTL_BYTES_MAX : STORED_BYTES_MAX;
 }
 

@@ -34,6 +34,7 @@ import {
   type StreamHead,
 } from "./heads.ts";
 import { INLINE_NAME_BYTES, LongNames, mayBeLong } from "./long_names.ts";
+import { isHolding, KeyBusy, markOf, refuseEdited } from "./marks.ts";
 
 /** What may be stored together with an element, such as the field names of a stream entry. */
 const VALUE_OVERHEAD_BYTES = 64 * 1024;
@@ -78,19 +79,21 @@ type HeadOf<T> = T extends CollectionType ? CollectionHead : Extract<Head, { rea
 export class StructureKey {
   readonly #scene: Scene;
   readonly #view: KeyView;
-  readonly #keyBytes: number;
+  readonly #name: Uint8Array;
+  /** Whether the head had a hold when it was read. */
+  #wasHeld = false;
   /** The member that was read or written last. */
   #last: { generation: bigint; kind: MemberKind; rest: Uint8Array; key: Uint8Array } | undefined;
 
   constructor(scene: Scene, key: Uint8Array) {
     this.#scene = scene;
-    this.#keyBytes = key.length;
+    this.#name = key;
     this.#view = scene.view(hashKeyFor(key, scene.rules.isSlotted));
   }
 
   /** Of its name. */
   get nameBytes(): number {
-    return this.#keyBytes;
+    return this.#name.length;
   }
 
   /** What the key holds now. @throws {Refusal} If that cannot be read */
@@ -98,6 +101,8 @@ export class StructureKey {
     const row = this.#view.get(EMPTY);
     if (row === undefined) return undefined;
     this.#scene.pay(row.value.length / BYTES_PER_STEP);
+    this.#wasHeld = markOf(row.value) !== undefined;
+    if (this.#wasHeld) refuseEdited(row.value, this.#name);
     const head = decodeHead(row.value, row.expireTs);
     if (typeof head === "string") throw new Refusal(`ERR the value cannot be read: ${head}`);
     return hasExpired(head, this.#scene.nowMs) ? undefined : head;
@@ -138,8 +143,19 @@ export class StructureKey {
     return defaultTtlSeconds === 0 ? 0 : nowMs + defaultTtlSeconds * 1000;
   }
 
+  /** Precedes every write: it waits for a hold, or removes one that has expired. @throws {KeyBusy} */
+  #passHold(): void {
+    if (!this.#wasHeld) return;
+    const row = this.#view.get(EMPTY);
+    const mark = row && markOf(row.value);
+    if (mark === undefined) return;
+    if (isHolding(mark, this.#scene.nowMs)) throw new KeyBusy();
+    this.#view.put(EMPTY, mark.plain, row!.expireTs);
+  }
+
   /** Stores the head; an empty collection, or what is over, ends. A stream may be empty. */
   put(head: Head): void {
+    this.#passHold();
     const isEmpty = head.type === "list"
       ? head.first === head.next
       : "members" in head && head.members === 0;
@@ -163,6 +179,7 @@ export class StructureKey {
 
   /** Ends the key, however large it is: the rows of its members belong to no key from now on. */
   remove(): void {
+    this.#passHold();
     this.#view.remove(EMPTY);
   }
 
@@ -174,6 +191,7 @@ export class StructureKey {
 
   /** @throws {Refusal} If the name or the value is too large */
   putMember(generation: bigint, kind: MemberKind, rest: Uint8Array, value: Uint8Array): void {
+    this.#passHold();
     const tailKey = this.#tailKey(generation, kind, rest);
     if (tailKey !== undefined) {
       if (rest.length > REDIS_VALUE_BYTES_MAX) {
@@ -191,6 +209,7 @@ export class StructureKey {
   }
 
   removeMember(generation: bigint, kind: MemberKind, rest: Uint8Array): void {
+    this.#passHold();
     this.#view.remove(this.#memberKey(generation, kind, rest));
     const tailKey = this.#tailKey(generation, kind, rest);
     if (tailKey !== undefined) this.#view.remove(tailKey);

@@ -2,7 +2,7 @@
 // only the head row. This module tells which hash keys a batch leaves orphans in, and whether a given row is one. Both are
 // hints: the translator checks each row again. docs/internals/redis-format.md.
 
-import { EMPTY, equalBytes, latin, startsWithBytes } from "../../../../src/base/bytes.ts";
+import { equalBytes, latin, startsWithBytes } from "../../../../src/base/bytes.ts";
 import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
 import {
   expireTsOf,
@@ -12,14 +12,15 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import {
   decodeHead,
+  generationOf,
   type Head,
-  isLeftOver,
   MEMBER_HEAD_BYTES,
   type StringHead,
 } from "../../../../src/redis/evaluator/heads.ts";
 import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { isGarbage, isLeaseRow } from "../../../../src/redis/evaluator/leases.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {
@@ -41,6 +42,8 @@ interface Change {
   memberRows: number;
   /** Its head was not read when the batch was formed, so it may not be in memory. */
   isBlind: boolean;
+  /** The generation of a draft whose lease is removed. */
+  endedDraft?: bigint | undefined;
 }
 
 /** Whether a raw key, which may be a part of `bytes`, has the form of a member row. */
@@ -67,6 +70,10 @@ function changesOf(ops: WriteBatch): Map<string, Change> {
       changes.set(name, change);
     }
     const isLive = valueLength !== REMOVED && !isTombstoneAt(body, valueAt, valueLength);
+    if (!isLive && keyLength === length + MEMBER_HEAD_BYTES) {
+      const sortKey = body.subarray(keyAt + length, keyAt + keyLength);
+      if (isLeaseRow(sortKey)) change.endedDraft = generationOf(sortKey);
+    }
     if (!isHead) change.memberRows += isLive ? 1 : -1;
     else {
       const head = isLive ? collectionOf(op.value()) : undefined;
@@ -79,9 +86,17 @@ function changesOf(ops: WriteBatch): Map<string, Change> {
 /** The hash keys in which a batch leaves orphans. Call it before the engine has the batch. @throws {EngineError} */
 export function orphansOf(ops: WriteBatch, engine: Engine): Orphans[] {
   const found: Orphans[] = [];
-  for (const [head, { key, heads, memberRows, isBlind }] of changesOf(ops)) {
-    if (heads.length === 0) continue;
+  for (const [head, { key, heads, memberRows, isBlind, endedDraft }] of changesOf(ops)) {
     const liveRows = rowsOf(heads.at(-1));
+    if (endedDraft !== undefined) {
+      // A committed draft leaves the old value behind, and an abandoned one an unknown number of its own rows.
+      const rows = heads.at(-1)?.generation === endedDraft
+        ? rowsOf(collectionOf(engine.get(key)))
+        : 1 + liveRows;
+      if (rows > 0) found.push({ head, rows, liveRows });
+      continue;
+    }
+    if (heads.length === 0) continue;
     if (isBlind && engine.isCold(key)) {
       found.push({ head, rows: 0, liveRows });
       continue;
@@ -127,7 +142,8 @@ export class OrphanCheck {
   readonly #engine: Engine;
   readonly #nowSeconds: number;
   #hashKey: Uint8Array | undefined;
-  #head: Uint8Array | undefined;
+  /** Its head and leases, by sort key. */
+  readonly #rows = new Map<string, Uint8Array | undefined>();
 
   constructor(engine: Engine, nowSeconds: number) {
     this.#engine = engine;
@@ -138,11 +154,17 @@ export class OrphanCheck {
   isOrphan(key: Uint8Array): boolean {
     const { hashKey, sortKey } = decodeKey(key)!;
     if (this.#hashKey === undefined || !equalBytes(this.#hashKey, hashKey)) {
-      const stored = this.#engine.get(encodeKey(hashKey, EMPTY));
-      const isLive = stored !== undefined && !isExpired(stored, this.#nowSeconds);
-      this.#head = isLive ? userDataOf(stored) : undefined;
+      this.#rows.clear();
       this.#hashKey = hashKey;
     }
-    return isLeftOver(sortKey, this.#head);
+    return isGarbage(sortKey, (other) => {
+      const name = latin(other);
+      if (!this.#rows.has(name)) {
+        const stored = this.#engine.get(encodeKey(hashKey, other));
+        const isLive = stored !== undefined && !isExpired(stored, this.#nowSeconds);
+        this.#rows.set(name, isLive ? userDataOf(stored) : undefined);
+      }
+      return this.#rows.get(name);
+    });
   }
 }

@@ -25,8 +25,9 @@ import {
   STEPS_PER_ROW,
   type StructureRules,
 } from "../command.ts";
-import { headExpiryMs } from "../heads.ts";
+import { headExpiryMs, keyFrom } from "../heads.ts";
 import { keyFormats } from "../../../schema/redis_formats.ts";
+import { refuseEdited } from "../marks.ts";
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({
@@ -66,6 +67,7 @@ function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
     formats: scene.rules.formats,
     single: single.map((sortKey) => {
       const row = view.get(sortKey);
+      if (row && sortKey.length === 0) refuseEdited(row.value, keyFrom(hashKey!));
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.
       const expiresAtMs = row && sortKey.length === 0 ? headExpiryMs(row.value, row.expireTs) : 0;
       return expiresAtMs !== 0 && expiresAtMs <= scene.nowMs ? undefined : row;

@@ -16,6 +16,7 @@ import {
 } from "../heads.ts";
 import { headRow } from "./head_row.ts";
 import type { KeyRow, StoredKey } from "./stored_key.ts";
+import { largeWriteId, leaseKey } from "../leases.ts";
 
 /** A change to the TTLs of a key and its fields. */
 export interface TtlChange {
@@ -42,11 +43,14 @@ export class KeyRewriter {
   rows = 1;
   readonly #key: StoredKey;
   readonly #options: RewriteOptions;
+  /** The new generation for each old one. */
+  readonly #generations = new Map<bigint, bigint>();
   readonly #ttls = { count: 0, firstMs: Infinity, lastMs: 0 };
 
   constructor(key: StoredKey, options: RewriteOptions) {
     this.#key = key;
     this.#options = options;
+    if (key.head !== undefined && "generation" in key.head) this.#generation(key.head.generation);
   }
 
   /** The new form of a row that the key owns; `undefined` if it is no longer needed. */
@@ -81,10 +85,17 @@ export class KeyRewriter {
     return { sortKey: EMPTY, value, expireTs };
   }
 
+  /** The row that keeps the sweeper away from the new members until `untilMs`, while the old value stays visible. */
+  lease(untilMs: number): KeyRow {
+    const sortKey = leaseKey(largeWriteId(this.#options.salt!));
+    return { sortKey, value: EMPTY, expireTs: rowExpiryOf(untilMs) };
+  }
+
   /** A head that hides the key from clients, but keeps the sweeper away from its members until `untilMs`. */
   stagingHead(untilMs: number): KeyRow {
     const { head, row } = this.#key;
-    const { value } = headRow({ ...this.#changed(head!), expireMs: STAGING_EXPIRE_MS }, row);
+    const { unfinished: _, ...plain } = this.#changed(head!);
+    const { value } = headRow({ ...plain, expireMs: STAGING_EXPIRE_MS }, row);
     return { sortKey: EMPTY, value, expireTs: rowExpiryOf(untilMs) };
   }
 
@@ -102,10 +113,13 @@ export class KeyRewriter {
     return { ...plain, ...common, fieldTtls: this.#ttls };
   }
 
-  /** The highest bit keeps a new generation apart from those that servers derive from their clocks. */
+  /** The new generations are those of one draft, starting with that of the head. */
   #generation(old: bigint): bigint {
     const { salt } = this.#options;
-    return salt === undefined ? old : 2n ** 63n | (old ^ salt);
+    if (salt === undefined) return old;
+    const known = this.#generations;
+    if (!known.has(old)) known.set(old, largeWriteId(salt) + BigInt(known.size));
+    return known.get(old)!;
   }
 
   #time(ms: number): number {
