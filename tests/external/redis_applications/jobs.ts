@@ -11,8 +11,8 @@ export interface Job {
 }
 
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
-const PYTHON = [PROGRAMS["python-applications"].files[0]!, "-B"];
-const DENO = [Deno.execPath(), "run", "--quiet", "--no-config", "--no-lock", "--allow-all"];
+export const PYTHON = [PROGRAMS["python-applications"].files[0]!, "-B"];
+export const DENO = [Deno.execPath(), "run", "--quiet", "--no-config", "--no-lock", "--allow-all"];
 
 /** Neither Debian nor conda-forge has Dramatiq. */
 function dramatiq(): string | undefined {
@@ -47,21 +47,21 @@ export const JOBS: readonly Job[] = [
  * @param tasks The number of tasks that the workers of a queue process. Bulk operations take twice as many keys plus 100.
  * @throws {Error} If one of the job's checks fails.
  */
-export async function runJob(
+export function runJob(
   job: Job,
   url: string,
   tasks: number,
 ): Promise<{ versions: string[]; ms: number }> {
-  const [program, ...args] = job.command;
+  return resultOf(job.name, [...job.command, url, String(tasks)]);
+}
+
+/** Runs a program, and parses the last line of its output as JSON. */
+export async function resultOf<T>(name: string, [program, ...args]: readonly string[]): Promise<T> {
   const signal = AbortSignal.timeout(300_000);
-  const { code, stdout, stderr } = await new Deno.Command(program!, {
-    args: [...args, url, String(tasks)],
-    signal,
-  })
-    .output();
+  const { code, stdout, stderr } = await new Deno.Command(program!, { args, signal }).output();
   const decoder = new TextDecoder();
   if (code !== 0) {
-    throw new Error(`${job.name} exited with ${code}: ${decoder.decode(stderr).slice(-3000)}`);
+    throw new Error(`${name} exited with ${code}: ${decoder.decode(stderr).slice(-3000)}`);
   }
   return JSON.parse(decoder.decode(stdout).trim().split("\n").at(-1)!);
 }
