@@ -55,12 +55,20 @@ export class CacheShare {
     this.#account.usedBytes += bytes;
   }
 
+  /** Sets the size of a cache that has the share to itself. */
+  report(bytes: number): void {
+    this.charge(bytes - this.#usedBytes);
+  }
+
   /** Adds an entry, and evicts the least recently used ones that no longer fit. */
   add(entry: CacheEntry): void {
     this.#entries.add(entry);
     this.charge(entry.bytes);
+    if (!this.isExceeded) return;
+    // Finding the oldest entry steps over all that were deleted before it, so a large cache evicts several at once.
+    let count = this.#entries.size >> 8;
     for (const oldest of this.#entries) {
-      if (!this.isExceeded) break;
+      if (count-- <= 0 && !this.isExceeded) break;
       oldest.evict();
     }
   }
@@ -75,21 +83,31 @@ export class CacheShare {
   }
 }
 
-/** Creates the shares of a budget from its two cache accounts. */
-export function divideCaches(scripts: Account, caches: Account) {
+/** Creates the shares of a budget from its cache accounts. */
+export function divideCaches(
+  { scripts, caches, key_tables: keyTables }: Record<"scripts" | "caches" | "key_tables", Account>,
+) {
   return {
     compiledScripts: new CacheShare(scripts, 1, 192 * MIB),
     rowRanges: new CacheShare(caches, 0.25, 8 * MIB),
     /** The largest script must fit, or EVALSHA could never run it. */
     loadedScripts: new CacheShare(caches, 0.25, 64 * MIB, 2.5 * MIB),
     receivedScripts: new CacheShare(caches, 0.1, 64 * MIB),
-    trackedKeys: new CacheShare(caches, 0.2),
+    trackedKeys: new CacheShare(caches, 0.15),
+    fetchedRows: new CacheShare(caches, 0.05, 16 * MIB),
     scanCursors: new CacheShare(caches, 0.1, 64 * MIB),
     scannedKeys: new CacheShare(caches, 0.05, 16 * MIB),
     scriptCursors: new CacheShare(caches, 0.025, 4 * MIB),
     streamNodes: new CacheShare(caches, 0.025, 4 * MIB),
     /** A meta server has none of the others. */
     adminResults: new CacheShare(caches, 1, 64 * MIB),
+    expiryQueues: new CacheShare(keyTables, 0.5, 8 * MIB),
+    /** The keys that one connection may WATCH must fit. */
+    absentKeys: new CacheShare(keyTables, 0.3, 32 * MIB, 2 * MIB),
+    tombstones: new CacheShare(keyTables, 0.1, 24 * MIB),
+    /** These two have fixed limits, and only report their size. */
+    keyAges: new CacheShare(keyTables, 0.05),
+    readHolds: new CacheShare(keyTables, 0.05),
   } as const;
 }
 

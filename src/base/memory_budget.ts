@@ -19,17 +19,18 @@ const REPLICAS_PART = 0.2;
 /** Parts of the usable memory in a process that stores data. */
 const STORAGE_PARTS = {
   memtables: 0.2,
-  block_cache: 0.09,
+  block_cache: 0.08,
   row_cache: 0.04,
   write_behind: 0.03,
   mutation_cache: 0.03,
   sessions: 0.01,
-  scans: 0.03,
+  scans: 0.02,
   feeds: 0.02,
   requests: 0.04,
   responses: 0.05,
   scripts: 0.03,
   caches: 0.03,
+  key_tables: 0.02,
 } as const;
 
 /** The additional parts of a thread that serves Redis clients. Its other parts shrink to make room for them. */
@@ -60,6 +61,7 @@ const FIXED: ReadonlySet<string> = new Set<Consumer>([
   "row_cache",
   "scripts",
   "caches",
+  "key_tables",
 ]);
 
 const TRAFFIC_BYTES = 4 * MIB;
@@ -121,7 +123,7 @@ export function replicaCapacity(limitBytes: number, threads: number): number {
 export class MemoryBudget {
   /** The objects stay the same when the budget is configured again, so consumers may keep them. */
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
-  /** The subdivisions of the accounts `scripts` and `caches`. */
+  /** The subdivisions of the accounts `scripts`, `caches` and `key_tables`. */
   readonly caches: CacheShares;
   /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
   onTraffic: (bytes: number) => void = () => {};
@@ -141,7 +143,7 @@ export class MemoryBudget {
       name,
     ) => [name, new MemoryAccount(0)]);
     this.accounts = Object.fromEntries(entries);
-    this.caches = divideCaches(this.accounts.scripts, this.accounts.caches);
+    this.caches = divideCaches(this.accounts);
     this.configure(plan);
   }
 

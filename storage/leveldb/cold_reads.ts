@@ -8,6 +8,8 @@
 
 import process from "node:process";
 import { equalBytes } from "../../src/base/bytes.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
+import { RecentMap } from "../../src/base/recent_map.ts";
 import { hashOf } from "../engine/recent_rows.ts";
 
 /**
@@ -37,8 +39,9 @@ const BUSY_COLD_SHARE = 1 / 32;
 /** Reads beside the event loop at the same time, of one database. More keys than that go together, so many at most. */
 const RUNNING_MAX = 8;
 const KEYS_MAX = 16;
-/** Fetched rows are kept in so many places, by the hashes of their keys, a power of two; larger ones are looked up anew. */
-const PLACES = 512;
+/** Fetched rows that no lookup has taken are dropped after this many lookups in memory. */
+const UNUSED_LOOKUPS = 512;
+/** Larger rows are not cached, but looked up again. */
 const ROW_BYTES_MAX = 16 * 1024;
 /** A thread waits for the disk in lookups for this share of its time at most, and for so many ms in a row. */
 const WAITING_SHARE = 0.2;
@@ -123,7 +126,8 @@ export class ColdReads {
   /** The last fetch took no longer than one from memory may. */
   #isQuick = false;
   readonly #waiting: Wanted[] = [];
-  #kept: (Fetched | undefined)[] = [];
+  /** By the hash of the key. */
+  readonly #kept = new RecentMap<number, Fetched>(threadMemory.caches.fetchedRows);
   /** Batches that the database has taken. */
   #changes = 0;
 
@@ -164,7 +168,7 @@ export class ColdReads {
     this.#slowShare += (isSlow - this.#slowShare) * (this.#isCold ? COLD_WEIGHT : WEIGHT);
     this.#isCold = this.#slowShare > (this.#isCold ? COLD_SHARE / 2 : COLD_SHARE);
     // Lookups in memory need not look here first.
-    if (!this.#isCold && ++this.#lookups > PLACES) this.#forget();
+    if (!this.#isCold && ++this.#lookups > UNUSED_LOOKUPS) this.#kept.clear();
   }
 
   /** About once a second. Rows that may have left memory count as cold before a lookup has to wait for one. */
@@ -182,20 +186,16 @@ export class ColdReads {
   /** The database has taken a batch: any row that was read before its end may be an old one. */
   changed(): void {
     this.#changes++;
-    this.#forget();
-  }
-
-  #forget(): void {
-    if (this.#kept.length > 0) this.#kept = [];
+    this.#kept.clear();
   }
 
   /** A row that was fetched, for one lookup. */
   take(key: Uint8Array): Fetched | undefined {
-    if (this.#kept.length === 0) return undefined;
-    const place = placeOf(key);
-    const row = this.#kept[place];
+    if (this.#kept.size === 0) return undefined;
+    const hash = hashOf(key, 0, key.length);
+    const row = this.#kept.get(hash);
     if (row === undefined || !equalBytes(row.key, key)) return undefined;
-    this.#kept[place] = undefined;
+    this.#kept.delete(hash);
     return row;
   }
 
@@ -244,12 +244,7 @@ export class ColdReads {
 
   #keep(key: Uint8Array, stored: Uint8Array | undefined): void {
     if (stored !== undefined && stored.length > ROW_BYTES_MAX) return;
-    if (this.#kept.length === 0) this.#kept = new Array(PLACES).fill(undefined);
-    this.#kept[placeOf(key)] = { key, stored };
+    this.#kept.set(hashOf(key, 0, key.length), { key, stored }, key.length + (stored?.length ?? 0));
     this.#lookups = 0;
   }
-}
-
-function placeOf(key: Uint8Array): number {
-  return hashOf(key, 0, key.length) & (PLACES - 1);
 }

@@ -6,23 +6,38 @@
 import { hashOfGroup, isHeadKey } from "../../src/schema/key_format.ts";
 import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
 import { isTombstone } from "../../src/schema/value_format.ts";
+import type { CacheEntry } from "../../src/base/cache_shares.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
-/** More than one connection may WATCH. */
-const TRACKED_MAX = 16_384;
-/** Beyond this many keys, versions older than {@link RETENTION_US} are evicted. */
-const TRACKED_MIN = 1024;
-const RETENTION_US = 60_000_000;
+const memory = threadMemory.caches.absentKeys;
+
+/** The version of one key. All partitions of a thread share the memory for these, and the least recently read one is evicted. */
+class AbsentKey implements CacheEntry {
+  /** The object, its version, and its slots in the table and in the share. */
+  readonly bytes = 160;
+
+  constructor(
+    readonly table: Map<number, AbsentKey>,
+    readonly hash: number,
+    readonly version: number,
+  ) {}
+
+  evict(): void {
+    this.table.delete(this.hash);
+    memory.remove(this);
+  }
+}
 
 /** The tracked keys of one partition. */
 export class AbsentKeys {
-  /** By the hash of the key, oldest first. Keys with the same hash share a version, and a write to either revokes it. */
-  readonly #versions = new Map<number, number>();
+  /** By the hash of the key. Keys with the same hash share a version, and a write to either revokes it. */
+  readonly #versions = new Map<number, AbsentKey>();
   #newest = 0;
 
   /** Revokes all versions, because another primary may have written the keys. */
   reset(): void {
-    this.#versions.clear();
+    for (const entry of this.#versions.values()) entry.evict();
   }
 
   /**
@@ -33,23 +48,23 @@ export class AbsentKeys {
   versionOf(head: Uint8Array, wallMs: number, isPending: (key: Uint8Array) => boolean): number {
     const hash = hashOfGroup(head);
     const known = this.#versions.get(hash);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      memory.touch(known);
+      return known.version;
+    }
     // The clock makes a version differ from those that earlier primaries gave out.
     const version = Math.max(this.#newest + 1, ABSENT_VERSION_MIN + Math.floor(wallMs * 1000));
     this.#newest = version;
     if (isPending(head)) return version;
-    for (const [oldest, since] of this.#versions) {
-      const limit = version - since > RETENTION_US ? TRACKED_MIN : TRACKED_MAX;
-      if (this.#versions.size < limit) break;
-      this.#versions.delete(oldest);
-    }
-    this.#versions.set(hash, version);
+    const entry = new AbsentKey(this.#versions, hash, version);
+    this.#versions.set(hash, entry);
+    memory.add(entry);
     return version;
   }
 
   /** Whether no write has created the key since it was given this version. */
   isCurrent(head: Uint8Array, version: number): boolean {
-    return this.#versions.get(hashOfGroup(head)) === version;
+    return this.#versions.get(hashOfGroup(head))?.version === version;
   }
 
   /** Revokes the versions of the keys that a write creates. @param first Index of its first operation. */
@@ -61,7 +76,7 @@ export class AbsentKeys {
       if (!this.#versions.has(hash)) continue;
       const value = op.value();
       if (value === undefined || !isHeadKey(op.key()) || isTombstone(value)) continue;
-      this.#versions.delete(hash);
+      this.#versions.get(hash)!.evict();
     }
   }
 }

@@ -4,10 +4,14 @@
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { hashOfGroup } from "../../../src/schema/key_format.ts";
 import { specOf } from "../../../storage/rows/ops.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 
 const HOLD_MS_MAX = 250;
 const KEYS_MAX = 100_000;
+/** The memory of one hold. */
+const KEY_BYTES = 56;
+const memory = threadMemory.caches.readHolds;
 
 /** The holds of one shard. Times are monotonic ms. */
 export class ReadHolds {
@@ -20,12 +24,16 @@ export class ReadHolds {
     const until = now + Math.min(ms, HOLD_MS_MAX);
     for (const key of keys) this.#until.set(hashOfGroup(key) ^ partition, until);
     this.#latest = Math.max(this.#latest, until);
+    memory.report(KEY_BYTES * this.#until.size);
   }
 
   /** How long a write has to wait, in ms. */
   delayOf(partition: PartitionId, op: WriteOp, now: number): number {
     if (this.#until.size === 0) return 0;
-    if (now >= this.#latest) this.#until.clear();
+    if (now >= this.#latest) {
+      this.#until.clear();
+      memory.report(0);
+    }
     // The reader may be waiting for the locks that this commit ends.
     if (op.kind === "transaction" && op.step.kind === "commit" && op.step.parties.length > 0) {
       return 0;

@@ -160,7 +160,11 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   /** Reports the connection's memory to the budget, and pauses or resumes as the budget decides. */
   #charge(): void {
     const { subscriptions, watched } = this.client;
-    const retained = this.#isOpen ? subscriptions.bytes + ENTRY_BYTES * watched.length : 0;
+    let watchedBytes = 0;
+    for (const { key, seen } of watched) {
+      watchedBytes += ENTRY_BYTES + key.length + (seen?.length ?? 0);
+    }
+    const retained = this.#isOpen ? subscriptions.bytes + watchedBytes : 0;
     commandMemory.retain(retained - this.#retainedBytes);
     this.#retainedBytes = retained;
     const bytes = this.#isOpen

@@ -7,6 +7,8 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import { type Heard, heardUntil } from "../../../../src/duplication/heard.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
+import { ROW_OBJECT_BYTES } from "../../../../src/base/memory_budget.ts";
 import { KEY_OVERHEAD_BYTES, type WalkOptions } from "../maintenance/row_walk.ts";
 import { background } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
@@ -19,8 +21,7 @@ export type ForgetOptions =
     readonly heard: (driver: Replica) => readonly Heard[] | undefined;
   };
 
-/** Remembered by a shard: some 64 bytes and the key each. */
-const REMEMBERED_MAX = 100_000;
+const memory = threadMemory.caches.tombstones;
 /** In one write. */
 const ROWS_MAX = 1000;
 
@@ -29,6 +30,7 @@ export class Forgetter {
   readonly #options: ForgetOptions;
   readonly #recent = new Map<PartitionId, RecentTombstone[]>();
   #count = 0;
+  #bytes = 0;
 
   constructor(options: ForgetOptions) {
     this.#options = options;
@@ -48,9 +50,7 @@ export class Forgetter {
   /** Versions of a partition were found that have to wait: they are remembered if no others are. */
   found(partition: PartitionId, rows: RecentTombstone[]): void {
     if ((this.#recent.get(partition)?.length ?? 0) > 0) return;
-    const waiting = rows.slice(0, Math.max(0, REMEMBERED_MAX - this.#count))
-      .sort((a, b) => a.versionUs - b.versionUs);
-    this.#count += waiting.length;
+    const waiting = this.#admit(rows).sort((a, b) => a.versionUs - b.versionUs);
     this.#recent.set(partition, waiting);
   }
 
@@ -59,7 +59,7 @@ export class Forgetter {
     const { drivers } = this.#options;
     for (const [partition, waiting] of this.#recent) {
       if (drivers.get(partition)?.core.status === "primary") continue;
-      this.#count -= waiting.length;
+      for (const row of waiting) this.#charge(row, -1);
       this.#recent.delete(partition);
     }
     for (const driver of drivers.values()) {
@@ -68,11 +68,22 @@ export class Forgetter {
     }
   }
 
+  /** Returns the tombstones that fit into memory. The sweeper finds the others. */
+  #admit(rows: readonly RecentTombstone[]): RecentTombstone[] {
+    let count = 0;
+    while (count < rows.length && this.#bytes < memory.limitBytes) this.#charge(rows[count++]!, 1);
+    return rows.slice(0, count);
+  }
+
+  #charge({ key }: RecentTombstone, sign: 1 | -1): void {
+    this.#count += sign;
+    memory.report(this.#bytes += sign * (ROW_OBJECT_BYTES + key.length));
+  }
+
   #remember({ versions, partition }: Replica): void {
     if (versions === undefined || versions.recent.length === 0) return;
-    const fresh = versions.recent.slice(0, Math.max(0, REMEMBERED_MAX - this.#count));
+    const fresh = this.#admit(versions.recent);
     versions.recent = [];
-    this.#count += fresh.length;
     const waiting = this.#recent.get(partition);
     if (waiting === undefined) this.#recent.set(partition, fresh);
     else for (const one of fresh) waiting.push(one);
@@ -95,7 +106,7 @@ export class Forgetter {
     }
     if (rows.length === 0) return;
     waiting.splice(0, rows.length);
-    this.#count -= rows.length;
+    for (const row of rows) this.#charge(row, -1);
     // The other half's rows are removed anyway after a split, and the sweeper finds what is refused.
     const own = rows.filter(({ key }) => driver.guard.ownsKey(key));
     const op = { kind: "forget" as const, rows: own, nowSeconds: secondsSince2016(wall) };

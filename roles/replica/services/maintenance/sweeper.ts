@@ -16,6 +16,7 @@ import { ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import type { QueueMemory } from "../../../../src/space/expiry_queue.ts";
 import { type Backlog, nextEffort, stepsOf } from "../../../../src/space/sweep_effort.ts";
 import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
 import type { RemoteCommands } from "../../../server/remote_commands.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
@@ -39,8 +40,6 @@ import { background, reportFailure } from "../../../../src/observe/background.ts
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import { deletionClock } from "../../../../src/base/clock.ts";
 
-/** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
-const QUEUE_BYTES = 8 * 1024 * 1024;
 /** A survey runs this many times faster than `sweep-rows-per-second`. */
 const SURVEY_SPEED = 10;
 /** Rows that a write did not delete, because it failed or they were locked, are checked again after this time. */
@@ -121,7 +120,7 @@ export class Sweeper implements ShardService {
   #turns = 0;
   #isClosed = false;
 
-  constructor(options: SweeperOptions, queueBytes = QUEUE_BYTES) {
+  constructor(options: SweeperOptions, queueBytes = threadMemory.caches.expiryQueues.limitBytes) {
     const { rowsPerSecond, clock } = this.#options = options;
     this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
     this.#budget = new RowBudget(options);
@@ -137,6 +136,7 @@ export class Sweeper implements ShardService {
   tick(): void {
     if (this.#isClosed) return;
     const { mono, wall } = this.#options.clock.now();
+    threadMemory.caches.expiryQueues.report(this.#memory?.bytes ?? 0);
     this.#budget.earn(mono);
     const now = secondsSince2016(wall);
     if (now !== this.#refreshedAt) this.#refresh(now, mono);

@@ -6,6 +6,7 @@ import type { Ballot } from "../../../../src/base/ids.ts";
 import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/heads.ts";
 import { hashOfGroup } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import type { RowObserver, RowWatchers } from "../../../../storage/engine/row_watchers.ts";
@@ -20,6 +21,10 @@ class WriteTimes {
   readonly #lastAt = new Float64Array(SLOTS).fill(-Infinity);
   /** The last write of any other key of the slot. With one time per slot, a large MGET would collide with unrelated writes. */
   readonly #othersAt = new Float64Array(SLOTS).fill(-Infinity);
+
+  constructor() {
+    threadMemory.caches.keyAges.report(this.#hashes.byteLength + 2 * this.#lastAt.byteLength);
+  }
 
   set(hash: number, now: number): void {
     const slot = hash & (SLOTS - 1);

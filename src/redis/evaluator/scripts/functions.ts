@@ -191,7 +191,9 @@ export function readLibrary(
   memory: EvaluationMemory,
 ): { readonly name: string; readonly functions: readonly FunctionFacts[] } {
   const found = libraryOf(text, memory);
-  const functions = [...registeredBy(found, { memory, pay: () => {} }).values()];
+  // A callback would keep the compiled library in memory after its eviction.
+  const functions = [...registeredBy(found, { memory, pay: () => {} }).values()]
+    .map(({ name, description, flags }) => ({ name, description, flags }));
   if (functions.length === 0) throw new Refusal("ERR No functions registered");
   return { name: found.name, functions };
 }

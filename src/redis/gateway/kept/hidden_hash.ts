@@ -4,6 +4,7 @@
 import { equalIfAny, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { threadMemory } from "../../../runtime/thread_memory.ts";
 import type { Keyspace } from "../host.ts";
 
 /** Others change it at the same time: after so many tries that is not by chance. */
@@ -11,6 +12,12 @@ const TRIES = 20;
 
 /** What was seen of the hash before this front has changed it: never what it is now. */
 const CHANGED = new Uint8Array(0);
+
+const { caches } = threadMemory.accounts;
+/** A copy lasts as long as its keyspace, which is never closed explicitly. */
+const released = new FinalizationRegistry<{ bytes: number }>(({ bytes }) =>
+  caches.usedBytes -= bytes
+);
 
 /** How entries are stored. */
 export interface EntryForm<T> {
@@ -33,10 +40,13 @@ export class HiddenHash<T> {
   readonly #keyspace: Keyspace;
   readonly #form: EntryForm<T>;
   #seen: Uint8Array | undefined;
+  /** What {@link known} adds to the memory budget. */
+  readonly #charged = { bytes: 0 };
 
   constructor(keyspace: Keyspace, form: EntryForm<T>) {
     this.#keyspace = keyspace;
     this.#form = form;
+    released.register(this, this.#charged);
   }
 
   /** All entries as they are now. @throws {StoreError} */
@@ -54,7 +64,7 @@ export class HiddenHash<T> {
       if (!equalIfAny((await this.#keyspace.watch(key)).seen, seen)) continue;
       const all = entriesIn(reply!, read);
       this.#seen = seen;
-      this.known = all;
+      this.#keep(all);
       return { all, seen };
     }
   }
@@ -67,28 +77,36 @@ export class HiddenHash<T> {
    * @throws {StoreError}
    */
   async change(decide: (all: Entries<T>) => Entries<T> | Reply): Promise<Reply | undefined> {
-    const { key, what, write, bytesMax } = this.#form;
+    const { key, what, bytesMax } = this.#form;
     for (let tries = 0; tries < TRIES; tries++) {
       const { all, seen } = await this.#look();
       const next = decide(all);
       if ("kind" in next) return next;
       const calls = this.#changes(all, next);
       if (calls.length === 0) return undefined;
-      let bytes = 0;
-      for (const entry of next.values()) bytes += write(entry).length;
-      if (bytes > bytesMax) {
+      if (this.#bytesOf(next) > bytesMax) {
         return refusal(`ERR ${what} together exceed the size limit (${bytesMax} bytes)`);
       }
       const replies = await this.#keyspace.run(key, calls, [{ key, seen }]);
       if (replies === undefined) continue;
       const problem = replies.find(({ kind }) => kind === "error");
       if (problem === undefined) {
-        this.known = next;
+        this.#keep(next);
         this.#seen = CHANGED;
       }
       return problem;
     }
     return refusal(`TRYAGAIN other clients are changing ${what} concurrently`);
+  }
+
+  #bytesOf(all: Entries<T>): number {
+    return all.values().reduce((sum, entry) => sum + this.#form.write(entry).length, 0);
+  }
+
+  #keep(all: Entries<T>): void {
+    const bytes = this.#bytesOf(this.known = all);
+    caches.usedBytes += bytes - this.#charged.bytes;
+    this.#charged.bytes = bytes;
   }
 
   #changes(before: Entries<T>, after: Entries<T>): CommandCall[] {

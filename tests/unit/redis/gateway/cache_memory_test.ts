@@ -4,19 +4,12 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import { Cursors } from "../../../../src/redis/gateway/cursors.ts";
+import { readLibrary } from "../../../../src/redis/evaluator/scripts/functions.ts";
+import { assertFull, smallBudget } from "../../../support/small_budget.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
-
-function smallBudget() {
-  const { plan } = threadMemory;
-  threadMemory.configure({ ...plan, limitBytes: 128 << 20 });
-  return { [Symbol.dispose]: () => threadMemory.configure(plan) };
-}
-
-function assertFull({ usedBytes, limitBytes }) {
-  assert(usedBytes > 0.8 * limitBytes && usedBytes <= limitBytes, `${usedBytes} of ${limitBytes}`);
-}
 
 Deno.test("Compiled scripts fill their share, and evicted ones still run", async () => {
   using _ = smallBudget();
@@ -69,4 +62,17 @@ Deno.test("Tracked keys beyond their share are invalidated, and their memory is 
   assertFull(threadMemory.caches.trackedKeys);
   await talk.say("FLUSHALL", "CLIENT TRACKING OFF");
   assert.equal(threadMemory.caches.trackedKeys.usedBytes, 0);
+});
+
+Deno.test("A gateway's copy of the libraries is counted, and holds no compiled code", async () => {
+  const talk = new Talk(new MapHost());
+  const text = `#!lua\tname=a\nredis.register_function('f',function()end)--${"x".repeat(9000)}`;
+  const { functions } = readLibrary(utf8(text), memoryOf(threadMemory));
+  assert.deepEqual(functions, [{ name: "f", description: "", flags: [] }]);
+  const account = threadMemory.accounts.caches;
+  const before = account.usedBytes;
+  await talk.say(`FUNCTION LOAD ${text}`);
+  assert.equal(account.usedBytes, before + text.length);
+  await talk.say("FUNCTION FLUSH");
+  assert.equal(account.usedBytes, before);
 });

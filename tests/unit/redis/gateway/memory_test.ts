@@ -149,6 +149,14 @@ Deno.test("a connection that is closed in the middle of a transaction releases i
     assert.ok(commands.usedBytes > 100 * KIB);
   }));
 
+Deno.test("watched keys are charged with their length", () =>
+  withSmallShares(async ({ connect }) => {
+    const [client] = await connect(1);
+    await client.say(`WATCH ${"k".repeat(10 * KIB)}`);
+    await client.say("PING");
+    assert.ok(commands.usedBytes > 10 * KIB);
+  }));
+
 Deno.test("an idle transaction that keeps other clients waiting is discarded with an error", () =>
   withSmallShares(async ({ connect }) => {
     const [idle, other] = await connect(2);
