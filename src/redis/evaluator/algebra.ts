@@ -17,16 +17,30 @@ import {
 } from "./command.ts";
 import { type CollectionHead, MEMBER_HEAD_BYTES, restOf, scoreOf } from "./heads.ts";
 import { countArg, doubleArg, intArg } from "./numbers.ts";
-import { bytes, integer, setReply } from "./reply.ts";
+import { bytes, double, integer } from "./reply.ts";
 import type { Scored } from "./sorted_ranges.ts";
-import { scoredReply, scoreOfMember } from "./sorted_sets.ts";
-import { storeResult } from "./store_result.ts";
+import { scoreOfMember } from "./sorted_sets.ts";
+import { storePages } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
+import {
+  computedReply,
+  countOf,
+  expectRows,
+  flatMapPages,
+  joinPages,
+  listReply,
+  mapPages,
+  mapWork,
+  memberPages,
+  mergePages,
+  PAGED,
+  type Pages,
+  slicePages,
+} from "./paging.ts";
+import { sorted } from "./sorting.ts";
 
 type Operation = "union" | "inter" | "diff";
 type Aggregate = (a: number, b: number) => number;
-/** Returns the next member in byte order, or `undefined` at the end. */
-type Members = () => Scored | undefined;
 
 /** What each member costs beside its row: to compare it with others, or to look for it. */
 const STEPS_PER_MEMBER = 10;
@@ -51,19 +65,16 @@ class Source {
     return this.#head?.members ?? 0;
   }
 
-  /** Reads the rows at once, and decodes each member when it is asked for. */
-  all(weight = 1): Members {
-    if (this.#head === undefined) return () => undefined;
-    this.#scene.pay(this.#head.members * STEPS_PER_MEMBER);
-    const isSorted = this.#head.type === "zset";
-    const rows = this.#key.allMembers(this.#head, "member");
-    let at = 0;
-    return () => {
-      if (at === rows.length) return undefined;
-      const row = rows[at++]!;
-      const score = weighted(isSorted ? scoreOf(row.value) : 1, weight);
+  /** The members in byte order. */
+  all(weight = 1): Pages<Scored> {
+    const head = this.#head;
+    if (head === undefined) return [];
+    expectRows(this.#scene, head.members);
+    this.#scene.pay(head.members * STEPS_PER_MEMBER);
+    return mapPages(memberPages(this.#scene, this.#key, head.generation, "member"), (row) => {
+      const score = weighted(head.type === "zset" ? scoreOf(row.value) : 1, weight);
       return { member: row.sortKeyFrom?.(MEMBER_HEAD_BYTES) ?? restOf(row.sortKey), score };
-    };
+    });
   }
 
   scoreOf(member: Uint8Array): number | undefined {
@@ -96,49 +107,51 @@ function weighted(score: number, weight: number): number {
   return Number.isNaN(product) ? 0 : product;
 }
 
-/** Merges sorted sequences. Equal members stay in the order of their sequences, on which a sum of floats depends. */
-function merged(parts: readonly Members[]): Members {
-  if (parts.length === 1) return parts[0]!;
-  const left = merged(parts.slice(0, parts.length >> 1));
-  const right = merged(parts.slice(parts.length >> 1));
-  let [a, b] = [left(), right()];
-  return () => {
-    const isLeft = b === undefined || (a !== undefined && compareBytes(a.member, b.member) <= 0);
-    const first = isLeft ? a : b;
-    if (isLeft) a = left();
-    else b = right();
-    return first;
-  };
-}
-
 /** Yields each member once, with its aggregated score. */
-function* distinct(next: Members, aggregate: Aggregate): Generator<Scored> {
-  for (let last = next(); last !== undefined;) {
-    const one = next();
-    if (one !== undefined && equalBytes(one.member, last.member)) {
-      last = { member: one.member, score: aggregate(last.score, one.score) };
-    } else {
-      yield last;
-      last = one;
+function* distinct(pages: Pages<Scored>, aggregate: Aggregate): Pages<Scored> {
+  let last: Scored | undefined;
+  for (const page of pages) {
+    const complete: Scored[] = [];
+    for (const one of page) {
+      if (last !== undefined && equalBytes(one.member, last.member)) {
+        last = { member: one.member, score: aggregate(last.score, one.score) };
+      } else {
+        if (last !== undefined) complete.push(last);
+        last = one;
+      }
     }
+    yield complete;
   }
+  if (last !== undefined) yield [last];
 }
 
-/** @returns The result in the order of members. Writes that are made during the iteration do not change it. */
-function solve({ operation, sources, weights, aggregate, limit }: Question): Iterable<Scored> {
+/** @returns The result in the order of members. */
+function solve(scene: Scene, asked: Question): Pages<Scored> {
+  const { operation, sources, weights, aggregate, limit } = asked;
   if (operation === "union") {
-    return distinct(merged(sources.map((source, i) => source.all(weights[i]))), aggregate);
+    const parts = sources.map((source, i) => source.all(weights[i]));
+    // The merge is stable, which a sum of floats depends on.
+    return distinct(mergePages(parts, (a, b) => compareBytes(a.member, b.member)), aggregate);
   }
   const [first, ...others] = sources;
   if (operation === "diff") {
-    return [...distinct(first!.all(), aggregate)].filter(({ member }) =>
-      others.every((other) => other.scoreOf(member) === undefined)
-    );
+    const isAlone = ({ member }: Scored): boolean =>
+      others.every((other) => other.scoreOf(member) === undefined);
+    return joinPages(scene, first!.all(), (page) => page.filter(isAlone));
   }
   const smallest = sources.reduce((a, b) => b.size < a.size ? b : a);
+  const common = joinPages(scene, smallest.all(), (page) => intersect(asked, smallest, page));
+  return slicePages(common, 0, limit);
+}
+
+/** Those members of the smallest set that all others have too. */
+function intersect(
+  { sources, weights, aggregate, limit }: Question,
+  smallest: Source,
+  members: readonly Scored[],
+): Scored[] {
   const common: Scored[] = [];
-  if (smallest.size === 0) return common;
-  for (const { member, score: known } of distinct(smallest.all(), aggregate)) {
+  for (const { member, score: known } of members) {
     const scores: number[] = [];
     for (const source of sources) {
       const score = source === smallest ? known : source.scoreOf(member);
@@ -159,15 +172,19 @@ function question(scene: Scene, operation: Operation, names: Args, maySort: bool
 
 function ofSets(operation: Operation): Command["evaluate"] {
   return (scene, names) => {
-    const members = solve(question(scene, operation, names, false));
-    return setReply(Array.from(members, ({ member }) => bytes(member)));
+    const asked = question(scene, operation, names, false);
+    return listReply(
+      scene,
+      "set",
+      () => mapPages(solve(scene, asked), ({ member }) => bytes(member)),
+    );
   };
 }
 
 function storeSet(operation: Operation): Command["evaluate"] {
   return (scene, [to, ...names]) => {
-    const members = solve(question(scene, operation, names, false));
-    return integer(storeResult(scene, to!, "set", members));
+    const members = solve(scene, question(scene, operation, names, false));
+    return storePages(scene, to!, "set", members);
   };
 }
 
@@ -192,7 +209,8 @@ function countInter(name: string, maySort: boolean): Command["evaluate"] {
     const limit = onlyOption(options, "LIMIT");
     const most = limit === undefined ? 0 : countArg(limit, 0, "ERR LIMIT can't be negative");
     const asked = question(scene, "inter", names, maySort);
-    return integer([...solve({ ...asked, limit: most === 0 ? Infinity : most })].length);
+    const common = solve(scene, { ...asked, limit: most === 0 ? Infinity : most });
+    return computedReply(scene, mapWork(countOf(common), integer));
   };
 }
 
@@ -230,21 +248,35 @@ function ofSorted(operation: Operation): Command["evaluate"] {
   return (scene, args) => {
     const [asked, withScores] = sortedQuestion(scene, operation, args, `z${operation}`, false);
     // Equal scores stay in the order of members.
-    const members = [...solve(asked)].sort((a, b) =>
-      a.score < b.score ? -1 : a.score > b.score ? 1 : 0
+    const sort = sorted(scene, () => solve(scene, asked));
+    return computedReply(
+      scene,
+      mapWork(sort, ({ length, pages }) => {
+        const items = () =>
+          flatMapPages(
+            pages(),
+            ({ member, score }) => withScores ? [bytes(member), double(score)] : [bytes(member)],
+          );
+        return listReply(
+          scene,
+          withScores ? "pairs" : "array",
+          items,
+          withScores ? 2 * length : length,
+        );
+      }),
     );
-    return scoredReply(members, withScores);
   };
 }
 
 function storeSorted(operation: Operation): Command["evaluate"] {
   return (scene, [to, ...args]) => {
     const [asked] = sortedQuestion(scene, operation, args, `z${operation}store`, true);
-    return integer(storeResult(scene, to!, "zset", solve(asked)));
+    return storePages(scene, to!, "zset", solve(scene, asked));
   };
 }
 
-const NUMBERED = { keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
+const LISTED = { ...PAGED, ...ALL_KEYS };
+const NUMBERED = { ...PAGED, keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
 const STORED = { findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
 
 /** The keys behind their number, as far as there are any: what is wrong is said by the command. */
@@ -256,9 +288,9 @@ function namesIn(args: Args, at: number): Args {
 const [set, zset] = [commandsOf("set"), commandsOf("sorted_set")];
 
 export const ALGEBRA_COMMANDS: readonly Command[] = [
-  set("sunion", -2, "read", ofSets("union"), ALL_KEYS),
-  set("sinter", -2, "read", ofSets("inter"), ALL_KEYS),
-  set("sdiff", -2, "read", ofSets("diff"), ALL_KEYS),
+  set("sunion", -2, "read", ofSets("union"), LISTED),
+  set("sinter", -2, "read", ofSets("inter"), LISTED),
+  set("sdiff", -2, "read", ofSets("diff"), LISTED),
   set("sunionstore", -3, "write denyoom", storeSet("union"), ALL_KEYS),
   set("sinterstore", -3, "write denyoom", storeSet("inter"), ALL_KEYS),
   set("sdiffstore", -3, "write denyoom", storeSet("diff"), ALL_KEYS),

@@ -15,6 +15,8 @@ export type Args = readonly Uint8Array[];
 export interface CommandCall {
   readonly name: string;
   readonly args: readonly Uint8Array[];
+  /** A paged command that needs more rows has no effect, and replies with `NEEDS_PAGING` (row_budget.ts). */
+  readonly rowsMax?: number | undefined;
 }
 
 /** Evaluates one call (command_table.ts). It is passed on as a value: servers load the table of commands when it is needed. */
@@ -114,8 +116,20 @@ export function rulesWith(
   return { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents, formats };
 }
 
+/** The driver of an evaluation that runs page by page (paging.ts). */
+export interface Pager {
+  /** The memory in which a command may sort. */
+  readonly sortBytes: number;
+  /** Repeats `read`, and yields, until all rows that it asks for have been loaded. */
+  load<T>(read: (pageRows: number) => T): Generator<readonly never[], T, undefined>;
+}
+
 /** What a command has besides its arguments. */
 export interface Scene {
+  /** Absent in an ordinary evaluation. */
+  readonly pager?: Pager | undefined;
+  /** The row budget of the call, if it has one. */
+  readonly rowsMax?: number | undefined;
   readonly memory: EvaluationMemory;
   readonly rules: StructureRules;
   /** A command may use any key of the table: it has one partition, or the command can run as a transaction. */
@@ -143,6 +157,8 @@ export interface Scene {
 /** A scene that passes everything on to another one, except for `changes`. */
 export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
   return {
+    pager: scene.pager,
+    rowsMax: scene.rowsMax,
     memory: scene.memory,
     rules: scene.rules,
     isWhole: scene.isWhole,
@@ -178,8 +194,7 @@ const ROWS_MAX = 100_000;
 
 /** Refuses what would go over more. @param rows So many there are, or were found @throws {Refusal} */
 export function checkRows(rows: number): void {
-  if (rows <= ROWS_MAX) return;
-  throw new Refusal(`ERR the command would examine more than ${ROWS_MAX} members`);
+  if (rows > ROWS_MAX) throw new TooManyRows();
 }
 
 /** So many are enough to find out that they are too many. */
@@ -238,6 +253,8 @@ export interface Command {
   readonly findKeys?: ((args: readonly Uint8Array[]) => readonly Uint8Array[]) | undefined;
   readonly group: CommandGroup;
   readonly joining: Joining;
+  /** Whether the gateway can run it page by page (paging.ts). */
+  readonly isPaged?: boolean;
   /** Set if it runs the command of its name in a database without a table of its own (databases.ts). */
   readonly database?: number;
   /**
@@ -261,7 +278,7 @@ export type Declare = (
   arity: number,
   kind: "read" | "read fast" | "write" | "write fast" | "write denyoom" | "write denyoom fast",
   evaluate: Command["evaluate"],
-  more?: Partial<Pick<Command, "keys" | "findKeys" | "joining">>,
+  more?: Partial<Pick<Command, "keys" | "findKeys" | "joining" | "isPaged">>,
 ) => Command;
 
 export function commandsOf(group: CommandGroup): Declare {
@@ -308,6 +325,13 @@ export function onlyOption(args: Args, word: string): Uint8Array | undefined {
 /** The text of an error reply, thrown by evaluators. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
+}
+
+/** A command needs more rows than one evaluation may read. */
+export class TooManyRows extends Refusal {
+  constructor() {
+    super(`ERR the command would examine more than ${ROWS_MAX} members`);
+  }
 }
 
 /** The result of `work`, or the error reply for the {@link Refusal} that it throws. */

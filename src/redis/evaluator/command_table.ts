@@ -14,6 +14,8 @@ import {
   fitsArity,
   Refusal,
   type Scene,
+  TOGETHER_MAX,
+  TooManyRows,
 } from "./command.ts";
 import { sceneIn, splitName, storedName } from "./databases.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
@@ -26,7 +28,7 @@ import { GEO_COMMANDS } from "./geo/geo.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { LIST_COMMANDS } from "./lists.ts";
-import type { Reply } from "./reply.ts";
+import { type Reply, replyBytesOf } from "./reply.ts";
 import { type Scriptable, scriptCommands } from "./scripts/scripts.ts";
 import { SET_COMMANDS } from "./sets.ts";
 import { SORTED_SET_COMMANDS } from "./sorted_sets.ts";
@@ -39,6 +41,7 @@ import { STREAM_COMMANDS } from "./streams/streams.ts";
 import { COMMON_TEXT_COMMANDS } from "./strings/common_text.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
+import { NEEDS_PAGING, withRowBudget } from "./row_budget.ts";
 
 const SCRIPTABLE: Scriptable = {
   evaluate,
@@ -164,6 +167,11 @@ export function isWriteCall(call: CommandCall): boolean {
 export function evaluate(scene: Scene, call: CommandCall): Reply {
   const command = commandOf(call);
   if (typeof command === "string") return { kind: "error", text: command };
+  if (call.rowsMax !== undefined && command.isPaged === true) {
+    const { name, args, rowsMax } = call;
+    const reply = evaluate(withRowBudget(scene, rowsMax), { name, args });
+    return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? NEEDS_PAGING : reply;
+  }
   try {
     const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
       command.group !== "scripting" && command.database === undefined;
@@ -171,6 +179,7 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
     const run = (recording: Scene) => command.evaluate(recording, call.args);
     return withEvents(scene, run, (change) => eventsOf(command.name, call.args, change));
   } catch (error) {
+    if (error instanceof TooManyRows && scene.rowsMax !== undefined) return NEEDS_PAGING;
     if (error instanceof Refusal) return { kind: "error", text: error.message };
     throw error;
   }

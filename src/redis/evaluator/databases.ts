@@ -44,7 +44,7 @@ export function keyOfName(name: Uint8Array): Uint8Array {
 
 /** A call as it is sent for a database. Servers without databases refuse it as an unknown command. */
 export function callIn(database: number, call: CommandCall): CommandCall {
-  return database === 0 ? call : { name: `${call.name}@${database}`, args: call.args };
+  return database === 0 ? call : { ...call, name: `${call.name}@${database}` };
 }
 
 /** The parts of a name that {@link callIn} has made; `undefined` for any other name. */

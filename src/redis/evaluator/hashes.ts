@@ -15,6 +15,7 @@ import { Collection, countMembers, memberReply, randomMembers, scanMembers } fro
 import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "./numbers.ts";
 import { array, bytes, integer, OK, type Reply } from "./reply.ts";
 import { held } from "./structure_key.ts";
+import { PAGED } from "./paging.ts";
 
 const hashOf = (scene: Scene, name: Uint8Array): Collection => new Collection(scene, name, "hash");
 
@@ -83,7 +84,7 @@ function read(
 ): Command {
   const evaluate: Command["evaluate"] = (scene, [key, ...args]) =>
     answer(hashOf(scene, key!), args);
-  return command(name, arity, kind, evaluate);
+  return command(name, arity, kind, evaluate, kind === "read" ? PAGED : {});
 }
 
 const command = commandsOf("hash");
@@ -95,7 +96,13 @@ export const HASH_COMMANDS: readonly Command[] = [
   command("hdel", -3, "write fast", remove),
   command("hincrby", 4, "write denyoom fast", incrementBy),
   command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal),
-  command("hrandfield", -2, "read", randomMembers("hash", { option: "WITHVALUES", of: pairOf })),
+  command(
+    "hrandfield",
+    -2,
+    "read",
+    randomMembers("hash", { option: "WITHVALUES", of: pairOf }),
+    PAGED,
+  ),
   command("hscan", -3, "read", scanMembers("hash", pairOf)),
   // The most frequent one does not copy its arguments, as `read` does.
   command("hget", 3, "read fast", (scene, args) => {
@@ -105,14 +112,10 @@ export const HASH_COMMANDS: readonly Command[] = [
     const hash = hashOf(scene, name!);
     return array(fields.map((field) => bytes(held(scene, hash.get(field)))));
   }),
-  read("hgetall", 2, "read", (hash) => {
-    const items: Reply[] = [];
-    for (const row of hash.rows()) items.push(memberReply(row), valueOf(row));
-    return { kind: "map", items };
-  }),
-  read("hkeys", 2, "read", (hash) => array(hash.rows().map(memberReply))),
-  read("hvals", 2, "read", (hash) => array(hash.rows().map(valueOf))),
-  command("hlen", 2, "read fast", countMembers("hash")),
+  read("hgetall", 2, "read", (hash) => hash.reply("map", memberReply, valueOf)),
+  read("hkeys", 2, "read", (hash) => hash.reply("array", memberReply)),
+  read("hvals", 2, "read", (hash) => hash.reply("array", valueOf)),
+  command("hlen", 2, "read fast", countMembers("hash"), PAGED),
   read("hexists", 3, "read fast", (hash, [field]) => integer(hash.get(field!) ? 1 : 0)),
   read("hstrlen", 3, "read fast", (hash, [field]) => integer((hash.get(field!) ?? EMPTY).length)),
 ];

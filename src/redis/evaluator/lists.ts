@@ -20,6 +20,19 @@ import { type ListHead, positionBytes, restOf } from "./heads.ts";
 import { countArg, intArg, popCountArg } from "./numbers.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
+import {
+  collect,
+  expectRows,
+  firstReply,
+  listReply,
+  loaded,
+  mapPages,
+  memberPages,
+  PAGED,
+  type Pages,
+  slicePages,
+} from "./paging.ts";
+import { SKIPPED_PER_ROW } from "./row_budget.ts";
 
 type End = "LEFT" | "RIGHT";
 
@@ -52,6 +65,15 @@ class List {
     return elements;
   }
 
+  /** As {@link read}, for any number of elements. */
+  pages(scene: Scene, from: number, to: number, reverse = false): Pages<Uint8Array> {
+    expectRows(scene, to - from);
+    if (scene.pager === undefined && !reverse) return [this.read(from, to)];
+    const range = { ...this.#rangeOf(from, to), reverse };
+    const rows = memberPages(scene, this.key, this.head.generation, "element", range);
+    return mapPages(rows, ({ value }) => value);
+  }
+
   #rangeOf(from: number, to: number): { readonly from: Uint8Array; readonly to: Uint8Array } {
     const { first } = this.head;
     return { from: positionBytes(first + BigInt(from)), to: positionBytes(first + BigInt(to)) };
@@ -74,18 +96,23 @@ class List {
    *
    * @param looked So many elements are compared.
    */
-  placesOf(element: Uint8Array, end: End, count: number, looked = this.length): number[] {
-    const places: number[] = [];
-    for (let [at, page] = [0, FIRST_PAGE]; at < looked && places.length < count; page *= 4) {
-      const size = Math.min(page, looked - at);
-      checkRows(count === Infinity ? looked : at + size);
-      const from = end === "LEFT" ? at : this.length - at - size;
-      const equal = this.#equalIn(from, from + size, element);
-      if (end === "RIGHT") equal.reverse();
-      for (let i = 0; i < equal.length && places.length < count; i++) places.push(equal[i]!);
-      at += size;
+  *placesOf(
+    scene: Scene,
+    element: Uint8Array,
+    end: End,
+    count: number,
+    looked = this.length,
+  ): Pages<number> {
+    for (let at = 0, page = FIRST_PAGE, size = 0; at < looked && count > 0; at += size, page *= 4) {
+      const equal = yield* loaded(scene, (pageRows) => {
+        size = Math.min(page, pageRows, looked - at);
+        expectRows(scene, count === Infinity ? looked : at + size, SKIPPED_PER_ROW);
+        const from = end === "LEFT" ? at : this.length - at - size;
+        return this.#equalIn(from, from + size, element);
+      });
+      yield (end === "LEFT" ? equal : equal.reverse()).slice(0, count);
+      count -= equal.length;
     }
-    return places;
   }
 
   /** Elements from `index` on get these values; they may lie before the first one, or behind the last one. */
@@ -152,14 +179,15 @@ export function makeList(key: StructureKey, elements: Args, expireMs?: number): 
   put(new List(key, { ...head, expireMs: expireMs ?? head.expireMs }), "RIGHT", elements);
 }
 
-/** All elements of a list, read as one range. */
-export function allElements(
+/** All elements of a list. */
+export function elementPages(
+  scene: Scene,
   key: StructureKey,
-  { generation, first, next }: ListHead,
-): Uint8Array[] {
-  checkRows(Number(next - first));
-  const range = { from: positionBytes(first), to: positionBytes(next) };
-  return key.members(generation, "element", range).map(({ value }) => value);
+  head: ListHead,
+  reverse = false,
+): Pages<Uint8Array> {
+  const list = new List(key, head);
+  return list.pages(scene, 0, list.length, reverse);
 }
 
 function push(end: End, mayCreate: boolean): Command["evaluate"] {
@@ -226,7 +254,9 @@ function rangeIn(list: List, start: number, stop: number): [from: number, to: nu
 function getRange(scene: Scene, [name, start, stop]: Args): Reply {
   const [first, last] = [intArg(start!), intArg(stop!)];
   const list = listOf(scene, name!);
-  return array(list === undefined ? [] : list.read(...rangeIn(list, first, last)).map(bytes));
+  if (list === undefined) return array([]);
+  const [from, to] = rangeIn(list, first, last);
+  return listReply(scene, "array", () => mapPages(list.pages(scene, from, to), bytes), to - from);
 }
 
 function trim(scene: Scene, [name, start, stop]: Args): Reply {
@@ -244,11 +274,8 @@ function remove(scene: Scene, [name, count, element]: Args): Reply {
   const wanted = intArg(count!);
   const list = listOf(scene, name!);
   if (list === undefined) return integer(0);
-  const places = list.placesOf(
-    element!,
-    wanted < 0 ? "RIGHT" : "LEFT",
-    Math.abs(wanted) || Infinity,
-  );
+  const end = wanted < 0 ? "RIGHT" : "LEFT";
+  const places = [...collect(list.placesOf(scene, element!, end, Math.abs(wanted) || Infinity))];
   if (places.length === 0) return integer(0);
   if (wanted < 0) places.reverse();
   const [from, to] = [places[0]!, places.at(-1)! + 1];
@@ -262,7 +289,7 @@ function insert(scene: Scene, [name, where, pivot, element]: Args): Reply {
   if (word !== "BEFORE" && word !== "AFTER") throw new Refusal(SYNTAX_ERROR);
   const list = listOf(scene, name!);
   if (list === undefined) return integer(0);
-  const [found] = list.placesOf(pivot!, "LEFT", 1);
+  const [found] = collect(list.placesOf(scene, pivot!, "LEFT", 1));
   if (found === undefined) return integer(-1);
   const at = word === "BEFORE" ? found : found + 1;
   list.splice(at, at, [element!]);
@@ -291,9 +318,10 @@ function positions(scene: Scene, [name, element, ...args]: Args): Reply {
   const looked = length === 0 ? list.length : Math.min(length, list.length);
   const passed = Math.abs(rank) - 1;
   const most = passed + (count === undefined ? 1 : count || Infinity);
-  const found = list.placesOf(element!, rank > 0 ? "LEFT" : "RIGHT", most, looked).slice(passed);
-  if (count === undefined) return found[0] === undefined ? NIL : integer(found[0]);
-  return array(found.map(integer));
+  const end = rank > 0 ? "LEFT" : "RIGHT";
+  const found = (): Pages<Reply> =>
+    mapPages(slicePages(list.placesOf(scene, element!, end, most, looked), passed), integer);
+  return count === undefined ? firstReply(scene, found()) : listReply(scene, "array", found);
 }
 
 function endOf(arg: Uint8Array | undefined): End {
@@ -330,8 +358,8 @@ export const LIST_COMMANDS: readonly Command[] = [
   command("linsert", 5, "write denyoom", insert),
   command("llen", 2, "read fast", (scene, [name]) => integer(listOf(scene, name!)?.length ?? 0)),
   command("lindex", 3, "read", getAt),
-  command("lrange", 4, "read", getRange),
-  command("lpos", -3, "read", positions),
+  command("lrange", 4, "read", getRange, PAGED),
+  command("lpos", -3, "read", positions, PAGED),
   command("lmove", 5, "write denyoom", move, TWO_KEYS),
   command("rpoplpush", 3, "write denyoom", move, TWO_KEYS),
   popsFirst(command, "lmpop", ["LEFT", "RIGHT"], (scene, name, end, count) => {

@@ -24,8 +24,28 @@ import {
   timeFrom,
 } from "./heads.ts";
 import { intArg } from "./numbers.ts";
-import { array, bytes, integer, NIL, type Reply, textReply } from "./reply.ts";
+import { array, bytes, integer, type Reply, textReply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
+import {
+  collect,
+  computedReply,
+  expectRows,
+  finish,
+  firstReply,
+  flatMapPages,
+  joinPages,
+  type ListKind,
+  listReply,
+  loaded,
+  mapPages,
+  mapWork,
+  memberCount,
+  memberPages,
+  type PagedRange,
+  type Pages,
+  slicePages,
+  type Work,
+} from "./paging.ts";
 
 /**
  * Up to so many members with short names and values are given at once, whatever COUNT says, and more of a set that has only
@@ -42,7 +62,7 @@ const PAGE_MAX = 10_000;
 /** In front of the name of a member in the place where a scan goes on. */
 const PLACE_MARK = 0x3e;
 const MARK = new Uint8Array([PLACE_MARK]);
-/** HLEN subtracts at most this many expired fields. In Redis, too, it includes those that have not been removed yet. */
+/** In a script or transaction, HLEN subtracts at most this many expired fields. In Redis, too, it includes those that have not been removed yet. */
 const COUNTED_MAX = 100_000;
 const START = utf8("0");
 
@@ -53,7 +73,7 @@ export class Collection {
   readonly head: CollectionHead | undefined;
   /** The kind of the rows that are sorted by the names of members. */
   readonly kind: MemberKind;
-  readonly #nowMs: number;
+  readonly #scene: Scene;
   /** Whether hash fields may have expired without having been removed. */
   readonly #mayHaveExpired: boolean;
 
@@ -62,28 +82,48 @@ export class Collection {
     this.key = new StructureKey(scene, name);
     this.head = this.key.of(type);
     this.kind = type === "hash" ? "field" : "member";
-    this.#nowMs = scene.nowMs;
+    this.#scene = scene;
     this.#mayHaveExpired = (this.head?.fieldTtls?.firstMs ?? Infinity) <= scene.nowMs;
   }
 
+  /** Only for a collection without field TTLs, or in an ordinary evaluation. */
   get size(): number {
-    if (!this.#mayHaveExpired) return this.head?.members ?? 0;
+    return this.#mayHaveExpired ? finish(this.count()) : this.head?.members ?? 0;
+  }
+
+  /** The number of members that have not expired. */
+  *count(): Work<number> {
+    if (!this.#mayHaveExpired) return this.size;
     const { generation, members, fieldTtls } = this.head!;
     const { count, firstMs, lastMs } = fieldTtls!;
-    if (lastMs <= this.#nowMs) return members - count;
-    const range = { from: timeBytes(firstMs), to: timeBytes(this.#nowMs + 1), count: COUNTED_MAX };
-    return members - this.key.members(generation, "deadline", range).length;
+    const { nowMs, pager, rowsMax } = this.#scene;
+    if (lastMs <= nowMs) return members - count;
+    const most = (pager ?? rowsMax) === undefined ? COUNTED_MAX : Infinity;
+    const range = { from: timeBytes(firstMs), to: timeBytes(nowMs + 1), count: most };
+    return members - (yield* memberCount(this.#scene, this.key, generation, "deadline", range));
   }
 
   get(member: Uint8Array): Uint8Array | undefined {
     const value = this.head && this.key.getMember(this.head.generation, this.kind, member);
     if (value === undefined || !this.#mayHaveExpired) return value;
     const time = this.key.getMember(this.head!.generation, "expiry", member);
-    return time !== undefined && timeFrom(time) <= this.#nowMs ? undefined : value;
+    return time !== undefined && timeFrom(time) <= this.#scene.nowMs ? undefined : value;
   }
 
-  rows(): readonly Row[] {
-    return this.head === undefined ? [] : this.unexpired(this.key.allMembers(this.head, this.kind));
+  /** The members in the order of their names; all of them without a range. */
+  pages(range?: PagedRange): Pages<Row> {
+    const [scene, { key, head, kind }] = [this.#scene, this];
+    if (head === undefined) return [];
+    if (range === undefined) expectRows(scene, head.members);
+    const pages = memberPages(scene, key, head.generation, kind, range);
+    return this.#mayHaveExpired ? joinPages(scene, pages, (rows) => this.unexpired(rows)) : pages;
+  }
+
+  /** A reply with all members. @param columns Each yields one item for a member. */
+  reply(kind: ListKind, ...columns: readonly ((row: Row) => Reply)[]): Reply {
+    const length = this.#mayHaveExpired ? undefined : columns.length * this.size;
+    const pages = () => flatMapPages(this.pages(), (row) => columns.map((column) => column(row)));
+    return listReply(this.#scene, kind, pages, length);
   }
 
   /** All members of a collection that exists, to draw a few from. */
@@ -108,7 +148,7 @@ export class Collection {
   unexpired(rows: readonly Row[]): readonly Row[] {
     if (!this.#mayHaveExpired) return rows;
     const times = this.expiries(rows);
-    return rows.filter((_, i) => times[i] === 0 || times[i]! > this.#nowMs);
+    return rows.filter((_, i) => times[i] === 0 || times[i]! > this.#scene.nowMs);
   }
 
   /** Removes members of a set. @returns How many of them existed */
@@ -133,7 +173,8 @@ export function memberReply({ sortKey }: Row): Reply {
 
 /** HLEN and its like. */
 export function countMembers(type: CollectionType): Command["evaluate"] {
-  return (scene, [name]) => integer(new Collection(scene, name!, type).size);
+  return (scene, [name]) =>
+    computedReply(scene, mapWork(new Collection(scene, name!, type).count(), integer));
 }
 
 /** SREM. */
@@ -252,14 +293,20 @@ function candidates(random: Prng, all: Collection, count: number): RankedRows {
   const { key, head, kind } = all;
   const { generation, members } = head!;
   if (members <= DRAWN_FROM_MAX || count >= members) return all.ranked();
-  const [first] = key.members(generation, kind, { count: 1 });
-  const [last] = key.members(generation, kind, { count: 1, reverse: true });
-  const from = between(random, restOf(first!.sortKey), restOf(last!.sortKey));
+  const from = randomName(random, all);
   const wanted = Math.max(NEIGHBOURS, count);
   const rows = key.members(generation, kind, { from, count: wanted });
   const rest = key.members(generation, kind, { count: wanted - rows.length });
   const found = [...all.unexpired(rows), ...all.unexpired(rest)];
-  return found.length >= count || found.length === rows.length + rest.length ? found : all.rows();
+  return found.length >= count || found.length === rows.length + rest.length
+    ? found
+    : collect(all.pages());
+}
+
+function randomName(random: Prng, { key, head, kind }: Collection): Uint8Array {
+  const [first] = key.members(head!.generation, kind, { count: 1 });
+  const [last] = key.members(head!.generation, kind, { count: 1, reverse: true });
+  return between(random, restOf(first!.sortKey), restOf(last!.sortKey));
 }
 
 /** A name between two others, of bytes such as theirs. */
@@ -283,6 +330,10 @@ function between(random: Prng, low: Uint8Array, high: Uint8Array): Uint8Array {
 export function drawDifferent(scene: Scene, from: Collection, count: number): readonly Row[] {
   const random = randomFor(scene);
   const all = from.size === 0 || count === 0 ? [] : candidates(random, from, count);
+  return shuffled(random, all, count);
+}
+
+function shuffled(random: Prng, all: RankedRows, count: number): readonly Row[] {
   if (count >= all.length) return all.slice(0);
   // A Fisher-Yates shuffle that stores only the ranks that it has moved.
   const moved = new Map<number, number>();
@@ -304,6 +355,7 @@ const REPEATED_MAX = 100_000;
 /** @param count Negative if members may repeat. */
 function draw(scene: Scene, from: Collection, count: number): readonly Row[] {
   if (count >= 0 || from.size === 0) return drawDifferent(scene, from, Math.max(0, count));
+  if (scene.rowsMax !== undefined) expectRows(scene, -count);
   if (count < -REPEATED_MAX) throw new Refusal("ERR value is out of range");
   const random = randomFor(scene);
   const rows = candidates(random, from, -count);
@@ -311,6 +363,31 @@ function draw(scene: Scene, from: Collection, count: number): readonly Row[] {
     { length: -count },
     () => rowAt(rows, random.below(rows.length)),
   );
+}
+
+/** As {@link draw}, from the pages of a window of members that starts at a random name. Only each page is shuffled. */
+function* drawPages(scene: Scene, all: Collection, count: number, seed: string): Pages<Row> {
+  const total = Math.abs(count);
+  const size = Math.min(yield* all.count(), Math.max(DRAWN_FROM_MAX, total));
+  if (size === 0) return;
+  const start = yield* loaded(scene, () => randomName(new Prng(seed), all));
+  function* around(): Pages<Row> {
+    yield* all.pages({ from: start });
+    yield* all.pages({ to: start });
+  }
+  const random = new Prng(`${seed} draws`);
+  let [left, unseen] = [total, size];
+  for (const page of slicePages(around(), 0, size)) {
+    // Each page gets its share of the draws, rounded at random.
+    let share = page.length && Math.floor(left * page.length / unseen + random.float());
+    left -= share;
+    unseen -= page.length;
+    yield count >= 0 ? shuffled(random, page, share) : [];
+    for (; count < 0 && share > 0; share -= NEIGHBOURS) {
+      const length = Math.min(share, NEIGHBOURS);
+      yield Array.from({ length }, () => page[random.below(page.length)]!);
+    }
+  }
 }
 
 /** HRANDFIELD and its like. @param pairs The option that adds values or scores, and a row's items with it */
@@ -323,8 +400,15 @@ export function randomMembers(
       throw new Refusal(SYNTAX_ERROR);
     }
     const from = new Collection(scene, name!, type);
-    const rows = draw(scene, from, count === undefined ? 1 : intArg(count));
-    if (option !== undefined) return { kind: "pairs", items: rows.flatMap(pairs!.of) };
-    return count === undefined ? rows.map(memberReply)[0] ?? NIL : array(rows.map(memberReply));
+    const wanted = count === undefined ? 1 : intArg(count);
+    if (wanted < -Number.MAX_SAFE_INTEGER / 2) throw new Refusal("ERR value is out of range");
+    const seed = scene.pager && String(scene.chance());
+    const rows = (): Pages<Row> =>
+      seed === undefined ? [draw(scene, from, wanted)] : drawPages(scene, from, wanted, seed);
+    if (option !== undefined) {
+      return listReply(scene, "pairs", () => flatMapPages(rows(), pairs!.of));
+    }
+    const names = (): Pages<Reply> => mapPages(rows(), memberReply);
+    return count === undefined ? firstReply(scene, names()) : listReply(scene, "array", names);
   };
 }

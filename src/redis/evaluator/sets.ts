@@ -23,6 +23,7 @@ import {
 import { popCountArg } from "./numbers.ts";
 import { array, integer, NIL, type Reply, setReply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
+import { PAGED } from "./paging.ts";
 
 /** @returns How many are new */
 function addMembers(scene: Scene, name: Uint8Array, members: Args): number {
@@ -74,7 +75,7 @@ function areMembers(scene: Scene, [name, ...members]: Args): Reply[] {
 }
 
 function allMembers(scene: Scene, [name]: Args): Reply {
-  return setReply(new Collection(scene, name!, "set").rows().map(memberReply));
+  return new Collection(scene, name!, "set").reply("set", memberReply);
 }
 
 const command = commandsOf("set");
@@ -84,8 +85,8 @@ export const SET_COMMANDS: readonly Command[] = [
   command("srem", -3, "write fast", removeMembers("set")),
   command("spop", -2, "write fast", pop),
   command("smove", 4, "write fast", move, TWO_KEYS),
-  command("srandmember", -2, "read", randomMembers("set")),
-  command("smembers", 2, "read", allMembers),
+  command("srandmember", -2, "read", randomMembers("set"), PAGED),
+  command("smembers", 2, "read", allMembers, PAGED),
   command("scard", 2, "read fast", countMembers("set")),
   command("sscan", -3, "read", scanMembers("set", (row) => [memberReply(row)])),
   command("sismember", 3, "read fast", (scene, args) => areMembers(scene, args)[0]!),

@@ -1,7 +1,7 @@
 // SORT: the elements of a list, set or sorted set in another order, or a part of them. Other keys are read where all keys live
 // together; elsewhere that is refused as in a Redis cluster, because their names are not known before.
 
-import { compareBytes, concatBytes, EMPTY, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import {
   type Args,
   type Command,
@@ -12,13 +12,29 @@ import {
   wordOf,
   WRONG_TYPE,
 } from "./command.ts";
-import { restOf } from "./heads.ts";
-import { allElements, makeList } from "./lists.ts";
+import { type CollectionHead, type ListHead, restOf } from "./heads.ts";
+import { elementPages } from "./lists.ts";
 import { Collection } from "./members.ts";
 import { intArg, readDouble } from "./numbers.ts";
-import { array, bytes, integer, type Reply } from "./reply.ts";
+import { bytes, type Reply } from "./reply.ts";
 import { ofScoreRow } from "./sorted_ranges.ts";
 import { held, StructureKey } from "./structure_key.ts";
+import {
+  computedReply,
+  expectRows,
+  joinPages,
+  listReply,
+  loaded,
+  mapPages,
+  mapWork,
+  memberPages,
+  PAGED,
+  type Pages,
+  slicePages,
+  type Work,
+} from "./paging.ts";
+import { type Sortable, type Sorted, sorted, sortedPages } from "./sorting.ts";
+import { storePages } from "./store_result.ts";
 
 const PATTERN = 0x2a;
 const ITSELF = utf8("#");
@@ -76,30 +92,22 @@ function refuseOthers(option: string): never {
   throw new Refusal(`ERR ${option} option of SORT denied in Cluster mode.`);
 }
 
-/** In the order in which they are kept. */
-function elementsOf(scene: Scene, name: Uint8Array): { elements: Uint8Array[]; isSet: boolean } {
-  const key = new StructureKey(scene, name);
-  const head = key.head();
-  switch (head?.type) {
-    case undefined:
-      return { elements: [], isSet: false };
-    case "list":
-      return { elements: allElements(key, head), isSet: false };
-    case "set":
-      return {
-        elements: key.allMembers(head, "member").map(({ sortKey }) => restOf(sortKey)),
-        isSet: true,
-      };
-    case "zset": {
-      const elements = key.allMembers(head, "score").map((row) => ofScoreRow(row).member);
-      return { elements, isSet: false };
-    }
-    default:
-      throw new Refusal(WRONG_TYPE);
-  }
+/** In the order in which they are stored. */
+function elementsOf(
+  scene: Scene,
+  key: StructureKey,
+  head: CollectionHead | ListHead,
+  reverse: boolean,
+): Pages<Uint8Array> {
+  if (head.type === "list") return elementPages(scene, key, head, reverse);
+  expectRows(scene, head.members);
+  const isSet = head.type === "set";
+  const rows = memberPages(scene, key, head.generation, isSet ? "member" : "score", { reverse });
+  return mapPages(rows, (row) => isSet ? restOf(row.sortKey) : ofScoreRow(row).member);
 }
 
-function needFew(others: number): void {
+function needFew(scene: Scene, others: number): void {
+  if ((scene.pager ?? scene.rowsMax) !== undefined) return expectRows(scene, others);
   if (others <= LOOKED_UP_MAX) return;
   throw new Refusal(`ERR SORT would read more than ${LOOKED_UP_MAX} other keys`);
 }
@@ -120,59 +128,58 @@ function lookUp(scene: Scene, pattern: Uint8Array, element: Uint8Array): Uint8Ar
   return new Collection(scene, name, "hash").get(pattern.subarray(arrow + 2));
 }
 
-/** An element, and what it is sorted by. */
-type Weighed = readonly [element: Uint8Array, weight: Uint8Array | undefined];
-
-function byNumber(elements: readonly Weighed[], sign: number): Uint8Array[] {
-  const numbered = elements.map(([element, weight]) => {
-    const isNothing = weight === undefined || weight.length === 0;
-    const number = isNothing ? 0 : readDouble(utf8(fromUtf8(weight).trimStart()));
-    if (number !== undefined) return { element, number };
-    throw new Refusal("ERR One or more scores can't be converted into double");
-  });
-  numbered.sort((a, b) =>
-    sign *
-    (a.number === b.number ? compareBytes(a.element, b.element) : a.number < b.number ? -1 : 1)
-  );
-  return numbered.map(({ element }) => element);
+/** An element with what it is sorted by. As text, an element without a weight comes first. */
+function weighed(scene: Scene, { by, isText }: Options, member: Uint8Array): Sortable {
+  const weight = by === undefined ? member : lookUp(scene, by, member);
+  if (isText) return { score: weight === undefined ? 0 : 1, text: weight ?? EMPTY, member };
+  const isNothing = weight === undefined || weight.length === 0;
+  const score = isNothing ? 0 : readDouble(utf8(fromUtf8(weight).trimStart()));
+  if (score !== undefined) return { score, text: member, member };
+  throw new Refusal("ERR One or more scores can't be converted into double");
 }
 
-/** What has no weight comes first. */
-function byText(elements: readonly Weighed[], sign: number): Uint8Array[] {
-  const order = (a: Uint8Array | undefined, b: Uint8Array | undefined) =>
-    a === undefined || b === undefined
-      ? Number(b === undefined) - Number(a === undefined)
-      : compareBytes(a, b);
-  return elements.toSorted(([, a], [, b]) => sign * order(a, b)).map(([element]) => element);
+/** The elements that LIMIT selects, in their new order. */
+function* chosen(scene: Scene, key: StructureKey, options: Options): Work<Sorted> {
+  const head = yield* loaded(scene, () => key.head());
+  if (head === undefined) return { length: 0, pages: () => [] };
+  if (head.type !== "list" && head.type !== "set" && head.type !== "zset") {
+    throw new Refusal(WRONG_TYPE);
+  }
+  const { isDescending, start: offset, by, gets } = options;
+  const count = options.count < 0 ? Infinity : options.count;
+  const size = head.type === "list" ? Number(head.next - head.first) : head.members;
+  const length = Math.max(0, Math.min(count, size - offset));
+  if (by !== undefined) needFew(scene, size);
+  needFew(scene, length * gets.filter((pattern) => !equalBytes(pattern, ITSELF)).length);
+  if (options.isSorted) {
+    const weigh = (page: Args): Sortable[] => page.map((one) => weighed(scene, options, one));
+    const input = () => joinPages(scene, elementsOf(scene, key, head, false), weigh);
+    return yield* sorted(scene, input, { isDescending, offset, count });
+  }
+  // A set is stored in byte order, which is the order that Redis gives it for STORE.
+  const reverse = isDescending && head.type !== "set";
+  const elements = () => slicePages(elementsOf(scene, key, head, reverse), offset, count);
+  return { length, pages: () => mapPages(elements(), (member) => ({ score: 0, member })) };
 }
 
 function sort(mayStore: boolean): Command["evaluate"] {
   return (scene, [name, ...args]): Reply => {
     const options = optionsOf(args, mayStore, scene.isWhole);
-    const { isDescending, start, count, by, gets, target } = options;
-    const { elements, isSet } = elementsOf(scene, name!);
-    // What is stored has the same order on every server.
-    const isText = options.isText || (!options.isSorted && isSet && target !== undefined);
-    if (by !== undefined) needFew(elements.length);
-    let ordered: readonly Uint8Array[] = elements;
-    if (options.isSorted || (isSet && target !== undefined)) {
-      const weighed = elements.map((element): Weighed => [
-        element,
-        by === undefined ? element : lookUp(scene, by, element),
-      ]);
-      const sign = isDescending && options.isSorted ? -1 : 1;
-      ordered = isText ? byText(weighed, sign) : byNumber(weighed, sign);
-    } else if (isDescending && !isSet) ordered = elements.toReversed();
-    const chosen = ordered.slice(start, count < 0 ? undefined : start + count);
-    needFew(chosen.length * gets.filter((pattern) => !equalBytes(pattern, ITSELF)).length);
-    const shown = gets.length === 0
-      ? chosen
-      : chosen.flatMap((one) => gets.map((pattern) => held(scene, lookUp(scene, pattern, one))));
-    if (target === undefined) return array(shown.map(bytes));
-    const key = new StructureKey(scene, target);
-    key.remove();
-    if (shown.length > 0) makeList(key, shown.map((one) => one ?? EMPTY));
-    return integer(shown.length);
+    const { gets, target } = options;
+    const work = chosen(scene, new StructureKey(scene, name!), options);
+    const valuesOf = ({ member }: Sortable): (Uint8Array | undefined)[] =>
+      gets.map((pattern) => held(scene, lookUp(scene, pattern, member)));
+    const shown = (pages: Pages<Sortable>): Pages<Uint8Array | undefined> =>
+      gets.length === 0
+        ? mapPages(pages, ({ member }) => member)
+        : joinPages(scene, pages, (page) => page.flatMap(valuesOf));
+    if (target !== undefined) {
+      const stored = mapPages(shown(sortedPages(work)), (member = EMPTY) => ({ score: 0, member }));
+      return storePages(scene, target, "list", stored);
+    }
+    const reply = ({ length, pages }: Sorted): Reply =>
+      listReply(scene, "array", () => mapPages(shown(pages()), bytes), length * (gets.length || 1));
+    return computedReply(scene, mapWork(work, reply));
   };
 }
 
@@ -186,5 +193,5 @@ const command = commandsOf("generic");
 
 export const SORT_COMMANDS: readonly Command[] = [
   command("sort", -2, "write denyoom", sort(true), { findKeys: keysOfSort }),
-  command("sort_ro", -2, "read", sort(false), { findKeys: ([name]) => [name!] }),
+  command("sort_ro", -2, "read", sort(false), { ...PAGED, findKeys: ([name]) => [name!] }),
 ];

@@ -210,7 +210,7 @@ const memberOf = ({ member }: Scored) => bytes(member);
 const pairOf = ({ member, score }: Scored) => [bytes(member), double(score)];
 
 /** The answer to a range. */
-export function scoredReply(members: readonly Scored[], withScores: boolean): Reply {
+function scoredReply(members: readonly Scored[], withScores: boolean): Reply {
   if (withScores) return { kind: "pairs", items: members.flatMap(pairOf) };
   return array(members.map(memberOf));
 }

@@ -1,10 +1,13 @@
-// Stores the result of a command such as ZUNIONSTORE as a new set or sorted set.
+// Stores the result of a command such as ZUNIONSTORE as a new set, sorted set or list.
 
 import { EMPTY } from "../../base/bytes.ts";
 import type { Scene } from "./command.ts";
 import { type CollectionHead, scoreBytes, scoreIndex } from "./heads.ts";
 import type { Scored } from "./sorted_ranges.ts";
 import { StructureKey } from "./structure_key.ts";
+import { collect, type Pages } from "./paging.ts";
+import { integer, type Reply } from "./reply.ts";
+import { makeList } from "./lists.ts";
 
 /** Replaces a key with distinct members, or deletes it if there are none. @returns The number of members. */
 export function storeResult(
@@ -26,4 +29,19 @@ export function storeResult(
   }
   if (head !== undefined) key.put({ ...head, members: count });
   return count;
+}
+
+/** As {@link storeResult}, for pages. A list ignores the scores, and may repeat members. */
+export function storePages(
+  scene: Scene,
+  name: Uint8Array,
+  type: "set" | "zset" | "list",
+  pages: Pages<Scored>,
+): Reply {
+  const members = collect(pages);
+  if (type !== "list") return integer(storeResult(scene, name, type, members));
+  const key = new StructureKey(scene, name);
+  key.remove();
+  if (members.length > 0) makeList(key, members.map(({ member }) => member));
+  return integer(members.length);
 }

@@ -4,6 +4,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import { doubleText, type Reply } from "../evaluator/reply.ts";
+import type { ListKind } from "../evaluator/paging.ts";
 
 /** Version of the protocol that a client speaks. */
 export type RespVersion = 2 | 3;
@@ -74,14 +75,28 @@ function items(
   { kind, items }: Extract<Reply, { readonly items: readonly Reply[] }>,
   version: RespVersion,
 ): void {
-  const isPaired = kind === (version === 3 ? "pairs" : "entries");
-  if (version === 3 && (kind === "map" || kind === "entries")) head(out, "%", items.length / 2);
-  else if (version === 3 && kind === "set") head(out, "~", items.length);
-  else head(out, "*", isPaired ? items.length / 2 : items.length);
+  const hasPairs = isPaired(kind, version);
+  listHead(out, kind, items.length, version);
   for (let i = 0; i < items.length; i++) {
-    if (isPaired && i % 2 === 0) head(out, "*", 2);
+    if (hasPairs && i % 2 === 0) head(out, "*", 2);
     writeReply(out, items[i]!, version);
   }
+}
+
+/** Whether every two items of a list are wrapped in an array. */
+export function isPaired(kind: ListKind, version: RespVersion): boolean {
+  return kind === (version === 3 ? "pairs" : "entries");
+}
+
+export function listHead(
+  out: OutBuffer,
+  kind: ListKind,
+  items: number,
+  version: RespVersion,
+): void {
+  if (version === 3 && (kind === "map" || kind === "entries")) head(out, "%", items / 2);
+  else if (version === 3 && kind === "set") head(out, "~", items);
+  else head(out, "*", isPaired(kind, version) ? items / 2 : items);
 }
 
 function integer(out: OutBuffer, value: number | bigint): void {
@@ -90,7 +105,7 @@ function integer(out: OutBuffer, value: number | bigint): void {
 }
 
 /** A type and a count or length from 0. */
-function head(out: OutBuffer, type: string, value: number): void {
+export function head(out: OutBuffer, type: string, value: number): void {
   out.reserve(HEAD_BYTES);
   const { bytes } = out;
   let at = out.end;
@@ -118,7 +133,7 @@ function ended(out: OutBuffer, value: Uint8Array): void {
   out.bytes[out.end++] = LF;
 }
 
-function raw(out: OutBuffer, value: Uint8Array): void {
+export function raw(out: OutBuffer, value: Uint8Array): void {
   out.reserve(value.length);
   out.bytes.set(value, out.end);
   out.end += value.length;

@@ -19,7 +19,7 @@ import {
   scoreIndex,
   type StreamHead,
 } from "../heads.ts";
-import { allElements, makeList } from "../lists.ts";
+import { elementPages, makeList } from "../lists.ts";
 import { HashWriter } from "../hash_writer.ts";
 import { Collection } from "../members.ts";
 import { intArg } from "../numbers.ts";
@@ -30,6 +30,7 @@ import { type Content, decodePayload, encodePayload } from "./payload.ts";
 import type { StreamContent } from "./stream_payload.ts";
 import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
 import { Group } from "../streams/groups.ts";
+import { collect } from "../paging.ts";
 
 function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Content {
   switch (head.type) {
@@ -37,7 +38,7 @@ function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head
       return head;
     case "hash": {
       const hash = new Collection(scene, name, "hash");
-      const rows = hash.rows();
+      const rows = collect(hash.pages());
       const items = rows.flatMap((row) => [restOf(row.sortKey), row.value]);
       return { type: "hash", items, ...head.fieldTtls && { expiries: hash.expiries(rows) } };
     }
@@ -48,7 +49,7 @@ function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head
     case "zset":
       return { type: "zset", items: key.allMembers(head, "member").map(ofMemberRow) };
     case "list":
-      return { type: "list", items: allElements(key, head) };
+      return { type: "list", items: collect(elementPages(scene, key, head)) };
     case "stream":
       return streamContentOf(scene, key, head);
   }

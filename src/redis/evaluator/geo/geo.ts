@@ -22,13 +22,25 @@ import {
   rangesOf,
   type Shape,
 } from "./geohash.ts";
-import { sortableScore } from "../heads.ts";
+import { restOf, sortableScore, sortedScore } from "../heads.ts";
 import { Collection } from "../members.ts";
 import { countArg, doubleArg } from "../numbers.ts";
 import { array, bytes, double, integer, NIL, NIL_ARRAY, type Reply, textReply } from "../reply.ts";
-import { ofScoreRow, type Scored } from "../sorted_ranges.ts";
+import type { Scored } from "../sorted_ranges.ts";
 import { addOptionsOf, addScored, scoreOfMember } from "../sorted_sets.ts";
-import { storeResult } from "../store_result.ts";
+import { storePages } from "../store_result.ts";
+import {
+  computedReply,
+  flatMapPages,
+  listReply,
+  mapPages,
+  mapWork,
+  memberPages,
+  PAGED,
+  type Pages,
+  slicePages,
+} from "../paging.ts";
+import { type Sortable, type Sorted, sorted, sortedPages } from "../sorting.ts";
 
 const UNITS: Readonly<Record<string, number>> = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 };
 
@@ -178,35 +190,41 @@ interface Found extends Scored {
   readonly distance: number;
 }
 
-function find(set: Collection, search: Search): Found[] {
-  if (set.head === undefined) return [];
+function centreOf(set: Collection, { centre }: Search): Position {
+  if (!("member" in centre!)) return centre!;
+  const score = scoreOfMember(set, centre.member);
+  if (score === undefined) throw new Refusal("ERR could not decode requested zset member");
+  return decodePosition(score);
+}
+
+/** The members within the shape, each named as in its score row, and with the number that orders it in the reply. */
+function* matches(
+  scene: Scene,
+  { key, head }: Collection,
+  search: Search,
+  centre: Position,
+): Pages<Sortable> {
   const shape = search.shape!;
-  let centre = search.centre!;
-  if ("member" in centre) {
-    const score = scoreOfMember(set, centre.member);
-    if (score === undefined) throw new Refusal("ERR could not decode requested zset member");
-    centre = decodePosition(score);
-  }
-  const found: Found[] = [];
+  const rank = search.order === undefined ? cellRanks(shape, centre) : undefined;
   for (const [from, to] of rangesOf(shape, centre)) {
     const range = { from: sortableScore(from), to: sortableScore(to) };
-    for (const row of set.key.members(set.head.generation, "score", range)) {
-      const { member, score } = ofScoreRow(row);
-      const position = decodePosition(score);
-      const distance = distanceWithin(shape, centre, position);
-      if (distance === undefined) continue;
-      found.push({ member, score, position, distance });
-      if (search.any && found.length >= search.count) break;
-    }
-    if (search.any && found.length >= search.count) break;
+    yield* flatMapPages(
+      memberPages(scene, key, head!.generation, "score", range),
+      ({ sortKey }) => {
+        const member = restOf(sortKey);
+        const score = sortedScore(member);
+        const distance = distanceWithin(shape, centre, decodePosition(score));
+        return distance === undefined ? [] : [{ score: rank?.(score) ?? distance, member }];
+      },
+    );
   }
-  const sign = search.order === "DESC" ? -1 : 1;
-  if (search.order !== undefined) found.sort((a, b) => sign * (a.distance - b.distance));
-  else {
-    const rank = cellRanks(shape, centre);
-    found.sort((a, b) => rank(a.score) - rank(b.score));
-  }
-  return found.slice(0, search.count);
+}
+
+function foundOf({ member }: Sortable, search: Search, centre: Position): Found {
+  const score = sortedScore(member);
+  const position = decodePosition(score);
+  const distance = distanceWithin(search.shape!, centre, position)!;
+  return { member: member.subarray(8), score, position, distance };
 }
 
 function itemOf({ member, score, position, distance }: Found, search: Search): Reply {
@@ -220,12 +238,25 @@ function itemOf({ member, score, position, distance }: Found, search: Search): R
 }
 
 function run(scene: Scene, name: Uint8Array, search: Search): Reply {
-  const found = find(new Collection(scene, name, "zset"), search);
-  if (search.store === undefined) return array(found.map((one) => itemOf(one, search)));
-  const scored = found.map(({ member, score, distance }) => {
+  const set = new Collection(scene, name, "zset");
+  const { store, count, any, order } = search;
+  if (set.head === undefined) {
+    return store === undefined ? array([]) : storePages(scene, store, "zset", []);
+  }
+  const centre = centreOf(set, search);
+  const input = () => slicePages(matches(scene, set, search, centre), 0, any ? count : Infinity);
+  const sort = sorted(scene, input, { isDescending: order === "DESC", count });
+  if (store === undefined) {
+    const item = (one: Sortable): Reply => itemOf(foundOf(one, search, centre), search);
+    const reply = ({ length, pages }: Sorted): Reply =>
+      listReply(scene, "array", () => mapPages(pages(), item), length);
+    return computedReply(scene, mapWork(sort, reply));
+  }
+  const scored = mapPages(count === Infinity ? input() : sortedPages(sort), (one) => {
+    const { member, score, distance } = foundOf(one, search, centre);
     return { member, score: search.storesDistance ? distance / search.unit : score };
   });
-  return integer(storeResult(scene, search.store, "zset", scored));
+  return storePages(scene, store, "zset", scored);
 }
 
 function geoSearch(scene: Scene, [name, ...args]: Args): Reply {
@@ -249,7 +280,7 @@ function radius(name: string): Command {
     readArea(search, "BYRADIUS", args.slice(places));
     return run(scene, key!, readOptions(search, args.slice(places + 2), allowed, name));
   };
-  if (!mayStore) return command(name, -4 - places, "read", evaluate);
+  if (!mayStore) return command(name, -4 - places, "read", evaluate, PAGED);
   return command(name, -4 - places, "write denyoom", evaluate, { findKeys: storingKeys });
 }
 
@@ -273,7 +304,7 @@ export const GEO_COMMANDS: readonly Command[] = [
   command("geodist", -4, "read", distance),
   command("geopos", -2, "read", positions(coordinates, NIL_ARRAY)),
   command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL)),
-  command("geosearch", -7, "read", geoSearch),
+  command("geosearch", -7, "read", geoSearch, PAGED),
   command("geosearchstore", -8, "write denyoom", geoSearchStore, TWO_KEYS),
   ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),
 ];

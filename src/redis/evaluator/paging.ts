@@ -1,0 +1,233 @@
+// Commands that may read any number of rows. They are written once, as generators of pages. An ordinary evaluation runs them to the
+// end at once. A large one runs over a snapshot, and its driver loads rows and sends the reply between two pages.
+// docs/internals/redis-gateway.md.
+
+import { concatBytes } from "../../base/bytes.ts";
+import { checkRows, type Row, type Scene, TooManyRows } from "./command.ts";
+import { behind, type MemberKind, restOf } from "./heads.ts";
+import { bytes, NIL, type Reply } from "./reply.ts";
+import type { StructureKey } from "./structure_key.ts";
+
+/** A sequence in bounded pieces. Even an empty page lets the driver load rows, so a consumer yields once for each page that it takes. */
+export type Pages<T> = Iterable<readonly T[]>;
+
+/** A computation that yields only empty pages. */
+export type Work<R> = Generator<readonly never[], R, undefined>;
+
+export type ListKind = Extract<Reply, { readonly items: unknown }>["kind"];
+
+/** Declares a command that has no limit on its rows when it is sent outside a script or transaction. */
+export const PAGED = { isPaged: true } as const;
+
+/** Refuses an ordinary evaluation before it reads rows in vain. @param discount How many of them cost as much as one row @throws {TooManyRows} */
+export function expectRows({ pager, rowsMax = Infinity }: Scene, rows: number, discount = 1): void {
+  if (pager !== undefined) return;
+  if (rows > discount * rowsMax) throw new TooManyRows();
+  checkRows(rows);
+}
+
+/**
+ * The only way for a generator to read rows.
+ *
+ * @param read Is repeated until its rows are loaded, so it must change nothing. It should read at most `pageRows` rows.
+ */
+export function* loaded<T>({ pager }: Scene, read: (pageRows: number) => T): Work<T> {
+  return pager === undefined ? read(Infinity) : yield* pager.load(read);
+}
+
+/** Members between two names, from either end. `from` is inclusive and `to` is exclusive. */
+export interface PagedRange {
+  readonly from?: Uint8Array | undefined;
+  readonly to?: Uint8Array | undefined;
+  readonly reverse?: boolean;
+  /** Members that are skipped before `count` applies. */
+  readonly offset?: number;
+  readonly count?: number;
+}
+
+export function* memberPages(
+  scene: Scene,
+  key: StructureKey,
+  generation: bigint,
+  kind: MemberKind,
+  { from, to, reverse = false, offset = 0, count = Infinity }: PagedRange = {},
+): Pages<Row> {
+  for (let left = count > 0 ? offset + count : 0; left > 0;) {
+    let size = 0;
+    const [length, rows, last] = yield* loaded(scene, (pageRows) => {
+      const range = { from, to, reverse, count: size = Math.min(left, pageRows) };
+      const all = offset > 0
+        ? key.rankedMembers(generation, kind, range)
+        : key.members(generation, kind, range);
+      // Long names are completed on first use, which may need further rows.
+      const names = scene.pager && all.slice(0).map(({ sortKey }) => sortKey);
+      return [all.length, all.slice(offset), names?.at(-1)] as const;
+    });
+    yield rows;
+    if (length < size || last === undefined) return;
+    left -= length;
+    offset = Math.max(0, offset - length);
+    if (reverse) to = restOf(last);
+    else from = behind(restOf(last));
+  }
+}
+
+/** The number of members in a range. An ordinary evaluation counts cached rows without decoding them. */
+export function* memberCount(
+  scene: Scene,
+  key: StructureKey,
+  generation: bigint,
+  kind: MemberKind,
+  range: Omit<PagedRange, "offset">,
+): Work<number> {
+  if (scene.pager === undefined) return key.rankedMembers(generation, kind, range).length;
+  return yield* countOf(memberPages(scene, key, generation, kind, range));
+}
+
+export function* mapPages<T, U>(pages: Pages<T>, map: (item: T) => U): Pages<U> {
+  for (const page of pages) yield page.map((item) => map(item));
+}
+
+export function* flatMapPages<T, U>(pages: Pages<T>, map: (item: T) => readonly U[]): Pages<U> {
+  for (const page of pages) {
+    const items: U[] = [];
+    for (const item of page) for (const one of map(item)) items.push(one);
+    yield items;
+  }
+}
+
+/** Transforms pages with a function that reads further rows. It is subject to the rules of {@link loaded}. */
+export function* joinPages<T, U>(
+  scene: Scene,
+  pages: Pages<T>,
+  join: (items: readonly T[]) => readonly U[],
+): Pages<U> {
+  for (const page of pages) {
+    if (page.length === 0) yield [];
+    for (let at = 0, end = 0; at < page.length; at = end) {
+      yield yield* loaded(scene, (pageRows) => join(page.slice(at, end = at + pageRows)));
+    }
+  }
+}
+
+export function* slicePages<T>(pages: Pages<T>, offset: number, count = Infinity): Pages<T> {
+  if (count <= 0) return;
+  let at = 0;
+  for (const page of pages) {
+    yield page.slice(Math.max(0, offset - at), offset + count - at);
+    if ((at += page.length) >= offset + count) return;
+  }
+}
+
+/** Merges sorted sequences. Equal items stay in the order of their sequences. */
+export function* mergePages<T>(
+  parts: readonly Pages<T>[],
+  order: (a: T, b: T) => number,
+): Pages<T> {
+  if (parts.length <= 1) return yield* parts[0] ?? [];
+  const half = parts.length >> 1;
+  const left = mergePages(parts.slice(0, half), order)[Symbol.iterator]();
+  const right = mergePages(parts.slice(half), order)[Symbol.iterator]();
+  let a: readonly T[] | undefined = [];
+  let b: readonly T[] | undefined = [];
+  let [i, j, size] = [0, 0, 0];
+  let page: T[] = [];
+  while (a !== undefined || b !== undefined) {
+    if (i === a?.length || j === b?.length) {
+      // Pages grow to the size of those that come in. Otherwise each level of the merge would halve them.
+      if (page.length >= size && size > 0) {
+        yield page;
+        page = [];
+      }
+      const next: readonly T[] | undefined = (i === a?.length ? left : right).next().value;
+      if (i === a?.length) [a, i] = [next, 0];
+      else [b, j] = [next, 0];
+      if (next?.length === 0) yield [];
+      else size = next?.length ?? size;
+    } else if (b === undefined || (a !== undefined && order(a[i]!, b[j]!) <= 0)) {
+      page.push(a![i++]!);
+    } else page.push(b[j++]!);
+  }
+  yield page;
+}
+
+export function* countOf(pages: Pages<unknown>): Work<number> {
+  let count = 0;
+  for (const { length } of pages) {
+    count += length;
+    yield [];
+  }
+  return count;
+}
+
+export function* mapWork<R, S>(work: Work<R>, map: (result: R) => S): Work<S> {
+  return map(yield* work);
+}
+
+/** All items at once. Only for an ordinary evaluation, which never waits between pages. */
+export function collect<T>(pages: Pages<T>): readonly T[] {
+  const all = [...pages];
+  return all.length === 1 ? all[0]! : all.flat();
+}
+
+/** The result of a computation. Only for an ordinary evaluation. */
+export function finish<R>(work: Work<R>): R {
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** The content of a reply. Without a length, its pages may be read twice, because RESP sends the length first. */
+export interface PagedContent<T> {
+  readonly pages: () => Pages<T>;
+  readonly length: number | undefined;
+}
+
+/** Stands for a part of a large reply that is produced while it is sent. Code that does not expect one sees an error. */
+export class DeferredReply {
+  readonly kind = "error";
+  readonly text = "ERR the reply is too large to be used here";
+
+  constructor(
+    readonly content:
+      | { readonly kind: "computed"; readonly work: Work<Reply> }
+      | { readonly kind: "bulk" } & PagedContent<Uint8Array>
+      | { readonly kind: ListKind } & PagedContent<Reply>,
+  ) {}
+}
+
+/** @param length The number of items, if it is known. Maps and pairs have two items per entry. */
+export function listReply(
+  scene: Scene,
+  kind: ListKind,
+  pages: () => Pages<Reply>,
+  length?: number,
+): Reply {
+  if (scene.pager === undefined) return { kind, items: collect(pages()) };
+  // Concurrent masters leave heads whose counts differ from their rows.
+  const isExact = scene.rules.formats?.mayExtend === true;
+  return new DeferredReply({ kind, pages, length: isExact ? length : undefined });
+}
+
+/** A string of `length` bytes. */
+export function bulkReply(scene: Scene, length: number, pages: Pages<Uint8Array>): Reply {
+  if (scene.pager === undefined) return bytes(concatBytes(collect(pages)));
+  return new DeferredReply({ kind: "bulk", pages: () => pages, length });
+}
+
+export function computedReply(scene: Scene, work: Work<Reply>): Reply {
+  return scene.pager === undefined ? finish(work) : new DeferredReply({ kind: "computed", work });
+}
+
+/** The first item of some pages, or nil. */
+export function firstReply(scene: Scene, pages: Pages<Reply>): Reply {
+  function* first(): Work<Reply> {
+    for (const [item] of pages) {
+      if (item !== undefined) return item;
+      yield [];
+    }
+    return NIL;
+  }
+  return computedReply(scene, first());
+}

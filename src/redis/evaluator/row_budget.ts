@@ -1,0 +1,40 @@
+// Detects that a command is too large for an ordinary evaluation, so that the gateway runs it page by page (paging.ts).
+
+import { type KeyView, type Row, type Scene, sceneOver, TooManyRows } from "./command.ts";
+import { refusal, type Reply } from "./reply.ts";
+
+/** Rows that are only counted or compared cost this many times less than rows that are decoded. */
+export const SKIPPED_PER_ROW = 10;
+
+const CODE = "NEEDSPAGING";
+
+/** The reply to a call that exceeds its `rowsMax`. The call had no effect. */
+export const NEEDS_PAGING: Reply = refusal(CODE);
+
+export function needsPaging(reply: Reply | undefined): boolean {
+  return reply?.kind === "error" && reply.text === CODE;
+}
+
+/** A scene whose ranges throw {@link TooManyRows} when they exceed `rowsMax` rows together. */
+export function withRowBudget(scene: Scene, rowsMax: number): Scene {
+  let left = rowsMax;
+  const spend = (rows: readonly Row[]): readonly Row[] => {
+    if ((left -= rows.length) < 0) throw new TooManyRows();
+    return rows;
+  };
+  const skippedMax = SKIPPED_PER_ROW * rowsMax;
+  const limited = (view: KeyView): KeyView => ({
+    get: (sortKey) => view.get(sortKey),
+    put: (sortKey, value, expireTs) => view.put(sortKey, value, expireTs),
+    remove: (sortKey) => view.remove(sortKey),
+    range: (from, to, reverse, count, having) =>
+      spend(view.range(from, to, reverse, having ? count : Math.min(count, left + 1), having)),
+    ranked: (from, to, reverse, count) => {
+      const rows = view.ranked?.(from, to, reverse, Math.min(count, skippedMax + 1));
+      if (rows === undefined) return undefined;
+      if (rows.length > skippedMax) throw new TooManyRows();
+      return { length: rows.length, slice: (start, end) => spend(rows.slice(start, end)) };
+    },
+  });
+  return sceneOver(scene, { rowsMax, view: (hashKey) => limited(scene.view(hashKey)) });
+}

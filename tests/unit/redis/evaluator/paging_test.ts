@@ -1,0 +1,114 @@
+// Paged evaluation returns the same bytes as ordinary evaluation, whatever the size of pages and of the memory for sorting.
+
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { latin, utf8 } from "../../../../src/base/bytes.ts";
+import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
+import { bulkReply, collect, listReply } from "../../../../src/redis/evaluator/paging.ts";
+import { integer } from "../../../../src/redis/evaluator/reply.ts";
+import { needsPaging } from "../../../../src/redis/evaluator/row_budget.ts";
+import { sorted, sortedPages } from "../../../../src/redis/evaluator/sorting.ts";
+import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { MapScene } from "./map_scene.ts";
+import { pagedResp, plainResp } from "./paged_scene.ts";
+import { wordsOf } from "./resp.ts";
+
+const FOLDER = new URL("./golden/", import.meta.url);
+
+function callOf(line: string) {
+  const [name, ...args] = wordsOf(line);
+  return { name: latin(name).toLowerCase(), args };
+}
+
+/** @param mayExtend Whether the sizes in heads are trusted. */
+function sceneWith(mayExtend: boolean, ...lines: string[]): MapScene {
+  const scene = new MapScene();
+  scene.isWhole = true;
+  scene.rules = { ...scene.rules, formats: { ...ALL_FORMATS, mayExtend, mayReencode: false } };
+  for (const line of lines) assert.notEqual(scene.run(callOf(line)).kind, "error");
+  return scene;
+}
+
+Deno.test("paging: every recorded read has the same reply in pages", () => {
+  const unseen = new Set(
+    COMMANDS.values().filter(({ isPaged, access, name }) =>
+      isPaged && access === "read" && !name.includes("rand")
+    ).map(({ name }) => name),
+  );
+  const paged = new Set(unseen);
+  for (const { name } of Deno.readDirSync(FOLDER)) {
+    if (!name.endsWith(".json") || /commands|scripts|lua|trims/.test(name)) continue;
+    for (const version of [2, 3]) {
+      const scene = sceneWith(version === 2);
+      for (const [line] of JSON.parse(Deno.readTextFileSync(new URL(name, FOLDER)))) {
+        const call = callOf(line);
+        if (/^(sort|georadius(bymember)?)$/.test(call.name) && !/store/i.test(line)) {
+          call.name += "_ro";
+        }
+        const reply = scene.run(call);
+        if (!paged.has(call.name)) continue;
+        unseen.delete(call.name);
+        assert.equal(
+          latin(pagedResp(scene, call, { version })),
+          latin(plainResp(reply, version)),
+          line,
+        );
+      }
+    }
+  }
+  assert.deepEqual([...unseen], []);
+});
+
+Deno.test("paging: a sort is stable and complete, however few items fit into its memory", () => {
+  const pages = fc.array(fc.array(fc.tuple(fc.nat(5), fc.constantFrom("", "a", "b"))), {
+    maxLength: 20,
+  });
+  const options = fc.record({ isDescending: fc.boolean(), offset: fc.nat(9), count: fc.nat(40) }, {
+    requiredKeys: [],
+  });
+  // Items of this size fill a run after a few, so that several passes are needed.
+  const filler = new Uint8Array(60_000);
+  fc.assert(
+    fc.property(pages, options, fc.nat(1_000_000), (pages, options, sortBytes) => {
+      let length = 50_000;
+      const input = pages.map((page) =>
+        page.map(([score, text]) => ({
+          score,
+          text: utf8(text),
+          member: filler.subarray(0, length++),
+        }))
+      );
+      const sort = (scene) =>
+        collect(sortedPages(sorted(scene, () => input, options))).map(({ member }) =>
+          member.length
+        );
+      assert.deepEqual(sort({ pager: { sortBytes } }), sort({}));
+    }),
+    { numRuns: 40 },
+  );
+});
+
+Deno.test("paging: random members are live, distinct unless the count is negative, and as many as asked for", () => {
+  const fields = [..."abcdefghijkl"];
+  const scene = sceneWith(true, `hset h ${fields.join(" 1 ")} 1`, "hpexpire h 5 fields 2 a f");
+  scene.nowMs += 10;
+  for (const count of [0, 1, 4, 9, 10, 50, -1, -7, -900]) {
+    const drawn = latin(pagedResp(scene, callOf(`hrandfield h ${count}`))).match(/[a-z]/g) ?? [];
+    assert.equal(drawn.length, count < 0 ? -count : Math.min(count, 10));
+    assert.doesNotMatch(drawn.join(), /[af]/);
+    if (count > 0 || count === -900) assert.equal(new Set(drawn).size, Math.min(drawn.length, 10));
+  }
+});
+
+Deno.test("paging: a call that exceeds its row budget asks for pages, also in another database", () => {
+  const scene = sceneWith(true, "sadd a 1 2 3", "sadd b 4 5", "sadd@1 c 1 2 3 4 5");
+  const asks = (line) => needsPaging(scene.run({ ...callOf(line), rowsMax: 4 }));
+  assert.deepEqual(["smembers a", "sunion a b", "smembers@1 c"].map(asks), [false, true, true]);
+});
+
+Deno.test("paging: content that differs from its announced length never completes the reply", () => {
+  const resp = (run) => latin(pagedResp(sceneWith(true), undefined, { run })).split("-ERR")[0];
+  const pages = () => [[integer(1)], [integer(2)], [integer(3)]];
+  assert.equal(resp((scene) => listReply(scene, "array", pages, 2)), "*2\r\n:1\r\n");
+  assert.equal(resp((scene) => bulkReply(scene, 2, [[utf8("a")]])), "$2\r\na");
+});
