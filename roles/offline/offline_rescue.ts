@@ -23,8 +23,9 @@ import {
 import type { TableRow } from "../../src/client/mod.ts";
 import { readApplied } from "../../storage/rows/apply.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import type { BatchOp, EngineIterator, Entry } from "../../storage/engine/engine.ts";
-import { changesOf, OverlaidIterator } from "../../storage/engine/late_ranges.ts";
+import type { EngineIterator, Entry } from "../../storage/engine/engine.ts";
+import { MergingIterator } from "../../storage/engine/iterators.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
 import { listSegments, readSegmentHead, segmentPath } from "../../storage/wal/log_segments.ts";
 import { asideLogDir } from "../../storage/replicas/log_copy.ts";
@@ -38,7 +39,7 @@ export class ReplicaRescue {
   readonly #log: LoggedMutations;
   /** `undefined` = it is gone. */
   readonly #engine: LevelRescue | undefined;
-  readonly #ops: readonly BatchOp[];
+  readonly #ops: WriteBatch;
   readonly #lack: string[] = [];
 
   /** @param given Directory of a replica, or of an engine without a log. @throws {Error} If it is neither */
@@ -65,7 +66,7 @@ export class ReplicaRescue {
   async *batches(): AsyncGenerator<TableRow[], void> {
     const range = { gte: USER_KEYS_START, lt: USER_KEYS_END };
     const stored = this.#engine?.rows(range.gte) ?? [].values();
-    const rows = new OverlaidIterator(readingOf(stored), changesOf(this.#ops), range);
+    const rows = new MergingIterator(readingOf(stored), this.#ops, range);
     for (;;) {
       const entries = await rows.next(BATCH_ROWS);
       if (entries.length === 0) return;
@@ -90,6 +91,9 @@ function readingOf(rows: Iterator<Entry>): EngineIterator {
         entries.push(value);
       }
       return Promise.resolve(entries);
+    },
+    seek() {
+      throw new Error("Rescued rows can only be read in order");
     },
     close: () => Promise.resolve(),
   };
@@ -159,10 +163,10 @@ class LoggedMutations {
   }
 
   /**
-   * What they do, newest first. What the engine has applied is among them as far as nothing is missing up to the newest:
+   * Their operations. What the engine has applied is among them as far as nothing is missing up to the newest:
    * over a later value of the engine an older one must not come.
    */
-  since(applied: number): BatchOp[] {
+  since(applied: number): WriteBatch {
     const decrees = [...this.#mutations.keys()].sort((a, b) => b - a);
     const newest = decrees[0] ?? 0;
     let whole = newest >= applied ? newest + 1 : Infinity;
@@ -182,11 +186,7 @@ class LoggedMutations {
     if (whole <= newest && whole - 1 > Math.max(applied, this.#remains.durable)) {
       this.damage.push(`The replica's log lacks mutation ${whole - 1}`);
     }
-    return used.flatMap((decree) =>
-      this.#mutations.get(decree)!.ops.toReversed().map(({ key, value }): BatchOp =>
-        value === undefined ? { type: "del", key } : { type: "put", key, value }
-      )
-    );
+    return WriteBatch.from(used.reverse().flatMap((decree) => this.#mutations.get(decree)!.ops));
   }
 }
 

@@ -47,14 +47,14 @@ export class OpCursor {
     return this.keyLength === key.length && startsWithBytes(this.bytes, key, this.keyAt);
   }
 
-  /** Negative, zero or positive as the current key sorts before, with or after `key`. */
-  compareKey(key: Uint8Array): number {
+  /** Negative, zero or positive as the current key sorts before, with or after a key, which may be a part of `other`. */
+  compareKey(other: Uint8Array, at = 0, otherLength: number = other.length): number {
     const { bytes, keyAt, keyLength } = this;
-    const length = Math.min(keyLength, key.length);
+    const length = Math.min(keyLength, otherLength);
     for (let i = 0; i < length; i++) {
-      if (bytes[keyAt + i] !== key[i]) return bytes[keyAt + i]! - key[i]!;
+      if (bytes[keyAt + i] !== other[at + i]) return bytes[keyAt + i]! - other[at + i]!;
     }
-    return keyLength - key.length;
+    return keyLength - otherLength;
   }
 
   /** Whether all operations have been read without an error. */

@@ -2,8 +2,8 @@
 // evaluation until LevelDB has it. docs/ARCHITECTURE.md, "Write batches and read views".
 
 import { BLOCK_BYTES, blocks } from "../base/block_pool.ts";
-import { ByteSlab, SHARE_MAX } from "../base/byte_slab.ts";
-import { EMPTY, hashBytes } from "../base/bytes.ts";
+import { SHARE_MAX, slab } from "../base/byte_slab.ts";
+import { EMPTY, hashBytes, successor } from "../base/bytes.ts";
 import { HashIndex } from "../base/hash_index.ts";
 import { putVarint, varintSize } from "../base/varint.ts";
 import { OpCursor } from "./body_ops.ts";
@@ -14,19 +14,35 @@ export type BatchOp =
   | { readonly type: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly type: "del"; readonly key: Uint8Array };
 
-/** A raw key and its new value, which is `null` if the row is deleted. */
-export type Change = readonly [key: Uint8Array, value: Uint8Array | null];
+/** Visits the newest change of each row in key order. It is a snapshot: operations that are added later do not appear. */
+export interface ChangeCursor {
+  /** `undefined` at the end. */
+  readonly key: Uint8Array | undefined;
+  /** `undefined` if the row is deleted. */
+  readonly value: Uint8Array | undefined;
+  /** An upper bound of the changes that are left, including the current one. */
+  readonly remaining: number;
+  next(): void;
+  /** Moves to the first change that does not precede a key in the direction of the cursor. */
+  seek(key: Uint8Array): void;
+}
 
+/** The positions of the newest operations on some keys, in key order, as of the first `count` operations of a batch. */
+interface KeyOrder {
+  positions: number[];
+  count: number;
+}
+
+/** Up to this many new operations are inserted into an order one by one. More are sorted together with it. */
+const INSERTS_MAX = 256;
 /** A batch with at most this many operations is searched without an index. */
 const SCAN_MAX = 8;
-
-const slab = new ByteSlab();
 
 /**
  * Operations have positions, counted from 0 in the order of their addition, and the newest one on a key decides. Indexes are built
  * by the reads that need them, so a batch that is only written has none.
  *
- * The results of `get` and `changes` stay valid. Those of `at` and of iteration are borrowed, and valid until `release`.
+ * The results of `get` and of cursors stay valid. Those of `at` and of iteration are borrowed, and valid until `release`.
  */
 export class WriteBatch implements Iterable<BatchOp> {
   /** By position, the values that the rows had before the mutation, if the table logs them. */
@@ -38,6 +54,8 @@ export class WriteBatch implements Iterable<BatchOp> {
   readonly #seed: number;
   #byKey: HashIndex | undefined;
   #byHashKey: HashIndex | undefined;
+  /** By the hash of a hash key, or `undefined` for all keys. A read of one hash key thus never sorts a large write to another. */
+  #orders: Map<number | undefined, KeyOrder> | undefined;
   #bytes = 0;
   /** The pooled block that is being filled. */
   #block: Uint8Array = EMPTY;
@@ -94,6 +112,7 @@ export class WriteBatch implements Iterable<BatchOp> {
     this.oldValues.splice(savepoint);
     this.#byKey?.truncate(savepoint);
     this.#byHashKey?.truncate(savepoint);
+    this.#orders?.forEach(({ count }, hash, orders) => count > savepoint && orders.delete(hash));
     // Otherwise repeated attempts would accumulate blocks.
     this.#reusable = undefined;
   }
@@ -152,35 +171,29 @@ export class WriteBatch implements Iterable<BatchOp> {
     return value;
   }
 
-  /** All operations on keys from `from` up to but excluding `to`, newest first. */
-  changes(from: Uint8Array, to: Uint8Array | undefined): Change[] {
-    const changes: Change[] = [];
-    for (const position of this.candidates(from, to)) {
-      const op = this.at(position);
-      if (op.compareKey(from) < 0 || (to !== undefined && op.compareKey(to) >= 0)) continue;
-      changes.push([op.key(), op.value() ?? null]);
-      this.#reusable = undefined;
-    }
-    return changes;
+  /** A cursor over the keys from `from` up to but excluding `to`. */
+  cursor(from: Uint8Array, to: Uint8Array | undefined, reverse = false): ChangeCursor {
+    if (this.count === 0) return NO_CHANGES;
+    const all = this.#ordered(to && isWithinHashKey(from, to) ? hashOfGroup(from) : undefined);
+    const positions = all.slice(rankOf(this, all, from), to && rankOf(this, all, to));
+    return this.#open(positions, reverse);
   }
 
-  /** The positions that a range has to examine, newest first: those of its hash key, or all if it spans several. */
-  candidates(from: Uint8Array, to: Uint8Array | undefined, limit = Infinity): number[] {
-    const found: number[] = [];
-    if (to === undefined || !isWithinHashKey(from, to)) {
-      for (let i = this.count - 1; i >= 0 && found.length < limit; i--) found.push(i);
-      return found;
-    }
+  /** An ascending cursor over some operations. It takes ownership of their positions. */
+  cursorOver(positions: number[]): ChangeCursor {
+    return this.#open(this.#sort(positions));
+  }
+
+  /** The positions from `first` on whose hash keys have this `hashOfGroup`, ascending. */
+  positionsOf(hash: number, first = 0): number[] {
     const index = this.#byHashKey ??= new HashIndex();
     while (index.length < this.count) {
       const op = this.at(index.length);
       index.push(hashOfGroup(op.bytes, op.keyAt, op.keyLength));
     }
-    const hash = hashOfGroup(from);
-    for (let i = index.find(hash); i >= 0 && found.length < limit; i = index.find(hash, i)) {
-      found.push(i);
-    }
-    return found;
+    const positions: number[] = [];
+    for (let i = index.find(hash); i >= first; i = index.find(hash, i)) positions.push(i);
+    return positions.reverse();
   }
 
   /** The position of the newest operation on each key, ascending. */
@@ -269,6 +282,47 @@ export class WriteBatch implements Iterable<BatchOp> {
     return i;
   }
 
+  #open(positions: readonly number[], reverse = false): ChangeCursor {
+    if (positions.length === 0) return NO_CHANGES;
+    this.#reusable = undefined;
+    return new BatchCursor(this, positions, reverse);
+  }
+
+  /** Brings an entry of `#orders` up to date. */
+  #ordered(hash: number | undefined): readonly number[] {
+    const order = this.#orders?.get(hash) ?? { positions: [], count: 0 };
+    const { positions, count } = order;
+    const added = hash === undefined
+      ? Array.from({ length: this.count - count }, (_, i) => count + i)
+      : this.positionsOf(hash, count);
+    if (added.length === 0) return positions;
+    (this.#orders ??= new Map()).set(hash, order);
+    order.count = added.at(-1)! + 1;
+    if (added.length > Math.min(positions.length, INSERTS_MAX)) {
+      return order.positions = this.#sort(positions.concat(added));
+    }
+    for (const position of added) {
+      const key = this.at(position).key();
+      const rank = rankOf(this, positions, key);
+      if (rank < positions.length && this.at(positions[rank]!).hasKey(key)) {
+        positions[rank] = position;
+      } else positions.splice(rank, 0, position);
+    }
+    return positions;
+  }
+
+  /** Sorts positions by key, and returns the newest one of each key. */
+  #sort(positions: number[]): number[] {
+    if (positions.length < 2) return positions;
+    const other = new OpCursor(EMPTY, 0);
+    const compare = (a: number, b: number): number => {
+      other.seek(this.#arrays[b]!, this.#offsets[b]!);
+      return this.at(a).compareKey(other.bytes, other.keyAt, other.keyLength);
+    };
+    return positions.sort((a, b) => compare(a, b) || b - a)
+      .filter((position, i) => i === 0 || compare(position, positions[i - 1]!) !== 0);
+  }
+
   #keyIndex(): HashIndex {
     const index = this.#byKey ??= new HashIndex();
     while (index.length < this.count) {
@@ -278,3 +332,55 @@ export class WriteBatch implements Iterable<BatchOp> {
     return index;
   }
 }
+
+/** How many of some ordered positions have a key before `key`. */
+function rankOf(batch: WriteBatch, positions: readonly number[], key: Uint8Array): number {
+  let low = 0;
+  for (let high = positions.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (batch.at(positions[middle]!).compareKey(key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+class BatchCursor implements ChangeCursor {
+  key: Uint8Array | undefined;
+  value: Uint8Array | undefined;
+  remaining = 0;
+
+  /** @param positions In ascending key order. */
+  constructor(
+    readonly batch: WriteBatch,
+    readonly positions: readonly number[],
+    readonly reverse: boolean,
+  ) {
+    this.#move(positions.length);
+  }
+
+  next(): void {
+    if (this.remaining > 0) this.#move(this.remaining - 1);
+  }
+
+  seek(key: Uint8Array): void {
+    const rank = rankOf(this.batch, this.positions, this.reverse ? successor(key) : key);
+    this.#move(this.reverse ? rank : this.positions.length - rank);
+  }
+
+  #move(remaining: number): void {
+    const rank = this.reverse ? remaining - 1 : this.positions.length - remaining;
+    const op = remaining === 0 ? undefined : this.batch.at(this.positions[rank]!);
+    this.remaining = remaining;
+    this.key = op?.key();
+    this.value = op?.value();
+  }
+}
+
+/** A cursor that is at its end. */
+export const NO_CHANGES: ChangeCursor = {
+  key: undefined,
+  value: undefined,
+  remaining: 0,
+  next() {},
+  seek() {},
+};

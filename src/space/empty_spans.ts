@@ -5,6 +5,8 @@
 
 import { compareBytes, latin, successor } from "../base/bytes.ts";
 import { isExpired } from "../schema/value_format.ts";
+import { REMOVED } from "../schema/body_ops.ts";
+import type { WriteBatch } from "../schema/write_batch.ts";
 
 /** Expired rows that a read has passed over, by one of their keys (one character per byte). */
 export interface SkippedRows {
@@ -79,16 +81,19 @@ export class EmptySpans {
     this.#spans = this.#spans.filter(({ expiredBy }) => keepsExpired && expiredBy > 0);
   }
 
-  /** A delete is on its way to the database. */
-  deleting(key: Uint8Array): void {
-    if (++this.#deletes % DELETES_PER_SAMPLE !== 0) return;
-    if (this.#samples.push(new Uint8Array(key)) > SAMPLES_MAX) this.#samples.shift();
-  }
-
-  /** A put is on its way to the database. */
-  putting(key: Uint8Array): void {
-    for (const span of this.#spans) stopAt(span, key);
-    for (const span of this.#probes) stopAt(span, key);
+  /** Takes a batch no later than reads see it. */
+  apply(batch: WriteBatch): void {
+    for (let i = 0; i < batch.count; i++) {
+      const op = batch.at(i);
+      if (op.valueLength === REMOVED) {
+        if (++this.#deletes % DELETES_PER_SAMPLE !== 0) continue;
+        if (this.#samples.push(new Uint8Array(op.key())) > SAMPLES_MAX) this.#samples.shift();
+      } else if (this.#spans.length + this.#probes.length > 0) {
+        const key = op.key();
+        for (const span of this.#spans) stopAt(span, key);
+        for (const span of this.#probes) stopAt(span, key);
+      }
+    }
   }
 
   /** The part of a range that may have rows, or live rows. It is the same object if nothing is known. */
@@ -99,7 +104,7 @@ export class EmptySpans {
   }
 
   /**
-   * Observes a range that is created now, while no write is on its way, and is read as {@link skip} has shortened it.
+   * Observes a range that is created now, that sees all batches so far, and is read as {@link skip} has shortened it.
    *
    * @returns What must be called until it returns false; `undefined` if the range is of no interest.
    */

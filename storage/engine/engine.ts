@@ -7,8 +7,9 @@ import { isNoSpace } from "../../src/base/files.ts";
 import type { LiveRead } from "../../src/space/empty_spans.ts";
 import type { BatchOp } from "../../src/schema/write_batch.ts";
 import type { RowWatchers } from "./row_watchers.ts";
+import type { Entry, KnownRows, RowRange } from "../../src/schema/row_span.ts";
 
-export type { BatchOp };
+export type { BatchOp, Entry };
 
 /** The same operation with bytes of its own. */
 export function copyOf(op: BatchOp): BatchOp {
@@ -47,9 +48,6 @@ export interface RangeOptions {
   readonly live?: LiveRead;
 }
 
-/** Key and value. They may be Node buffers: take parts with `subarray`, `slice` would not copy. */
-export type Entry = readonly [key: Uint8Array, value: Uint8Array];
-
 /** Reads a range as of the moment of its creation, whatever is written meanwhile. Close it always. */
 export interface EngineIterator {
   /**
@@ -57,12 +55,15 @@ export interface EngineIterator {
    * reached (at least one entry while there is one; up to 64 KiB more than asked for); none when exhausted.
    */
   next(count: number, bytesMax?: number): Promise<Entry[]>;
+  /** Makes `next` continue at a key within the range, or at the row that follows it. No call of `next` may be running. */
+  seek(key: Uint8Array): void;
   close(): Promise<void>;
 }
 
 /** The iterator of an empty range. */
 export const NO_ROWS: EngineIterator = {
   next: () => Promise.resolve([]),
+  seek: () => {},
   close: () => Promise.resolve(),
 };
 
@@ -70,14 +71,6 @@ export const NO_ROWS: EngineIterator = {
 export interface EngineSnapshot {
   get(key: Uint8Array): Uint8Array | undefined;
   close(): void;
-}
-
-/** What is known of wanted rows. */
-export interface KnownRows {
-  /** In the wanted order, without a gap. */
-  readonly rows: readonly Entry[];
-  /** Where knowledge ends before all are there: they go on from here, or up to here if reversed. */
-  readonly edge: Uint8Array | undefined;
 }
 
 /** Rows that stay in memory until they are given back. */
@@ -88,27 +81,17 @@ export interface LoadedRows {
   readonly release: () => void;
 }
 
-/** Rows between two raw keys of one hash key, from one end on. */
-export interface WantedRows {
-  /** Inclusive. */
-  readonly from: Uint8Array;
-  /** Exclusive. */
-  readonly to: Uint8Array;
-  readonly reverse: boolean;
-  readonly count: number;
-}
-
 /** Ranges in memory, as reads see them now. */
 export interface RowMemory {
   /** What is here of the rows that are wanted. */
-  find(wanted: WantedRows): KnownRows;
+  find(wanted: RowRange): KnownRows;
   /**
-   * Reads rows, so that `find` knows them.
+   * Reads rows, so that `find` knows them. It continues up to `aheadRows` in total, but for about `aheadBytes` at most.
    *
    * @returns Their bytes, and what gives them back.
    * @throws {EngineError}
    */
-  load(wanted: WantedRows): Promise<LoadedRows>;
+  load(wanted: RowRange, aheadRows?: number, aheadBytes?: number): Promise<LoadedRows>;
   /** A collection is new: no row begins with these bytes of a raw key, but for those that are written from now on. */
   begin(from: Uint8Array): void;
 }
@@ -142,7 +125,7 @@ export interface Engine {
    * until then. A `WriteBatch` costs least. One replica has one apply outstanding at a time.
    */
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined;
-  /** A range as of a moment between the call and the first answer; what was applied before the call is in it. */
+  /** A snapshot of a range, with exactly what was applied before the call. It flushes nothing. */
   range(options: RangeOptions): EngineIterator;
   /** As of now. Only inside of {@link Engine.exclusive} if operations are applied. */
   snapshot(): EngineSnapshot;

@@ -22,7 +22,8 @@ import {
   NO_ROWS,
   type RangeOptions,
 } from "./engine.ts";
-import { changesOf, LateIterator, OverlaidIterator } from "./late_ranges.ts";
+import { LateIterator, MergingIterator } from "./iterators.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** With more rows of its own the database is made, too. */
 const ROWS_MAX = 16;
@@ -184,7 +185,7 @@ export class LazyEngine implements Database {
     const ready = this.#use();
     if (ready !== undefined) return ready.range(options);
     this.#checkOpen();
-    if (!this.#exists) return new OverlaidIterator(NO_ROWS, changesOf(this.#rows), options);
+    if (!this.#exists) return new MergingIterator(NO_ROWS, WriteBatch.from(this.#rows), options);
     return new LateIterator(this.#whenOpen((engine) => engine.range(options)));
   }
 

@@ -1,6 +1,5 @@
 // Notifies those who wait for changes to the rows of one database, such as Redis clients that are blocked on a key.
 
-import { equalBytes } from "../../src/base/bytes.ts";
 import { REMOVED } from "../../src/schema/body_ops.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
@@ -62,11 +61,11 @@ export class RowWatchers {
     this.#wake(batch, 0, true);
   }
 
-  /** Reports that a row has changed at an unknown time. Without a key, any row may have. */
-  replaced(key?: Uint8Array): void {
+  /** Reports that any row may have changed. */
+  replaced(): void {
     this.observer?.replaced();
     for (const watcher of [...this.#watchers.values()].flatMap((group) => [...group])) {
-      if (key === undefined || equalBytes(watcher.key, key)) watcher.wake();
+      watcher.wake();
     }
   }
 

@@ -18,16 +18,18 @@ import {
   type EngineSnapshot,
   isOutOfFiles,
   isShortOfRoom,
+  NO_ROWS,
   type RangeOptions,
   type ReplicaEngine,
 } from "./engine.ts";
-import { evictRanges, KeptRanges } from "./kept_ranges.ts";
-import { LateIterator, MERGED_OPS_MAX, OverlaidIterator } from "./late_ranges.ts";
-import { HASH_SEED, hashOf, RecentRows } from "./recent_rows.ts";
+import { boundsOf, MergingIterator } from "./iterators.ts";
+import { HASH_SEED } from "./recent_rows.ts";
+import { evictRanges, RowCache } from "./row_cache.ts";
 import { RowWatchers } from "./row_watchers.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
-import { EMPTY, successor } from "../../src/base/bytes.ts";
+import { compareBytes } from "../../src/base/bytes.ts";
+import { EmptySpans } from "../../src/space/empty_spans.ts";
 
 /** Bounds of what waits for the database. */
 export interface WriteBehindOptions {
@@ -43,7 +45,7 @@ export interface WriteBehindOptions {
   readonly later?: (run: () => void, ms: number) => () => void;
   /**
    * The disk: a batch for which there is no room waits until there is, readable by key all the while, and applies
-   * wait behind it. Snapshots and ranges that need it written are refused meanwhile: their readers hold a turn of others, and the
+   * wait behind it. Snapshots that need it written are refused meanwhile: their readers hold a turn of others, and the
    * room may never come. @default A full disk is a failure like any other
    */
   readonly room?: {
@@ -73,11 +75,6 @@ export function batchMsOf(n: number): number {
 
 /** A batch of so many rows is handed over in pieces. */
 const LARGE_ROWS = 500;
-/**
- * Of so many rows each is forgotten by itself. Every checkpoint writes one: it would cost the partition all that it keeps
- * for having been read lately, once a minute.
- */
-const FEW_ROWS = 16;
 /** Small writes may add this part to a full buffer until the current batch is written, so that they do not wait for a large write. */
 const SMALL_WRITES_PART = 1 / 8;
 /** Pause between two looks whether a full disk has room again, ms. */
@@ -107,9 +104,12 @@ interface Held {
 /** See the file comment. */
 export class WriteBehindEngine implements ReplicaEngine {
   readonly #engine: Database;
-  readonly kept: KeptRanges = new KeptRanges((options) => this.range(options));
+  readonly kept: RowCache = new RowCache({
+    get: (key) => this.#engine.get(key),
+    range: (options) => this.range(options),
+  });
   readonly watchers: RowWatchers = new RowWatchers();
-  readonly #recent = new RecentRows();
+  readonly #empty = new EmptySpans();
   readonly #batchBytes: number;
   readonly #batchMs: number;
   readonly #waitingBytesMax: number;
@@ -126,7 +126,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** On its way to the database; older than `#active`. */
   #leaving: WriteBatch | undefined;
   /** Both batches over the database. */
-  #view = new ReadView([this.#active], { get: (key) => this.#stored(key) });
+  #view = new ReadView([this.#active], this.kept);
   #waiters: Waiter[] = [];
   /** Calls the planned batch off. */
   #cancel: (() => void) | undefined;
@@ -137,6 +137,8 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** Applies that wait for room, or for the end of `exclusive`, in order. */
   #held: Held[] = [];
   #exclusive = 0;
+  /** Running writes that bypass the buffer. */
+  #loads = 0;
   #failure: EngineError | undefined;
   #closing: Promise<void> | undefined;
 
@@ -156,7 +158,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (!this.#engine.isCold()) return false;
     if (key === undefined) return true;
     return !this.#view.isChanged(key) &&
-      this.#recent.peek(key, hashOf(key, 0, key.length)) === undefined;
+      !this.kept.has(key);
   }
 
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
@@ -166,16 +168,6 @@ export class WriteBehindEngine implements ReplicaEngine {
   get(key: Uint8Array): Uint8Array | undefined {
     if (this.#closing !== undefined) throw closedError();
     return this.#view.get(key);
-  }
-
-  /** Reads a row of the database through the row cache. */
-  #stored(key: Uint8Array): Uint8Array | undefined {
-    const hash = hashOf(key, 0, key.length);
-    const cached = this.#recent.find(key, hash);
-    if (cached !== undefined) return cached ?? undefined;
-    const stored = this.#engine.get(key);
-    this.#recent.note(key, hash, stored ?? null);
-    return stored;
   }
 
   apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
@@ -201,47 +193,42 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (this.#closing !== undefined) throw closedError();
     if (this.#failure !== undefined) throw this.#failure;
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
-    if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
+    if (this.#isEmpty && this.#held.length === 0) return await this.#load(WriteBatch.from(ops));
     // The caller waits for the database, which bounds its memory. Holding its rows would only block the applies behind them.
     await this.#enqueue(WriteBatch.from(ops), 0);
     await this.#settled();
   }
 
   /** Reads may see the old rows until it resolves, and any of the new ones afterwards. */
-  async #load(ops: Iterable<BatchOp>): Promise<void> {
-    let few: readonly BatchOp[] | undefined;
+  async #load(batch: WriteBatch): Promise<void> {
+    this.#loads++;
+    this.#empty.apply(batch);
     try {
-      await this.#watch(this.#engine.write(ops));
-      if (Array.isArray(ops) && ops.length <= FEW_ROWS) few = ops;
+      await this.#watch(this.#engine.write(batch));
     } finally {
-      if (few === undefined) {
-        this.#recent.clear();
-        this.kept.forget();
-        this.watchers.replaced();
-      }
-    }
-    for (const { key } of few ?? []) {
-      this.#recent.forget(hashOf(key, 0, key.length));
-      this.kept.forgetKey(key);
-      this.watchers.replaced(key);
+      this.#loads--;
+      this.kept.invalidate(batch);
+      this.watchers.applied(batch);
     }
   }
 
   range(options: RangeOptions): EngineIterator {
     if (this.#closing !== undefined) throw closedError();
-    if (this.#isEmpty) return this.#engine.range(options);
-    const from = options.gte ?? options.gt ?? EMPTY;
-    const to = options.lte === undefined ? options.lt : successor(options.lte);
-    const isCostly = this.#view.batches.some((batch) =>
-      batch.candidates(from, to, MERGED_OPS_MAX + 1).length > MERGED_OPS_MAX
-    );
-    if (isCostly && this.#failure === undefined) {
-      return new LateIterator(this.#settled(true).then(() => this.#engine.range(options)));
+    const [start, end] = boundsOf(options);
+    const { reverse = false, values = true, live } = options;
+    const range = end && { start, end, reverse };
+    const left = range && this.#empty.skip(range, live);
+    if (left !== undefined && left !== range) {
+      if (compareBytes(left.start, left.end) >= 0) return NO_ROWS;
+      // A reverse range first seeks forward from its bound, so an inclusive bound on a row saves the tombstones after that row.
+      const lte = left.end.at(-1) === 0 ? left.end.subarray(0, -1) : left.end;
+      const upper = compareBytes(lte, end!) < 0 ? { lte } : { lt: end! };
+      options = { gte: left.start, ...upper, reverse, values };
     }
-    // The database may already have the batch that is being written. Merging it again changes nothing.
-    const changes = this.#view.changes(from, to);
     const stored = this.#engine.range(options);
-    return changes.length === 0 ? stored : new OverlaidIterator(stored, changes, options);
+    const probe = range && this.#loads === 0 ? this.#empty.probe(range, live) : undefined;
+    // The database may already have the batch that is being written. Merging it again changes nothing.
+    return new MergingIterator(stored, this.#view, options, probe);
   }
 
   snapshot(): EngineSnapshot {
@@ -291,6 +278,7 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   tick(now: number): Promise<unknown> | undefined {
     evictRanges();
+    this.#empty.tick(now);
     return this.#engine.tick(now);
   }
 
@@ -386,13 +374,10 @@ export class WriteBehindEngine implements ReplicaEngine {
   #take(ops: WriteBatch): void {
     const [wasFull, before] = [this.#isFull, memoryOf(this.#active)];
     this.#active.append(ops);
-    for (let i = 0; i < ops.count; i++) {
-      const { bytes, keyAt, keyLength } = ops.at(i);
-      this.#recent.forget(hashOf(bytes, keyAt, keyLength));
-    }
     if (wasFull) this.#excessBytes += memoryOf(this.#active) - before;
     this.#account(this.#waitingBytes);
-    this.kept.note(ops);
+    this.kept.apply(ops);
+    this.#empty.apply(ops);
     this.watchers.applied(ops);
     if (this.#leaving !== undefined || this.#failure !== undefined) return;
     if (this.#isBatchDue) this.#startBatch();
@@ -428,7 +413,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     this.#leaving = batch;
     this.#excessBytes = 0;
     this.#active = new WriteBatch(HASH_SEED);
-    this.#view = new ReadView([this.#active, batch], this.#view.base);
+    this.#view = new ReadView([this.#active, batch], this.kept);
     this.#writeBatch(batch, (error) => this.#onRefused(batch, error, isShortOfRoom(error)));
   }
 
@@ -442,7 +427,7 @@ export class WriteBehindEngine implements ReplicaEngine {
       // A flush has failed meanwhile: ranges may be made of these rows.
       if (this.#failure !== undefined) return;
       this.#leaving = undefined;
-      this.#view = new ReadView([this.#active], this.#view.base);
+      this.#view = new ReadView([this.#active], this.kept);
       for (const { done } of this.#takeWaiters((waiter) => waiter.batch === batch)) done();
       batch.release();
       this.#account(this.#waitingBytes);

@@ -3,8 +3,7 @@
 // and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
-import { compareBytes, EMPTY, plainBytes, successor } from "../../src/base/bytes.ts";
-import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spans.ts";
+import { EMPTY, plainBytes } from "../../src/base/bytes.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
@@ -16,7 +15,6 @@ import {
   type EngineSnapshot,
   type Entry,
   META_KEY_PREFIX,
-  NO_ROWS,
   type RangeOptions,
 } from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
@@ -199,13 +197,10 @@ class LevelEngine implements ClosableDatabase {
   readonly #log: LogWriteBack;
   /** End of the chain of writes; never rejects. */
   #tail: Promise<void> = Promise.resolve();
-  /** Writes in that chain. */
-  #writes = 0;
   /** Batches since the database was opened, which empties its log, and how many of them are known to be in SST files. */
   #batches = 0;
   #flushedBatches = 0;
   readonly #iterators = new Set<LevelIterator>();
-  readonly #empty = new EmptySpans();
   /** Operations that must end before the native database may be freed. */
   readonly #running = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
@@ -353,10 +348,8 @@ class LevelEngine implements ClosableDatabase {
 
   /** Makes a write the end of the chain. */
   #queued(written: Promise<void>): Promise<void> {
-    this.#writes++;
     this.#batches++;
-    const done = () => void this.#writes--;
-    this.#tail = written.then(done, done);
+    this.#tail = written.catch(() => {});
     return this.#track(written.catch((error) => {
       throw writeError(this.#dir, error);
     }));
@@ -388,11 +381,9 @@ class LevelEngine implements ClosableDatabase {
     // The batch's memory doubles as it grows.
     batch.bytes += 2 * bytes;
     if (op.type === "del") {
-      this.#empty.deleting(key);
       batch.native.del(key);
       return;
     }
-    this.#empty.putting(key);
     batch.native.put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
     seal.release();
   }
@@ -403,25 +394,12 @@ class LevelEngine implements ClosableDatabase {
 
   range(options: RangeOptions): EngineIterator {
     this.#assertOpen();
-    const { gt, gte, lt, lte, ...rest } = options;
-    const open = (range: RangeOptions) => {
-      try {
-        const native = this.#moment.read((now) => makeIterator(this.#db, range, now));
-        return new LevelIterator(native, this.#check, this.#iterators);
-      } catch (error) {
-        throw engineError("Cannot open a range", error);
-      }
-    };
-    // With two bounds at one end, LevelDB's rules decide between them.
-    const isAmbiguous = (gt && gte) || (lte && lt);
-    const [start, end] = [gt ? successor(gt) : gte, lte ? successor(lte) : lt];
-    if (isAmbiguous || start === undefined || end === undefined) return open(options);
-    const range = { start, end, reverse: options.reverse ?? false };
-    const left = this.#empty.skip(range, options.live);
-    if (left !== range && compareBytes(left.start, left.end) >= 0) return NO_ROWS;
-    const iterator = open(left === range ? options : { ...rest, ...boundsOf(left) });
-    if (this.#writes === 0) iterator.probe = this.#empty.probe(range, options.live);
-    return iterator;
+    try {
+      const native = this.#moment.read((now) => makeIterator(this.#db, options, now));
+      return new LevelIterator(native, this.#check, this.#iterators);
+    } catch (error) {
+      throw engineError("Cannot open a range", error);
+    }
   }
 
   snapshot(): EngineSnapshot {
@@ -431,7 +409,6 @@ class LevelEngine implements ClosableDatabase {
 
   tick(now: number): Promise<unknown> | undefined {
     this.#cold.tick();
-    this.#empty.tick(now);
     return this.#closing === undefined ? this.#log.look(now) : undefined;
   }
 
@@ -547,13 +524,7 @@ class LevelEngine implements ClosableDatabase {
   }
 }
 
-/** A reverse range first seeks forward from its bound, so an inclusive bound on a row saves the tombstones behind that row. */
-function boundsOf({ start, end }: KeyRange): RangeOptions {
-  return end.at(-1) === 0 ? { gte: start, lte: end.subarray(0, -1) } : { gte: start, lt: end };
-}
-
 class LevelIterator implements EngineIterator {
-  probe: Probe | undefined;
   readonly #iterator: DbIterator;
   readonly #check: RowCheck;
   readonly #open: Set<LevelIterator>;
@@ -582,7 +553,6 @@ class LevelIterator implements EngineIterator {
           part[i] = [plainBytes(key), this.#check.open(key, value) ?? EMPTY];
           bytes += key.length + (value?.length ?? 0);
         }
-        this.#show(part);
         if (part.length === 0) break;
         // A scan without values discards them, which produces garbage without any network traffic.
         threadMemory.onAllocation(bytes - before);
@@ -598,12 +568,11 @@ class LevelIterator implements EngineIterator {
     return entries;
   }
 
-  #show(rows: readonly Entry[] | undefined): void {
-    if (this.probe?.(rows) === false) this.probe = undefined;
+  seek(key: Uint8Array): void {
+    this.#iterator.seek(key);
   }
 
   async close(): Promise<void> {
-    this.#show(undefined);
     this.#open.delete(this);
     await this.#iterator.close();
     garbage.abandon(this.#heldBytes);

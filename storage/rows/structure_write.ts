@@ -102,17 +102,12 @@ function writeSource(
       onRead(key);
       return context.stored(key);
     },
-    getNew: (key) => batch.get(key) ?? undefined,
     // Heads were fetched before the evaluation.
     mustLoad: (key) =>
       !isHeadKey(key) && state.engine.isCold(key) &&
       !context.view.isChanged(key) &&
       mustFetch?.(key) === true,
-    changesIn: (from, to, pay) => {
-      pay(batch.candidates(from, to).length);
-      return context.view.changes(from, to);
-    },
-    ranges: state.engine.kept,
+    view: context.view,
     want,
     // Members live as long as their head, whatever the table's default.
     put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
@@ -120,7 +115,7 @@ function writeSource(
     mark: () => batch.count,
     undo: (mark) => {
       if (batch.count === mark) return;
-      batch.rollBack(mark);
+      context.view.rollBack(mark);
       state.versions.forgetState();
     },
   };

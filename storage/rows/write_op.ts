@@ -11,7 +11,7 @@ import type {
   TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
 import type { CommandCall, Evaluate, Pacing } from "../../src/redis/evaluator/command.ts";
-import type { WantedRows } from "../engine/engine.ts";
+import type { RowRange } from "../../src/schema/row_span.ts";
 
 /** A key and its new value; `expireTs` in seconds since 2016, 0 = never. */
 export interface PutRow {
@@ -49,7 +49,7 @@ export interface StructureOp {
   /** Whether a command may change something. It is passed in for the same reason. */
   readonly isWriteCall: (call: CommandCall) => boolean;
   /** Hears which rows of one hash key have to be read first. */
-  readonly want: (rows: WantedRows) => void;
+  readonly want: (rows: RowRange) => void;
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */
   readonly mustFetch?: (key: Uint8Array) => boolean;
   /** Decides whether a long evaluation continues or is repeated later. @default it continues */

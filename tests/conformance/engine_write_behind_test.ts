@@ -15,7 +15,6 @@ import {
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
 import { waitFor } from "../support/wait.ts";
-import { MERGED_OPS_MAX } from "../../storage/engine/late_ranges.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_behind_" });
@@ -165,16 +164,16 @@ Deno.test("A range merges a snapshot of the buffered rows, and writes no batch",
   await gated.close();
 });
 
-const tooManyToMerge = (op) => Array(MERGED_OPS_MAX + 1).fill(op);
-
-Deno.test("A range over many buffered operations waits until they are written", async () => {
+Deno.test("A range over many buffered operations is a snapshot, and flushes nothing", async () => {
   const gated = new Gated({ later: () => () => {} });
-  gated.engine.apply([...tooManyToMerge(put("a", "1")), put("b", "1")]);
+  gated.engine.apply([...Array(1000).fill(put("a", "1")), put("b", "1")]);
   const range = gated.engine.range({});
-  assert.deepEqual(gated.batches, [2]);
-  const found = rows(range.next(10));
-  await gated.pass();
-  assert.deepEqual(await found, ["a=1", "b=1"]);
+  gated.engine.apply([del("b"), put("c", "1")]);
+  const later = gated.engine.range({});
+  assert.deepEqual(await rows(range.next(10)), ["a=1", "b=1"]);
+  assert.deepEqual(await rows(later.next(10)), ["a=1", "c=1"]);
+  assert.deepEqual(gated.batches, []);
+  await later.close();
   await range.close();
   await gated.close();
 });
@@ -356,21 +355,23 @@ function failureOf(running: Promise<unknown>): { kind: string } {
   return seen;
 }
 
-Deno.test("WriteBehindEngine refuses costly ranges and snapshots on a full disk instead of letting them wait", async () => {
+Deno.test("WriteBehindEngine serves ranges on a full disk, and does not let snapshots wait", async () => {
   const { state, engine } = onFullDisk("noSpace", 10_000);
-  engine.apply(tooManyToMerge(put("a", "1")));
+  engine.apply([put("a", "1")]);
   // Asked for before the batch was refused, and after that.
   const early = engine.range({});
-  const refused = failureOf(early.next(1));
   let taken = 0;
   engine.exclusive(() => taken++);
   const flushed = engine.flush();
   await turn();
   const late = engine.range({});
-  const refusedLate = failureOf(late.next(1));
   engine.exclusive(() => taken++);
   await turn();
-  assert.deepEqual([refused.kind, refusedLate.kind, taken], ["noSpace", "noSpace", 2]);
+  assert.deepEqual([await rows(early.next(2)), await rows(late.next(2)), taken], [
+    ["a=1"],
+    ["a=1"],
+    2,
+  ]);
   assert.equal(engine.apply([put("b", "2")]), undefined, "applies do not wait for a snapshot");
   state.full = false;
   await flushed;

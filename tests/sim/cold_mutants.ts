@@ -12,9 +12,9 @@ export const COLD_MUTANTS: readonly Mutant[] = [
       "    const rows = keys.map((key) => [key, this.#engine.get(key)] as const);\n" +
       "    await this.#engine.fetch(keys);\n" +
       "    for (const [key, row] of rows) {\n" +
-      "      const hash = hashOf(key, 0, key.length);\n" +
-      "      if (row !== undefined) this.#recent.note(key, hash, row);\n" +
-      "      if (row !== undefined) this.#recent.note(key, hash, row);\n" +
+      "      this.#engine.get = () => row;\n" +
+      "      for (let i = 0; i < 2 && row !== undefined; i++) this.kept.get(key);\n" +
+      "      delete this.#engine.get;\n" +
       "    }\n",
     ]],
   },

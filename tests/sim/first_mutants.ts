@@ -36,8 +36,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M214 a row that was read lately outlives its next version",
-    file: "storage/engine/write_behind.ts",
-    edits: [["this.#recent.forget(hashOf(bytes, keyAt, keyLength));", ""]],
+    file: "storage/engine/row_cache.ts",
+    edits: [["this.#rows.forget(hashOf(bytes, keyAt, keyLength));", ""]],
   },
   {
     name: "M215 a batch says that its first mutation is applied",

@@ -125,11 +125,11 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M166 ranges in memory keep rows that were deleted",
-    file: "storage/engine/kept_ranges.ts",
-    test: "tests/unit/storage/engine/kept_ranges_test.ts",
+    file: "storage/engine/row_cache.ts",
+    test: "tests/unit/storage/engine/row_cache_test.ts",
     edits: [[
-      "ops.filter(({ key }) => isWithin(span, key))",
-      'ops.filter(({ type, key }) => type !== "del" && isWithin(span, key))',
+      "cursorOver(positions)",
+      "cursorOver(positions.filter((i) => batch.at(i).value()))",
     ]],
   },
 ];

@@ -226,6 +226,11 @@ class MemoryIterator implements EngineIterator {
       : keys.length;
   }
 
+  seek(key: Uint8Array): void {
+    if (this.#reverse) this.#end = upperBound(this.#content.keys, key);
+    else this.#first = lowerBound(this.#content.keys, key);
+  }
+
   async next(count: number, bytesMax = Infinity): Promise<Entry[]> {
     this.#assertEngine();
     if (this.#closed) throw new EngineError("closed", "The iterator is closed");

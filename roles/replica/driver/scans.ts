@@ -27,15 +27,8 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import {
-  type Engine,
-  EngineError,
-  type EngineIterator,
-  type Entry,
-  type RangeOptions,
-} from "../../../storage/engine/engine.ts";
+import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
 import { MEMTABLE_BYTES_MAX } from "../../../storage/engine/engine_memory.ts";
-import { LateIterator } from "../../../storage/engine/late_ranges.ts";
 import { BLOCK, type BlockSize, RangeReader } from "./range_reader.ts";
 import {
   type Answer,
@@ -141,17 +134,13 @@ export class ScanContexts {
     if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
     const { engine, nowSeconds, skipped, endOfTurn, isShared, shows } = scope;
     const range = { ...bounds, live: { nowSeconds, skipped } };
-    const isExact = !request.stale && spansHashKeys(request.startKey, request.stopKey);
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;
       const goesOn = scan.idleUntil > 0;
       return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
     };
     const options = { readsAhead: true, atOnce, endOfTurn, shows, nowSeconds };
-    const reader = new RangeReader(
-      isExact ? exactRange(engine, range) : engine.range(range),
-      options,
-    );
+    const reader = new RangeReader(engine.range(range), options);
     const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
     const scan: OpenScan = { owner, client, reader, request, nowSeconds, ...idle };
     return await this.#run(scope, scan);
@@ -260,20 +249,6 @@ export class ScanContexts {
 export function spansHashKeys(startKey: Uint8Array, stopKey: Uint8Array): boolean {
   const hashKey = stopKey.length === 0 ? undefined : decodeKey(startKey)?.hashKey;
   return hashKey === undefined || compareBytes(stopKey, nextHashKey(hashKey)) > 0;
-}
-
-/** A range of exactly the rows applied so far. An ordinary range may include later mutations, and so a part of a transaction. */
-function exactRange(engine: Engine, range: RangeOptions): EngineIterator {
-  const { promise, resolve, reject } = Promise.withResolvers<EngineIterator>();
-  let iterator: EngineIterator | undefined;
-  engine.exclusive(() => {
-    try {
-      resolve(iterator = engine.range(range));
-    } catch (error) {
-      reject(error);
-    }
-  });
-  return iterator ?? new LateIterator(promise);
 }
 
 async function readBatch(

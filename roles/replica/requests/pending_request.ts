@@ -8,11 +8,13 @@ import { Err } from "../../../src/base/errors.ts";
 import { unionOf } from "../../../src/base/key_ranges.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
-import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
+import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
+import type { RowRange } from "../../../src/schema/row_span.ts";
 
-/** The least number of rows that is loaded of a range. */
+/** A load reads ahead to this many rows, unless those have more bytes than this, because the next commands will need them. */
 const ROWS_MIN = 64;
+const AHEAD_BYTES = 256 * 1024;
 /** A command that asks for this many rows reads its range to the end. */
 const WHOLE_RANGE_ROWS = 50_000;
 /** An evaluation that asks for ranges so often does not converge. */
@@ -27,7 +29,7 @@ const ROUNDS_USUAL = 8;
 const NEIGHBOURS_BYTES_MAX = 1024 * 1024;
 
 /** The members of the same hash key on both sides of a range. */
-function neighboursOf({ from, to }: WantedRows, count: number): readonly WantedRows[] {
+function neighboursOf({ from, to }: RowRange, count: number): readonly RowRange[] {
   const hashKey = hashKeyOf(from)!;
   return [
     { from: encodeKey(hashKey, new Uint8Array(1)), to: from, reverse: true, count },
@@ -36,14 +38,14 @@ function neighboursOf({ from, to }: WantedRows, count: number): readonly WantedR
 }
 
 /** Whether a range has the start of another, reaches at least as far, and needs at least half as many rows. */
-function extendsRange(range: WantedRows, other: WantedRows): boolean {
+function extendsRange(range: RowRange, other: RowRange): boolean {
   if (range.reverse !== other.reverse || 2 * range.count < other.count) return false;
   const [from, to] = [compareBytes(range.from, other.from), compareBytes(range.to, other.to)];
   return range.reverse ? to === 0 && from <= 0 : from === 0 && to >= 0;
 }
 
 /** One load that serves two ranges, if it reads little more than they do. */
-function combined(range: WantedRows, other: WantedRows): WantedRows | undefined {
+function combined(range: RowRange, other: RowRange): RowRange | undefined {
   const count = Math.max(range.count, other.count);
   if (extendsRange(range, other)) return { ...range, count };
   const areWhole = Math.min(range.count, other.count) >= WHOLE_RANGE_ROWS;
@@ -82,7 +84,7 @@ export class PendingRequest {
 
 /** The rows that an evaluation has found missing, and the ranges that its request holds in memory until it ends. */
 export class MissingRows {
-  readonly #ranges: WantedRows[] = [];
+  readonly #ranges: RowRange[] = [];
   /** Both are created on demand, because most requests miss nothing. */
   #cold: Map<string, Uint8Array> | undefined;
   #fetched: Set<string> | undefined;
@@ -110,7 +112,7 @@ export class MissingRows {
   }
 
   /** Sliding windows and ranks ask for many overlapping ranges, which are loaded once. */
-  readonly want = (range: WantedRows): void => {
+  readonly want = (range: RowRange): void => {
     const at = this.#ranges.findLastIndex((earlier) => combined(range, earlier) !== undefined);
     if (at < 0) this.#ranges.push(range);
     else this.#ranges[at] = combined(range, this.#ranges[at]!)!;
@@ -160,11 +162,12 @@ export class MissingRows {
     this.#directReads = Math.floor(this.#fetches / ROUNDS_USUAL);
     // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
     const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
+    const aheadBytes = Math.max(AHEAD_BYTES, ahead > 0 ? this.#bytes : 0);
     const counted = new Set<object>();
     for (const range of this.#ranges.splice(0)) {
       const count = Math.max(range.count, ahead, ROWS_MIN);
       this.#rows += count;
-      const { identity, bytes, release } = await engine.kept.load({ ...range, count });
+      const { identity, bytes, release } = await engine.kept.load(range, count, aheadBytes);
       this.#releases.push(release);
       if (!counted.has(identity)) this.#bytes += bytes;
       counted.add(identity);
@@ -179,10 +182,14 @@ export class MissingRows {
   }
 
   /** The bounds of a range may move with the time, so that the next attempt needs the rows next to it. */
-  async #loadNeighbours(engine: ReplicaEngine, range: WantedRows): Promise<void> {
+  async #loadNeighbours(engine: ReplicaEngine, range: RowRange): Promise<void> {
     for (const wanted of neighboursOf(range, ROWS_MIN * (1 + this.#rounds - ROUNDS_USUAL))) {
       if (this.#bytes >= NEIGHBOURS_BYTES_MAX) return;
-      const { bytes, release } = await engine.kept.load(wanted);
+      const { bytes, release } = await engine.kept.load(
+        { ...wanted, count: 1 },
+        wanted.count,
+        AHEAD_BYTES,
+      );
       if (bytes > NEIGHBOURS_BYTES_MAX) return release();
       this.#releases.push(release);
       this.#bytes += bytes;

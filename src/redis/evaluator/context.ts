@@ -18,6 +18,7 @@ import {
   type Pacing,
   Refusal,
   type Scene,
+  STEPS_PER_ROW,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
@@ -25,13 +26,16 @@ import {
 } from "./command.ts";
 import { generationOf } from "./heads.ts";
 import type { EvaluationMemory } from "./evaluation_memory.ts";
-import type { RawRow, RowRange } from "./range_cache.ts";
+import type { RowRange } from "../../schema/row_span.ts";
 import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 import { HashKeyView, type RawRows } from "./key_view.ts";
-import { type MergeHost, RangeMerger, STEPS_PER_CHANGE } from "./range_merger.ts";
 import type { RowSource } from "./row_source.ts";
 
+/** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
+const STEPS_PER_CHANGE = 3;
+/** The cost of a write between two reads of its range. Repeated LREM commands move the same elements, and every version is logged. */
+const STEPS_PER_UPDATE = 30;
 /** Rewrites of shorter values are not tracked. */
 const REWRITE_BYTES_MIN = 1024;
 /** Sorting and merging this many changes takes about as long as {@link LONG_STEPS}. */
@@ -116,7 +120,7 @@ export class KeyLocked extends Error {
 const ROWS_MISSING = new Error("Rows have to be loaded first");
 
 /** See the file comment. One is created for every read, so it allocates its maps only when they are needed. */
-export class EvaluationContext implements Scene, RawRows, MergeHost {
+export class EvaluationContext implements Scene, RawRows {
   readonly memory: EvaluationMemory;
   readonly nowMs: number;
   readonly rules: StructureRules;
@@ -148,7 +152,8 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
   #savepoint = 0;
   /** The raw keys of the long values that were written. */
   #longValues: Uint8Array[] | undefined;
-  #merger: RangeMerger | undefined;
+  /** Uncommitted changes that were merged into ranges, including those of other requests. */
+  #mergedChanges = 0;
   /** The steps beyond which the evaluation needs a turn; `Infinity` once it has one. */
   #pacedFrom = UNPACED_STEPS_MAX;
 
@@ -192,10 +197,10 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
         if (isTransaction) throw new ListingsNeeded(replies.map(wantedListing));
         if (this.#options.mayLeave === true) throw new OtherPartition();
       }
-      this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
+      this.#created?.forEach((prefix) => prefix && this.#source.view.base.kept?.begin?.(prefix));
       return replies;
     } catch (error) {
-      this.#undo(start);
+      this.#source.undo(start);
       // Whatever commands did without their rows is meaningless.
       if (this.#misses > 0) return undefined;
       if (!(error instanceof TooMuchWork) || calls.length > 1 || isTransaction) throw error;
@@ -235,7 +240,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
       this.#firstKey = this.#options.keys![i];
       this.#firstView = this.#views = undefined;
       this.#pacedFrom = Math.max(this.#pacedFrom, this.steps + UNPACED_STEPS_MAX);
-      const reply = this.#runNext(calls[i]!, evaluate, i === 0);
+      const reply = this.#runNext(calls[i]!, evaluate, i);
       if (reply !== undefined) bytes += replyBytesOf(replies[i] = reply);
       // While rows are missing, the other commands find out what they need.
       else if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
@@ -243,13 +248,13 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
         break;
       }
     }
-    if (this.#misses > 0) return void this.#undo(start);
-    this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
+    if (this.#misses > 0) return void this.#source.undo(start);
+    this.#created?.forEach((prefix) => prefix && this.#source.view.base.kept?.begin?.(prefix));
     return replies;
   }
 
   /** One command of a pipeline. @returns `undefined` if it was not executed. */
-  #runNext(call: CommandCall, evaluate: Evaluate, isFirst: boolean): Reply | undefined {
+  #runNext(call: CommandCall, evaluate: Evaluate, index: number): Reply | undefined {
     const mark = this.#savepoint = this.#source.mark();
     const changedBytes = this.#changedBefore = this.changedBytes;
     let reply: Reply | undefined;
@@ -257,7 +262,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
       reply = boundedReply(evaluate(this, call));
     } catch (error) {
       if (error instanceof TooMuchWork) {
-        reply = isFirst ? refusal(`ERR ${error.message}`) : undefined;
+        reply = index === 0 ? refusal(`ERR ${error.message}`) : undefined;
       } else if (
         this.#misses === 0 && !(error instanceof KeyLocked || error instanceof OtherPartition)
       ) throw error;
@@ -265,7 +270,10 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
     if (reply !== undefined && this.#misses === 0 && wantedListing(reply) === undefined) {
       return this.#undoIfFailed(reply, mark, changedBytes);
     }
-    this.#undo(mark);
+    // Its writes stay until the whole pipeline is undone. Otherwise each of several scripts would pop the same job, and one
+    // evaluation would discover the rows of only one job.
+    if (this.#misses > 0 && index < PIPELINE_WAITING_MAX) return undefined;
+    this.#source.undo(mark);
     this.changedBytes = changedBytes;
     return undefined;
   }
@@ -284,7 +292,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
   #undoIfFailed(reply: Reply, mark: number, changedBytes: number): Reply {
     // An error that a script has returned keeps its writes, unless it makes the gateway run the script again.
     if (reply.kind === "error" && (reply.isDone !== true || wantedListing(reply) !== undefined)) {
-      this.#undo(mark);
+      this.#source.undo(mark);
       this.changedBytes = changedBytes;
     }
     return reply;
@@ -310,7 +318,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
 
   /** Whether other requests were delayed noticeably. */
   get isLong(): boolean {
-    return this.steps > LONG_STEPS || (this.#merger?.mergedChanges ?? 0) > LONG_CHANGES ||
+    return this.steps > LONG_STEPS || this.#mergedChanges > LONG_CHANGES ||
       this.changes > LONG_WRITES;
   }
 
@@ -374,7 +382,7 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
       this.#miss();
       return undefined;
     }
-    const stored = isNew ? source.getNew(key) : source.get(key);
+    const stored = isNew ? source.view.batches[0]?.get(key) ?? undefined : source.get(key);
     if (stored === undefined || this.isExpired(stored)) return undefined;
     return { value: userDataOf(stored), expireTs: expireTsOf(stored) };
   }
@@ -391,7 +399,6 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
       this.memory.budget?.onCopy(2 * value.length);
     }
     this.#countChange(key.length + (value?.length ?? 0));
-    this.#merger?.wrote(key, sortKey);
     if (value === undefined) return this.#source.remove(key);
     if (this.#created !== undefined) this.#notePrefix(this.#created, key, sortKey);
     this.#source.put(key, value, expireTs);
@@ -427,26 +434,36 @@ export class EvaluationContext implements Scene, RawRows, MergeHost {
   readRange(
     range: RowRange,
     sortKey: Uint8Array,
-    having: Uint8Array | undefined,
     isRanked: boolean,
-  ): readonly RawRow[] {
-    this.#merger ??= new RangeMerger(this.#source, this);
-    return this.#merger.read(range, sortKey, having, isRanked) ?? this.#missRange();
+  ): ReturnType<RawRows["readRange"]> {
+    const { view } = this.#source;
+    const isNew = this.isNew(sortKey);
+    if (!isNew && view.base.kept === undefined) {
+      throw new Refusal("ERR this server cannot read ranges");
+    }
+    return view.range(range, {
+      isNew,
+      isRepeated: isRanked,
+      isExpired: (stored) => this.isExpired(stored),
+      onUpdate: (changes) => this.pay(changes * STEPS_PER_UPDATE),
+      onMerge: (rows, changes) => {
+        this.#mergedChanges += changes;
+        this.pace(this.steps + rows * STEPS_PER_ROW);
+        // The changes of other requests take time too, but must not make this one exceed its limit.
+        this.pay(Math.min(changes, this.changes) * STEPS_PER_CHANGE + (isRanked ? rows : 0));
+      },
+    });
   }
 
-  #missRange(): readonly RawRow[] {
+  missRange(range: RowRange): void {
+    this.#source.want(range);
     this.#miss();
     // A transaction goes on, so that one round of requests serves the ranges of all its keys.
-    if (this.#options.keys === undefined) return [];
+    if (this.#options.keys === undefined) return;
     // So does a command that keeps needing another range, twice as far in each round.
     const rounds = this.#options.pacing?.rounds ?? 0;
-    if (this.#misses < Math.min(RANGE_MISSES_MAX, 2 ** (rounds - EXACT_ROUNDS))) return [];
+    if (this.#misses < Math.min(RANGE_MISSES_MAX, 2 ** (rounds - EXACT_ROUNDS))) return;
     throw ROWS_MISSING;
-  }
-
-  #undo(mark: number): void {
-    if (this.#source.mark() !== mark) this.#merger?.undone();
-    this.#source.undo(mark);
   }
 
   #miss(): void {

@@ -14,7 +14,8 @@ import {
   ROWS_READ_MAX,
   type StoredRow,
 } from "./command.ts";
-import type { RawRow, RowRange } from "./range_cache.ts";
+import { edgeAfter, type Entry, restOfRange, type RowRange } from "../../schema/row_span.ts";
+import type { ReadView } from "../../schema/read_view.ts";
 
 /** Counting the rows of a cached range only copies references. */
 const CACHED_ROWS_PER_STEP = 32;
@@ -31,15 +32,12 @@ export interface RawRows {
     expireTs?: number,
   ): void;
   /**
-   * @param having See {@link KeyView.range}.
    * @param isRanked The caller does not pay for each row, so the merge is paid for, and cached.
+   * @returns Its first rows, and the rest of the range if that is not loaded.
    */
-  readRange(
-    range: RowRange,
-    sortKey: Uint8Array,
-    having: Uint8Array | undefined,
-    isRanked: boolean,
-  ): readonly RawRow[];
+  readRange(range: RowRange, sortKey: Uint8Array, isRanked: boolean): ReturnType<ReadView["range"]>;
+  /** Requests a range. If it returns, the command continues without the rows, to find out what else it needs. */
+  missRange(range: RowRange): void;
   pay(steps: number): void;
 }
 
@@ -94,15 +92,40 @@ export class HashKeyView implements KeyView {
     most: number,
     having: Uint8Array | undefined,
     isRanked: boolean,
-  ): readonly RawRow[] {
+  ): readonly Entry[] {
     const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
     const count = Math.min(most, ROWS_READ_MAX);
-    const found = this.#context.readRange({ from, to, reverse, count }, low, having, isRanked);
+    let found: readonly Entry[] = [];
+    // Only a search for a value takes several pages, each twice as long as the one before.
+    for (let page: RowRange = { from, to, reverse, count };;) {
+      const { rows, missing } = this.#context.readRange(page, low, isRanked);
+      found = having ? found.concat(this.#matches(rows, having, count - found.length)) : rows;
+      if (found.length >= count) break;
+      if (missing !== undefined) {
+        this.#context.missRange(missing);
+        return [];
+      }
+      if (rows.length < page.count) break;
+      page = restOfRange(page, edgeAfter(rows, reverse), Math.min(2 * page.count, ROWS_READ_MAX));
+    }
     checkRows(found.length);
     return found;
   }
 
-  #rowsOf(found: readonly RawRow[]): readonly Row[] {
+  /** The first `count` rows that have a value. It pays for the others. */
+  #matches(rows: readonly Entry[], value: Uint8Array, count: number): Entry[] {
+    const matches: Entry[] = [];
+    let steps = 0;
+    for (const row of rows) {
+      if (!hasValue(row[1], value)) {
+        steps += 1 + (row[1].length - VALUE_HEADER_BYTES) / BYTES_PER_STEP;
+      } else if (matches.push(row) === count) break;
+    }
+    this.#context.pay(steps);
+    return matches;
+  }
+
+  #rowsOf(found: readonly Entry[]): readonly Row[] {
     this.#context.memory.budget?.willHandleRows(found.length);
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
@@ -145,4 +168,13 @@ class FoundRow implements Row {
     const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
     return isEmpty ? EMPTY : userDataOf(this.#stored);
   }
+}
+
+/** Whether a stored row has this value. Values of a list mostly differ at their ends, as counters do. */
+function hasValue(stored: Uint8Array, value: Uint8Array): boolean {
+  if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
+  for (let i = value.length - 1; i >= 0; i--) {
+    if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
+  }
+  return true;
 }

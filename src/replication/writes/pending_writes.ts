@@ -1,7 +1,7 @@
 // What a conditional write must see beside the engine: the newest version of a row among the mutations that are not
 // applied yet. Rules: docs/internals/replication.md, "Write path" (§5.2).
 
-import { successor } from "../../base/bytes.ts";
+import { hashOfGroup } from "../../schema/key_format.ts";
 import type { PendingView } from "../io.ts";
 import type { ReplicaState } from "../state.ts";
 import { WriteBatch } from "../../schema/write_batch.ts";
@@ -38,9 +38,10 @@ export class PendingWrites implements PendingView {
 
   /** Whether an unapplied mutation stores a value under the key, even if a later one deletes it. */
   hasPut(key: Uint8Array): boolean {
-    const end = successor(key);
     return this.batches.some((batch) =>
-      batch.changes(key, end).some(([, value]) => value !== null)
+      batch.positionsOf(hashOfGroup(key)).some((i) =>
+        batch.at(i).hasKey(key) && batch.at(i).value() !== undefined
+      )
     );
   }
 }

@@ -32,8 +32,12 @@ function check(batches, ops, random) {
   assert.equal(view.isChanged(key), newest(key) !== undefined);
   const from = random.below(KEYS.length);
   const to = from + random.below(9);
+  const [reverse, found] = [random.chance(0.5), []];
+  for (const cursor = view.cursor(KEYS[from], KEYS[to], reverse); cursor.key; cursor.next()) {
+    found.push([cursor.key, cursor.value ?? null]);
+  }
   assert.deepEqual(
-    view.changes(KEYS[from], KEYS[to]),
+    reverse ? found.reverse() : found,
     KEYS.slice(from, to).map(newest).filter(Boolean),
   );
 }
@@ -90,7 +94,7 @@ Deno.test("What was read from a batch stays valid after its release", () => {
   const key = utf8("key");
   const reads = [
     (batch) => batch.get(key),
-    (batch) => batch.changes(key, undefined)[0][1],
+    (batch) => batch.cursor(key, undefined).value,
     (batch) => {
       const other = new WriteBatch();
       other.append(batch);

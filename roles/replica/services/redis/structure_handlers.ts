@@ -1,6 +1,6 @@
 // Commands on data structures at the border of a replica server. A read is evaluated like a get, in one turn behind the
 // lease check; a write is evaluated when it becomes part of a mutation. Either may find out that it needs ranges which are
-// not in memory (storage/engine/kept_ranges.ts), or members that are on the disk only (pending_request.ts): they are read, and the
+// not in memory (storage/engine/row_cache.ts), or members that are on the disk only (pending_request.ts): they are read, and the
 // command begins again, checked in full. Semantics:
 // docs/internals/redis-format.md.
 
@@ -62,8 +62,9 @@ import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
 import { isGuestRequest } from "./guest_requests.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
-import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
+import type { RowRange } from "../../../../src/schema/row_span.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
+import { ReadView } from "../../../../src/schema/read_view.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -427,7 +428,7 @@ const HIDES_NOTHING: RowLocks = { hidesRow: () => false };
 
 /** The row source of commands that only read. */
 class ReadSource implements RowSource {
-  readonly ranges: RowSource["ranges"];
+  readonly view: ReadView;
   readonly #engine: Readable["engine"];
   readonly #locks: RowLocks;
   readonly #missing: MissingRows;
@@ -448,7 +449,7 @@ class ReadSource implements RowSource {
     this.#locks = locks;
     this.#missing = missing;
     this.#ages = ages;
-    this.ranges = engine.kept;
+    this.view = new ReadView([], engine);
   }
 
   /** Whether the caller may know that a row exists. */
@@ -489,12 +490,7 @@ class ReadSource implements RowSource {
     this.#missing.want(range);
   }
 
-  getNew(): undefined {}
   undo(): void {}
-
-  changesIn(): [] {
-    return [];
-  }
 
   mark(): number {
     return 0;
@@ -513,7 +509,7 @@ const EMPTY_STRING = encodeValue(EMPTY, 0, 0);
 
 /** Shows every key that exists as an empty string, and nothing else. */
 class ExistenceSource extends ReadSource {
-  override readonly ranges = undefined;
+  override readonly view: ReadView = new ReadView([], this);
 
   override shows(key: Uint8Array): boolean {
     return isHeadKey(key);

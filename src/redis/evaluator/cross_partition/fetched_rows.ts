@@ -2,10 +2,10 @@
 // Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
 
 import { slab } from "../../../base/byte_slab.ts";
-import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
+import { EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { encloses, unionOf } from "../../../base/key_ranges.ts";
-import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
+import { decodeKey, encodeKey, isHeadKey } from "../../../schema/key_format.ts";
 import {
   SMALL_TRANSACTION_KEYS_MAX,
   TRANSACTION_KEYS_MAX,
@@ -14,7 +14,12 @@ import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_ROW_BYTES,
 } from "../../../schema/messages/write_size.ts";
-import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_format.ts";
+import {
+  encodeValue,
+  expireTsOf,
+  userDataOf,
+  VALUE_HEADER_BYTES,
+} from "../../../schema/value_format.ts";
 import {
   type CommandCall,
   type Evaluate,
@@ -34,12 +39,12 @@ import {
   positionBytes,
   restOf,
 } from "../heads.ts";
-import { positionOf, type RawRow, type RowRange } from "../range_cache.ts";
+import { type Entry, type KnownRows, positionOf, type RowRange } from "../../../schema/row_span.ts";
 import type { Reply } from "../reply.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
-import { newestChanges } from "../../../schema/read_view.ts";
-import type { Change } from "../../../schema/write_batch.ts";
-import type { LoadedRange, RowSource } from "../row_source.ts";
+import { ReadView } from "../../../schema/read_view.ts";
+import { WriteBatch } from "../../../schema/write_batch.ts";
+import type { RowSource } from "../row_source.ts";
 
 /** Of all rows that are read: they are held in memory. */
 const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
@@ -75,7 +80,7 @@ type WantedRange = WantedRows["ranges"][number];
 /** The first rows of a range. If they are fewer than the `count` that was requested, there are no more. */
 interface ReadRange {
   readonly count: number;
-  readonly rows: readonly RawRow[];
+  readonly rows: readonly Entry[];
 }
 
 function rangeName({ from, to, isReverse }: WantedRange): string {
@@ -152,7 +157,7 @@ export class FetchedKey {
     }
     for (const [i, range] of ranges.entries()) {
       memory.budget?.willHandleRows(found.ranges[i]!.length);
-      const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
+      const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
         const stored = value.length === 0 ? STORED_EMPTY : encodeValue(value, 0, 0, 0, slab);
@@ -172,7 +177,7 @@ export class FetchedKey {
   }
 
   /** All rows of a fetched range that includes the wanted one. */
-  enclosingRows(wanted: WantedRange): readonly RawRow[] | undefined {
+  enclosingRows(wanted: WantedRange): readonly Entry[] | undefined {
     if (!isWholeForward(wanted)) return undefined;
     return this.#enclosing.filter((outer) => encloses(outer, wanted)).map((outer) =>
       this.range(outer)
@@ -298,7 +303,7 @@ export function evaluateFetched(
     readonly generation: bigint;
   },
 ): Evaluation {
-  const source = new Overlay(rows);
+  const source = new TransactionSource(rows, Number(BigInt.asIntN(32, generation)));
   const context = new EvaluationContext(source, {
     memory: rows.memory,
     rules,
@@ -322,46 +327,38 @@ export function evaluateFetched(
   }
 }
 
-/** A put, or a remove if `stored` is `null`. */
-interface LoggedChange {
-  readonly key: Uint8Array;
-  readonly stored: Uint8Array | null;
-  /** As it counts toward the size of the transaction. */
-  readonly bytes: number;
-  /** The position of its record in the undo log. */
-  readonly loggedAt: number;
-}
+/** A batch is compacted when it has grown by this much, plus its size after the last compaction. */
+const COMPACTION_BYTES = 4 * MIB;
 
-/** How to revert a change. */
-interface UndoRecord {
-  readonly changes: Map<string, LoggedChange>;
-  readonly name: string;
-  readonly growth: number;
-  before: LoggedChange | undefined;
-}
-
-/** The changes of one evaluation on top of the fetched rows. */
-class Overlay implements RowSource {
+/** The row source of one evaluation: a batch on top of the fetched rows. */
+class TransactionSource implements RowSource {
   readonly wanted = new Map<FetchedKey, WantedRows>();
-  readonly ranges = { find: (range: RowRange): LoadedRange => this.#find(range) };
+  readonly view: ReadView;
   readonly #rows: FetchedRows;
-  /** The newest change of each row, by sort key. */
-  readonly #changes = new Map<FetchedKey, Map<string, LoggedChange>>();
-  readonly #undoLog: UndoRecord[] = [];
+  readonly #batch: WriteBatch;
   readonly #requested = new Set<string>();
   readonly #requestedRanges = new Map<string, { count: number }>();
-  #bytes = 0;
+  /** By savepoint, the size of the transaction, which counts only the newest version of each row. */
+  readonly #sizes = [0];
+  #compactedBytes = 0;
 
-  constructor(rows: FetchedRows) {
+  constructor(rows: FetchedRows, hashSeed: number) {
     this.#rows = rows;
+    this.#batch = new WriteBatch(hashSeed);
+    this.view = new ReadView([this.#batch], {
+      get: (key) => {
+        const { owner, sortKey } = this.#locate(key);
+        return owner.rows.get(latin(sortKey));
+      },
+      kept: {
+        find: (range) => this.#find({ ...range, count: Math.min(range.count, ROWS_READ_MAX) }),
+      },
+    });
   }
 
-  #locate(raw: Uint8Array) {
+  #locate(raw: Uint8Array): { owner: FetchedKey; sortKey: Uint8Array } {
     const { hashKey, sortKey } = decodeKey(raw)!;
-    const owner = this.#rows.key(hashKey);
-    let changes = this.#changes.get(owner);
-    if (changes === undefined) this.#changes.set(owner, changes = new Map());
-    return { owner, changes, sortKey, name: latin(sortKey) };
+    return { owner: this.#rows.key(hashKey), sortKey };
   }
 
   #wantedOf(owner: FetchedKey): WantedRows {
@@ -370,8 +367,8 @@ class Overlay implements RowSource {
   }
 
   mustLoad(key: Uint8Array): boolean {
-    const { owner, changes, sortKey, name } = this.#locate(key);
-    if (changes.has(name) || owner.rows.has(name)) return false;
+    const { owner, sortKey } = this.#locate(key);
+    if (owner.rows.has(latin(sortKey)) || this.view.isChanged(key)) return false;
     if (this.#requested.has(latin(key))) return true;
     const ahead = elementsAhead(sortKey, (other) => owner.rows.has(latin(other)));
     const readsAhead = ahead.length > 0 && this.#rows.readAhead();
@@ -385,17 +382,11 @@ class Overlay implements RowSource {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const { owner, changes, name } = this.#locate(key);
-    const change = changes.get(name);
-    return change === undefined ? owner.rows.get(name) : change.stored ?? undefined;
-  }
-
-  getNew(key: Uint8Array): Uint8Array | undefined {
-    return this.get(key);
+    return this.view.get(key);
   }
 
   /** A range is fetched again from its start, with more rows each time. */
-  #find({ from, to, reverse, count }: RowRange): LoadedRange {
+  #find({ from, to, reverse, count }: RowRange): KnownRows {
     const { owner, sortKey } = this.#locate(from);
     const upper = new Uint8Array(decodeKey(to)!.sortKey);
     const wanted = { from: new Uint8Array(sortKey), to: upper, isReverse: reverse, count };
@@ -424,26 +415,15 @@ class Overlay implements RowSource {
   /** `#find` has recorded it. */
   want(): void {}
 
-  changesIn(from: Uint8Array, to: Uint8Array, pay: (steps: number) => void): Change[] {
-    const { changes } = this.#locate(from);
-    pay(changes.size);
-    const found: Change[] = [];
-    for (const { key, stored } of changes.values()) {
-      if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) found.push([key, stored]);
-    }
-    return newestChanges(found);
-  }
-
   put(key: Uint8Array, userData: Uint8Array | undefined, expireTs: number): void {
-    const { changes, name } = this.#locate(key);
-    const before = changes.get(name);
-    const bytes = key.length + (userData?.length ?? 0) + TRANSACTION_ROW_BYTES;
-    const growth = bytes - (before?.bytes ?? 0);
-    if (this.#bytes + growth > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
-    this.#bytes += growth;
-    const stored = userData === undefined ? null : encodeValue(userData, expireTs, 0, 0, slab);
-    changes.set(name, { key, stored, bytes, loggedAt: this.#undoLog.length });
-    this.#undoLog.push({ changes, name, growth, before });
+    const before = this.#batch.get(key);
+    const size = this.#sizes[this.mark()]! + (userData?.length ?? 0) +
+      (before === undefined ? key.length + TRANSACTION_ROW_BYTES : 0) -
+      (before ? before.length - VALUE_HEADER_BYTES : 0);
+    if (size > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
+    if (userData === undefined) this.#batch.delete(key);
+    else this.#batch.put(key, userData, encodeValue(EMPTY, expireTs, 0));
+    this.#sizes[this.mark()] = size;
   }
 
   remove(key: Uint8Array): void {
@@ -453,50 +433,52 @@ class Overlay implements RowSource {
   writtenKeys(): readonly WrittenKey[] | undefined {
     const written: WrittenKey[] = [];
     let isLoaded = true;
-    for (const [owner, changes] of this.#changes) {
-      const head = changes.get("");
-      if (head === undefined) continue;
+    for (const position of this.#batch.newest()) {
+      const head = this.#batch.at(position).key();
+      if (!isHeadKey(head)) continue;
+      const { owner } = this.#locate(head);
       written.push({ hashKey: owner.hashKey, existed: owner.rows.get("") !== undefined });
       if (owner.rows.has("")) continue;
       isLoaded = false;
-      if (!this.#requested.has(latin(head.key))) this.#wantedOf(owner).single.push(EMPTY);
-      this.#requested.add(latin(head.key));
+      if (!this.#requested.has(latin(head))) this.#wantedOf(owner).single.push(EMPTY);
+      this.#requested.add(latin(head));
     }
     return isLoaded ? written : undefined;
   }
 
   mark(): number {
-    return this.#undoLog.length;
+    return this.#batch.count;
   }
 
   undo(mark: number): void {
-    while (this.#undoLog.length > mark) {
-      const { changes, name, growth, before } = this.#undoLog.pop()!;
-      this.#bytes -= growth;
-      if (before === undefined) changes.delete(name);
-      else changes.set(name, before);
-    }
+    this.view.rollBack(mark);
   }
 
   /** Frees the intermediate versions of rows. A thousand SETBIT commands would otherwise hold a thousand copies of a bitmap. */
-  release(mark: number, outer: number): void {
-    for (const record of this.#undoLog.slice(mark)) {
-      if (record.before !== undefined && record.before.loggedAt >= outer) record.before = undefined;
-    }
+  release(_mark: number, outer: number): void {
+    const batch = this.#batch;
+    if (batch.bytes < 2 * this.#compactedBytes + COMPACTION_BYTES) return;
+    const size = this.#sizes[this.mark()]!;
+    const newest = WriteBatch.from(
+      batch.newest().filter((i) => i >= outer).map((i) => batch.opAt(i)),
+    );
+    this.undo(outer);
+    batch.append(newest);
+    this.#sizes[this.mark()] = size;
+    this.#compactedBytes = batch.bytes;
   }
 
   /** Keys without changes are left out. */
   changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
-    const rowOf = ({ key, stored }: LoggedChange): ChangedRow => ({
-      sortKey: decodeKey(key)!.sortKey,
-      row: stored === null
-        ? undefined
-        : { value: userDataOf(stored), expireTs: expireTsOf(stored) },
-    });
-    return new Map(
-      [...this.#changes].filter(([, changes]) => changes.size > 0)
-        .map(([owner, changes]) => [owner, [...changes.values()].map(rowOf)]),
-    );
+    const changed = new Map<FetchedKey, ChangedRow[]>();
+    for (const position of this.#batch.newest()) {
+      const op = this.#batch.at(position);
+      const [{ owner, sortKey }, stored] = [this.#locate(op.key()), op.value()];
+      const row = stored && { value: userDataOf(stored), expireTs: expireTsOf(stored) };
+      if (!changed.has(owner)) changed.set(owner, []);
+      changed.get(owner)!.push({ sortKey, row });
+    }
+    return changed;
   }
 }
 

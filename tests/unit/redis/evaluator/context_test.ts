@@ -11,9 +11,10 @@ import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { EvaluationContext } from "../../../../src/redis/evaluator/context.ts";
 import { seeded } from "../../../support/seed.ts";
-import { newestChanges } from "../../../../src/schema/read_view.ts";
-import type { RowRange } from "../../../../src/redis/evaluator/range_cache.ts";
+import { ReadView } from "../../../../src/schema/read_view.ts";
+import type { RowRange } from "../../../../src/schema/row_span.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;
@@ -42,10 +43,20 @@ function memoryOf(names: ReadonlySet<number>, edge: number | undefined) {
   };
 }
 
-const within = (changes, from, to) =>
-  newestChanges(changes).filter(([key]) =>
-    compareBytes(key, from) >= 0 && compareBytes(key, to) < 0
-  );
+/** @param prepared Batches of earlier requests, newest first. */
+function sourceOf(find, prepared = []): RowSource {
+  const batch = new WriteBatch();
+  const view = new ReadView([batch, ...prepared], { kept: { find } });
+  return {
+    view,
+    want: () => {},
+    mustLoad: () => false,
+    put: (key, value, expireTs) => batch.put(key, encodeValue(value, expireTs, 0)),
+    remove: (key) => batch.delete(key),
+    mark: () => batch.count,
+    undo: (mark) => view.rollBack(mark),
+  };
+}
 
 /** Each request counts on, and has its own chance. */
 const generation = { newest: 0n };
@@ -62,12 +73,12 @@ function sceneOf(rows: RowSource, evaluate: Evaluate) {
     },
     isWhole: true,
     timestampUs: 1.8e15,
-    keys: [encodeKey(HASH_KEY, EMPTY)],
+    keys: Array(8).fill(encodeKey(HASH_KEY, EMPTY)),
     mayPublish: false,
     generation,
     draw: {},
   });
-  return { run: (calls) => context.run(calls, evaluate) };
+  return { context, run: (calls) => context.run(calls, evaluate) };
 }
 
 Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
@@ -83,15 +94,9 @@ Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
   });
   const head = { type: "set", expireMs: 0, generation: 1n, members: members.length } as const;
   const rows = {
-    ranges: {
-      find: ({ count }: RowRange) => ({ rows: members.slice(0, count), edge: undefined }),
-    },
+    ...sourceOf(({ count }) => ({ rows: members.slice(0, count), edge: undefined })),
     get: () => encodeValue(encodeHead(head, false), 0, 1, 0),
-    mustLoad: () => false,
-    changesIn: () => [],
-    mark: () => 0,
-    undo: () => {},
-  } as unknown as RowSource;
+  };
   const run = (name: string) => {
     cut = 0;
     const [reply] = sceneOf(rows, evaluate).run([{ name, args: [HASH_KEY] }]);
@@ -122,14 +127,14 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
       else now.delete(name);
     }
     const find = memoryOf(names, chance.chance(0.3) ? chance.below(NAMES) : undefined);
-    const rows = {
-      ranges: { find },
-      want: () => {},
-      mark: () => 0,
-      undo: () => {},
-      changesIn: (from, to) =>
-        within(changes.map(({ name, isThere }) => [raw(name), isThere ? STORED : null]), from, to),
-    } as unknown as RowSource;
+    const ops = changes.map(({ name, isThere }) => ({
+      key: raw(name),
+      value: isThere ? STORED : undefined,
+    }));
+    const rows = sourceOf(
+      find,
+      [ops.slice(0, 5), ops.slice(5)].map((part) => WriteBatch.from(part.reverse())),
+    );
     const [from, to, reverse] = [chance.below(NAMES), chance.below(NAMES + 1), chance.chance(0.5)];
     const count = 1 + chance.below(12);
     let found: number[] = [];
@@ -149,20 +154,6 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
   }
   assert.ok(equal > 1000 && missing > 100, `${equal} equal, ${missing} without all rows`);
 });
-
-/** A source whose uncommitted changes are a log, the oldest first. */
-function loggingSource(find, log): RowSource {
-  return {
-    ranges: { find },
-    want: () => {},
-    getNew: (key) => log.findLast(([other]) => compareBytes(key, other) === 0)[1] ?? undefined,
-    put: (key, value, expireTs) => log.push([key, encodeValue(value, expireTs, 0)]),
-    remove: (key) => log.push([key, null]),
-    mark: () => log.length,
-    undo: (mark) => log.length = mark,
-    changesIn: (from, to) => within(log.toReversed(), from, to),
-  };
-}
 
 Deno.test("ranges: repeated reads see every write, expiry and undo between them", () => {
   const chance = seeded("repeated ranges");
@@ -191,7 +182,7 @@ Deno.test("ranges: repeated reads see every write, expiry and undo between them"
         .sort(([a], [b]) => reverse ? b - a : a - b).slice(0, count);
       results.push([found, expected]);
     };
-    sceneOf(loggingSource(find, []), (scene) => {
+    sceneOf(sourceOf(find), (scene) => {
       const [view, before] = [scene.view(HASH_KEY), new Map(model)];
       for (let n = chance.chance(0.005) ? 300 : chance.below(3); n > 0; n--) write(view);
       read(view);
@@ -203,4 +194,20 @@ Deno.test("ranges: repeated reads see every write, expiry and undo between them"
     reads += results.length;
   }
   assert.ok(reads > 25_000, `${reads} reads`);
+});
+
+Deno.test("One evaluation of pipelined pops discovers the missing rows of all their jobs", () => {
+  const queue = memoryOf(new Set([1, 2, 3, 4]), undefined);
+  const source = sourceOf((range) =>
+    range.from[2] === HASH_KEY[0] ? queue(range) : { rows: [], edge: range.from }
+  );
+  const jobs = [];
+  source.want = ({ from }) => jobs.push(from[3]);
+  const replies = sceneOf(source).context.runPipeline(Array(3).fill({}), 3, (scene) => {
+    const [job] = scene.view(HASH_KEY).range(sortKey(0), sortKey(NAMES), false, 1);
+    scene.view(HASH_KEY).remove(job.sortKey);
+    scene.view(job.sortKey).range(sortKey(0), sortKey(NAMES), false, 1);
+    return { kind: "nil" };
+  });
+  assert.deepEqual([replies, jobs, source.mark()], [undefined, [1, 2, 3], 0]);
 });

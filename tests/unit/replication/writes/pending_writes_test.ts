@@ -6,6 +6,7 @@ import { utf8 } from "../../../../src/base/bytes.ts";
 import { PendingWrites } from "../../../../src/replication/writes/pending_writes.ts";
 import type { ReplicaState } from "../../../../src/replication/state.ts";
 import { type BodyOp, encodeBody } from "../../../../src/schema/mutation_body.ts";
+import { ReadView } from "../../../../src/schema/read_view.ts";
 
 /** Decrees from 1 on; the first `applied` of them are in the engine already. */
 function inFlight(mutations: readonly (readonly BodyOp[])[], applied: number): PendingWrites {
@@ -82,8 +83,9 @@ Deno.test("Lookups and ranges find the rows of interleaved hash keys, newest fir
     assert.deepEqual(lookup(pending, key), value ?? null);
   }
   assert.equal(lookup(pending, raw("a", 99)), undefined);
-  const found = pending.batches.flatMap((batch) => batch.changes(raw("b", 20), raw("b", 30))).map((
-    [key, value],
-  ) => ({ key, value: value ?? undefined }));
-  assert.deepEqual(found, ops.filter(({ key }) => key[2] === 0x62 && key[3] === 0x32).reverse());
+  const changes = new ReadView(pending.batches).cursor(raw("b", 20), raw("b", 30));
+  const found = new Set();
+  for (; changes.key !== undefined; changes.next()) found.add(changes.key.join());
+  const within = ops.filter(({ key }) => key[2] === 0x62 && key[3] === 0x32);
+  assert.deepEqual(found, new Set(within.map(({ key }) => key.join())));
 });

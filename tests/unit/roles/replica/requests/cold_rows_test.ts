@@ -14,7 +14,7 @@ import {
 import { Get, Gets, Incr, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
-import { KeptRanges } from "../../../../../storage/engine/kept_ranges.ts";
+import { RowCache } from "../../../../../storage/engine/row_cache.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { hashKeyFor } from "../../../../../src/redis/evaluator/heads.ts";
 import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
@@ -182,7 +182,7 @@ Deno.test("A write that the table denies after its rows were loaded releases the
       commands: [{ name, args: ["z", ...words].map(utf8) }],
     });
     await shard.must(Structure, command("zadd", "1", "a", "2", "b"));
-    engine.kept = new KeptRanges((options) => engine.range(options));
+    engine.kept = new RowCache({ range: (options) => engine.range(options) });
     const load = engine.kept.load.bind(engine.kept);
     const counts = { loaded: 0, released: 0 };
     engine.kept.load = async (range) => {
@@ -221,7 +221,9 @@ Deno.test("A script ends although the rows that it needs from disk depend on the
     await shard.must(Structure, command("zadd", "z", "-1", "a", "1", "b", "2", "c"));
     engine.isBeyondMemory = true;
     // The clock advances during every load and every fetch.
-    engine.kept = new KeptRanges((options) => (shard.now.wall += 5, engine.range(options)));
+    engine.kept = new RowCache({
+      range: (options) => (shard.now.wall += 5, engine.range(options)),
+    });
     const answer = shard.call(Structure, command("eval", `${now} ${body}`, "1", "z"));
     for (let turns = 0; answer.error === undefined; turns++) {
       assert.ok(turns < 100, body);

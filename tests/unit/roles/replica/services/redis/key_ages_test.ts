@@ -19,7 +19,7 @@ Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", as
   const put = (key) => ({ type: "put", key: encodeKey(utf8(key), utf8("member")), value: EMPTY });
   assert.equal(ageOf("a"), 0);
   now.mono = 100;
-  await engine.write(new Set([put("c")]));
+  await engine.write([put("b")]);
   now.mono = 150;
   engine.apply([put("a")]);
   now.mono = 160;

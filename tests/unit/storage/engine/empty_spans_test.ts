@@ -8,6 +8,8 @@ import type { BatchOp, Engine, Entry, RangeOptions } from "../../../../storage/e
 import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { seeded } from "../../../support/seed.ts";
+import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const nameOf = (i: number) => `q${String(i).padStart(6, "0")}`;
 const keyOf = (i: number) => utf8(nameOf(i));
@@ -22,7 +24,7 @@ const numbers = (from: number, to: number) => Array.from({ length: to - from }, 
 
 async function withEngine(test: (engine: Engine) => Promise<void>): Promise<void> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_spans_" });
-  const engine = await openLevelEngine(dir);
+  const engine = new WriteBehindEngine(await openLevelEngine(dir));
   try {
     await test(engine);
   } finally {
@@ -48,7 +50,8 @@ Deno.test("The second read of a queue's head starts behind the deleted rows", ()
     } as typeof iterator;
     try {
       await engine.write(numbers(0, 2000).map(put));
-      await engine.write(numbers(0, 1000).map(del));
+      // These deletes stay in the buffer.
+      await engine.apply(numbers(0, 1000).map(del));
       assert.deepEqual([await head(engine), await head(engine)], [nameOf(1000), nameOf(1000)]);
       const cursor = engine.range({ gt: keyOf(10), lte: keyOf(1001) });
       assert.deepEqual(
@@ -85,6 +88,30 @@ Deno.test("No row is skipped, whichever writes overlap the reads", () =>
       const from = random.chance(0.5) ? 0 : random.below(1000);
       const first = Math.min(...[...rows].filter((i) => i >= from));
       assert.equal(await head(engine, keyOf(from)), first === Infinity ? undefined : nameOf(first));
+    }
+  }));
+
+Deno.test("A seek finds the rows of its snapshot, whether they are stored, buffered or next to skipped ones", () =>
+  withEngine(async (engine) => {
+    const random = seeded("seek");
+    await engine.write(numbers(0, 1000).filter((i) => i % 2 === 0).map(put));
+    await engine.apply([...numbers(0, 400), ...numbers(600, 1000)].map(del));
+    await engine.apply(numbers(400, 600).filter((i) => i % 3 === 0).map(put));
+    const rows = numbers(400, 600).filter((i) => i % 2 === 0 || i % 3 === 0);
+    for (const reverse of [false, false, true, true]) {
+      const iterator = engine.range({ gte: utf8("q"), lt: utf8("r"), reverse });
+      await iterator.next(1);
+      await engine.apply([del(498)]);
+      for (const at of [0, 999, 498, ...numbers(0, 20).map(() => 390 + random.below(220))]) {
+        iterator.seek(keyOf(at));
+        const rest = reverse ? rows.filter((i) => i <= at).reverse() : rows.filter((i) => i >= at);
+        assert.deepEqual(
+          (await iterator.next(3)).map(([key]) => fromUtf8(key)),
+          rest.slice(0, 3).map(nameOf),
+        );
+      }
+      await engine.apply([put(498)]);
+      await iterator.close();
     }
   }));
 
@@ -169,7 +196,7 @@ Deno.test("A range that was not read, or that passed few deletes or expired rows
   const spans = new EmptySpans();
   const live = { nowSeconds: 50 };
   assert.equal(spans.probe(QUEUE), undefined);
-  for (const i of numbers(1000, 2000)) spans.deleting(keyOf(i));
+  spans.apply(WriteBatch.from(numbers(1000, 2000).map(del)));
   spans.probe(QUEUE)!(undefined);
   spans.probe(QUEUE)!([rowOf(1005)]);
   spans.probe(QUEUE, live)!([rowOf(1, 50), rowOf(2)]);
@@ -178,7 +205,7 @@ Deno.test("A range that was not read, or that passed few deletes or expired rows
 
 Deno.test("A span is forgotten after a while, and learned again by the next range", () => {
   const spans = new EmptySpans();
-  for (const i of numbers(0, 1000)) spans.deleting(keyOf(i));
+  spans.apply(WriteBatch.from(numbers(0, 1000).map(del)));
   const live = { nowSeconds: 50 };
   const expired = numbers(0, 1000).map((i) => rowOf(i, 50));
   for (const [now, before] of [[100_000, []], [200_000, []], [300_000, expired]] as const) {
@@ -191,7 +218,7 @@ Deno.test("A span is forgotten after a while, and learned again by the next rang
 
 Deno.test("Tombstones are skipped in both directions after another range has passed the newest", () => {
   const spans = new EmptySpans();
-  for (const i of numbers(1, 8000)) spans.deleting(keyOf(i));
+  spans.apply(WriteBatch.from(numbers(1, 8000).map(del)));
   spans.probe({ ...QUEUE, start: keyOf(2000) })!([rowOf(8000)]);
   const forward = { ...QUEUE, start: keyOf(1) };
   spans.probe(forward)!([rowOf(8000)]);

@@ -5,16 +5,19 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, equalBytes, successor, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import type { BatchOp, Entry, LoadedRows, WantedRows } from "../../../../storage/engine/engine.ts";
-import { evictRanges, KeptRanges } from "../../../../storage/engine/kept_ranges.ts";
+import type { BatchOp, Entry, LoadedRows } from "../../../../storage/engine/engine.ts";
+import { evictRanges, RowCache } from "../../../../storage/engine/row_cache.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import type { RowRange } from "../../../../src/schema/row_span.ts";
+import { MissingRows } from "../../../../roles/replica/requests/pending_request.ts";
 
 const rowKey = (group: string, n: number) => encodeKey(utf8(group), new Uint8Array([n]));
+const cacheOver = (range) => new RowCache({ range });
 
 type Step =
   | { readonly do: "apply"; readonly rows: readonly [group: string, n: number, value: number][] }
-  | { readonly do: "load" | "find"; readonly wanted: WantedRows }
+  | { readonly do: "load" | "find"; readonly wanted: RowRange }
   | { readonly do: "settle" | "crowd" };
 
 const group = fc.constantFrom("a", "b");
@@ -25,7 +28,7 @@ const wanted = fc.record({
   length: place,
   reverse: fc.boolean(),
   count: fc.integer({ min: 1, max: 20 }),
-}).map(({ group, from, length, reverse, count }): WantedRows => {
+}).map(({ group, from, length, reverse, count }): RowRange => {
   return { from: rowKey(group, from), to: rowKey(group, from + length), reverse, count };
 });
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -60,7 +63,7 @@ async function startCrowd(): Promise<{ crowd(): Promise<void>; close(): Promise<
 }
 
 /** The rows that a plain map has, as far as they are wanted. */
-function rowsOf(model: ReadonlyMap<string, Entry>, wanted: WantedRows): Entry[] {
+function rowsOf(model: ReadonlyMap<string, Entry>, wanted: RowRange): Entry[] {
   const all = [...model.values()].filter(([key]) =>
     compareBytes(key, wanted.from) >= 0 && compareBytes(key, wanted.to) < 0
   ).sort((a, b) => compareBytes(a[0], b[0]));
@@ -68,7 +71,7 @@ function rowsOf(model: ReadonlyMap<string, Entry>, wanted: WantedRows): Entry[] 
 }
 
 /** The key range that holds the wanted rows. A load guarantees this range, but not its row count, which a deletion can lower. */
-function rangeOf(model: ReadonlyMap<string, Entry>, wanted: WantedRows): WantedRows {
+function rangeOf(model: ReadonlyMap<string, Entry>, wanted: RowRange): RowRange {
   const last = rowsOf(model, wanted)[wanted.count - 1]?.[0];
   if (last === undefined) return wanted;
   return wanted.reverse ? { ...wanted, from: last } : { ...wanted, to: successor(last) };
@@ -83,7 +86,7 @@ const DELETION_DURING_LOAD: Step[] = [
   { do: "apply", rows: [["a", 2, 0]] },
 ];
 
-function check(engine: WriteBehindEngine, model: ReadonlyMap<string, Entry>, wanted: WantedRows) {
+function check(engine: WriteBehindEngine, model: ReadonlyMap<string, Entry>, wanted: RowRange) {
   const { rows, edge } = engine.kept.find(wanted);
   const expected = rowsOf(model, wanted);
   assert.ok(rows.length <= expected.length);
@@ -100,14 +103,14 @@ function check(engine: WriteBehindEngine, model: ReadonlyMap<string, Entry>, wan
   return undefined;
 }
 
-Deno.test("kept ranges: what is found is what a read would give now", async () => {
+Deno.test("row cache: what is found is what a read would give now", async () => {
   let found = 0;
   const others = await startCrowd();
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
       const engine = new WriteBehindEngine(new MemoryEngine(), { batchMs: 0 });
       const model = new Map<string, Entry>();
-      let loading: { wanted: WantedRows; range: WantedRows; rows: Promise<LoadedRows> }[] = [];
+      let loading: { wanted: RowRange; range: RowRange; rows: Promise<LoadedRows> }[] = [];
       const settle = async () => {
         const loaded = await Promise.all(loading.map(({ rows }) => rows));
         // What was just read is there, until it is given back.
@@ -148,7 +151,7 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
   await others.close();
 });
 
-Deno.test("kept ranges: a small one that has to make room is known until its hash key changes", async () => {
+Deno.test("row cache: a small one that has to make room is known until its hash key changes", async () => {
   const engine = new WriteBehindEngine(new MemoryEngine());
   const others = await startCrowd();
   const rows = [1, 2, 3].map((n): Entry => [rowKey("a", n), new Uint8Array([n])]);
@@ -172,7 +175,7 @@ Deno.test("kept ranges: a small one that has to make room is known until its has
   await engine.close();
 });
 
-Deno.test("kept ranges: a range of which nothing was read is not known", async () => {
+Deno.test("row cache: a range of which nothing was read is not known", async () => {
   const engine = new WriteBehindEngine(new MemoryEngine());
   const wanted = { from: rowKey("a", 3), to: rowKey("a", 9), reverse: false, count: 1 };
   assert.deepEqual(engine.kept.find(wanted), { rows: [], edge: wanted.from });
@@ -184,7 +187,7 @@ Deno.test("kept ranges: a range of which nothing was read is not known", async (
 Deno.test("Long loads take turns, and short ones do not wait for them", async () => {
   const gate = Promise.withResolvers<void>();
   let beyond = 0;
-  const kept = new KeptRanges(({ gte }) => {
+  const kept = cacheOver(({ gte }) => {
     let read = 0;
     const next = async (count: number) => {
       if (read === 10_000) await (beyond++, gate.promise);
@@ -208,7 +211,7 @@ Deno.test("Long loads take turns, and short ones do not wait for them", async ()
 Deno.test("Concurrent loads of one long range read it once, and it is evicted after them", async () => {
   const [from, to, count] = [rowKey("a", 0), rowKey("a", 1), 100_000];
   let reads = 0;
-  const kept = new KeptRanges(() => {
+  const kept = cacheOver(() => {
     reads++;
     let read = 0;
     const row = (): Entry => [new Uint8Array([...from, ...utf8(String(1e6 + read++))]), from];
@@ -226,4 +229,33 @@ Deno.test("Concurrent loads of one long range read it once, and it is evicted af
   evictRanges();
   assert.equal(kept.find(wanted).rows.length, 0);
   kept.forget();
+});
+
+Deno.test("A new collection that is evicted before its first read stays in memory", async () => {
+  const engine = new WriteBehindEngine(new MemoryEngine());
+  const others = await startCrowd();
+  engine.kept.begin(rowKey("a", 1));
+  await engine.apply([{ type: "put", key: rowKey("a", 1), value: utf8("job") }]);
+  await others.crowd();
+  assert.deepEqual(
+    engine.kept.find({ from: rowKey("a", 1), to: rowKey("a", 2), reverse: false, count: 9 }),
+    { rows: [[rowKey("a", 1), utf8("job")]], edge: undefined },
+  );
+  await others.close();
+  await engine.close();
+});
+
+Deno.test("A load reads ahead of small rows, but not of large ones", async () => {
+  for (const [bytes, expected] of [[10, 8], [300_000, 2]]) {
+    const engine = new WriteBehindEngine(new MemoryEngine());
+    await engine.write(
+      Array.from({ length: 9 }, (_, i) => ({ key: rowKey("a", i), value: new Uint8Array(bytes) })),
+    );
+    const range = { from: rowKey("a", 0), to: rowKey("a", 9), reverse: false, count: 2 };
+    const missing = new MissingRows();
+    missing.want({ ...range, to: rowKey("a", 8) });
+    await missing.load(engine);
+    assert.equal(engine.kept.find({ ...range, count: 9 }).rows.length, expected);
+    await engine.close();
+  }
 });
