@@ -1,6 +1,10 @@
 // Through two gateways, a cluster gives only replies that one Redis server could have given.
 
 import assert from "node:assert/strict";
+import { EMPTY, utf8 } from "../../src/base/bytes.ts";
+import { Err } from "../../src/base/errors.ts";
+import { partitionId, tableOf } from "../../src/base/ids.ts";
+import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { FrontClient } from "../sim/redis/front_client.ts";
 import { findAnomaly } from "../sim/redis/single_server.ts";
 import {
@@ -9,6 +13,7 @@ import {
   produce,
   readAll,
   readEach,
+  readInMulti,
   TwoGateways,
   writeAll,
   writeByScript,
@@ -122,16 +127,20 @@ test("failovers", async (gateways, { cluster }) => {
   }
 });
 
-test("lost responses with large replies", async (gateways, { cluster: { env: { network } } }) => {
-  const send = network.send.bind(network);
+test("lost responses with large replies", async (gateways) => {
   let [large, lost] = [0, 0];
-  network.send = (from, to, envelope) => {
-    const isLarge = envelope.rpc.name === "structure" && envelope.body?.result?.length > 16_384;
-    if (isLarge && large++ % 12 === 0 && lost < 3) lost++;
-    else send(from, to, envelope);
+  gateways.fault = ({ rpc, body }) => {
+    const isLarge = rpc.name === "structure" && body?.result?.length > 16_384;
+    return isLarge && large++ % 6 === 0 && lost++ < 3 ? "lost" : undefined;
   };
   const history = await gateways.begin();
-  await history.run([produce, consume, consume], () => until(() => lost === 3), 30);
+  await history.run([consume, produce, consume], () => until(() => lost >= 3), 30);
+  // This reply is too large for the session window.
+  [large, lost] = [0, 0];
+  for (const value of ["+".repeat(110), "small"]) {
+    await history.send([["getset", history.keys[0], value]], 0);
+  }
+  assert.equal(lost, 1);
   await history.check();
 });
 
@@ -158,4 +167,165 @@ test("a bulk load", async (gateways, { cluster, admin }) => {
     for (const key of history.keys) history.event(["load", key, key], startedAt, performance.now());
   }, 20);
   await history.check({ allowsErrors: true });
+});
+
+// Random timing rarely puts a fault between the requests of one command, so the following histories hold a request back.
+
+/** Reads two keys, one before and one after `change`. No state that lacks the earlier write to the other key may have the change. */
+async function readAcross(history, change, read = ["get", history.keys[0]]) {
+  const [key, other] = [read[1], history.keys[1]];
+  const commands = read[0] === "get" ? [["mget", key, other]] : [read, ["get", other]];
+  // The first request for ages makes all keys of a replica new.
+  await history.send(commands, 0);
+  await sleep(200);
+  await history.straddle(commands, key, async () => {
+    await history.send([["set", other, history.value()], read]);
+    await change();
+  });
+  await history.check();
+}
+
+/** Gives a key or a field a TTL that ends at the returned time, within `skewMs`. */
+async function expiring(history, commandsFor, ttlMs, skewMs) {
+  const [commands, expiresAt] = [
+    commandsFor(String(Date.now() + ttlMs)),
+    performance.now() + ttlMs,
+  ];
+  await new FrontClient(history.gateways.hosts[1]).pipeline(commands);
+  history.event(["set", commands[0][1], "ttl"], 0, 0);
+  history.event(["expire"], expiresAt - skewMs, expiresAt + skewMs);
+  return expiresAt;
+}
+
+async function configOf(key, gateways, admin) {
+  return (await admin.tableConfig("t")).partitions[await gateways.partitionOf(key)];
+}
+
+const idOfTable = (cluster) => cluster.tables.find(({ name }) => name === "t").tableId;
+
+test("a read across a crash", async (gateways, { cluster, admin }) => {
+  const history = await gateways.begin();
+  const [key] = history.keys;
+  const { primary } = await configOf(key, gateways, admin);
+  const machine = cluster.machines.find(({ id }) => id === primary);
+  await readAcross(history, async () => {
+    await history.send([["set", key, "new"]]);
+    machine.crash("process");
+    machine.start();
+    await until(() => cluster.unserved === undefined);
+  });
+});
+
+test(
+  "a read across the return of a primary whose clock is ahead",
+  async (gateways, { cluster, admin }) => {
+    const history = await gateways.begin();
+    const [key] = history.keys;
+    const { primary, secondaries: [secondary] } = await configOf(key, gateways, admin);
+    const partition = partitionId(idOfTable(cluster), await gateways.partitionOf(key));
+    const move = async (from, to) => {
+      await admin.moveReplica({ partition, kind: "movePrimary", from, to });
+      await until(async () => (await configOf(key, gateways, admin)).primary === to);
+    };
+    const { clock } = cluster.machines.find(({ id }) => id === primary);
+    // Small steps count as drift, which is tolerated up to 500 ms.
+    for (let i = 0; i < 6; i++) await sleep(1000).then(() => clock.step(70));
+    const expiresAt = await expiring(history, (at) => [["set", key, "ttl", "pxat", at]], 9000, 500);
+    await history.send([["mget", ...history.keys]], 0);
+    await move(primary, secondary);
+    for (const gateway of [0, 1]) await history.send([["get", key]], gateway);
+    await sleep(expiresAt - 500 - performance.now());
+    await readAcross(history, () => move(secondary, primary));
+  },
+);
+
+test("a read across the end of a field's TTL", async (gateways) => {
+  const history = await gateways.begin();
+  const key = history.keys.pop();
+  const fields = (
+    at,
+  ) => [["hset", key, "lasting", "1"], ["hsetex", key, "pxat", at, "fields", "1", "f", "ttl"]];
+  const expiresAt = await expiring(history, fields, 1000, 20);
+  await readAcross(history, () => sleep(expiresAt + 50 - performance.now()), ["hget", key, "f"]);
+});
+
+test("a read across an ingestion", async (gateways, { cluster, admin }) => {
+  const history = await gateways.begin();
+  await putSet(cluster.objects, "rows", Date.now());
+  const { load } = await admin.bulkLoad("t", "start", { store: STORE, folder: "rows" });
+  await admin.bulkLoad("t", "pause");
+  const first = await gateways.partitionOf(history.keys[0]);
+  const key = history.keys[0] = keysOfLoad(load).find((one) => indexAmong(4, one) === first);
+  await readAcross(history, async () => {
+    const startedAt = performance.now();
+    await admin.bulkLoad("t", "restart");
+    await until(async () => (await admin.bulkLoad("t", "query")).state === "succeeded");
+    history.event(["load", key, key], startedAt, performance.now());
+  });
+});
+
+function indexAmong(partitions, key) {
+  return partitionIndexOf(utf8(key), EMPTY, partitions);
+}
+
+test("a pipeline whose partition is divided", async (gateways, { cluster, admin }) => {
+  const history = await gateways.begin();
+  const names = Array.from({ length: 100 }, (_, i) => `key ${i}`);
+  const [a, b] = history.keys = [0, 4].map((index) =>
+    names.find((name) => indexAmong(8, name) === index)
+  );
+  const split = admin.splitTable("t", "start", 8).then(() =>
+    until(() => cluster.tables.find(({ name }) => name === "t").partitionCount === 8)
+  );
+  let writes = 0;
+  gateways.fault = ({ rpc, kind }) =>
+    rpc.name === "structure" && kind !== "response"
+      ? split.then(() => sleep(writes++ % 2 * 150))
+      : undefined;
+  await history.run(
+    [readAll, readEach],
+    () => history.send([a, b, a, b].map((key) => ["set", key, history.value()]), 0),
+    20,
+  );
+  await history.check();
+});
+
+test("a pipeline whose commit gets no response", async (gateways) => {
+  const history = await gateways.begin();
+  gateways.fault = ({ rpc, kind }) =>
+    kind === "response" && rpc.name.startsWith("transaction_") ? "lost" : undefined;
+  await history.send(
+    [...history.keys, ...history.keys].map((key) => ["getset", key, history.value()]),
+    0,
+  );
+  await history.check({ allowsErrors: true });
+  assert.match(history.errors[0], /^UNKNOWN/);
+});
+
+test("a command beyond the transaction limits", async (gateways) => {
+  const history = await gateways.begin();
+  const { keys } = history;
+  const pairs = ["+".repeat(320), "small"].flatMap((value) =>
+    keys.flatMap((key) => [value === "small" ? key : `{large}${key}`, value])
+  );
+  await history.straddle(
+    [["mset", ...pairs]],
+    keys[0],
+    () => sleep(500).then(() => history.send([["exists", ...keys]])),
+  );
+  await history.check({ allowsErrors: true });
+});
+
+test("a user who may not lock the keys", async (gateways, { cluster }) => {
+  gateways.fault = ({ rpc, body }) => {
+    if (body?.partition === undefined || tableOf(body.partition) !== idOfTable(cluster)) {
+      return undefined;
+    }
+    if (/^transaction_(lock|commit|stage|prepare)/.test(rpc.name)) return Err.ACL_DENY;
+    return rpc.name === "structure_read" ? sleep(40 * gateways.draw.float()) : undefined;
+  };
+  const history = await gateways.begin();
+  const write = (draw) => [["set", draw.pick(history.keys), history.value()]];
+  await history.run([readInMulti, write, readAll, write], () => sleep(6000));
+  await history.check();
 });

@@ -13,10 +13,10 @@ import { Front } from "../../../roles/redis/front.ts";
 
 const TIMEOUT_MS = 4000;
 
-/** A front for a table. */
-export function frontOf(cluster: Cluster, table: string): Host {
+/** A front with one database for each table. */
+export function frontOf(cluster: Cluster, ...tables: string[]): Host {
   const settings = {
-    tables: [table],
+    tables,
     timeoutMs: TIMEOUT_MS,
     multi: "strict",
     defaultUser: "default",

@@ -3,15 +3,13 @@
 import type { Mutant } from "../mutant.ts";
 
 const EXECUTION = "src/redis/gateway/execution";
+const RETENTION = "src/replication/writes/result_retention.ts";
 const AGES = "roles/replica/services/redis/key_ages.ts";
 
 const checker = (filter: string) => ({
   test: "tests/integration/redis_single_server_test.ts",
   filter,
 });
-const policyTest = (filter: string) => ({ test: "tests/integration/redis_policy_test.ts", filter });
-const ORDER_TEST = { test: "tests/unit/redis/gateway/order_test.ts" };
-const AGES_TEST = { test: "tests/unit/roles/replica/services/redis/key_ages_test.ts" };
 
 export const ORDER_MUTANTS: readonly Mutant[] = [
   {
@@ -74,49 +72,67 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
   {
     name: "M610 ages survive a failover",
     file: AGES,
-    ...AGES_TEST,
+    ...checker("clock is ahead"),
     edits: [[" && known.ballot === ballot", ""]],
   },
   {
-    name: "M611 the keys of a new or bulk-loaded replica count as old",
+    name: "M611 the keys of a new primary count as old",
     file: AGES,
-    ...AGES_TEST,
+    ...checker("a crash"),
     edits: [["Math.max(this.#knownSince, ", "Math.max(-Infinity, "]],
   },
   {
     name: "M612 a field's expiry does not reset the age of its hash",
     file: AGES,
-    ...AGES_TEST,
+    ...checker("field's TTL"),
     edits: [["if (!hasFieldTtls(stored)) return", "return"]],
   },
   {
     name: "M613 commands that a split divides run concurrently",
     file: `${EXECUTION}/partition.ts`,
-    ...ORDER_TEST,
+    ...checker("is divided"),
     edits: [['this.#mode === "sequential" &&', "false &&"]],
   },
   {
     name: "M614 a pipeline that may have committed runs again",
     file: `${EXECUTION}/pipeline_commits.ts`,
-    ...ORDER_TEST,
+    ...checker("no response"),
     edits: [["if (hadNoEffect(error)) return", "return"]],
   },
   {
     name: "M615 a new table runs an oversized command key by key",
     file: `${EXECUTION}/transaction.ts`,
-    ...ORDER_TEST,
+    ...checker("limits"),
     edits: [['policy.pipelines === "legacy"', "true"]],
   },
   {
     name: "M616 a table that is only read is not validated",
     file: "src/client/redis/cross_partition.ts",
-    ...policyTest("validates"),
+    ...checker("may not lock"),
     edits: [["unlocked.map((key)", "[].map((key)"]],
   },
   {
     name: "M617 writes ignore read holds",
     file: "roles/replica/requests/read_holds.ts",
-    ...policyTest("may not lock"),
+    ...checker("may not lock"),
     edits: [["return until - now;", "return 0;"]],
+  },
+  {
+    name: "M861 a bulk load does not reset the ages",
+    file: "storage/engine/row_watchers.ts",
+    ...checker("ingestion"),
+    edits: [["this.observer?.replaced();", ""]],
+  },
+  {
+    name: "M862 a reply above 16 KiB is not kept for retries",
+    file: RETENTION,
+    ...checker("large replies"),
+    edits: [["if (error !== Err.OK)", "if (error !== Err.OK || result.length > 16_384)"]],
+  },
+  {
+    name: "M863 a reply beyond the session window is not stored",
+    file: RETENTION,
+    ...checker("large replies"),
+    edits: [["batch.put(resultKey(record), result);", ""]],
   },
 ];

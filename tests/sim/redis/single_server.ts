@@ -16,7 +16,7 @@ export interface Operation {
   readonly reply: Value | undefined;
 }
 
-/** Strings and lists by key. A string that starts with "ttl" has a TTL. */
+/** Strings and lists by key. A string that starts with "ttl" has a TTL, and a hash is the value of one field. */
 type Keys = Record<string, string | readonly string[] | undefined>;
 
 /** Executes a command. "expire" and "load" stand for the expiry of all keys with a TTL, and for a row of a bulk load. */
@@ -24,8 +24,10 @@ export function execute(keys: Keys, [name, ...args]: readonly string[]): Value {
   const [key, value] = args;
   const exists = (one) => keys[one] !== undefined;
   switch (name) {
+    case "hget":
     case "get":
       return keys[key] ?? null;
+    case "multi-mget":
     case "mget":
       return args.map((one) => keys[one] ?? null);
     case "exists":
@@ -97,7 +99,7 @@ export function findAnomaly(connections: readonly (readonly Operation[])[]): str
       if (isKnown(one) && JSON.stringify(reply) !== JSON.stringify(one.reply)) continue;
       successors.unshift(next);
       // A read that fits can always be placed at once.
-      if (!/^(m?get|exists|touch)$/.test(one.words[0])) continue;
+      if (!/^([mh]?get|multi-mget|exists|touch)$/.test(one.words[0])) continue;
       successors = [next];
       break;
     }

@@ -4,12 +4,13 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { sleep } from "../../../src/base/async.ts";
+import { indexOf } from "../../../src/base/ids.ts";
 import { openProgram } from "../together/users.ts";
 import type { SimCluster } from "../together/cluster.ts";
 import { FrontClient, frontOf } from "./front_client.ts";
 import { findAnomaly, type Operation, SCRIPT } from "./single_server.ts";
 
-/** On the wire, it replaces the "+" in a value. */
+/** On the wire, it replaces each "+" in a value. */
 const PADDING = "_".repeat(20_000);
 
 /** The commands that a connection sends together. */
@@ -18,13 +19,33 @@ export type Workload = (draw: Prng, history: History) => string[][];
 /** Two gateways of one table. They send some requests late, so that the parts of a command reach the partitions at different times. */
 export class TwoGateways {
   readonly hosts;
+  /** The fate of each message to or from the first gateway: it is lost, refused with an error code, or held until a promise resolves. */
+  fault: (envelope) => "lost" | number | Promise<unknown> | undefined = () => undefined;
   #histories = 0;
 
   constructor(cluster: SimCluster, table: string, readonly draw: Prng) {
     const delayMs = () => draw.chance(0.15) ? 25 * draw.float() : 0;
     this.hosts = [1, 2].map((i) =>
-      frontOf(openProgram(cluster.env, `${table}-gateway${i}:1`, 5000, undefined, delayMs), table)
+      frontOf(
+        openProgram(cluster.env, `${table}-gateway${i}:1`, 5000, undefined, delayMs),
+        table,
+        "b",
+      )
     );
+    const [{ network }, first] = [cluster.env, `${table}-gateway1:1`];
+    const send = network.send.bind(network);
+    network.send = (from, to, envelope) => {
+      const fate = from === first || to === first ? this.fault(envelope) : undefined;
+      if (fate === undefined) send(from, to, envelope);
+      else if (fate instanceof Promise) void fate.then(() => send(from, to, envelope));
+      else if (fate !== "lost") {
+        send(to, from, { ...envelope, kind: "response", error: fate, detail: "", body: undefined });
+      }
+    };
+  }
+
+  async partitionOf(key: string): Promise<number> {
+    return (await this.hosts[0].anyone.database(0).parts()).of(utf8(key));
   }
 
   /** Starts a history on unused keys, each in another partition. */
@@ -86,11 +107,30 @@ export class History {
     ]);
   }
 
+  /** Sends one pipeline on a new connection. */
+  async send(commands: string[][], gateway = 1): Promise<void> {
+    this.#connections.push(
+      await this.#send(new FrontClient(this.gateways.hosts[gateway]), commands),
+    );
+  }
+
+  /** Sends a pipeline whose requests for the partition of one key arrive only after `between` has ended. */
+  async straddle(
+    commands: string[][],
+    key: string,
+    between: () => Promise<unknown>,
+  ): Promise<void> {
+    const { gateways } = this;
+    const held = await gateways.partitionOf(key);
+    const over = sleep(60).then(between).finally(() => gateways.fault = () => undefined);
+    gateways.fault = ({ body }) =>
+      body?.partition !== undefined && indexOf(body.partition) === held ? over : undefined;
+    await Promise.all([over, this.send(commands, 0)]);
+  }
+
   async #send(client: FrontClient, commands: string[][]): Promise<Operation[]> {
     const sentAt = performance.now();
-    const replies = await client.pipeline(
-      commands.map((words) => words.map((word) => word.replace("+", PADDING))),
-    );
+    const replies = await repliesTo(client, commands);
     assert.equal(replies.length, commands.length);
     return replies.flatMap((reply, i) => {
       const operation = { words: commands[i], sentAt, repliedAt: performance.now() };
@@ -100,7 +140,7 @@ export class History {
         return { ...operation, reply: JSON.parse(JSON.stringify(reply).replaceAll(PADDING, "+")) };
       }
       this.errors.push(reply.message);
-      assert.match(reply.message, /^(UNKNOWN|TRYAGAIN|ERR timeout)/);
+      assert.match(reply.message, /^(UNKNOWN|TRYAGAIN|CROSSSLOT|ERR timeout)/);
       return reply.message.startsWith("UNKNOWN") ? { ...operation, reply: undefined } : [];
     });
   }
@@ -108,11 +148,24 @@ export class History {
   /** Reads the final state, and fails unless one Redis server could have given all replies. */
   async check({ allowsErrors = false } = {}): Promise<void> {
     const last = [["mget", ...this.keys], ...this.lists.map((list) => ["rpush", list, "end"])];
-    this.#connections.push(await this.#send(new FrontClient(this.gateways.hosts[0]), last));
+    await this.send(last, 0);
     if (!allowsErrors) assert.deepEqual(this.errors, []);
     const anomaly = findAnomaly(this.#connections);
     assert.ok(anomaly === undefined, `No order explains these replies:\n${anomaly}`);
   }
+}
+
+/** "multi-mget" is sent alone, as a transaction that reads its keys and writes to another table. */
+async function repliesTo(client: FrontClient, commands: string[][]) {
+  const [name, ...keys] = commands[0];
+  if (name !== "multi-mget") {
+    return await client.pipeline(
+      commands.map((words) => words.map((word) => word.replaceAll("+", PADDING))),
+    );
+  }
+  const queued = [["mget", ...keys], ["select", "1"], ["incr", "runs"]];
+  const reply = (await client.pipeline([["select", "0"], ["multi"], ...queued, ["exec"]])).at(-1);
+  return [reply instanceof Error ? reply : reply[0]];
 }
 
 const pairsOf = (history) => {
@@ -124,6 +177,8 @@ export const readAll: Workload = (
   draw,
   { keys },
 ) => [[draw.pick(["mget", "mget", "exists", "touch"]), ...keys]];
+
+export const readInMulti: Workload = (_, { keys }) => [["multi-mget", ...keys]];
 
 export const writeAll: Workload = (draw, history) => [
   draw.chance(0.5)
