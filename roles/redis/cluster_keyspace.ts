@@ -44,6 +44,8 @@ import {
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
 import { OK, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { extraTimeoutMs } from "../../src/client/transactions/groups.ts";
+import { isRejected } from "../../src/redis/gateway/execution/transaction.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 import { metaOrServers } from "./without_meta.ts";
@@ -61,6 +63,9 @@ const WAIT_SLACK_MS = 500;
 const COUNT_MS = 1000;
 /** INFO has keys counted anew after so many times as long as that takes: a hundredth of a server's time at most. */
 const COUNT_SHARE = 100;
+/** A flush of more keys, or of longer names in total, is not one transaction, because its locks would outlast the timeouts of readers. */
+const ATOMIC_FLUSH_KEYS_MAX = 10_000;
+const ATOMIC_FLUSH_BYTES_MAX = 4 * 1024 * 1024;
 
 /** A shard of a server, as a front in it sees it for one user. */
 export interface OwnShard {
@@ -536,7 +541,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
   }
 
   async count(database = 0): Promise<number> {
-    const counting = this.#countAnew();
+    // A count that is already running may have passed a key that the caller has written since.
+    const counting = Promise.allSettled([this.#counting]).then(() => this.#countAnew());
     const before = this.#counted;
     if (before === undefined) return (await counting)[database]!.keys;
     return (await withTimeout(counting, COUNT_MS) ?? before)[database]!.keys;
@@ -663,21 +669,56 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const { tableId } = await this.routes();
     // A table without keys asks for the right, too: this row is nowhere.
     await this.rows.del(await this.#hashKeyOf(EMPTY), BEHIND_MEMBERS);
-    let hasBegun = false;
-    const clear = async (partition: number) => {
+    const listed: Uint8Array[] = [];
+    let [bytes, hasBegun] = [0, false];
+    const deleteEach = async (hashKeys: Uint8Array[]): Promise<void> => {
+      hasBegun = true;
+      while (hashKeys.length > 0) {
+        await Promise.all(hashKeys.splice(-PAGE).map((hashKey) => this.rows.del(hashKey, "")));
+      }
+    };
+    const visit = async (partition: number): Promise<void> => {
       const first = { partition, after: undefined };
       for await (const { heads } of this.#heads(first, isWholeTable ? undefined : database)) {
-        hasBegun ||= heads.length > 0;
-        await Promise.all(heads.map(({ hashKey }) => this.rows.del(hashKey, "")));
+        for (const { hashKey } of heads) {
+          listed.push(hashKey.slice());
+          bytes += hashKey.length;
+        }
+        const isLarge = listed.length > ATOMIC_FLUSH_KEYS_MAX || bytes > ATOMIC_FLUSH_BYTES_MAX;
+        if (hasBegun || isLarge) await deleteEach(listed.splice(0));
       }
-      this.#wrote(partitionId(tableId, partition));
     };
-    // No partition may go on deleting after the reply.
-    const results = await Promise.allSettled((await this.partitions()).map(clear));
-    this.#ahead.clear();
-    this.#counted = undefined;
-    this.#countedAt = -Infinity;
-    const failed = results.find((result) => result.status === "rejected");
-    if (failed !== undefined) throw hasBegun ? partlyApplied(failed.reason) : failed.reason;
+    const partitions = await this.partitions();
+    try {
+      // No partition may go on deleting after the reply.
+      for (const result of await Promise.allSettled(partitions.map(visit))) {
+        if (result.status === "rejected") throw result.reason;
+      }
+      if (listed.length > 0 && !await this.#deleteTogether(listed, bytes)) await deleteEach(listed);
+      for (const partition of partitions) this.#wrote(partitionId(tableId, partition));
+    } catch (error) {
+      throw hasBegun ? partlyApplied(error) : error;
+    } finally {
+      this.#ahead.clear();
+      this.#counted = undefined;
+      this.#countedAt = -Infinity;
+    }
+  }
+
+  /** @returns False if no transaction is possible, and nothing was deleted. */
+  async #deleteTogether(hashKeys: readonly Uint8Array[], bytes: number): Promise<boolean> {
+    const parts = hashKeys.map((hashKey) => ({
+      table: this.table,
+      hashKey,
+      changes: [{ remove: EMPTY }],
+    }));
+    const timeoutMs = Math.ceil(this.rows.timeoutMs + extraTimeoutMs(hashKeys.length, bytes));
+    try {
+      await this.#cluster.write(parts, { timeoutMs });
+      return true;
+    } catch (error) {
+      if (isRejected(error)) return false;
+      throw error;
+    }
   }
 }

@@ -78,6 +78,12 @@ test(
   during([writeEach, writeEach, readEach, readEach, writeEach, readAll], 3000),
 );
 
+const refill = (
+  _,
+  history,
+) => [["flushdb"], ["mset", ...history.keys.flatMap((key) => [key, history.value()])]];
+test("flushes", during([refill, readAll, readEach], 2000));
+
 test("blocking pops", async (gateways) => {
   const history = await gateways.begin();
   await history.run([produce, consume, consume, consume], () => sleep(5000), 10);

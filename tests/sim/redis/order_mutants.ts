@@ -135,4 +135,10 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
     ...checker("large replies"),
     edits: [["batch.put(resultKey(record), result);", ""]],
   },
+  {
+    name: "M864 a small flush deletes key by key",
+    file: "roles/redis/cluster_keyspace.ts",
+    ...checker("flushes"),
+    edits: [["hasBegun || isLarge", "true"]],
+  },
 ];

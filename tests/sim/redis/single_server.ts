@@ -64,6 +64,9 @@ export function execute(keys: Keys, [name, ...args]: readonly string[]): Value {
       const first = args.slice(0, -1).find(exists);
       return first === undefined ? null : [first, execute(keys, ["lpop", first])];
     }
+    case "flushdb":
+      for (const one in keys) delete keys[one];
+      return "OK";
     case "expire":
       for (const one in keys) if (String(keys[one]).startsWith("ttl")) delete keys[one];
       return "OK";

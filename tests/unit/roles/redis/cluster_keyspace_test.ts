@@ -148,7 +148,7 @@ Deno.test("size: keys are counted again after the system clock steps back, and d
 });
 
 Deno.test("A flush that fails has an unknown outcome if another partition has deleted keys", async () => {
-  for (const [names, outcome] of [[[], "not done"], [["k"], "unknown"]]) {
+  for (const [names, outcome] of [[["k"], "not done"], [Array(10_001).fill("k"), "unknown"]]) {
     const deleted = [];
     const table = {
       routes: { tableId: 1, partitionCount: 2, isSlotted: false },
@@ -163,6 +163,42 @@ Deno.test("A flush that fails has an unknown outcome if another partition has de
       }),
     };
     const error = await assertRejects(() => new ClusterKeyspace({}, table).clear(), StoreError);
-    assertEquals([error.outcome, deleted], [outcome, names.map(utf8)]);
+    assertEquals([error.outcome, deleted.length], [
+      outcome,
+      outcome === "unknown" ? names.length : 0,
+    ]);
   }
+});
+
+/** A table of one partition whose scans see the keys of their start. */
+function tableWith(names) {
+  return {
+    routes: { tableId: 1, partitionCount: 1, isSlotted: false },
+    loadRoutes: () => ({ routes: [{}] }),
+    now: () => 0,
+    del: (_, sortKey) => sortKey === "" && names.pop(),
+    scanKnownPartitions: () => ({
+      async *batches() {
+        const rows = names.map((name) => ({ hashKey: utf8(name), sortKey: utf8("") }));
+        await turn();
+        yield rows;
+      },
+    }),
+  };
+}
+
+Deno.test("A flush deletes key by key in a table without transactions", async () => {
+  const names = ["a", "b"];
+  const cluster = { write: () => Promise.reject(new StoreError(Err.OPERATION_DISABLED)) };
+  await new ClusterKeyspace(cluster, tableWith(names)).clear();
+  assertEquals(names, []);
+});
+
+Deno.test("DBSIZE does not share a count that began before it", async () => {
+  const names = ["a"];
+  const keys = new ClusterKeyspace({}, tableWith(names));
+  const first = keys.count();
+  await turn();
+  names.push("b");
+  assertEquals(await Promise.all([first, keys.count()]), [1, 2]);
 });
