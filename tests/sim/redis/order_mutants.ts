@@ -118,10 +118,10 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
     edits: [["return until - now;", "return 0;"]],
   },
   {
-    name: "M861 a bulk load does not reset the ages",
-    file: "storage/engine/row_watchers.ts",
+    name: "M861 the keys of a bulk load count as old",
+    file: AGES,
     ...checker("ingestion"),
-    edits: [["this.observer?.replaced();", ""]],
+    edits: [["this.#knownSince = monoOf(clock);", "this.#knownSince = -Infinity;"]],
   },
   {
     name: "M862 a reply above 16 KiB is not kept for retries",
