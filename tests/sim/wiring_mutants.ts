@@ -150,20 +150,6 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     filter: "silently",
   },
   {
-    name: "M521 the row of a checkpoint blocks small writes",
-    file: "storage/engine/write_behind.ts",
-    edits: [["WriteBatch.from(ops), 0)", "WriteBatch.from(ops), Infinity)"]],
-    test: "tests/unit/roles/replica/requests/overload_test.ts",
-    filter: "row of a checkpoint",
-  },
-  {
-    name: "M522 admission ignores a full write-behind buffer",
-    file: "roles/replica/requests/admission.ts",
-    edits: [["largeWrite(bytes, engine,", "largeWrite(bytes, undefined,"]],
-    test: "tests/unit/roles/replica/requests/overload_test.ts",
-    filter: "second large write",
-  },
-  {
     name: "M523 a burst of reads ignores the partition that it waits for",
     file: "src/redis/gateway/connection.ts",
     edits: [["wasSmall, this);", "wasSmall);"]],

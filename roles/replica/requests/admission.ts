@@ -39,10 +39,6 @@ import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 
-/** Requests that arrive with a write of this size have waited for its transfer. They get a head start before it is logged. */
-const YIELDING_BYTES = 8 * 1024 * 1024;
-const YIELD_MS = 20;
-
 /** What a read may use of one replica. */
 export interface Readable {
   readonly engine: ReplicaEngine;
@@ -287,7 +283,7 @@ export class Admission {
 
   /** Whether a write was refused because of overload, or waits for memory. Otherwise it is told how long it may wait in the queue. */
   #shedsWrite(
-    { core, partition, engine }: ReplicaDriver,
+    { core, partition }: ReplicaDriver,
     request: WriteRequest<WriteOp>,
     { retry }: PendingRequest,
     now: number,
@@ -298,7 +294,7 @@ export class Admission {
     if (op.kind === "transaction" && op.step.kind !== "lock") return false;
     const { deadline } = call;
     const shedder = this.#shedder;
-    const large = shedder.largeWrite(bytes, engine, deadline, now);
+    const large = shedder.largeWrite(bytes, deadline, now);
     if (large === "wait") return this.#line.add(0, retry) || shed(call, "request_memory");
     if (shed(call, large)) return true;
     const ownMs = Math.max(0, now - (core.queuedSince ?? Infinity));
@@ -417,9 +413,9 @@ export class Admission {
     }
     const heldMs = this.readHolds.delayOf(partition, request.op, now.mono);
     // A write yields only once, so readers cannot starve it.
-    if ((heldMs > 0 || request.bytes >= YIELDING_BYTES) && !pending.hasYielded) {
+    if (heldMs > 0 && !pending.hasYielded) {
       pending.hasYielded = true;
-      if (this.#line.add(heldMs || YIELD_MS, pending.retry)) return;
+      if (this.#line.add(heldMs, pending.retry)) return;
     }
     if (this.#shedsWrite(driver, request, pending, now.mono)) return;
     const { engine, versions } = driver;

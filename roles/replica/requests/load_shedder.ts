@@ -5,7 +5,6 @@
 import type { MemoryAccount } from "../../../src/base/memory_budget.ts";
 import { shedCounts, type ShedReason } from "../../../src/base/shed_counts.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
-import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 
 /** The demand of a table is the sum over the current and the previous interval. */
 const DEMAND_INTERVAL_MS = 1000;
@@ -81,22 +80,15 @@ export class LoadShedder {
   /**
    * Holds a large write back until earlier rows have left memory. A database takes a batch of any size if it has none waiting,
    * so each partition could otherwise hold several copies of a large value.
-   *
-   * @param engine A partition applies writes in order, so a large write also waits here if it would block small ones there.
    */
-  largeWrite(
-    bytes: number,
-    engine: Pick<ReplicaEngine, "acceptsOnlySmallWrites"> | undefined,
-    deadline: number,
-    now: number,
-  ): "wait" | Reason | undefined {
-    if (bytes <= LARGE_WRITE_BYTES) return undefined;
+  largeWrite(bytes: number, deadline: number, now: number): "wait" | Reason | undefined {
+    if (this.#fitsEngines(bytes)) return undefined;
+    return deadline - now > LAST_MS ? "wait" : count("request_memory");
+  }
+
+  #fitsEngines(bytes: number): boolean {
     const { write_behind: buffered, memtables } = this.#accounts;
-    const mayWait = deadline - now > LAST_MS;
-    if (buffered.isExhausted || memtables.isExhausted) {
-      return mayWait ? "wait" : count("request_memory");
-    }
-    return mayWait && engine?.acceptsOnlySmallWrites === true ? "wait" : undefined;
+    return bytes <= LARGE_WRITE_BYTES || !(buffered.isExhausted || memtables.isExhausted);
   }
 
   /** A read that has to wait for its turn among the range reads of all tables. */

@@ -242,6 +242,11 @@ export class LeadShard {
     return answer;
   }
 
+  /** For a real RPC server in front of the shard. */
+  handlerOf(rpc: AnyRpc) {
+    return this.#handlers.get(rpc.code)!;
+  }
+
   /** Hands a request over and waits for its answer. */
   async ask<R extends AnyRpc>(
     rpc: R,

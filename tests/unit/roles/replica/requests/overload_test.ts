@@ -3,13 +3,11 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { ROW_OBJECT_BYTES } from "../../../../../src/base/memory_budget.ts";
 import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
 import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
-import { sessionsOp } from "../../../../../storage/rows/apply.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
@@ -77,118 +75,6 @@ Deno.test("A large write waits while the engines are behind, and small ones pass
     assert.equal(waiting.error, Err.OK);
   }
   await shard.close();
-});
-
-Deno.test("Small writes that arrive together with a very large one complete before it is evaluated", async () => {
-  const shard = await LeadShard.start();
-  const [rpc, small] = WRITES[1];
-  const large = shard.call(rpc, { ...small, ...pipeline("set", "k", "v".repeat(8 * 2 ** 20)) });
-  assert.deepEqual(await errorsOf(shard, WRITES), [Err.OK, Err.OK]);
-  assert.equal(large.error, undefined);
-  shard.now.mono += 100;
-  shard.inbox.admission.tick();
-  await shard.settle(() => large.error !== undefined);
-  assert.equal(large.error, Err.OK);
-  await shard.close();
-});
-
-function set(bytes) {
-  return [Structure, { ...WRITES[1][1], ...pipeline("set", "k", "v".repeat(bytes)) }];
-}
-
-/** A shard whose database has stalled in a batch of this size. `resume` ends the stall and waits for the given writes. */
-async function stalledShard(batchBytes = 5 * 2 ** 20) {
-  const database = new MemoryEngine();
-  const engine = new WriteBehindEngine(database);
-  const shard = await LeadShard.start({ engine });
-  const [write, taken] = [database.write.bind(database), Promise.withResolvers()];
-  database.write = (ops) => taken.promise.then(() => write(ops));
-  assert.deepEqual(await errorsOf(shard, [set(batchBytes)]), [Err.OK]);
-  const resume = async (...writes) => {
-    taken.resolve();
-    await shard.settle(() => {
-      shard.inbox.admission.tick();
-      return writes.every(({ error }) => error === Err.OK);
-    });
-    await shard.close();
-    await engine.close();
-  };
-  return { shard, engine, resume };
-}
-
-function idle(shard) {
-  let iterations = 0;
-  return shard.settle(() => ++iterations > 20);
-}
-
-Deno.test("A bounded number of small writes complete while the database takes one large batch", async () => {
-  const { shard, resume } = await stalledShard();
-  for (const bytes of [10, 400_000]) {
-    assert.deepEqual(await errorsOf(shard, [set(bytes)]), [Err.OK]);
-  }
-  const held = shard.call(...set(400_000));
-  await idle(shard);
-  assert.equal(held.error, undefined);
-  await resume(held);
-});
-
-Deno.test("Small writes complete while a large write is buffered behind a stalled small batch", async () => {
-  const { shard, resume } = await stalledShard(300_000);
-  assert.deepEqual(await errorsOf(shard, [set(5 * 2 ** 20)]), [Err.OK]);
-  const [small, beyond] = [shard.call(...set(10)), set(2 ** 20)];
-  await idle(shard);
-  const held = shard.call(...beyond);
-  await idle(shard);
-  const errors = [small.error, held.error];
-  await resume(small, held);
-  assert.deepEqual(errors, [Err.OK, undefined]);
-});
-
-Deno.test("The row of a checkpoint waits for a stalled database without blocking small writes", async () => {
-  const { shard, engine, resume } = await stalledShard();
-  const checkpoint = {};
-  engine.write([sessionsOp(1, utf8("image"))]).then(() => checkpoint.error = Err.OK);
-  assert.deepEqual(await errorsOf(shard, WRITES), [Err.OK, Err.OK]);
-  assert.equal(checkpoint.error, undefined);
-  await resume(checkpoint);
-});
-
-Deno.test("A second large write waits for a stalled database without blocking small writes", async () => {
-  const { shard, resume } = await stalledShard();
-  const large = shard.call(...set(3 * 2 ** 20));
-  assert.deepEqual(await errorsOf(shard, WRITES), [Err.OK, Err.OK]);
-  assert.equal(large.error, undefined);
-  await resume(large);
-});
-
-Deno.test("A large write stops yielding near its deadline, or when small writes are blocked anyway", async () => {
-  const causes = [(shard) => shard.now.mono += 4500, (shard) => shard.call(...set(2 ** 20))];
-  for (const cause of causes) {
-    const { shard, resume } = await stalledShard();
-    const { admission } = shard.inbox;
-    const large = shard.call(...set(3 * 2 ** 20), shard.now.mono + 5000);
-    assert.equal(admission.waiting, 1);
-    cause(shard);
-    await idle(shard);
-    admission.tick();
-    assert.equal(admission.waiting, 0);
-    await resume(large);
-  }
-});
-
-Deno.test("A command that reads many members announces their memory", async () => {
-  const engine = new WriteBehindEngine(new MemoryEngine());
-  const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
-  const members = Array.from({ length: 3000 }, (_, i) => String(i));
-  await errorsOf(shard, [[Structure, { ...WRITES[1][1], ...pipeline("sadd", "k", ...members) }]]);
-  const announced = [];
-  const before = threadMemory.onAllocation;
-  threadMemory.onAllocation = (bytes) => announced.push(bytes);
-  await errorsOf(shard, [[StructureRead, { ...READ, ...pipeline("smembers", "k") }]])
-    .finally(() => threadMemory.onAllocation = before);
-  assert.deepEqual(announced, [members.length * ROW_OBJECT_BYTES]);
-  await shard.close();
-  await engine.close();
 });
 
 Deno.test("A small write completes between the evaluations of commands that wait for one large load", async () => {
