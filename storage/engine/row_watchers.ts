@@ -4,11 +4,9 @@ import { REMOVED } from "../../src/schema/body_ops.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
-/** Is notified of every change at the time when reads can see it. */
+/** Is notified of every mutation at the time when reads can see it. A bulk load or a snapshot opens a new engine instead. */
 export interface RowObserver {
   applied(batch: WriteBatch): void;
-  /** Any row may have changed. */
-  replaced(): void;
 }
 
 interface Watcher {
@@ -63,7 +61,6 @@ export class RowWatchers {
 
   /** Reports that any row may have changed. */
   replaced(): void {
-    this.observer?.replaced();
     for (const watcher of [...this.#watchers.values()].flatMap((group) => [...group])) {
       watcher.wake();
     }

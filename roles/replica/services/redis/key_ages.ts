@@ -62,7 +62,7 @@ export class KeyAges implements RowObserver {
   readonly #clock: Clock;
   readonly #changedAt: WriteTimes;
   /** Any key may have changed until this time. */
-  #knownSince: number;
+  readonly #knownSince: number;
 
   constructor(readonly ballot: Ballot, clock: Clock, changedAt: WriteTimes) {
     this.#clock = clock;
@@ -76,10 +76,6 @@ export class KeyAges implements RowObserver {
       const op = ops.at(i);
       changedAt.set(hashOfGroup(op.bytes, op.keyAt, op.keyLength), now);
     }
-  }
-
-  replaced(): void {
-    this.#knownSince = monoOf(this.#clock);
   }
 
   /** The time since a key was last written or has expired, in ms. @param stored The row at `head`, even if it has expired */
