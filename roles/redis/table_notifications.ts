@@ -18,6 +18,7 @@ import {
   hasExpired,
   hashKeyFor,
   type Head,
+  isPlainString,
   keyFrom,
   STAGING_EXPIRE_MS,
 } from "../../src/redis/evaluator/heads.ts";
@@ -49,7 +50,8 @@ function headEvents(change: RowChange, isRecorded: boolean): readonly string[] {
   if (isRecorded) return events;
   const existed = old !== undefined && !hadExpired;
   if (change.kind !== "put") return existed ? ["del"] : events;
-  if (headIn(change.value)?.type !== "string") return events;
+  const head = headIn(change.value);
+  if (head === undefined || !isPlainString(head)) return events;
   const expiry = change.expiresAt === undefined ? [] : ["expire"];
   return [...events, ...existed ? [] : ["new"], "set", ...expiry];
 }

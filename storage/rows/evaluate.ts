@@ -21,7 +21,7 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../src/schema/value_format.ts";
-import { decodeHead } from "../../src/redis/evaluator/heads.ts";
+import { decodeHead, isPlainString } from "../../src/redis/evaluator/heads.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import type { LiveRow, WriteContext } from "./write_context.ts";
@@ -161,7 +161,7 @@ export function evaluateAmend({ rows, pass }: OpOf<"amend">, context: WriteConte
 function hasRedisHeader(key: Uint8Array, { userData, expireTs }: LiveRow): boolean {
   if (decodeKey(key)!.sortKey.length > 0) return false;
   const head = decodeHead(userData, expireTs);
-  return typeof head !== "string" && (head.type !== "string" || head.value !== userData);
+  return typeof head !== "string" && (!isPlainString(head) || head.value !== userData);
 }
 
 function isPut(row: PutRow): boolean {

@@ -48,7 +48,7 @@ export const CHECK_KEYS_COMMAND: Command = {
           if (!(key instanceof StoredKey) || signal.aborted) continue;
           if (!key.existsAt(table.now()) && key.expiryProblem === undefined) continue;
           if (!isInternal(key.name)) keys++;
-          const problem = key.problem ?? key.expiryProblem ?? key.placementProblem(layout);
+          const problem = key.repairableProblem ?? key.placementProblem(layout);
           if (problem === undefined) continue;
           const obstacle = await writer?.repair(key.hashKey);
           const repaired = writer !== undefined && obstacle === undefined;

@@ -26,7 +26,7 @@ interface Page {
   readonly next: Word | undefined;
 }
 
-/** Runs a command on the key, and returns the items of its reply. */
+/** Runs a command on the key, and returns the items of its reply, or the reply if that is a string. */
 type Call = (name: string, ...args: Word[]) => Promise<readonly Reply[]>;
 
 class RedisError extends Error {}
@@ -73,7 +73,11 @@ async function readPage(
   const after = (length: number): number | undefined =>
     length > 0 && start + length < size ? start + length : undefined;
   if (type === "string") {
-    const part = beginningOf(key.stringValue!.subarray(start), STRING_PAGE_BYTES);
+    // The extra byte shows whether the page would end within a character.
+    const rest = key.isSingleRow
+      ? key.stringValue!.subarray(start)
+      : bytesIn((await call("getrange", start, start + STRING_PAGE_BYTES))[0]!);
+    const part = beginningOf(rest, STRING_PAGE_BYTES);
     return { columns: ["offset", "value"], rows: [[start, part]], next: after(part.length) };
   }
   if (type === "list") {
@@ -112,7 +116,7 @@ async function fittingPage(
     const [reply] =
       (await context.table.structure(key.hashKey, [callIn(key.name.database, { name, args })]))!;
     if (reply!.kind === "error") throw new RedisError(reply!.text);
-    return itemsOf(reply!);
+    return reply!.kind === "bytes" ? [reply!] : itemsOf(reply!);
   };
   for (;; count >>= 1) {
     try {

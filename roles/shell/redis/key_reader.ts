@@ -100,7 +100,7 @@ export async function* readUnits(
     const [found, units]: [Unit[], Unit[]] = [ready.splice(0), []];
     for (const unit of found) {
       // After a failover or a split, a scan continues in another snapshot, possibly in the middle of a key.
-      const isTorn = unit instanceof StoredKey && unit.problem !== undefined;
+      const isTorn = unit instanceof StoredKey && unit.repairableProblem !== unit.expiryProblem;
       const current = isTorn
         ? await readKey(table, unit.hashKey, keepsMembers, (_, key) => spill.limit(key.members))
         : unit;

@@ -194,7 +194,7 @@ export class KeyWriter {
         guards.push({ sortKey, type: WRITTEN_AT, operand: versionOperand(Number(version >> 8n)) });
       });
       if (key === undefined || isStaging(key.row.value)) return undefined;
-      if ((key.problem ?? key.expiryProblem) === undefined) return await this.#move(key);
+      if (key.repairableProblem === undefined) return await this.#move(key);
       if (key.type === "unknown") return "this version cannot read it";
       if (attempt === REPAIR_ATTEMPTS) return "clients keep changing it";
       for (const { changes } of batchesOf(hashKey, repairSteps(key, this.#table.now()))) {

@@ -28,6 +28,7 @@ import { Group } from "../../../src/redis/evaluator/streams/groups.ts";
 import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
+import { stringValue } from "../../../src/redis/evaluator/strings/string_value.ts";
 
 /** Not a Redis command: it marks a key as one that cannot be moved, with the reason as its second argument. */
 export const UNMOVABLE = "UNMOVABLE";
@@ -204,7 +205,9 @@ const MEMBER_KINDS = {
 } as const;
 
 function* partsOf(scene: Scene, name: Uint8Array, head: Head): Generator<Part> {
-  if (head.type === "string") return yield head;
+  if (head.type === "string") {
+    return yield { type: "string", value: stringValue(new StructureKey(scene, name), head)! };
+  }
   const [key, { type }] = [new StructureKey(scene, name), head];
   for (const rows of pagesOf(key, head.generation, MEMBER_KINDS[type])) {
     if (type === "set") yield { type, items: rows.map(({ sortKey }) => restOf(sortKey)) };

@@ -144,6 +144,8 @@ export interface Scene {
   readonly database?: ((number: number) => Scene | undefined) | undefined;
   /** The keys that a transaction has written so far, if the gateway evaluates it. */
   readonly writtenKeys?: (() => readonly WrittenKey[]) | undefined;
+  /** Whether rows have been treated as absent because they are not loaded. The evaluation will then be repeated. */
+  lacksRows?(): boolean;
   /** A number that no other life of a collection in this partition has. */
   nextGeneration(): bigint;
   /** 0 to below 1. */
@@ -166,6 +168,7 @@ export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
     view: (hashKey) => scene.view(hashKey),
     database: scene.database,
     writtenKeys: () => scene.writtenKeys?.() ?? [],
+    lacksRows: () => scene.lacksRows?.() === true,
     nextGeneration: () => scene.nextGeneration(),
     chance: () => scene.chance(),
     pay: (steps) => scene.pay(steps),

@@ -24,7 +24,7 @@ import {
   TOGETHER_MAX,
   type WrittenKey,
 } from "./command.ts";
-import { generationOf } from "./heads.ts";
+import { generationOf, isRequestRow } from "./heads.ts";
 import type { EvaluationMemory } from "./evaluation_memory.ts";
 import type { RowRange } from "../../schema/row_span.ts";
 import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
@@ -36,8 +36,8 @@ import type { RowSource } from "./row_source.ts";
 const STEPS_PER_CHANGE = 3;
 /** The cost of a write between two reads of its range. Repeated LREM commands move the same elements, and every version is logged. */
 const STEPS_PER_UPDATE = 30;
-/** Rewrites of shorter values are not tracked. */
-const REWRITE_BYTES_MIN = 1024;
+/** Rewrites of shorter values are not tracked. Those of the counts in a rank index must be. */
+const REWRITE_BYTES_MIN = 128;
 /** Sorting and merging this many changes takes about as long as {@link LONG_STEPS}. */
 const LONG_CHANGES = 10_000;
 /** So does writing this many rows, which costs almost no steps. */
@@ -91,6 +91,8 @@ export interface ContextOptions {
   readonly draw: Draw;
   /** Asked once when the evaluation turns out to be long. A refusal ends it as missing rows do. @default it continues */
   readonly pacing?: Pacing | undefined;
+  /** Takes the raw key of a request for reorganization. The result true ends the evaluation as missing rows do. */
+  readonly onRequest?: ((key: Uint8Array) => boolean) | undefined;
 }
 
 /** The commands of a request exceed a limit together, so none is executed. */
@@ -375,7 +377,16 @@ export class EvaluationContext implements Scene, RawRows {
     return (this.#prng ??= new Prng(draw.seed)).float();
   }
 
+  lacksRows(): boolean {
+    return this.#misses > 0;
+  }
+
   readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined {
+    if (isRequestRow(sortKey) && this.#options.onRequest !== undefined) {
+      if (!this.#options.onRequest(key)) return undefined;
+      this.#misses = MISSES_MAX;
+      throw ROWS_MISSING;
+    }
     const source = this.#source;
     const isNew = this.isNew(sortKey);
     if (!isNew && source.mustLoad(key)) {

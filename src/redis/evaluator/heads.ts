@@ -30,6 +30,11 @@ const COLLECTION_HEAD_BYTES = 23;
 /** A hash has this version while it has field TTLs, so that servers without them refuse it and keep its rows. */
 const FIELD_TTL_VERSION = 1;
 const FIELD_TTL_HEAD_BYTES = 51;
+/** The same for a sorted set with a rank index, and for a string in chunks. */
+const RANKED_VERSION = 1;
+const RANKED_HEAD_BYTES = 31;
+const CHUNKED_VERSION = 1;
+const CHUNKED_HEAD_BYTES = 31;
 const LIST_HEAD_BYTES = 35;
 const STREAM_HEAD_BYTES = 63;
 /** Mark, generation and kind, in front of every member's sort key. */
@@ -63,12 +68,23 @@ export interface StringHead extends Life {
   readonly value: Uint8Array;
 }
 
+/** A string whose bytes are in member rows (strings/string_value.ts). */
+export interface ChunkedHead extends Life {
+  readonly type: "string";
+  readonly generation: bigint;
+  readonly length: number;
+  /** The number of bits that are set. */
+  readonly ones: number;
+}
+
 export interface CollectionHead extends Life {
   readonly type: CollectionType;
   readonly generation: bigint;
   /** Includes expired hash fields that have not been removed yet. */
   readonly members: number;
   readonly fieldTtls?: FieldTtls;
+  /** The ID of a sorted set's rank index (rank_index.ts). */
+  readonly rankIndex?: bigint;
 }
 
 /** A summary of the fields of a hash that have a TTL. Times are Unix ms. */
@@ -108,7 +124,19 @@ export interface GroupName {
   readonly life: bigint;
 }
 
-export type Head = StringHead | CollectionHead | ListHead | StreamHead;
+export type Head = StringHead | ChunkedHead | CollectionHead | ListHead | StreamHead;
+
+/** Whether a key is a string that is stored in its head. */
+export function isPlainString(head: Head): head is StringHead {
+  return "value" in head;
+}
+
+/** The head for a key whose index rows are left out or become orphans. The index is built again when it is needed. */
+export function withoutRankIndex<H extends Head>(head: H): H {
+  if (!("rankIndex" in head)) return head;
+  const { rankIndex: _, ...rest } = head;
+  return rest as H;
+}
 
 /** When a key stops existing, in Unix ms; 0 = never. A hash also does when its last field expires. */
 export function effectiveExpiryMs(head: Head): number {
@@ -158,6 +186,8 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
     return decodeStream(stored);
   }
   if (collection === "hash" && stored[2] === FIELD_TTL_VERSION) return decodeHash(stored);
+  if (collection === "zset" && stored[2] === RANKED_VERSION) return decodeRanked(stored);
+  if (letter === STRING && stored[2] === CHUNKED_VERSION) return decodeChunked(stored);
   if (stored.length > 2 && stored[2] !== VERSION) {
     return `its format is version ${stored[2]}, which a later version of the servers wrote`;
   }
@@ -216,6 +246,50 @@ function encodeHash(head: CollectionHead, { count, firstMs, lastMs }: FieldTtls)
   putU32BE(stored, 31, count);
   stored.set(timeBytes(firstMs), 35);
   stored.set(timeBytes(lastMs), 43);
+  return stored;
+}
+
+function decodeRanked(stored: Uint8Array): CollectionHead | string {
+  if (stored.length !== RANKED_HEAD_BYTES) {
+    return "its first row has the wrong length for a sorted set";
+  }
+  return {
+    type: "zset",
+    expireMs: timeFrom(stored, 3),
+    generation: getBigU64BE(stored, 11),
+    members: getU32BE(stored, 19),
+    rankIndex: getBigU64BE(stored, 23),
+  };
+}
+
+function encodeRanked(head: CollectionHead, rankIndex: bigint): Uint8Array {
+  const stored = marked(LETTERS.zset, RANKED_HEAD_BYTES, head.expireMs);
+  stored[2] = RANKED_VERSION;
+  putBigU64BE(stored, 11, head.generation);
+  putU32BE(stored, 19, head.members);
+  putBigU64BE(stored, 23, rankIndex);
+  return stored;
+}
+
+function decodeChunked(stored: Uint8Array): ChunkedHead | string {
+  if (stored.length !== CHUNKED_HEAD_BYTES) {
+    return "its first row has the wrong length for a chunked string";
+  }
+  return {
+    type: "string",
+    expireMs: timeFrom(stored, 3),
+    generation: getBigU64BE(stored, 11),
+    length: getU32BE(stored, 19),
+    ones: Number(getBigU64BE(stored, 23)),
+  };
+}
+
+function encodeChunked(head: ChunkedHead): Uint8Array {
+  const stored = marked(STRING, CHUNKED_HEAD_BYTES, head.expireMs);
+  stored[2] = CHUNKED_VERSION;
+  putBigU64BE(stored, 11, head.generation);
+  putU32BE(stored, 19, head.length);
+  putBigU64BE(stored, 23, BigInt(head.ones));
   return stored;
 }
 
@@ -307,6 +381,7 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
   }
   const { expireMs } = head;
   if (head.type === "string") {
+    if (!isPlainString(head)) return encodeChunked(head);
     const { value } = head;
     if (value[0] !== MARK && (expireMs === 0 || hasPlainExpiry)) return value;
     const stored = marked(STRING, STRING_HEAD_BYTES + value.length, expireMs);
@@ -315,6 +390,9 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
   }
   if (head.type === "stream") return encodeStream(head);
   if (head.type === "hash" && head.fieldTtls) return encodeHash(head, head.fieldTtls);
+  if (head.type === "zset" && head.rankIndex !== undefined) {
+    return encodeRanked(head, head.rankIndex);
+  }
   const isList = head.type === "list";
   const stored = isList
     ? marked(LIST, LIST_HEAD_BYTES, expireMs)
@@ -364,6 +442,9 @@ export type MemberKind =
   | "deadline"
   | "member"
   | "score"
+  | "rank"
+  | "chunk"
+  | "request"
   | "tail"
   | "element"
   | "entry"
@@ -378,6 +459,9 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   deadline: 0x64,
   member: 0x6d,
   score: 0x73,
+  rank: 0x72,
+  chunk: 0x62,
+  request: 0x71,
   tail: 0x74,
   element: 0x69,
   entry: 0x65,
@@ -410,6 +494,17 @@ export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array
 /** Whether it is the row of a group of consumers, which is written with all that they get and acknowledge. */
 export function isGroupRow(sortKey: Uint8Array): boolean {
   return sortKey.length === MEMBER_HEAD_BYTES && sortKey[0] === MARK && sortKey[9] === KINDS.group;
+}
+
+/** Whether a row has the counts of the root of a rank index, which every split of a leaf writes. */
+export function isRankRoot(sortKey: Uint8Array): boolean {
+  return sortKey.length === MEMBER_HEAD_BYTES + 17 && sortKey[9] === KINDS.rank &&
+    sortKey.subarray(MEMBER_HEAD_BYTES + 8).every((byte) => byte === 0);
+}
+
+/** Whether reading a row asks for its key to be reorganized. Such a row is never stored. */
+export function isRequestRow(sortKey: Uint8Array): boolean {
+  return sortKey.length > MEMBER_HEAD_BYTES && sortKey[9] === KINDS.request;
 }
 
 /** Whether a row is that of a consumer of a stream. */
@@ -464,10 +559,13 @@ export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): b
 
 /** Whether a row is a part of the key that has this head. */
 export function isMemberOf(head: Head, sortKey: Uint8Array): boolean {
-  if (head.type === "string") return false;
+  if (isPlainString(head)) return false;
   const generation = generationOf(sortKey);
   if (head.generation !== generation) {
     return head.type === "stream" && head.groups.some(({ life }) => life === generation);
+  }
+  if (head.type === "zset" && sortKey[9] === KINDS.rank) {
+    return head.rankIndex === getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
   }
   if (head.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return true;
   const position = getBigU64BE(sortKey, MEMBER_HEAD_BYTES);

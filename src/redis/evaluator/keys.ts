@@ -15,11 +15,12 @@ import {
 } from "./command.ts";
 import { withEvents } from "./events/recorder.ts";
 import { CLOCKS, momentOf } from "./expiry.ts";
-import { type Head, restOf } from "./heads.ts";
+import { type Head, isPlainString, restOf, withoutRankIndex } from "./heads.ts";
 import { int64Arg } from "./numbers.ts";
 import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
 import { copyGroups } from "./streams/groups.ts";
+import { putExpiry, StringValue } from "./strings/string_value.ts";
 
 export function removeKeys(scene: Scene, names: Args): Reply {
   let count = 0;
@@ -75,7 +76,7 @@ function expire(name: string, clock: (typeof CLOCKS)[string]): Command["evaluate
       (gt && (expireMs === 0 || end <= expireMs)) || (lt && expireMs !== 0 && end >= expireMs);
     if (isRefused) return integer(0);
     if (end <= scene.nowMs) key.remove();
-    else key.put({ ...head, expireMs: end });
+    else putExpiry(key, head, end);
     return integer(1);
   };
 }
@@ -95,7 +96,7 @@ function persist(scene: Scene, [name]: readonly Uint8Array[]): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.head();
   if (head === undefined || head.expireMs === 0) return integer(0);
-  key.put({ ...head, expireMs: 0 });
+  putExpiry(key, head, 0);
   return integer(1);
 }
 
@@ -117,7 +118,8 @@ function sizeOf(head: Head): number {
 
 /** Writes a key anew under another name: the name is a part of every row. */
 function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey): void {
-  if (head.type === "string") return to.put(head);
+  if (isPlainString(head)) return to.put(head);
+  if (head.type === "string") return new StringValue(from, head).saveAs(to);
   checkRows(sizeOf(head));
   const generation = scene.nextGeneration();
   const ttlKinds = "fieldTtls" in head ? ["expiry", "deadline"] as const : [];
@@ -127,7 +129,7 @@ function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey):
     }
   }
   const groups = head.type === "stream" ? { groups: copyGroups(scene, from, head, to) } : {};
-  to.put({ ...head, generation, ...groups });
+  to.put({ ...withoutRankIndex(head), generation, ...groups });
 }
 
 function rename(mayReplace: boolean): Command["evaluate"] {

@@ -35,6 +35,7 @@ import {
 } from "./paging.ts";
 import { type Sortable, type Sorted, sorted, sortedPages } from "./sorting.ts";
 import { storePages } from "./store_result.ts";
+import { stringValue } from "./strings/string_value.ts";
 
 const PATTERN = 0x2a;
 const ITSELF = utf8("#");
@@ -122,8 +123,9 @@ function lookUp(scene: Scene, pattern: Uint8Array, element: Uint8Array): Uint8Ar
   );
   const rest = pattern.subarray(star + 1, arrow < 0 ? undefined : arrow);
   const name = concatBytes([pattern.subarray(0, star), element, rest]);
-  const head = new StructureKey(scene, name).head();
-  if (arrow < 0) return head?.type === "string" ? head.value : undefined;
+  const key = new StructureKey(scene, name);
+  const head = key.head();
+  if (arrow < 0) return head?.type === "string" ? stringValue(key, head) : undefined;
   if (head?.type !== "hash") return undefined;
   return new Collection(scene, name, "hash").get(pattern.subarray(arrow + 2));
 }

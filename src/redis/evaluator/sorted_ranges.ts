@@ -1,9 +1,9 @@
 // Parts of a sorted set, as commands name them: by score, by member or by rank, from either end, with a limit. Each is a
-// range of rows; a rank is found by counting rows from the nearer end.
+// range of rows; ranks.ts finds where it starts.
 
-import { EMPTY, equalBytes, fromUtf8 } from "../../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes, fromUtf8 } from "../../base/bytes.ts";
 import { nextKey } from "../../schema/key_format.ts";
-import { type Args, checkRows, Refusal, type Row, SYNTAX_ERROR, wordOf } from "./command.ts";
+import { type Args, Refusal, type Row, SYNTAX_ERROR, wordOf } from "./command.ts";
 import {
   behind,
   type CollectionHead,
@@ -12,14 +12,30 @@ import {
   sortableScore,
   sortedScore,
 } from "./heads.ts";
-import type { Collection } from "./members.ts";
 import { intArg, readDouble } from "./numbers.ts";
 import type { StructureKey } from "./structure_key.ts";
+import {
+  collect,
+  expectRows,
+  mapPages,
+  memberCount,
+  memberPages,
+  type Pages,
+  type Work,
+} from "./paging.ts";
+import { COUNTED_ROWS_MAX, Ranks } from "./ranks.ts";
+import { TREE_SHAPE } from "./rank_index.ts";
 
 /** A member and its score. */
 export interface Scored {
   readonly member: Uint8Array;
   readonly score: number;
+}
+
+/** A key with the head of its sorted set; `undefined` if the key does not exist. */
+export interface SortedSet {
+  readonly key: StructureKey;
+  readonly head: CollectionHead | undefined;
 }
 
 /** Which members a command means. */
@@ -128,24 +144,53 @@ export function fromEnd(count: number, reverse: boolean): SortedRange {
 }
 
 /** The members of a range, in its order. */
-export function readRange({ key, head }: Collection, range: SortedRange): readonly Scored[] {
-  const { by, from, to, reverse, offset, count } = range;
-  if (head === undefined || count <= 0) return [];
-  if (by === "rank") return readRanks(key, head, range);
-  const kind = by === "lex" ? "member" : "score";
-  const rows = key.rankedMembers(head.generation, kind, {
-    from,
-    to,
-    reverse,
-    count: offset + count,
-  });
-  return rows.slice(offset).map(by === "lex" ? ofMemberRow : ofScoreRow);
+export function* rangePages({ key, head }: SortedSet, wanted: SortedRange): Pages<Scored> {
+  if (head === undefined || wanted.count <= 0) return;
+  if (wanted.by === "rank") return yield* rankPages(key, head, wanted);
+  let range = wanted;
+  if (Math.min(range.offset, head.members) > COUNTED_ROWS_MAX) {
+    const ranks = new Ranks(key, head);
+    range = yield* inScoreOrder(ranks, range);
+    if (range.by === "score") {
+      range = startingAt(range, yield* ranks.positionIn(range, range.reverse, range.offset));
+    }
+  }
+  yield* rowPages(key, head, range);
+}
+
+/** The same at once, for an ordinary evaluation. */
+export function readRange(set: SortedSet, range: SortedRange): readonly Scored[] {
+  return collect(rangePages(set, range));
+}
+
+function rowPages(key: StructureKey, head: CollectionHead, range: SortedRange): Pages<Scored> {
+  const isLex = range.by === "lex";
+  const rows = memberPages(key.scene, key, head.generation, isLex ? "member" : "score", range);
+  return mapPages(rows, isLex ? ofMemberRow : ofScoreRow);
+}
+
+/** Replaces the offset of a range with the position of its first member, if it has one. */
+function startingAt(range: SortedRange, first: Uint8Array | undefined): SortedRange {
+  if (first === undefined) return { ...range, count: 0 };
+  return { ...range, offset: 0, ...range.reverse ? { to: behind(first) } : { from: first } };
+}
+
+/** Turns a range of names into one of score rows, which the rank index counts. That requires equal scores. */
+function* inScoreOrder(ranks: Ranks, range: SortedRange): Work<SortedRange> {
+  const score = range.by === "lex" ? yield* ranks.commonScore() : undefined;
+  if (score === undefined) return range;
+  const [from, to] = [range.from, range.to].map((name) => name && concatBytes([score, name]));
+  return { ...range, by: "score", from: from!, to };
 }
 
 /** The number of members in a range of scores or names that has no offset. */
-export function countRange({ key, head }: Collection, range: SortedRange): number {
-  const kind = range.by === "lex" ? "member" : "score";
-  return head === undefined ? 0 : key.rankedMembers(head.generation, kind, range).length;
+export function* countRange({ key, head }: SortedSet, wanted: SortedRange): Work<number> {
+  if (head === undefined || wanted.count <= 0) return 0;
+  if (isAll(head, wanted)) return head.members;
+  const ranks = new Ranks(key, head);
+  const range = head.members > COUNTED_ROWS_MAX ? yield* inScoreOrder(ranks, wanted) : wanted;
+  if (range.by === "score") return yield* ranks.count(range.from, range.to);
+  return yield* memberCount(key.scene, key, head.generation, "member", range);
 }
 
 /** Whether a range is everything there is: nothing has to be read to count it, or to end it. */
@@ -172,18 +217,21 @@ export function atPlaces(first: number, last: number): SortedRange {
   return { ...ALL, by: "rank", first, last, count: last < first ? 0 : Infinity, reverse: false };
 }
 
-function readRanks(key: StructureKey, head: CollectionHead, range: SortedRange): readonly Scored[] {
-  const { members, generation } = head;
+function* rankPages(key: StructureKey, head: CollectionHead, range: SortedRange): Pages<Scored> {
+  const { members } = head;
   const { reverse } = range;
   const [first, last] = placesOf(members, range);
-  if (first > last) return [];
-  // From the end that is nearer to the far edge of what is wanted.
-  const isBackward = members - first < last + 1;
-  const count = isBackward ? members - first : last + 1;
-  checkRows(count);
-  const rows = key.rankedMembers(generation, "score", { reverse: reverse !== isBackward, count });
-  const wanted = rows.slice(isBackward ? members - 1 - last : first).map(ofScoreRow);
-  return isBackward ? wanted.reverse() : wanted;
+  const count = last - first + 1;
+  if (count <= 0) return;
+  expectRows(key.scene, count);
+  const skippedMax = head.rankIndex === undefined ? COUNTED_ROWS_MAX : TREE_SHAPE.leafRows;
+  if (members - first <= Math.min(last, skippedMax) && key.scene.pager === undefined) {
+    const backward = { ...range, reverse: !reverse, offset: members - 1 - last, count };
+    return yield collect(rowPages(key, head, backward)).toReversed();
+  }
+  if (first <= skippedMax) return yield* rowPages(key, head, { ...range, offset: first, count });
+  const position = yield* new Ranks(key, head).positionOf(reverse ? members - 1 - first : first);
+  yield* rowPages(key, head, startingAt({ ...range, count }, position));
 }
 
 export function ofScoreRow({ sortKey }: Row): Scored {

@@ -15,7 +15,7 @@ import {
   wordOf,
 } from "./command.ts";
 import { popsFirst } from "./first_pops.ts";
-import { behind, type CollectionHead, scoreBytes, scoreIndex, scoreOf } from "./heads.ts";
+import { behind, scoreIndex, scoreOf, withoutRankIndex } from "./heads.ts";
 import { Collection, countMembers, memberReply, randomMembers, scanMembers } from "./members.ts";
 import { doubleArg, popCountArg } from "./numbers.ts";
 import {
@@ -42,35 +42,25 @@ import {
   placesOf,
   type RangeOptions,
   rangeOptionsOf,
+  rangePages,
   readRange,
   type Scored,
   type SortedRange,
+  type SortedSet,
 } from "./sorted_ranges.ts";
 import { storeResult } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
+import { computedReply, flatMapPages, listReply, mapPages, mapWork, PAGED } from "./paging.ts";
+import { Ranks } from "./ranks.ts";
+import { SortedSetWriter } from "./sorted_set_writer.ts";
 
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
 const REWRITTEN_MIN = 1000;
 const REWRITTEN_BYTES_MAX = 1024 * 1024;
 
-/** A key with the head of its sorted set; `undefined` if the key does not exist. */
-type SortedSet = Pick<Collection, "key" | "head">;
-
 export function scoreOfMember({ key, head }: SortedSet, member: Uint8Array): number | undefined {
   const value = head && key.getMember(head.generation, "member", member);
   return value && scoreOf(value);
-}
-
-/** @param old Its score until now; `undefined` = it is new */
-function putScore(
-  key: StructureKey,
-  { generation }: CollectionHead,
-  { member, score }: Scored,
-  old: number | undefined,
-): void {
-  key.putMember(generation, "member", member, scoreBytes(score));
-  if (old !== undefined) key.removeMember(generation, "score", scoreIndex(old, member));
-  key.putMember(generation, "score", scoreIndex(score, member), EMPTY);
 }
 
 /** Removes members with the scores they have; the set ends with its last one. */
@@ -78,11 +68,9 @@ function removeScored({ key, head }: SortedSet, members: readonly Scored[]): voi
   if (head === undefined) return;
   // All of them: the key ends with one row.
   if (members.length === head.members) return key.remove();
-  for (const { member, score } of members) {
-    key.removeMember(head.generation, "member", member);
-    key.removeMember(head.generation, "score", scoreIndex(score, member));
-  }
-  if (members.length > 0) key.put({ ...head, members: head.members - members.length });
+  const writer = new SortedSetWriter(key, head);
+  for (const one of members) writer.remove(one);
+  writer.save();
 }
 
 /**
@@ -105,9 +93,10 @@ function removeRanks(scene: Scene, set: Collection, range: SortedRange): number 
     removeScored(set, readRange(set, range));
     return removed;
   }
-  const next = { ...head!, generation: scene.nextGeneration(), members: left.length };
-  for (const one of left) putScore(key, next, one, undefined);
-  key.put(next);
+  const next = { ...withoutRankIndex(head!), generation: scene.nextGeneration(), members: 0 };
+  const writer = new SortedSetWriter(key, next);
+  for (const one of left) writer.put(one);
+  writer.save();
   return removed;
 }
 
@@ -159,6 +148,7 @@ export function addScored(
   if (existing === undefined && xx) return { added: 0, changed: 0, score: undefined };
   const head = existing ?? key.collectionToFill("zset");
   const set = { key, head };
+  const writer = new SortedSetWriter(key, head);
   let [added, changed] = [0, 0];
   let last: number | undefined;
   for (const { member, score: given } of members) {
@@ -170,11 +160,11 @@ export function addScored(
     if (old !== undefined && ((gt && score <= old) || (lt && score >= old))) continue;
     last = score;
     if (score === old) continue;
-    putScore(key, head, { member, score }, old);
+    writer.put({ member, score }, old);
     if (old === undefined) added++;
     else changed++;
   }
-  if (added + changed > 0) key.put({ ...head, members: head.members + added });
+  writer.save();
   return { added, changed, score: last };
 }
 
@@ -241,8 +231,17 @@ function readsRange(
   return (scene, [name, start, stop, ...rest]) => {
     const options = { ...rangeOptionsOf(rest, allowed), ...fixed };
     const range = rangeOf(start!, stop!, options);
-    const members = readRange(new Collection(scene, name!, "zset"), range);
-    return scoredReply(members, options.withScores);
+    const set = new Collection(scene, name!, "zset");
+    const [first, last] = placesOf(set.size, range);
+    const count = range.by === "rank" ? Math.max(0, last - first + 1) : undefined;
+    return options.withScores
+      ? listReply(
+        scene,
+        "pairs",
+        () => flatMapPages(rangePages(set, range), pairOf),
+        count && 2 * count,
+      )
+      : listReply(scene, "array", () => mapPages(rangePages(set, range), memberOf), count);
   };
 }
 
@@ -254,20 +253,27 @@ function storeRange(scene: Scene, [to, from, start, stop, ...rest]: Args): Reply
   );
 }
 
-/** A command that counts or removes the members of a range. */
-function onRange(
-  by: (min: Uint8Array, max: Uint8Array) => SortedRange,
-  removes: boolean,
-): Command["evaluate"] {
+type RangeParser = (min: Uint8Array, max: Uint8Array) => SortedRange;
+
+function countsRange(by: RangeParser): Command["evaluate"] {
+  return (scene, [name, min, max]) => {
+    const range = by(min!, max!);
+    return computedReply(
+      scene,
+      mapWork(countRange(new Collection(scene, name!, "zset"), range), integer),
+    );
+  };
+}
+
+function removesRange(by: RangeParser): Command["evaluate"] {
   return (scene, [name, min, max]) => {
     const range = by(min!, max!);
     const set = new Collection(scene, name!, "zset");
     if (set.head === undefined) return integer(0);
     if (isAll(set.head, range)) {
-      if (removes) set.key.remove();
+      set.key.remove();
       return integer(set.size);
     }
-    if (!removes) return integer(countRange(set, range));
     if (range.by === "rank") return integer(removeRanks(scene, set, range));
     const members = readRange(set, range);
     removeScored(set, members);
@@ -298,7 +304,7 @@ function popFrom(scene: Scene, name: Uint8Array, end: "MIN" | "MAX", count: numb
   return set.head && array(take(set, count, end === "MAX").map((one) => array(pairOf(one))));
 }
 
-/** How many members are before one: rows are counted. */
+/** How many members are before one. */
 function rankFrom(reverse: boolean): Command["evaluate"] {
   return (scene, [name, member, option, ...rest]) => {
     if (rest.length > 0) throw new Refusal(arityError(reverse ? "zrevrank" : "zrank"));
@@ -308,9 +314,11 @@ function rankFrom(reverse: boolean): Command["evaluate"] {
     const score = scoreOfMember(set, member!);
     if (score === undefined) return withScore ? NIL_ARRAY : NIL;
     const place = scoreIndex(score, member!);
-    const range = reverse ? { from: behind(place) } : { to: place };
-    const rank = integer(set.key.rankedMembers(set.head!.generation, "score", range).length);
-    return withScore ? array([rank, double(score)]) : rank;
+    const ranks = new Ranks(set.key, set.head!);
+    const count = reverse ? ranks.count(behind(place), undefined) : ranks.count(EMPTY, place);
+    const reply = (rank: number): Reply =>
+      withScore ? array([integer(rank), double(score)]) : integer(rank);
+    return computedReply(scene, mapWork(count, reply));
   };
 }
 
@@ -338,23 +346,29 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   command("zadd", -4, "write denyoom fast", add),
   command("zincrby", 4, "write denyoom fast", incrementBy),
   command("zrem", -3, "write fast", remove),
-  command("zremrangebyrank", 4, "write", onRange(byRank, true)),
-  command("zremrangebyscore", 4, "write", onRange(byScore, true)),
-  command("zremrangebylex", 4, "write", onRange(byLex, true)),
+  command("zremrangebyrank", 4, "write", removesRange(byRank)),
+  command("zremrangebyscore", 4, "write", removesRange(byScore)),
+  command("zremrangebylex", 4, "write", removesRange(byLex)),
   command("zpopmin", -2, "write fast", pops(false)),
   command("zpopmax", -2, "write fast", pops(true)),
   popsFirst(command, "zmpop", ["MIN", "MAX"], popFrom),
   command("zrangestore", -5, "write denyoom", storeRange, TWO_KEYS),
-  command("zrange", -4, "read", readsRange(ZRANGE)),
-  command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true })),
-  command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" })),
-  command("zrevrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score", reverse: true })),
-  command("zrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex" })),
-  command("zrevrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex", reverse: true })),
-  command("zcount", 4, "read fast", onRange(byScore, false)),
-  command("zlexcount", 4, "read fast", onRange(byLex, false)),
-  command("zrank", -3, "read fast", rankFrom(false)),
-  command("zrevrank", -3, "read fast", rankFrom(true)),
+  command("zrange", -4, "read", readsRange(ZRANGE), PAGED),
+  command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true }), PAGED),
+  command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" }), PAGED),
+  command(
+    "zrevrangebyscore",
+    -4,
+    "read",
+    readsRange(BY_SCORE, { by: "score", reverse: true }),
+    PAGED,
+  ),
+  command("zrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex" }), PAGED),
+  command("zrevrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex", reverse: true }), PAGED),
+  command("zcount", 4, "read fast", countsRange(byScore), PAGED),
+  command("zlexcount", 4, "read fast", countsRange(byLex), PAGED),
+  command("zrank", -3, "read fast", rankFrom(false), PAGED),
+  command("zrevrank", -3, "read fast", rankFrom(true), PAGED),
   command("zrandmember", -2, "read", randomMembers("zset", WITH_SCORES)),
   command("zscan", -3, "read", scanMembers("zset", scannedPair)),
   command("zscore", 3, "read fast", (scene, args) => scores(scene, args)[0]!),

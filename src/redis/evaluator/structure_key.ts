@@ -1,7 +1,7 @@
 // One key as commands see it: what it is now, and the ways to change it that keep head and members together. Invariant:
 // a head is written by every change of its structure, so a comparison of heads sees each of them.
 
-import { EMPTY, equalBytes } from "../../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
   BYTES_PER_STEP,
@@ -24,6 +24,7 @@ import {
   hasExpired,
   hashKeyFor,
   type Head,
+  isPlainString,
   kindEnd,
   LIST_MIDDLE,
   type ListHead,
@@ -89,6 +90,10 @@ export class StructureKey {
     this.#scene = scene;
     this.#name = key;
     this.#view = scene.view(hashKeyFor(key, scene.rules.isSlotted));
+  }
+
+  get scene(): Scene {
+    return this.#scene;
   }
 
   /** Of its name. */
@@ -160,7 +165,7 @@ export class StructureKey {
       ? head.first === head.next
       : "members" in head && head.members === 0;
     if (isEmpty || hasExpired(head, this.#scene.nowMs)) return this.remove();
-    if (head.type === "string") this.checkLength(head.value.length);
+    if (isPlainString(head)) this.checkLength(head.value.length);
     const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
     this.#scene.pay(stored.length / BYTES_PER_STEP);
     this.#view.put(EMPTY, stored, rowExpiryOf(effectiveExpiryMs(head)));
@@ -181,6 +186,18 @@ export class StructureKey {
   remove(): void {
     this.#passHold();
     this.#view.remove(EMPTY);
+  }
+
+  /**
+   * Asks the primary to run reorganize.ts on this key in the background. The request is the read of a row, so that it also
+   * arrives from a transaction that a gateway evaluates.
+   *
+   * @param mustWait While the primary is making progress, the evaluation ends here, and its client retries.
+   */
+  requestReorganization(position: Uint8Array, mustWait: boolean): void {
+    // A paged evaluation follows an ordinary one, which has asked already.
+    if (this.#scene.pager !== undefined) return;
+    this.#view.get(memberKey(0n, "request", concatBytes([Uint8Array.of(+mustWait), position])));
   }
 
   getMember(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array | undefined {

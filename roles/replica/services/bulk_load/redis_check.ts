@@ -53,10 +53,10 @@ export class RedisCheck {
   #check(key: StoredKey): void {
     const { layout, nowMs } = this.#target;
     if (!key.existsAt(nowMs) && key.expiryProblem === undefined) return;
-    const problem = key.problem ?? key.expiryProblem ?? key.placementProblem(layout);
+    const problem = key.repairableProblem ?? key.placementProblem(layout);
     if (problem === undefined) return;
     const name = JSON.stringify(fromUtf8(key.name.key.subarray(0, NAME_BYTES_SHOWN)));
-    const remedy = key.problem === undefined
+    const remedy = key.repairableProblem === key.expiryProblem
       ? `Build the dataset with --redis ${layout.isSlotted ? "slots" : "tags"}`
       : "Build the dataset from a complete export";
     throw new RunProblem(`Redis key ${name} cannot be loaded: ${problem}. ${remedy}`);

@@ -44,7 +44,9 @@ export class RestoredRows {
       const key = this.#grouper?.add(row);
       if (this.#grouper === undefined) this.#complete(row);
       else if (key?.row === row) {
-        this.#rewriter = key.existsAt(ttl.asOfMs) ? new KeyRewriter(key, { ttl }) : undefined;
+        this.#rewriter = key.existsAt(ttl.asOfMs)
+          ? new KeyRewriter(key, { ttl, keepsRankIndex: true })
+          : undefined;
       } else if (key !== undefined) {
         const member = this.#rewriter?.member(row);
         if (member !== undefined) this.#rows.push({ hashKey, ...member });

@@ -14,6 +14,7 @@ import {
   decodeHead,
   generationOf,
   type Head,
+  isPlainString,
   MEMBER_HEAD_BYTES,
   type StringHead,
 } from "../../../../src/redis/evaluator/heads.ts";
@@ -21,6 +22,7 @@ import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { isGarbage, isLeaseRow } from "../../../../src/redis/evaluator/leases.ts";
+import { CHUNK_BYTES } from "../../../../src/redis/evaluator/strings/chunks.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {
@@ -116,17 +118,20 @@ export function orphansOf(ops: WriteBatch, engine: Engine): Orphans[] {
 function collectionOf(stored: Uint8Array | undefined): Collection | undefined {
   if (stored === undefined) return undefined;
   const head = decodeHead(userDataOf(stored), expireTsOf(stored));
-  return typeof head === "string" || head.type === "string" ? undefined : head;
+  return typeof head === "string" || isPlainString(head) ? undefined : head;
 }
 
 function rowsOf(head: Collection | undefined): number {
   if (head === undefined) return 0;
   if (head.type === "list") return Number(head.next - head.first);
   if (head.type === "stream") return head.length;
+  if (head.type === "string") return Math.min(head.ones, Math.ceil(head.length / CHUNK_BYTES));
   return head.type === "zset" ? 2 * head.members : head.members;
 }
 
+/** The IDs of the parts that a head can drop without changing its generation. */
 function groupsOf(head: Collection | undefined): bigint[] {
+  if (head?.type === "zset" && head.rankIndex !== undefined) return [head.rankIndex];
   return head?.type === "stream" ? head.groups.map(({ life }) => life) : [];
 }
 

@@ -31,11 +31,12 @@ import type { StreamContent } from "./stream_payload.ts";
 import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
 import { Group } from "../streams/groups.ts";
 import { collect } from "../paging.ts";
+import { stringValue } from "../strings/string_value.ts";
 
 function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Content {
   switch (head.type) {
     case "string":
-      return head;
+      return { type: "string", value: stringValue(key, head)! };
     case "hash": {
       const hash = new Collection(scene, name, "hash");
       const rows = collect(hash.pages());

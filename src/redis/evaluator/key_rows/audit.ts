@@ -20,11 +20,13 @@ import {
 } from "../heads.ts";
 import { tailKeyOf } from "../long_names.ts";
 import { decodeConsumer, decodeDelivery, decodeState, ownerOf } from "../streams/groups.ts";
+import { countOnes, endOf, isValidChunk, segmentOf } from "../strings/chunks.ts";
 
 export type Collection = Exclude<Head, StringHead>;
 
 /** The kind of row that holds one element of each type. */
 export const ELEMENT_KINDS: Readonly<Record<Collection["type"], MemberKind>> = {
+  string: "chunk",
   hash: "field",
   set: "member",
   zset: "member",
@@ -32,10 +34,10 @@ export const ELEMENT_KINDS: Readonly<Record<Collection["type"], MemberKind>> = {
   stream: "entry",
 };
 
-/** The number of elements that a head declares. */
+/** The number of elements, or bytes of a string, that a head declares. */
 export function declaredSize(head: Collection): number {
   if (head.type === "list") return Number(head.next - head.first);
-  return head.type === "stream" ? head.length : head.members;
+  return "length" in head ? head.length : head.members;
 }
 
 /** Whether a row only repeats another one in a different order. */
@@ -62,6 +64,8 @@ export function isWellFormed(head: Collection, { sortKey, value }: Row): boolean
   switch (kindOf(sortKey)) {
     case "member":
       return head.type !== "zset" || value.length === 8;
+    case "chunk":
+      return isValidChunk({ sortKey, value });
     case "expiry":
       return value.length === 8;
     case "element":
@@ -107,6 +111,8 @@ export class Audit {
   readonly #groups = new Balance();
   readonly #ttls = { count: 0, firstMs: Infinity, lastMs: 0 };
   #elements = 0;
+  #ones = 0;
+  #chunksEnd = 0;
   #malformed = 0;
   #hasFutureEntry = false;
 
@@ -125,7 +131,11 @@ export class Audit {
     this.#indexes.expect(indexKeyOf(head, row));
     if (isIndex(kind)) this.#indexes.find(sortKey);
     else if (kind === "tail") this.#tails.find(sortKey);
-    else if (kind === ELEMENT_KINDS[head.type]) {
+    else if (kind === "chunk") {
+      const segment = segmentOf(row);
+      this.#ones += countOnes(segment.bytes);
+      this.#chunksEnd = Math.max(this.#chunksEnd, endOf(segment));
+    } else if (kind === ELEMENT_KINDS[head.type]) {
       this.#elements++;
       this.#tails.expect(tailKeyOf(head.generation, sortKey));
       this.#hasFutureEntry ||= head.type === "stream" && entryNameFrom(restOf(sortKey)) > head.last;
@@ -161,6 +171,11 @@ export class Audit {
   get problem(): string | undefined {
     const head = this.#head;
     if (this.#malformed > 0) return `it has ${counted(this.#malformed, "malformed row")}`;
+    if (head.type === "string") {
+      if (this.#chunksEnd > head.length) return "it has chunks beyond its length";
+      if (this.#ones === head.ones) return undefined;
+      return `its bit count is recorded as ${head.ones}, but its chunks have ${this.#ones}`;
+    }
     const size = declaredSize(head);
     if (size !== this.#elements) {
       return `its size is recorded as ${size}, but it has ${counted(this.#elements, "element")}`;

@@ -8,6 +8,7 @@ import {
   effectiveExpiryMs,
   encodeHead,
   type Head,
+  isPlainString,
   rowExpiryOf,
   STAGING_EXPIRE_MS,
 } from "../heads.ts";
@@ -44,7 +45,7 @@ export function visibleHead(row: StoredRow): Head | undefined {
 
 /** The row for a changed head. A string without a header stays so, because other clients may read it too. */
 export function headRow(head: Head, before: StoredRow, hasPlainExpiry = false): StoredRow {
-  const isPlain = head.type === "string" && head.value === before.value;
+  const isPlain = isPlainString(head) && head.value === before.value;
   const value = isPlain ? before.value : encodeHead(head, hasPlainExpiry);
   return { value, expireTs: rowExpiryOf(effectiveExpiryMs(head)) };
 }
@@ -94,7 +95,8 @@ export function headFromFile(row: StoredRow, nowMs: number, defaultExpireTs: num
 
 /** Whether a value is the head of a key that has further rows. */
 export function hasMemberRows(value: Uint8Array): boolean {
-  return (storedHead({ value, expireTs: 0 })?.type ?? "string") !== "string";
+  const head = storedHead({ value, expireTs: 0 });
+  return head !== undefined && !isPlainString(head);
 }
 
 /** Whether a key is being written in several requests. Clients do not see it yet. */

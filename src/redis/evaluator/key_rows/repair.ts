@@ -3,9 +3,11 @@
 
 import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import {
+  type ChunkedHead,
   type CollectionHead,
   entryNameFrom,
   generationOf,
+  isPlainString,
   kindOf,
   type ListHead,
   memberKey,
@@ -14,6 +16,7 @@ import {
   restOf,
   type StreamHead,
   timeFrom,
+  withoutRankIndex,
 } from "../heads.ts";
 import { tailKeyOf } from "../long_names.ts";
 import {
@@ -28,6 +31,7 @@ import {
 import { type Collection, ELEMENT_KINDS, indexKeyOf, isIndex, isWellFormed } from "./audit.ts";
 import { headRow } from "./head_row.ts";
 import { type KeyRow, StoredKey } from "./stored_key.ts";
+import { countOnes, endOf, segmentOf } from "../strings/chunks.ts";
 
 /** A row to write, or the sort key of a row to delete. */
 export type RowChange = KeyRow | { readonly sortKey: Uint8Array; readonly value?: undefined };
@@ -39,14 +43,16 @@ type Contents = readonly [head: Collection, rows: readonly KeyRow[]];
 export function repaired(key: StoredKey): StoredKey | undefined {
   const { hashKey, head, name } = key;
   if (head === undefined) return key;
-  if (head.type === "string") return new StoredKey(hashKey, name, headRow(head, key.row));
+  if (isPlainString(head)) return new StoredKey(hashKey, name, headRow(head, key.row));
   const usable = usableRows(head, key);
   const [next, rows] = head.type === "list"
     ? repairList(head, usable)
     : head.type === "stream"
     ? repairStream(head, usable)
-    : repairMembers(head, usable);
-  if (rows.length === 0 && next.type !== "stream") return undefined;
+    : head.type === "string"
+    ? repairString(head, usable)
+    : repairMembers(withoutRankIndex(head), usable);
+  if (rows.length === 0 && next.type !== "stream" && next.type !== "string") return undefined;
   const result = new StoredKey(hashKey, name, headRow(next, key.row));
   for (const row of rows) {
     result.add({ ...row, expireTs: 0 });
@@ -72,6 +78,14 @@ function bySortKey(a: KeyRow, b: KeyRow): number {
 
 function ofKind(rows: readonly KeyRow[], kind: MemberKind): KeyRow[] {
   return rows.filter(({ sortKey }) => kindOf(sortKey) === kind);
+}
+
+function repairString(head: ChunkedHead, rows: readonly KeyRow[]): Contents {
+  const chunks = ofKind(rows, "chunk");
+  const segments = chunks.map(segmentOf);
+  const length = segments.reduce((most, segment) => Math.max(most, endOf(segment)), head.length);
+  const ones = segments.reduce((sum, { bytes }) => sum + countOnes(bytes), 0);
+  return [{ ...head, length, ones }, chunks];
 }
 
 function repairList(head: ListHead, rows: readonly KeyRow[]): Contents {

@@ -7,12 +7,14 @@ import type { Row } from "../command.ts";
 import {
   generationOf,
   type Head,
+  isPlainString,
   kindOf,
   MEMBER_HEAD_BYTES,
   rowExpiryOf,
   STAGING_EXPIRE_MS,
   timeBytes,
   timeFrom,
+  withoutRankIndex,
 } from "../heads.ts";
 import { headRow } from "./head_row.ts";
 import type { KeyRow, StoredKey } from "./stored_key.ts";
@@ -35,6 +37,8 @@ export interface RewriteOptions {
   readonly salt?: bigint;
   /** The target table's `redis.plain_expiry`. */
   readonly hasPlainExpiry?: boolean;
+  /** The caller passes the rows of a rank index too, from the same snapshot as the members. */
+  readonly keepsRankIndex?: boolean;
 }
 
 /** Produces the new rows of one key: first its members, and then the head that summarizes them. */
@@ -55,6 +59,7 @@ export class KeyRewriter {
 
   /** The new form of a row that the key owns; `undefined` if it is no longer needed. */
   member(row: Row): KeyRow | undefined {
+    if (!this.#options.keepsRankIndex && kindOf(row.sortKey) === "rank") return undefined;
     let { value } = row;
     const sortKey = new Uint8Array(row.sortKey);
     putBigU64BE(sortKey, 1, this.#generation(generationOf(sortKey)!));
@@ -101,14 +106,14 @@ export class KeyRewriter {
 
   #changed(head: Head): Head {
     const expireMs = this.#time(head.expireMs);
-    if (head.type === "string") return { ...head, expireMs };
+    if (isPlainString(head)) return { ...head, expireMs };
     const common = { expireMs, generation: this.#generation(head.generation) };
-    if (head.type === "list") return { ...head, ...common };
+    if (head.type === "list" || head.type === "string") return { ...head, ...common };
     if (head.type === "stream") {
       const groups = head.groups.map(({ name, life }) => ({ name, life: this.#generation(life) }));
       return { ...head, ...common, groups };
     }
-    const { fieldTtls, ...plain } = head;
+    const { fieldTtls, ...plain } = this.#options.keepsRankIndex ? head : withoutRankIndex(head);
     if (fieldTtls === undefined || this.#ttls.count === 0) return { ...plain, ...common };
     return { ...plain, ...common, fieldTtls: this.#ttls };
   }

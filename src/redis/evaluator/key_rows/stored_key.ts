@@ -2,12 +2,23 @@
 
 import { RowBlock } from "../../../schema/codec/row_block.ts";
 import type { Row, StoredRow } from "../command.ts";
-import { generationOf, hasExpired, type Head, isMemberOf } from "../heads.ts";
+import {
+  generationOf,
+  hasExpired,
+  type Head,
+  isMemberOf,
+  isPlainString,
+  kindOf,
+  withoutRankIndex,
+} from "../heads.ts";
 import { Audit, declaredSize } from "./audit.ts";
 import { hasExpiryConflict, headRow, storedHead, visibleHead } from "./head_row.ts";
 import { hashKeyIn, headName, type KeyName } from "./names.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import { assemble, segmentOf } from "../strings/chunks.ts";
+import { RankAudit } from "./rank_audit.ts";
 
 /** A row of a known hash key. */
 export type KeyRow = Row & StoredRow;
@@ -61,13 +72,14 @@ export class RowBuffer implements Iterable<KeyRow> {
 export class StoredKey {
   /** Only for the files of this directory; `undefined` if this version cannot read it. */
   readonly head: Head | undefined;
-  /** The rows besides the head; empty unless they are kept. */
+  /** The rows besides the head and the rank index; empty unless they are kept. */
   readonly members = new RowBuffer();
   /** The number of its rows, including the head. */
   rows = 1;
   /** The total size of its sort keys and values. */
   bytes: number;
   readonly #audit: Audit | undefined;
+  readonly #rankAudit: RankAudit | undefined;
   readonly #keepsMembers: boolean;
   #hasExpiringMembers = false;
 
@@ -85,7 +97,10 @@ export class StoredKey {
   ) {
     const head = this.head = visibleHead(row);
     this.bytes = row.value.length;
-    this.#audit = head === undefined || head.type === "string" ? undefined : new Audit(head);
+    this.#audit = head === undefined || isPlainString(head) ? undefined : new Audit(head);
+    if (head?.type === "zset" && head.rankIndex !== undefined) {
+      this.#rankAudit = new RankAudit(head.rankIndex, head.members);
+    }
     this.#keepsMembers = keepsMembers;
   }
 
@@ -97,12 +112,17 @@ export class StoredKey {
   get size(): number {
     const { head } = this;
     if (head === undefined) return this.row.value.length;
-    return head.type === "string" ? head.value.length : declaredSize(head);
+    return isPlainString(head) ? head.value.length : declaredSize(head);
   }
 
-  /** What GET returns; `undefined` for other types. */
+  /** What GET returns; `undefined` for other types, and for a chunked string that is incomplete or too long for one row. */
   get stringValue(): Uint8Array | undefined {
-    return this.head?.type === "string" ? this.head.value : undefined;
+    const { head } = this;
+    if (head?.type !== "string") return undefined;
+    if (isPlainString(head)) return head.value;
+    const isWhole = this.#keepsMembers && this.problem === undefined;
+    if (!isWhole || head.length > REDIS_VALUE_BYTES_MAX) return undefined;
+    return assemble(Array.from(this.members, segmentOf), 0, head.length);
   }
 
   /** Unix ms; 0 = never. */
@@ -110,15 +130,16 @@ export class StoredKey {
     return this.head?.expireMs ?? 0;
   }
 
-  /** The head row, without an {@link expiryProblem}. */
+  /** The head row that goes with {@link members}, without an {@link expiryProblem}. */
   get visibleRow(): StoredRow {
     const { head, row } = this;
-    return head === undefined || this.expiryProblem === undefined ? row : headRow(head, row);
+    const isUnchanged = this.expiryProblem === undefined && this.#rankAudit === undefined;
+    return head === undefined || isUnchanged ? row : headRow(withoutRankIndex(head), row);
   }
 
   /** Whether the key cannot have further rows. */
   get isSingleRow(): boolean {
-    return this.type === "string";
+    return (this.head !== undefined && isPlainString(this.head));
   }
 
   /** Whether Redis clients see the key. */
@@ -135,6 +156,8 @@ export class StoredKey {
   /** Takes a row of the same hash key if it {@link owns} it, and returns whether it does. */
   add(row: KeyRow): boolean {
     if (!this.owns(row.sortKey)) return false;
+    this.#rankAudit?.add(row);
+    if (this.#rankAudit !== undefined && kindOf(row.sortKey) === "rank") return true;
     this.rows++;
     this.bytes += row.sortKey.length + row.value.length;
     this.#hasExpiringMembers ||= row.expireTs !== 0;
@@ -147,6 +170,14 @@ export class StoredKey {
   get problem(): string | undefined {
     if (this.head !== undefined || this.rows === 1) return this.#audit?.problem;
     return "its first row is corrupt, or was written by a later version";
+  }
+
+  /** Whatever a repair in place corrects, if the rows were added in key order. */
+  get repairableProblem(): string | undefined {
+    return this.problem ?? this.expiryProblem ??
+      (this.#rankAudit?.isExact === false
+        ? "its rank index does not match its members"
+        : undefined);
   }
 
   /** Why Redis clients do not find the key in a table; `undefined` if they do. */

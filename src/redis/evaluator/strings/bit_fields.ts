@@ -1,6 +1,5 @@
 // BITFIELD: integers of any width within a string, read and written at any bit.
 
-import { EMPTY } from "../../../base/bytes.ts";
 import {
   type Args,
   type Command,
@@ -12,8 +11,9 @@ import {
 } from "../command.ts";
 import { int64Arg, intArg } from "../numbers.ts";
 import { array, integer, NIL, type Reply } from "../reply.ts";
-import { StructureKey } from "../structure_key.ts";
-import { bitAt, OFFSET_MAX, OFFSET_PROBLEM, putBit } from "./bits.ts";
+import { bitAt, bytesAround, OFFSET_MAX, OFFSET_PROBLEM, putBit } from "./bits.ts";
+import type { Segment } from "./chunks.ts";
+import { openPart } from "./string_value.ts";
 
 type Overflow = "WRAP" | "SAT" | "FAIL";
 
@@ -70,13 +70,13 @@ function stepsOf(args: Args): Step[] {
   return steps;
 }
 
-function read(value: Uint8Array, { bits, offset, isSigned }: Step): bigint {
+function read(value: Segment, { bits, offset, isSigned }: Step): bigint {
   let found = 0n;
   for (let at = offset; at < offset + bits; at++) found = found * 2n + BigInt(bitAt(value, at));
   return isSigned ? BigInt.asIntN(bits, found) : found;
 }
 
-function write(value: Uint8Array, { bits, offset }: Step, number: bigint): void {
+function write(value: Segment, { bits, offset }: Step, number: bigint): void {
   let left = BigInt.asUintN(bits, number);
   for (let at = offset + bits - 1; at >= offset; at--, left >>= 1n) {
     putBit(value, at, (left & 1n) === 1n);
@@ -93,17 +93,14 @@ function fitted(number: bigint, { bits, isSigned, overflow }: Step): bigint | un
 }
 
 function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply {
-  const key = new StructureKey(scene, name);
-  const head = key.of("string");
+  const string = openPart(scene, name);
   const writes = steps.filter(({ kind }) => kind !== "GET");
   const ends = writes.map(({ offset, bits }) => Math.ceil((offset + bits) / 8));
-  const old = head?.value ?? EMPTY;
-  const length = ends.reduce((a, b) => Math.max(a, b), old.length);
-  key.checkLength(length);
-  const value = new Uint8Array(length);
-  value.set(old);
-  let isChanged = length > old.length;
+  const length = ends.reduce((a, b) => Math.max(a, b), 0);
+  let isChanged = length > string.length;
+  string.grow(length);
   const items = steps.map((step): Reply => {
+    const value = bytesAround(string, step.offset, step.bits);
     const before = read(value, step);
     if (step.kind === "GET") return integer(before);
     // Redis reads a negative value for an unsigned field as a large one, so it saturates at the maximum.
@@ -111,12 +108,11 @@ function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply 
     const after = fitted(step.kind === "SET" ? given : before + step.value, step);
     if (after === undefined) return NIL;
     write(value, step, after);
+    if (after !== before) string.write(value.at, value.bytes);
     isChanged ||= after !== before;
     return integer(step.kind === "SET" ? before : after);
   });
-  if (isChanged) {
-    key.putString(value, head?.expireMs);
-  }
+  if (isChanged) string.save();
   return array(items);
 }
 

@@ -1,6 +1,6 @@
 // Commands on the bits of strings; the first bit is the highest one of the first byte.
 
-import { EMPTY } from "../../../base/bytes.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import {
   type Args,
   type Command,
@@ -13,6 +13,9 @@ import {
 import { intArg } from "../numbers.ts";
 import { integer, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
+import { collect, computedReply, PAGED, type Work } from "../paging.ts";
+import { assemble, CHUNK_BYTES, chunkAt, countOnes, endOf, type Segment } from "./chunks.ts";
+import { openPart, openString, storeString, type StringValue } from "./string_value.ts";
 
 export const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
 /** Redis' strings are shorter. */
@@ -24,17 +27,20 @@ function offsetArg(arg: Uint8Array): number {
   return offset;
 }
 
-function valueOf(scene: Scene, name: Uint8Array): Uint8Array {
-  return new StructureKey(scene, name).of("string")?.value ?? EMPTY;
+/** The bytes that contain `bits` bits from an offset on. */
+export function bytesAround(string: StringValue, offset: number, bits: number): Segment {
+  const at = Math.floor(offset / 8);
+  return { at, bytes: string.read(at, Math.ceil((offset + bits) / 8)) };
 }
 
-export function bitAt(value: Uint8Array, offset: number): number {
-  return ((value[Math.floor(offset / 8)] ?? 0) >> (7 - offset % 8)) & 1;
+/** Offsets count from the start of the string. */
+export function bitAt({ at, bytes }: Segment, offset: number): number {
+  return (bytes[Math.floor(offset / 8) - at]! >> (7 - offset % 8)) & 1;
 }
 
-export function putBit(value: Uint8Array, offset: number, isSet: boolean): void {
-  const [byte, mask] = [Math.floor(offset / 8), 0x80 >> offset % 8];
-  value[byte] = isSet ? value[byte]! | mask : value[byte]! & ~mask;
+export function putBit({ at, bytes }: Segment, offset: number, isSet: boolean): void {
+  const [byte, mask] = [Math.floor(offset / 8) - at, 0x80 >> offset % 8];
+  bytes[byte] = isSet ? bytes[byte]! | mask : bytes[byte]! & ~mask;
 }
 
 function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
@@ -43,24 +49,21 @@ function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
   if (wanted !== 0 && wanted !== 1) {
     throw new Refusal("ERR bit is not an integer or out of range");
   }
-  const key = new StructureKey(scene, name!);
-  const head = key.of("string");
-  const old = head?.value ?? EMPTY;
-  const byte = Math.floor(at / 8);
+  const string = openPart(scene, name!);
+  const byte = bytesAround(string, at, 1);
+  const old = bitAt(byte, at);
   // A write would abort the transactions that watch the key.
-  if (byte < old.length && bitAt(old, at) === wanted) return integer(wanted);
-  const length = Math.max(old.length, byte + 1);
-  key.checkLength(length);
-  const value = new Uint8Array(length);
-  value.set(old);
-  putBit(value, at, wanted === 1);
-  key.putString(value, head?.expireMs);
-  return integer(bitAt(old, at));
+  if (byte.at < string.length && old === wanted) return integer(old);
+  putBit(byte, at, wanted === 1);
+  string.grow(endOf(byte));
+  string.write(byte.at, byte.bytes);
+  string.save();
+  return integer(old);
 }
 
 /** A part of a string in bits, the last one included. */
 function partOf(
-  value: Uint8Array,
+  string: StringValue,
   start: Uint8Array | undefined,
   end: Uint8Array | undefined,
   unit: Uint8Array | undefined,
@@ -68,7 +71,7 @@ function partOf(
   const word = unit === undefined ? "BYTE" : wordOf(unit);
   if (word !== "BYTE" && word !== "BIT") throw new Refusal(SYNTAX_ERROR);
   const size = word === "BIT" ? 1 : 8;
-  const length = value.length * 8 / size;
+  const length = string.length * 8 / size;
   const place = (arg: Uint8Array | undefined, otherwise: number) => {
     const at = arg === undefined ? otherwise : intArg(arg);
     return at < 0 ? length + at : at;
@@ -78,26 +81,30 @@ function partOf(
   return [first * size, last * size + size - 1];
 }
 
-const ONES = Uint8Array.from(
-  { length: 256 },
-  (_, byte) => byte.toString(2).replaceAll("0", "").length,
-);
-
 function count(scene: Scene, [name, start, end, unit, ...rest]: Args): Reply {
   if (rest.length > 0 || (start !== undefined && end === undefined)) {
     throw new Refusal(SYNTAX_ERROR);
   }
-  const value = valueOf(scene, name!);
-  const [first, last] = partOf(value, start, end, unit);
+  const string = openPart(scene, name!);
+  const [first, last] = partOf(string, start, end, unit);
   // Ends in front of a short string would both be its first byte.
   const isTurned = start !== undefined && intArg(end!) < 0 && intArg(start) > intArg(end!);
-  if (isTurned && intArg(start) < 0) return integer(0);
+  if (first > last || (isTurned && intArg(start) < 0)) return integer(0);
+  const known = last - first + 1 === 8 * string.length ? string.knownOnes : undefined;
+  return known === undefined
+    ? computedReply(scene, countBits(string, first, last))
+    : integer(known);
+}
+
+function* countBits(string: StringValue, first: number, last: number): Work<Reply> {
   let ones = 0;
-  for (let at = first; at <= last;) {
-    if (at % 8 === 0 && at + 7 <= last) {
-      ones += ONES[value[at / 8]!]!;
-      at += 8;
-    } else ones += bitAt(value, at++);
+  for (const page of string.segments(Math.floor(first / 8), Math.floor(last / 8) + 1)) {
+    for (const segment of page) {
+      ones += countOnes(segment.bytes);
+      for (let at = 8 * segment.at; at < first; at++) ones -= bitAt(segment, at);
+      for (let at = last + 1; at < 8 * endOf(segment); at++) ones -= bitAt(segment, at);
+    }
+    yield [];
   }
   return integer(ones);
 }
@@ -106,19 +113,44 @@ function position(scene: Scene, [name, bit, start, end, unit, ...rest]: Args): R
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
   const wanted = intArg(bit!);
   if (wanted !== 0 && wanted !== 1) throw new Refusal("ERR The bit argument must be 1 or 0.");
-  const head = new StructureKey(scene, name!).of("string");
-  const value = head?.value ?? EMPTY;
-  const [first, last] = partOf(value, start, end, unit);
-  if (head === undefined) return integer(wanted === 0 ? 0 : -1);
-  const passed = wanted === 0 ? 0xff : 0;
-  for (let at = first; at <= last;) {
-    if (at % 8 === 0 && value[at / 8] === passed) at += 8;
-    else if (bitAt(value, at) === wanted) return integer(at);
-    else at++;
-  }
+  const string = openPart(scene, name!);
+  const [first, last] = partOf(string, start, end, unit);
+  if (string.head === undefined) return integer(wanted === 0 ? 0 : -1);
+  if (first > last) return integer(-1);
   // Behind a string there are zeros, unless the caller named its end.
-  const isOpen = wanted === 0 && end === undefined && first <= last;
-  return integer(isOpen ? value.length * 8 : -1);
+  const otherwise = wanted === 0 && end === undefined ? 8 * string.length : -1;
+  return computedReply(scene, findBit(string, wanted, first, last, otherwise));
+}
+
+/** A search reads this many times as far in each round, so that its cost follows the distance to the bit. */
+const SEARCH_GROWTH = 4;
+
+function* findBit(
+  string: StringValue,
+  wanted: number,
+  first: number,
+  last: number,
+  otherwise: number,
+): Work<Reply> {
+  const passed = wanted === 0 ? 0xff : 0;
+  for (let at = first, size = CHUNK_BYTES; at <= last; size *= SEARCH_GROWTH) {
+    const end = Math.min(last + 1, at + 8 * size);
+    for (const page of string.segments(Math.floor(at / 8), Math.ceil(end / 8))) {
+      for (const segment of page) {
+        if (wanted === 0 && at < 8 * segment.at) return integer(at);
+        const stop = Math.min(end, 8 * endOf(segment));
+        for (at = Math.max(at, 8 * segment.at); at < stop;) {
+          if (at % 8 === 0 && segment.bytes[at / 8 - segment.at] === passed) at += 8;
+          else if (bitAt(segment, at) === wanted) return integer(at);
+          else at++;
+        }
+      }
+      yield [];
+    }
+    if (wanted === 0 && at < end) return integer(at);
+    at = end;
+  }
+  return integer(otherwise);
 }
 
 /** Of all strings that are joined. */
@@ -137,21 +169,52 @@ function operate(scene: Scene, [operation, to, ...names]: Args): Reply {
   if (word === "NOT" && names.length !== 1) {
     throw new Refusal("ERR BITOP NOT must be called with a single source key.");
   }
-  const values = names.map((name) => valueOf(scene, name));
-  const length = values.reduce((most, value) => Math.max(most, value.length), 0);
-  scene.pay(length * values.length / BYTES_PER_STEP);
-  const joined = new Uint8Array(length);
-  const [first, ...others] = values as [Uint8Array, ...Uint8Array[]];
-  for (let i = 0; i < length; i++) {
-    let byte = first[i] ?? 0;
-    if (join === undefined) byte = ~byte;
-    else for (const value of others) byte = join(byte, value[i] ?? 0);
-    joined[i] = byte;
-  }
+  const strings = names.map((name) => openString(scene, name));
+  const length = strings.reduce((most, string) => Math.max(most, string.length), 0);
+  const segments = join === undefined
+    ? [inverted(scene, strings[0]!)]
+    : joined(scene, strings, join);
   const key = new StructureKey(scene, to!);
   if (length === 0) key.remove();
-  else key.putString(joined);
+  else storeString(key, { length, expireMs: key.newExpiry() }, segments, true);
   return integer(length);
+}
+
+function inverted(scene: Scene, string: StringValue): Segment {
+  if (string.length > REDIS_VALUE_BYTES_MAX) {
+    throw new Refusal(`ERR BITOP NOT supports strings of up to ${REDIS_VALUE_BYTES_MAX} bytes`);
+  }
+  scene.pay(string.length / BYTES_PER_STEP);
+  const bytes = string.read(0, string.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = ~bytes[i]!;
+  return { at: 0, bytes };
+}
+
+/** Combines only the chunks that at least one string stores, because each operation turns zeros into zeros. */
+function joined(
+  scene: Scene,
+  strings: readonly StringValue[],
+  join: (a: number, b: number) => number,
+): Segment[] {
+  const chunks = new Map<number, Segment[]>();
+  for (const segment of strings.flatMap((string) => collect(string.segments()))) {
+    const chunk = chunkAt(segment.at);
+    if (chunks.get(chunk)?.push(segment) === undefined) chunks.set(chunk, [segment]);
+  }
+  const needsAll = join(1, 0) === 0;
+  return [...chunks.values()].filter((parts) => !needsAll || parts.length === strings.length).map(
+    (parts) => {
+      const at = parts.reduce((least, part) => Math.min(least, part.at), Infinity);
+      const end = parts.reduce((most, part) => Math.max(most, endOf(part)), 0);
+      scene.pay((end - at) * parts.length / BYTES_PER_STEP);
+      const bytes = assemble([parts.pop()!], at, end);
+      for (const part of parts) {
+        const other = part.bytes.length === bytes.length ? part.bytes : assemble([part], at, end);
+        for (let i = 0; i < bytes.length; i++) bytes[i] = join(bytes[i]!, other[i]!);
+      }
+      return { at, bytes };
+    },
+  );
 }
 
 const command = commandsOf("bitmap");
@@ -159,11 +222,11 @@ const command = commandsOf("bitmap");
 export const BIT_COMMANDS: readonly Command[] = [
   command("getbit", 3, "read fast", (scene, [name, offset]) => {
     const at = offsetArg(offset!);
-    return integer(bitAt(valueOf(scene, name!), at));
+    return integer(bitAt(bytesAround(openPart(scene, name!), at, 1), at));
   }),
   command("setbit", 4, "write denyoom", setBit),
-  command("bitcount", -2, "read", count),
-  command("bitpos", -3, "read", position),
+  command("bitcount", -2, "read", count, PAGED),
+  command("bitpos", -3, "read", position, PAGED),
   command("bitop", -4, "write denyoom", operate, {
     keys: { first: 2, last: -1, step: 1 },
   }),

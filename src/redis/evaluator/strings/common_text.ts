@@ -14,6 +14,7 @@ import {
 import { intArg } from "../numbers.ts";
 import { array, bytes, integer, mapReply, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
+import { stringValue } from "./string_value.ts";
 
 /** Pairs of bytes: 16 million take 32 MiB and about 40 ms. */
 const PAIRS_MAX = 2 ** 24;
@@ -77,9 +78,10 @@ function matchesOf(a: Uint8Array, b: Uint8Array): Match[] {
 }
 
 function stringOf(scene: Scene, name: Uint8Array): Uint8Array {
-  const head = new StructureKey(scene, name).head();
+  const key = new StructureKey(scene, name);
+  const head = key.head();
   if (head === undefined) return new Uint8Array(0);
-  if (head.type === "string") return head.value;
+  if (head.type === "string") return stringValue(key, head)!;
   throw new Refusal("ERR The specified keys must contain string values");
 }
 

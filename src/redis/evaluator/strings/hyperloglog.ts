@@ -6,6 +6,7 @@ import { compareBytes, concatBytes, utf8 } from "../../../base/bytes.ts";
 import { ALL_KEYS, type Args, type Command, commandsOf, Refusal, type Scene } from "../command.ts";
 import { integer, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
+import { stringValue } from "./string_value.ts";
 
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
@@ -207,9 +208,10 @@ function tau(share: number): number {
 function add(scene: Scene, [name, ...elements]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.of("string");
-  const value = head !== undefined && isDense(head.value)
-    ? addDense(head.value, elements)
-    : addSparse(head?.value, elements);
+  const old = head && stringValue(key, head);
+  const value = old !== undefined && isDense(old)
+    ? addDense(old, elements)
+    : addSparse(old, elements);
   if (value === undefined) return integer(0);
   key.put({ type: "string", expireMs: head?.expireMs ?? key.newExpiry(), value });
   return integer(1);
@@ -222,7 +224,7 @@ const STEPS_PER_KEY = 2000;
 function merged(scene: Scene, names: Args): Uint8Array {
   const all = new Uint8Array(REGISTERS);
   for (const name of names) {
-    const value = new StructureKey(scene, name).of("string")?.value;
+    const value = stringValue(new StructureKey(scene, name));
     if (value === undefined) continue;
     scene.pay(STEPS_PER_KEY);
     const registers = decode(value);

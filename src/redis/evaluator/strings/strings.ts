@@ -1,6 +1,6 @@
-// Commands on strings. A string is its key's head, one row; a counter is text.
+// Commands on strings. string_value.ts hides how they are stored, and a counter is text.
 
-import { concatBytes, EMPTY, equalBytes, utf8 } from "../../../base/bytes.ts";
+import { EMPTY, equalBytes, utf8 } from "../../../base/bytes.ts";
 import {
   ALL_KEYS,
   type Args,
@@ -19,6 +19,15 @@ import { removeKeys } from "../keys.ts";
 import { countArg, decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
 import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
 import { held, StructureKey } from "../structure_key.ts";
+import { PAGED } from "../paging.ts";
+import {
+  openPart,
+  openString,
+  putExpiry,
+  stringReply,
+  type StringValue,
+  stringValue,
+} from "./string_value.ts";
 
 /** What SET does beside setting. */
 class SetOptions {
@@ -55,7 +64,7 @@ function set(scene: Scene, args: Args): Reply {
   const mustRead = condition !== undefined || gets || keepsTtl;
   const head = mustRead ? key.head() : undefined;
   // Only these look at the value, and so need a string.
-  const before = gets || condition instanceof Uint8Array ? key.of("string")?.value : undefined;
+  const before = gets || condition instanceof Uint8Array ? stringValue(key) : undefined;
   const mayPass = condition === undefined ||
     (condition === "NX" && head === undefined) || (condition === "XX" && head !== undefined) ||
     (condition instanceof Uint8Array && before !== undefined && equalBytes(before, condition));
@@ -82,16 +91,16 @@ function setNew(scene: Scene, [name, value]: Args): Reply {
 
 function getSet(scene: Scene, [name, value]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const before = key.of("string")?.value;
+  const before = stringValue(key);
   key.putString(value!);
   return bytes(before);
 }
 
 function getAndDelete(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.of("string");
-  if (head !== undefined) key.remove();
-  return bytes(head?.value);
+  const value = stringValue(key);
+  if (value !== undefined) key.remove();
+  return bytes(value);
 }
 
 function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply {
@@ -104,19 +113,21 @@ function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply 
   const head = key.of("string");
   if (head === undefined) return bytes(undefined);
   const expireMs = isClock(word) ? endArg(scene, word, time, "getex") : 0;
-  if (isClock(word) || (word === "PERSIST" && head.expireMs !== 0)) key.put({ ...head, expireMs });
-  return bytes(head.value);
+  if (isClock(word) || (word === "PERSIST" && head.expireMs !== 0)) putExpiry(key, head, expireMs);
+  return bytes(stringValue(key, head));
 }
 
-function valueOf(scene: Scene, name: Uint8Array): Uint8Array | undefined {
-  return new StructureKey(scene, name).of("string")?.value;
+function get(scene: Scene, args: Args): Reply {
+  const key = new StructureKey(scene, args[0]!);
+  return stringReply(key, key.of("string"));
 }
 
 /** Other types than strings have no value. */
 function getAll(scene: Scene, names: Args): Reply {
   return array(names.map((name) => {
-    const head = new StructureKey(scene, name).head();
-    return bytes(held(scene, head?.type === "string" ? head.value : undefined));
+    const key = new StructureKey(scene, name);
+    const head = key.head();
+    return bytes(held(scene, head?.type === "string" ? stringValue(key, head) : undefined));
   }));
 }
 
@@ -165,7 +176,7 @@ function setAllWithOptions(scene: Scene, args: Args): Reply {
 function add(scene: Scene, name: Uint8Array, increment: bigint): Reply {
   const key = new StructureKey(scene, name);
   const head = key.of("string");
-  const old = head === undefined ? 0n : readInt64(head.value);
+  const old = head === undefined ? 0n : readInt64(stringValue(key, head)!);
   if (old === undefined) throw new Refusal(NOT_INTEGER);
   const sum = old + increment;
   if (!isInt64(sum)) throw new Refusal("ERR increment or decrement would overflow");
@@ -186,44 +197,42 @@ function decrementBy(scene: Scene, [name, decrement]: Args): Reply {
 function addDecimal(scene: Scene, [name, increment]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.of("string");
-  const value = utf8(decimalSum(head?.value ?? utf8("0"), increment!));
+  const value = utf8(
+    decimalSum(head === undefined ? utf8("0") : stringValue(key, head)!, increment!),
+  );
   key.putString(value, head?.expireMs);
   return bytes(value);
 }
 
+/** Writes bytes at an offset, and replies with the new length. */
+function overwrite(string: StringValue, at: number, part: Uint8Array): Reply {
+  string.grow(at + part.length);
+  string.write(at, part);
+  string.save();
+  return integer(string.length);
+}
+
 function append(scene: Scene, [name, more]: Args): Reply {
-  const key = new StructureKey(scene, name!);
-  const head = key.of("string");
-  const value = head === undefined ? more! : concatBytes([head.value, more!]);
-  key.putString(value, head?.expireMs);
-  return integer(value.length);
+  const string = openString(scene, name!);
+  return overwrite(string, string.length, more!);
 }
 
 /** Bytes `start` to `end`, both included, counted from the end if negative. */
 function getRange(scene: Scene, [name, start, end]: Args): Reply {
   const [from, to] = [intArg(start!), intArg(end!)];
-  const value = valueOf(scene, name!) ?? EMPTY;
-  const { length } = value;
+  const string = openPart(scene, name!);
+  const { length } = string;
   if (from < 0 && to < 0 && from > to) return bytes(EMPTY);
   const first = from < 0 ? Math.max(0, length + from) : from;
   const last = Math.min(length - 1, to < 0 ? Math.max(0, length + to) : to);
-  return bytes(first > last ? EMPTY : value.subarray(first, last + 1));
+  return first > last ? bytes(EMPTY) : string.reply(first, last + 1);
 }
 
 function setRange(scene: Scene, [name, offset, part]: Args): Reply {
   const at = intArg(offset!);
   if (at < 0) throw new Refusal("ERR offset is out of range");
-  const key = new StructureKey(scene, name!);
-  const head = key.of("string");
-  const old = head?.value ?? EMPTY;
-  if (part!.length === 0) return integer(old.length);
-  const length = Math.max(old.length, at + part!.length);
-  key.checkLength(length);
-  const value = new Uint8Array(length);
-  value.set(old);
-  value.set(part!, at);
-  key.putString(value, head?.expireMs);
-  return integer(length);
+  const string = openString(scene, name!);
+  return part!.length === 0 ? integer(string.length) : overwrite(string, at, part!);
 }
 
 /** Deletes a string that has, or has not, a value. @returns 1 if it did, 0 if not, and -1 if there is none */
@@ -231,7 +240,7 @@ function deleteIf(scene: Scene, [name, expected]: Args, mustEqual = true): numbe
   const key = new StructureKey(scene, name!);
   const head = key.of("string");
   if (head === undefined) return -1;
-  if (equalBytes(head.value, expected!) !== mustEqual) return 0;
+  if (equalBytes(stringValue(key, head)!, expected!) !== mustEqual) return 0;
   key.remove();
   return 1;
 }
@@ -253,7 +262,7 @@ function compareAndSet(scene: Scene, [name, expected, value, unit, time, ...rest
   const head = key.of("string");
   const end = unit === undefined ? undefined : endArg(scene, word, time, "cas");
   if (head === undefined) return integer(-1);
-  if (!equalBytes(head.value, expected!)) return integer(0);
+  if (!equalBytes(stringValue(key, head)!, expected!)) return integer(0);
   key.putString(value!, end);
   return integer(1);
 }
@@ -263,7 +272,7 @@ const EVERY_SECOND = { first: 1, last: -1, step: 2 };
 const command = commandsOf("string");
 
 export const STRING_COMMANDS: readonly Command[] = [
-  command("get", 2, "read fast", (scene, args) => bytes(valueOf(scene, args[0]!))),
+  command("get", 2, "read fast", get, PAGED),
   command("set", -3, "write denyoom", set),
   command("setnx", 3, "write denyoom fast", setNew),
   command("setex", 4, "write denyoom", setFor("setex", "EX")),
@@ -271,7 +280,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   command("getset", 3, "write denyoom fast", getSet),
   command("getdel", 2, "write fast", getAndDelete),
   command("getex", -2, "write fast", getAndExpire),
-  command("strlen", 2, "read fast", (scene, [name]) => integer(valueOf(scene, name!)?.length ?? 0)),
+  command("strlen", 2, "read fast", (scene, [name]) => integer(openPart(scene, name!).length)),
   command("mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
   command("mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
   command("msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
@@ -285,8 +294,8 @@ export const STRING_COMMANDS: readonly Command[] = [
   command("decrby", 3, "write denyoom fast", decrementBy),
   command("incrbyfloat", 3, "write denyoom fast", addDecimal),
   command("append", 3, "write denyoom fast", append),
-  command("getrange", 4, "read", getRange),
-  command("substr", 4, "read", getRange),
+  command("getrange", 4, "read", getRange, PAGED),
+  command("substr", 4, "read", getRange, PAGED),
   command("setrange", 4, "write denyoom", setRange),
   command("delifeq", 3, "write fast", (scene, args) => integer(Math.max(0, deleteIf(scene, args)))),
   command("delex", -2, "write fast", deleteOn),

@@ -113,7 +113,7 @@ Deno.test("heads: what others stored is a string, or an error that names the cau
   assert.match(decodeHead(fromHex("ff6800ab")!, 0) as string, /wrong length/);
   assert.match(decodeHead(fromHex("ff6c")!, 0) as string, /wrong length/);
   assert.match(decodeHead(fromHex("ff7300ab")!, 0) as string, /truncated/);
-  assert.match(decodeHead(fromHex("ff7301ab")!, 0) as string, /version 1/);
+  assert.match(decodeHead(fromHex("ff7302ab")!, 0) as string, /version 2/);
   fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), (tail) => {
     decodeHead(new Uint8Array([0xff, ...tail]), 0);
   }));

@@ -1,0 +1,64 @@
+// Checks a rank index against the score rows of its set. It holds the index, which is about a thousandth of the set.
+
+import { EMPTY, latin } from "../../../base/bytes.ts";
+import type { Row } from "../command.ts";
+import { kindOf, restOf } from "../heads.ts";
+import { nodeRowName, RankNode, ROOT } from "../rank_nodes.ts";
+
+interface CountedLeaf {
+  /** One character per byte. */
+  readonly from: string;
+  /** The members that have not been seen yet. */
+  missing: number;
+}
+
+/** Takes the rows of one sorted set in key order, in which the index precedes the score rows. */
+export class RankAudit {
+  readonly #index: bigint;
+  readonly #members: number;
+  readonly #rows = new Map<string, Uint8Array>();
+  #leaves: CountedLeaf[] | undefined;
+  #current = 0;
+
+  constructor(index: bigint, members: number) {
+    this.#index = index;
+    this.#members = members;
+  }
+
+  add({ sortKey, value }: Row): void {
+    const kind = kindOf(sortKey);
+    if (kind === "rank") this.#rows.set(latin(restOf(sortKey)), new Uint8Array(value));
+    if (kind !== "score") return;
+    const leaves = this.#leaves ??= this.#leavesOf(ROOT, EMPTY, this.#members);
+    const position = latin(restOf(sortKey));
+    while (this.#current + 1 < leaves.length && leaves[this.#current + 1]!.from <= position) {
+      this.#current++;
+    }
+    leaves[this.#current]!.missing--;
+  }
+
+  get isExact(): boolean {
+    return this.#rows.size === 0 && this.#leaves?.every(({ missing }) => missing === 0) === true;
+  }
+
+  /** Consumes the rows of a subtree. */
+  #leavesOf(id: bigint, from: Uint8Array, count: number, parent?: RankNode): CountedLeaf[] {
+    const node = RankNode.read(
+      (part) => {
+        const name = latin(nodeRowName(this.#index, id, part));
+        const value = this.#rows.get(name);
+        this.#rows.delete(name);
+        return value;
+      },
+      count,
+      parent,
+    );
+    if (node === undefined || node.length === 0) return [{ from: latin(from), missing: Infinity }];
+    return node.children().flatMap((child, i) => {
+      const start = i === 0 ? from : child.from;
+      return child.id === undefined
+        ? [{ from: latin(start), missing: child.count }]
+        : this.#leavesOf(child.id, start, child.count, node);
+    });
+  }
+}

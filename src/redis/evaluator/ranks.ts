@@ -1,0 +1,139 @@
+// Converts between the ranks and the positions of a sorted set's members. It counts rows only within one or two leaves of the rank
+// index, and asks for a leaf to be split if they are many.
+
+import { compareBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
+import { type Row, ROWS_READ_MAX, TooManyRows } from "./command.ts";
+import { type CollectionHead, restOf, sortableScore } from "./heads.ts";
+import { expectRows, loaded, mapWork, memberCount, memberPages, type Work } from "./paging.ts";
+import { type Leaf, RankIndex } from "./rank_index.ts";
+import type { StructureKey } from "./structure_key.ts";
+
+/** Counting up to this many rows is no reason for an index, which every later write would have to maintain. */
+export const COUNTED_ROWS_MAX = 1024;
+
+const [LOWEST, HIGHEST] = [sortableScore(-Infinity), sortableScore(Infinity)];
+const SCORE_BYTES = 8;
+
+/** The ranks of one sorted set. */
+export class Ranks {
+  readonly #key: StructureKey;
+  readonly #head: CollectionHead;
+  readonly #index: RankIndex;
+
+  constructor(key: StructureKey, head: CollectionHead) {
+    this.#key = key;
+    this.#head = head;
+    this.#index = new RankIndex(key, head);
+  }
+
+  /** The number of members from one position up to another; `undefined` is the end of the set. */
+  *count(from: Uint8Array, to: Uint8Array | undefined): Work<number> {
+    if (to !== undefined && compareBytes(from, to) >= 0) return 0;
+    const { members } = this.#head;
+    const index = this.#index;
+    const [first, last] = yield* loaded(
+      this.#key.scene,
+      () =>
+        [
+          index.leafAt(from),
+          to === undefined ? index.leafOfRank(members - 1) : index.leafAt(to),
+        ] as const,
+    );
+    if (first.count === 0 || last.count === 0) return 0;
+    if (first.rank === last.rank) return yield* this.#countIn(first, from, to);
+    // Only one of the two paths has met an inconsistent node.
+    if (last.count === members) return yield* this.#countIn(last, from, to);
+    if (first.count === members) return yield* this.#countIn(first, from, to);
+    const isFromStart = compareBytes(from, LOWEST) <= 0;
+    const isToEnd = to === undefined || compareBytes(to.subarray(0, SCORE_BYTES), HIGHEST) > 0;
+    return last.rank - first.rank - first.count +
+      (isFromStart ? first.count : yield* this.#countIn(first, from, first.to)) +
+      (isToEnd ? last.count : yield* this.#countIn(last, last.from, to));
+  }
+
+  *#countIn(leaf: Leaf, from: Uint8Array, to: Uint8Array | undefined): Work<number> {
+    const key = this.#key;
+    const upTo = (count: number): Work<number> =>
+      memberCount(key.scene, key, this.#head.generation, "score", { from, to, count });
+    const count = yield* upTo(COUNTED_ROWS_MAX + 1);
+    if (count <= COUNTED_ROWS_MAX) return count;
+    // A transaction that fetched too many rows would fail, and could not wait for the index.
+    const most = key.scene.pager === undefined && leaf.count >= ROWS_READ_MAX
+      ? ROWS_READ_MAX - 1
+      : Infinity;
+    return yield* this.#slowly(
+      leaf,
+      mapWork(upTo(most), (all) => {
+        if (all === most) throw new TooManyRows();
+        return all;
+      }),
+    );
+  }
+
+  /** The position of the member that has a rank. */
+  *positionOf(rank: number): Work<Uint8Array | undefined> {
+    const leaf = yield* loaded(this.#key.scene, () => this.#index.leafOfRank(rank));
+    const [before, after] = [rank - leaf.rank, leaf.rank + leaf.count - 1 - rank];
+    if (before < 0 || after < 0) return undefined;
+    const offset = Math.min(before, after);
+    const work = this.#skip(leaf, after < before, offset);
+    return yield* offset <= COUNTED_ROWS_MAX ? work : this.#slowly(leaf, work);
+  }
+
+  /** The position of the member that follows `offset` others in a range, if the range has that many. */
+  *positionIn(
+    range: Pick<Leaf, "from" | "to">,
+    reverse: boolean,
+    offset: number,
+  ): Work<Uint8Array | undefined> {
+    const { from, to } = range;
+    if (!this.#index.exists) {
+      return yield* this.#slowly(this.#index.leafAt(from), this.#skip(range, reverse, offset));
+    }
+    const rank = reverse
+      ? (yield* this.count(EMPTY, to)) - 1 - offset
+      : (yield* this.count(EMPTY, from)) + offset;
+    const position = yield* this.positionOf(rank);
+    const isWithin = position !== undefined && compareBytes(from, position) <= 0 &&
+      (to === undefined || compareBytes(position, to) < 0);
+    return isWithin ? position : undefined;
+  }
+
+  /** The prefix of all positions if all members have one score, which Redis requires for ranges of names. */
+  *commonScore(): Work<Uint8Array | undefined> {
+    const all = { from: EMPTY, to: undefined };
+    const first = (yield* this.#skip(all, false, 0))?.subarray(0, SCORE_BYTES);
+    const last = (yield* this.#skip(all, true, 0))?.subarray(0, SCORE_BYTES);
+    // Rows that are not loaded yet must not make the caller count by name.
+    if (first === undefined || last === undefined) return LOWEST;
+    return equalBytes(first, last) ? first : undefined;
+  }
+
+  *#skip(
+    { from, to }: Pick<Leaf, "from" | "to">,
+    reverse: boolean,
+    offset: number,
+  ): Work<Uint8Array | undefined> {
+    const key = this.#key;
+    expectRows(key.scene, Math.min(offset + 1, this.#head.members));
+    const range = { from, to, reverse, offset, count: 1 };
+    let row: Row | undefined;
+    for (const page of memberPages(key.scene, key, this.#head.generation, "score", range)) {
+      row ??= page[0];
+      yield [];
+    }
+    return row && restOf(row.sortKey);
+  }
+
+  /** Runs work that counts many rows of a leaf. If they are too many and the command cannot be paged, it waits for the index. */
+  *#slowly<R>({ from }: Leaf, work: Work<R>): Work<R> {
+    this.#index.requestSplit(from);
+    try {
+      return yield* work;
+    } catch (error) {
+      const mustWait = error instanceof TooManyRows && this.#key.scene.rowsMax === undefined;
+      if (mustWait) this.#index.requestSplit(from, true);
+      throw error;
+    }
+  }
+}

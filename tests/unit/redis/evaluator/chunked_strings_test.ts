@@ -1,0 +1,184 @@
+// Chunked strings against a buffer, their costs, and their conversions.
+
+import assert from "node:assert/strict";
+import { isLeftOver, isPlainString } from "../../../../src/redis/evaluator/heads.ts";
+import { repairSteps } from "../../../../src/redis/evaluator/key_rows/repair.ts";
+import { KeyRewriter } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
+import {
+  ALL_FORMATS,
+  BASIC_FORMATS,
+  MULTI_MASTER_FORMATS,
+} from "../../../../src/schema/redis_formats.ts";
+import { StringModel } from "../../../support/redis_large_keys.ts";
+import { seeded } from "../../../support/seed.ts";
+import { rounds } from "../../../support/soak.ts";
+import { LargeScene } from "./large_scene.ts";
+
+const LAST_BIT = 2 ** 32 - 1;
+const isPlain = (scene, name = "s") => isPlainString(scene.key(name).head());
+
+Deno.test("A string equals a buffer through every change of its encoding", () => {
+  const random = seeded("string model");
+  const scene = new LargeScene();
+  for (let round = 0; round < rounds(2); round++) {
+    for (const { words, reply } of new StringModel("s", random).steps(100)) {
+      scene.use(
+        random.chance(0.8) ? ALL_FORMATS : random.pick([BASIC_FORMATS, MULTI_MASTER_FORMATS]),
+      );
+      assert.deepEqual(scene.call(words), reply, words.join(" ").slice(0, 80));
+      if (random.chance(0.3)) scene.settle();
+      if (words[0] === "get") assert.equal(scene.stored("s").problem, undefined);
+    }
+  }
+});
+
+Deno.test("Commands on whole strings give the same replies in both encodings", () => {
+  const scenes = [new LargeScene(), new LargeScene(BASIC_FORMATS)];
+  const both = (...words) =>
+    assert.deepEqual(...scenes.map((scene) => scene.call(...words)), String(words).slice(0, 80));
+  const random = seeded("whole strings");
+  for (const name of ["a", "b"]) {
+    const model = new StringModel(name, random);
+    both(model.set(20_000).words);
+    for (let i = 0; i < 12; i++) both(model.write().words);
+    both("append", name, "!");
+  }
+  const value = scenes[1].call("get", "a");
+  both("rpush", "list", "s");
+  for (
+    const line of [
+      "bitop and s s b",
+      "bitop or s s b none",
+      "bitop xor s s b a",
+      "bitop and s s none",
+      "bitop not s s",
+      "getset s 1",
+      "getdel s",
+      "getex s px 5000",
+      "set s 1 get keepttl",
+      "mget s b",
+      "incr s",
+      "incrbyfloat s 1",
+      "pfadd s 1",
+      "pfcount s",
+      "dump s",
+      "type s",
+      "cas s $ 1",
+      "cad s $",
+      "lcs s none",
+      "sort list by nosort get *",
+      "rename s t",
+      "bitpos s 0",
+      "bitpos s 1 -9",
+      "hget s f",
+    ]
+  ) {
+    both("copy", "a", "s", "replace");
+    assert.deepEqual(scenes.map((scene) => isPlain(scene)), [false, true]);
+    both(line.split(" ").map((word) => word === "$" ? value : word));
+    for (const name of ["get", "bitcount", "pttl"]) both(name, "s");
+  }
+});
+
+Deno.test("After any partial access to a value of SET, partial commands touch only their chunks", () => {
+  const lines = [
+    "getbit s 4000000",
+    "setbit s 4000000 1",
+    "append s x",
+    "getrange s 9000 9100",
+    "setrange s 9000 abc",
+    "strlen s",
+    "bitfield s incrby u8 80000 1",
+    "bitcount s 9000 9100",
+    "bitcount s",
+    "bitpos s 1 500000",
+    "expire s 100",
+  ].map((line) => line.split(" "));
+  for (const words of lines) {
+    const scene = new LargeScene();
+    scene.call("set", "s", "a".repeat(600_000));
+    scene.call("get", "s");
+    scene.settle();
+    assert.ok(isPlain(scene));
+    scene.call(words);
+    scene.settle();
+    scene.call(words);
+    assert.ok(scene.cost.bytes < 25_000, `${words}: ${scene.cost.bytes} bytes`);
+  }
+});
+
+Deno.test("A sparse bitmap reaches the highest offset, and costs only its stored chunks", () => {
+  const scene = new LargeScene();
+  for (
+    const [reply, ...words] of [
+      [0, "setbit", "s", LAST_BIT, 1],
+      [0, "setbit", "s", 1e9, 1],
+      [0, "setbit", "t", 1e9, 1],
+      [2 ** 29, "strlen", "s"],
+      [2, "bitcount", "s", 1, -1],
+      [1e9, "bitpos", "s", 1],
+      [-1, "bitpos", "s", 0, -1, -1, "bit"],
+      [2 ** 29, "bitop", "xor", "u", "s", "t"],
+      ["OK", "rename", "u", "v"],
+      [LAST_BIT, "bitpos", "v", 1],
+      ["\0\x01", "getrange", "v", -2, -1],
+      [1, "setbit", "t", 1e9, 0],
+    ]
+  ) {
+    assert.equal(scene.call(words), reply, String(words));
+    assert.ok(scene.cost.bytes < 200 && scene.cost.rows < 40, String(words));
+  }
+  assert.equal(scene.rowsOf("t").length, 1);
+  assert.match(scene.call("append", "s", "x"), /maximum allowed size \(536870912 bytes\)$/);
+  assert.match(scene.call("getdel", "s"), /use GETRANGE/);
+  assert.match(scene.call("bitop", "not", "t", "s"), /supports strings of up to/);
+});
+
+Deno.test("Strings stay plain in a table without compact encodings, and become so with several masters", () => {
+  const scene = new LargeScene({ ...ALL_FORMATS, mayReencode: false });
+  scene.call("setrange", "s", 300_000, "x");
+  scene.call("getbit", "s", 1);
+  scene.settle();
+  assert.equal(scene.rowsOf("s")[0].value.length, 300_001);
+  assert.match(scene.call("setbit", "s", 1e9, 1), /needs redis.encodings=compact/);
+  scene.use(ALL_FORMATS);
+  scene.call("append", "s", "y");
+  scene.call("setbit", "long", 1e9, 1);
+  const orphans = (name) =>
+    scene.rowsOf(name).filter(({ sortKey }, _, [head]) => isLeftOver(sortKey, head.value)).length;
+  assert.deepEqual([orphans("s"), orphans("long")], [0, 0]);
+  scene.use(MULTI_MASTER_FORMATS);
+  scene.call("append", "s", "z");
+  scene.call("setbit", "long", 7, 1);
+  assert.deepEqual([isPlain(scene), orphans("s"), orphans("long")], [true, 1, 1]);
+  assert.deepEqual([scene.call("getrange", "s", -3, -1), scene.call("bitcount", "long", 0, -1)], [
+    "xyz",
+    2,
+  ]);
+});
+
+Deno.test("The row tools rewrite a chunked string, and find and repair a lost chunk", () => {
+  const scene = new LargeScene();
+  for (const offset of [5, 1e6]) scene.call("setbit", "s", offset, 1);
+  scene.call("pexpire", "s", 1000);
+  const key = scene.stored("s");
+  assert.deepEqual([key.type, key.size, key.isSingleRow, key.stringValue[0]], [
+    "string",
+    125_001,
+    false,
+    4,
+  ]);
+  const rewriter = new KeyRewriter(key, {
+    salt: 9n << 32n,
+    ttl: { asOfMs: scene.nowMs, shiftMs: 500 },
+  });
+  scene.apply("t", [...Array.from(key.members, (row) => rewriter.member(row)), rewriter.head()]);
+  assert.deepEqual([scene.call("get", "t"), scene.call("pttl", "t")], [
+    scene.call("get", "s"),
+    1500,
+  ]);
+  scene.rowsOf("s").pop();
+  assert.match(scene.stored("s").problem, /recorded as 2, but its chunks have 1/);
+  scene.apply("s", repairSteps(scene.stored("s"), scene.nowMs).flat());
+  assert.deepEqual([scene.call("bitcount", "s"), scene.call("strlen", "s")], [1, 125_001]);
+});

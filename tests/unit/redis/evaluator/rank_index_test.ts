@@ -1,0 +1,158 @@
+// The rank index against a sorted array, its costs, and what happens to an index that cannot be trusted.
+
+import assert from "node:assert/strict";
+import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
+import {
+  isLeftOver,
+  isRankRoot,
+  kindOf,
+  scoreIndex,
+} from "../../../../src/redis/evaluator/heads.ts";
+import { repairSteps } from "../../../../src/redis/evaluator/key_rows/repair.ts";
+import { KeyRewriter } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
+import { RankIndex } from "../../../../src/redis/evaluator/rank_index.ts";
+import { BASIC_FORMATS, MULTI_MASTER_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { SortedSetModel } from "../../../support/redis_large_keys.ts";
+import { seeded } from "../../../support/seed.ts";
+import { rounds } from "../../../support/soak.ts";
+import { LargeScene } from "./large_scene.ts";
+
+const check = (scene, { words, reply }) =>
+  assert.deepEqual(scene.call(words), reply, words.slice(0, 8).join(" "));
+const indexOf = (scene, name = "z") => scene.key(name).head().rankIndex;
+const indexRows = (scene) => scene.rowsOf("z").filter(({ sortKey }) => kindOf(sortKey) === "rank");
+
+/** One step that makes a tree of many levels from few members. */
+function splitFinely(scene, position, leafRows = 6) {
+  const key = scene.key("z");
+  return new RankIndex(key, key.head()).split(position, {
+    leafRows,
+    childrenMax: 4,
+    stepLeaves: 19,
+  });
+}
+
+function indexed(name, size = 1500, scores?) {
+  const [scene, model] = [new LargeScene(), new SortedSetModel("z", seeded(name), scores)];
+  check(scene, model.add(size));
+  scene.call("zrank", "z", model.members.at(-1).name);
+  scene.settle();
+  assert.notEqual(indexOf(scene), undefined);
+  return [scene, model];
+}
+
+Deno.test("Ranks equal those of a sorted array while leaves and nodes are split and removed", () => {
+  for (let round = 0; round < rounds(2); round++) {
+    const random = seeded(`rank model ${round}`);
+    const [scene, model] = [new LargeScene(), new SortedSetModel("z", random, round % 2 || 3000)];
+    for (const step of model.steps(160)) {
+      const before = scene.key("z").head()?.rankIndex;
+      check(scene, step);
+      // An index that became inconsistent would be replaced silently.
+      if (model.members.length <= 256) continue;
+      const { score, name } = random.pick(model.members);
+      splitFinely(scene, scoreIndex(score, utf8(name)));
+      if (before !== undefined) assert.equal(indexOf(scene), before);
+      if (random.chance(0.03)) assert.equal(scene.stored("z").repairableProblem, undefined);
+    }
+    assert.equal(indexOf(scene), undefined);
+  }
+});
+
+Deno.test("With an index, every rank command reads a few leaves at most", () => {
+  const [scene, model] = indexed("rank costs", 9000, 1);
+  check(scene, model.add(4000));
+  scene.settle();
+  for (let i = 0; i < 60; i++) {
+    check(scene, i % 20 === 0 ? model.removeRanks(6000, 3) : model.read());
+    assert.ok(scene.cost.rows < 1100, `${scene.cost.rows} rows`);
+  }
+  assert.equal(scene.stored("z").repairableProblem, undefined);
+});
+
+Deno.test("A set that is used as a queue gets no index, nor does any set while the format gate is closed", () => {
+  const [scene, model] = [new LargeScene(), new SortedSetModel("z", seeded("queue"))];
+  check(scene, model.add(3000));
+  for (
+    const line of [
+      "zpopmin z",
+      "zpopmax z",
+      "zrange z -5 -1",
+      "zrevrange z 2000 -1",
+      "zcount z -inf +inf",
+      "zremrangebyrank z 0 9",
+      "zrangebyscore z -inf 9999 limit 0 1000",
+    ]
+  ) scene.call(line.split(" "));
+  scene.use(BASIC_FORMATS);
+  assert.deepEqual(scene.call("zrange", "z", 1500, 1500), [model.members[1511].name]);
+  assert.deepEqual(scene.requests, []);
+});
+
+Deno.test("A multi-master table drops an index with the first write, and its rows become orphans", () => {
+  const [scene, model] = indexed("multi-master");
+  const orphans = () =>
+    indexRows(scene).map(({ sortKey }) => isLeftOver(sortKey, scene.rowsOf("z")[0].value));
+  scene.use(BASIC_FORMATS);
+  check(scene, model.add(1));
+  assert.deepEqual(orphans(), [false, false]);
+  scene.use(MULTI_MASTER_FORMATS);
+  check(scene, model.add(1));
+  assert.deepEqual(orphans(), [true, true]);
+  for (let i = 0; i < 10; i++) check(scene, model.read());
+  assert.deepEqual(scene.requests, []);
+});
+
+Deno.test("An index that has lost any row gives right ranks, and is replaced", () => {
+  const random = seeded("lost rank rows");
+  const [scene, model] = [new LargeScene(), new SortedSetModel("z", random)];
+  check(scene, model.add(1500));
+  for (let next = EMPTY; next !== true;) next = splitFinely(scene, next, 100);
+  for (const row of indexRows(scene)) {
+    scene.apply("z", [{ sortKey: row.sortKey }]);
+    for (let i = 0; i < 8; i++) check(scene, model.read());
+    scene.apply("z", [row]);
+  }
+  scene.requests = [];
+  scene.apply("z", [{
+    sortKey: indexRows(scene).find(({ sortKey }) => sortKey.at(-2) === 5).sortKey,
+  }]);
+  assert.match(scene.stored("z").repairableProblem, /rank index/);
+  for (let i = 0; i < 1500; i += 100) {
+    for (const name of ["zrank", "zrevrank"]) scene.call(name, "z", model.members[i].name);
+  }
+  scene.settle();
+  assert.equal(scene.stored("z").repairableProblem, undefined);
+});
+
+Deno.test("The audit finds a member that is counted in the wrong leaf, and a repair drops the index", () => {
+  const [scene, model] = indexed("wrong counts");
+  const counts = indexRows(scene).find(({ sortKey }) => isRankRoot(sortKey)).value;
+  counts.set([0, 0, 0, 255, 0, 0, 1, 1]);
+  assert.match(scene.stored("z").repairableProblem, /rank index/);
+  scene.apply("z", repairSteps(scene.stored("z"), scene.nowMs).flat());
+  assert.equal(scene.stored("z").repairableProblem, undefined);
+  assert.equal(scene.call("zrank", "z", model.members[300].name), 300);
+});
+
+Deno.test("Copies and exports leave the index out, and a restore keeps it", () => {
+  const [scene] = indexed("rank copies");
+  const key = scene.stored("z");
+  scene.call("copy", "z", "copy");
+  scene.apply("export", [{ ...key.visibleRow, sortKey: EMPTY }, ...key.members]);
+  for (
+    const [name, options] of [["import", { salt: 5n << 32n }], ["restore", {
+      keepsRankIndex: true,
+    }]]
+  ) {
+    const rewriter = new KeyRewriter(key, options);
+    scene.apply(name, [
+      ...scene.rowsOf("z").slice(1).flatMap((row) => rewriter.member(row) ?? []),
+      rewriter.head(),
+    ]);
+  }
+  for (const name of ["copy", "export", "import", "restore"]) {
+    assert.equal(scene.stored(name).repairableProblem, undefined);
+    assert.equal(scene.rowsOf(name).length, name === "restore" ? 3003 : 3001);
+  }
+});
