@@ -193,7 +193,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const indexOf = (key: Uint8Array): number =>
       isSlotted
         ? partitionOfSlot(slotOf(key), partitionCount)
-        : partitionIndexOf(hashKeyFor(key), EMPTY, partitionCount);
+        : partitionIndexOf(hashKeyFor(key, routes), EMPTY, partitionCount);
     this.#partsRoutes = routes;
     return this.#parts = {
       takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
@@ -221,6 +221,10 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   get isSlotted(): boolean | undefined {
     return this.known?.isSlotted;
+  }
+
+  get colocation(): string | undefined {
+    return this.known?.colocation;
   }
 
   get isWhole(): boolean {
@@ -261,7 +265,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   }
 
   async #hashKeyOf(key: Uint8Array): Promise<Uint8Array> {
-    return hashKeyFor(key, (await this.routes()).isSlotted);
+    return hashKeyFor(key, await this.routes());
   }
 
   run(
@@ -303,16 +307,16 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   #wroteKeys(routes: RouteMap, keys: readonly Uint8Array[]): void {
     if (this.#shard === undefined) return;
-    for (const key of keys) this.#wrote(partitionOf(routes, hashKeyFor(key, routes.isSlotted)));
+    for (const key of keys) this.#wrote(partitionOf(routes, hashKeyFor(key, routes)));
   }
 
   /** Stores strings in one transaction that reads nothing. Servers of earlier builds refuse every read of a write-only user. */
-  async #setAll({ isSlotted }: RouteMap, calls: readonly CommandCall[]): Promise<readonly Reply[]> {
+  async #setAll(routes: RouteMap, calls: readonly CommandCall[]): Promise<readonly Reply[]> {
     const words = calls.flatMap(({ args }) => args);
     const writes = words.filter((_, i) => i % 2 === 0).map((key, i) => {
       const value = encodeHead({ type: "string", expireMs: 0, value: words[2 * i + 1]! });
       const changes = [{ put: EMPTY, value }];
-      return { table: this.table, hashKey: hashKeyFor(key, isSlotted), changes };
+      return { table: this.table, hashKey: hashKeyFor(key, routes), changes };
     });
     const keys = new Set(writes.map(({ hashKey }) => toHex(hashKey))).size;
     if (keys > TRANSACTION_KEYS_MAX) {
@@ -371,7 +375,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined> {
-    const hashKey = hashKeyFor(key, routes.isSlotted);
+    const hashKey = hashKeyFor(key, routes);
     const replies = await this.rows.structure(
       hashKey,
       calls,

@@ -35,6 +35,9 @@ export class SharedDatabase implements Keyspace {
       get isSlotted() {
         return base.isSlotted === undefined ? undefined : false;
       },
+      get colocation() {
+        return base.colocation;
+      },
       get isWhole() {
         return base.isWhole;
       },

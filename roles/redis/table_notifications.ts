@@ -134,12 +134,13 @@ export class TableNotifications implements Notifications {
     const envs = await this.#cluster.admin.updateEnvs(this.#table.name, change);
     const expected = parseTableEnvs(envs).keyspaceEvents;
     const deadline = performance.now() + CONFIGURE_MS;
-    const { partitionCount, isSlotted } = await this.#table.loadRoutes();
+    const routes = await this.#table.loadRoutes();
+    const { partitionCount } = routes;
     const parts = await this.#keyspace.parts();
     const keys = new Map<number, Uint8Array>();
     for (let i = 0; keys.size < partitionCount; i++) keys.set(parts.of(utf8(`${i}`)), utf8(`${i}`));
     await Promise.all([...keys.values()].map(async (key) => {
-      const call = storedRowsCall(hashKeyFor(key, isSlotted), { single: [], ranges: [] });
+      const call = storedRowsCall(hashKeyFor(key, routes), { single: [], ranges: [] });
       for (;;) {
         const [reply] = (await this.#keyspace.run(key, [call]))!;
         const rules = reply?.kind === "bytes" ? foundRowsIn(reply.value).rules : undefined;

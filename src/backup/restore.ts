@@ -388,7 +388,7 @@ export function onAnswer(
 }
 
 /** Present if the table that is restored or read is a Redis table. */
-export function layoutOfRun({ tables }: RestoreRun): RedisLayout | undefined {
+export function layoutOfRun({ tables }: RestoreRun): Required<RedisLayout> | undefined {
   return redisLayoutOf(Object.entries(tables[0]?.envs ?? {}));
 }
 

@@ -15,18 +15,17 @@ import {
   tableRights,
 } from "../schema/access.ts";
 import type { BackupTable } from "../schema/backup_records.ts";
-import { ARCHIVE_ENV, SLOTS_ENV } from "../schema/table_envs.ts";
+import { ARCHIVE_ENV, PLACEMENT_ENVS } from "../schema/table_envs.ts";
 import { type MadeAt, restoredEnvs } from "./restore_plan.ts";
 
 type Envs = ReadonlyMap<string, string>;
 
 /** The variables of a table while its rows are written: only administrators and servers get in. */
 export function unfinishedEnvs({ envs }: BackupTable): Map<string, string> {
-  const { [SLOTS_ENV]: slots } = envs;
   const closed: RightEnv = "replica_access_controller.allowed_users";
   return new Map([
     [closed, NOBODY_LISTED],
-    ...(slots === undefined ? [] : [[SLOTS_ENV, slots]] as const),
+    ...Object.entries(envs).filter(([name]) => PLACEMENT_ENVS.has(name)),
   ]);
 }
 

@@ -741,6 +741,10 @@ export class Table extends StructureTable {
     return resolver.isCurrent(this.#executor.now()) ? resolver.map : undefined;
   }
 
+  protected override get knownRoutes(): RouteMap | undefined {
+    return this.#state.resolver.map;
+  }
+
   /** @internal */
   override loadRoutes(isFresh = false): Promise<RouteMap> {
     const { resolver } = this.#state;

@@ -1,9 +1,10 @@
 // How a Redis gateway executes the commands of a table. It follows from the table's settings, and travels with the routes.
 // docs/internals/redis-gateway.md, "The table's policy".
 
-import { bool, choice, type Of, struct } from "./codec/field.ts";
+import { bool, choice, type Of, optional, str, struct } from "./codec/field.ts";
 import { tableDups } from "./dup_records.ts";
 import { PIPELINES_ENV } from "./table_envs.ts";
+import { colocationOf } from "./redis_colocation.ts";
 
 /**
  * The default of {@link PIPELINES_ENV}, which the meta server stores when it creates a table. It is kept among the settings, so
@@ -18,6 +19,8 @@ export const redisPolicy = struct({
   hasTransactions: bool,
   /** Whether the table limits requests per second. A transaction counts as one request, however many commands it has. */
   limitsRequests: bool,
+  /** See redis_colocation.ts. It never changes. */
+  colocation: optional(str),
 });
 export type RedisPolicy = Of<typeof redisPolicy>;
 
@@ -26,6 +29,7 @@ export const LEGACY_POLICY: RedisPolicy = {
   pipelines: "legacy",
   hasTransactions: true,
   limitsRequests: false,
+  colocation: undefined,
 };
 
 export function redisPolicyOf(envs: ReadonlyMap<string, string>): RedisPolicy {
@@ -35,12 +39,13 @@ export function redisPolicyOf(envs: ReadonlyMap<string, string>): RedisPolicy {
     pipelines: mode === "ordered" || mode === "concurrent" ? mode : "legacy",
     hasTransactions: role?.masters.every((id) => id === role.self) ?? true,
     limitsRequests: envs.has("replica.write_throttling") || envs.has("replica.read_throttling"),
+    colocation: colocationOf(envs),
   };
 }
 
 export function isSamePolicy(a: RedisPolicy | undefined, b: RedisPolicy | undefined): boolean {
   return a?.pipelines === b?.pipelines && a?.hasTransactions === b?.hasTransactions &&
-    a?.limitsRequests === b?.limitsRequests;
+    a?.limitsRequests === b?.limitsRequests && a?.colocation === b?.colocation;
 }
 
 /** The settings of a table that users see. */

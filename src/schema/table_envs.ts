@@ -15,6 +15,7 @@ import { type DupRole, tableDups } from "./dup_records.ts";
 import { NO_ROW_RULES, readRowRules, type RowRules } from "./row_rules.ts";
 import { type RedisLayout, redisLayoutOf } from "./redis_layout.ts";
 import { ENCODINGS_ENV, type KeyFormats, tableFormats } from "./redis_formats.ts";
+import { COLOCATE_ENV, COLOCATE_SYNTAX, colocationOf } from "./redis_colocation.ts";
 
 /**
  * Characters of a value, whatever its pattern: 200 names of users fit. All values of a table together are some
@@ -56,6 +57,12 @@ export const ARCHIVE_ENV = "backup.archive";
  */
 export const SLOTS_ENV = "redis.slots";
 
+/** The settings that determine where keys are stored, with their defaults. */
+export const PLACEMENT_ENVS: ReadonlyMap<string, string> = new Map([[SLOTS_ENV, "false"], [
+  COLOCATE_ENV,
+  "",
+]]);
+
 /** Name of the variable with the flags of Redis's `notify-keyspace-events` (docs/develop/redis.md). */
 export const KEYSPACE_EVENTS_ENV = "redis.notify_keyspace_events";
 
@@ -82,6 +89,7 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   },
   "manual_compact.periodic.target_level": LEVEL,
   "manual_compact.periodic.bottommost_level_compaction": BOTTOMMOST,
+  [COLOCATE_ENV]: COLOCATE_SYNTAX,
   [ENCODINGS_ENV]: { pattern: /^(compact|rows)$/, expected: "compact or rows" },
   [KEYSPACE_EVENTS_ENV]: {
     pattern: /^[KEAg$lshzxetdn]{1,32}$/,
@@ -197,6 +205,8 @@ export interface TableEnvs {
   readonly hasPlainExpiry: boolean;
   /** Keys of Redis' clients are placed by slots. */
   readonly isSlotted: boolean;
+  /** The key prefixes that act as hash tags. */
+  readonly colocation: string | undefined;
   /** Present in a Redis table, whose keys the row tools treat as wholes. */
   readonly redis: RedisLayout | undefined;
   /** The flags of keyspace notifications; "" if they are off. */
@@ -247,7 +257,8 @@ export function fixedProblem(
   key: string,
   value: string | undefined,
 ): string | undefined {
-  if (key !== SLOTS_ENV || (envs.get(key) ?? "false") === (value ?? "false")) return undefined;
+  const unset = PLACEMENT_ENVS.get(key);
+  if (unset === undefined || (envs.get(key) ?? unset) === (value ?? unset)) return undefined;
   return `Table variable "${key}" determines key placement and can be set only by create: copy ` +
     "the rows to another table";
 }
@@ -279,6 +290,7 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     hasCollections: valid("redis.types") === "all",
     hasPlainExpiry: valid("redis.plain_expiry") === "true",
     isSlotted: isSlotted(envs),
+    colocation: colocationOf(envs),
     redis: redisLayoutOf(envs),
     allowedFormats: tableFormats(envs),
     rights: tableRights(envs),

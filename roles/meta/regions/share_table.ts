@@ -35,6 +35,7 @@ import { refuse, type TaskHost } from "../leader_tasks.ts";
 import type { OwnServers } from "./own_servers.ts";
 import { originOf, type OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
+import { COLOCATE_ENV, colocationOf } from "../../../src/schema/redis_colocation.ts";
 
 /** What it works with. */
 export interface Sharing {
@@ -54,7 +55,7 @@ const PIPELINE_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV];
 /** Variables that a copy has, too. Throttles are for the clients of a cluster, and so are rules for compactions. */
 const SHARED_ENVS = [
   ...PIPELINE_ENVS,
-  ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV],
+  ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV, COLOCATE_ENV],
   ...Object.keys(RIGHT_ENVS),
 ];
 
@@ -319,12 +320,14 @@ async function makeTable(
       throw error;
     });
   if (known !== undefined) {
-    if (known.isSlotted === isSlotted(info.envs)) {
+    const hasSameSlots = known.isSlotted === isSlotted(info.envs);
+    if (hasSameSlots && known.redisPolicy?.colocation === colocationOf(info.envs)) {
       await refuseToOpen(around, peer, info, name, request.peer);
       return false;
     }
+    const setting = hasSameSlots ? COLOCATE_ENV : SLOTS_ENV;
     refuse(
-      `"${name}" in ${peer.name} has a different ${SLOTS_ENV}: Redis keys would not be found there`,
+      `"${name}" in ${peer.name} has a different ${setting}: Redis keys would not be found there`,
     );
   }
   const partitionCount = remotePartitions || info.partitionCount;

@@ -38,6 +38,8 @@ import type { ScanContexts } from "../driver/scans.ts";
 import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
+import type { KeyPlacement } from "../../../src/schema/redis_colocation.ts";
+import { ignoresColocation } from "../../../src/redis/evaluator/heads.ts";
 
 /** What a read may use of one replica. */
 export interface Readable {
@@ -392,7 +394,7 @@ export class Admission {
       if (heir === undefined) return call.fail(Err.PARENT_PARTITION_MISUSED);
       return this.#admitWrite(heir, request, rights, pending);
     }
-    if (guard.envs.isSlotted && specOf(request.op).creates(request.op).some(isHidden)) {
+    if (createsHiddenKey(request.op, guard.envs)) {
       return call.fail(Err.INVALID_ARGUMENT, HIDDEN_KEY);
     }
     if (driver.locks?.isIdle === false && driver.core.readable && driver.locks.tryLoad()) {
@@ -525,13 +527,19 @@ function shed(call: IncomingCall<never>, reason: Reason | undefined): boolean {
 }
 
 const HIDDEN_KEY =
-  "Redis clients would not find this key, because the table places Redis keys by slot. Write it " +
-  "with a Redis client";
+  "Redis clients would not find this key, because the table places Redis keys by slot or prefix. " +
+  "Write it with a Redis client";
 
-/** Whether a row would be a string for Redis' clients, where they do not look for it. */
-function isHidden(key: Uint8Array): boolean {
-  const { hashKey, sortKey } = decodeKey(key)!;
-  return hashKey.length > 0 && sortKey.length === 0 && slotOfHashKey(hashKey) === undefined;
+/** Whether a write would create a Redis string where Redis clients do not look for it. */
+function createsHiddenKey(op: WriteOp, placement: KeyPlacement): boolean {
+  if (!placement.isSlotted && placement.colocation === undefined) return false;
+  return specOf(op).creates(op).some((key) => {
+    const { hashKey, sortKey } = decodeKey(key)!;
+    if (hashKey.length === 0 || sortKey.length > 0) return false;
+    return placement.isSlotted
+      ? slotOfHashKey(hashKey) === undefined
+      : ignoresColocation(hashKey, placement);
+  });
 }
 
 /** Name of the caller; "" = without one. */

@@ -22,6 +22,7 @@ import {
   storedRowsCall,
 } from "../../../src/redis/evaluator/cross_partition/stored_rows.ts";
 import { RowSpill } from "./row_spill.ts";
+import { COLOCATE_ENV } from "../../../src/schema/redis_colocation.ts";
 
 /** At least the settings of a table that affect Redis keys; `undefined` if they cannot be found out. */
 export async function settingsOf(
@@ -51,6 +52,7 @@ async function settingsOfReplica(table: Table): Promise<Map<string, string> | un
   const settings = new Map([["default_ttl", String(rules.defaultTtlSeconds)]]);
   if (rules.hasCollections) settings.set("redis.types", "all");
   if (rules.hasPlainExpiry) settings.set("redis.plain_expiry", "true");
+  if (rules.colocation) settings.set(COLOCATE_ENV, rules.colocation);
   if (rules.isSlotted) settings.set("redis.slots", "true");
   return settings;
 }

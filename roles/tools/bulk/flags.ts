@@ -16,6 +16,7 @@ import { isLocal, setFolder } from "./places.ts";
 import { READ_FORMATS, type ReadOptions } from "../../rows/read_rows.ts";
 import type { SetPlan } from "./make_set.ts";
 import { DEFAULT_LAYOUT } from "../../../src/schema/redis_layout.ts";
+import { COLOCATE_SYNTAX } from "../../../src/schema/redis_colocation.ts";
 
 const PARTITIONS_MAX = 65_536;
 const TTL_MAX = 2 ** 31 - 1;
@@ -74,6 +75,11 @@ export const FLAGS = {
   redis: choice(["no", "tags", "slots"], {
     default: "no",
     doc: "Build for a Redis table: slots if it has redis.slots, and otherwise tags",
+  }),
+  colocate: text({
+    default: "",
+    ...COLOCATE_SYNTAX,
+    doc: "With --redis tags: the redis.colocate setting of the table",
   }),
   database: text({
     default: "",
@@ -141,7 +147,7 @@ export function readMakeFlags(
   }
   const duplicates = valueOf("duplicates");
   const read = readOptions(valueOf, problems);
-  const redis = redisPlan(valueOf("redis"), valueOf("database"), problems);
+  const redis = redisPlan(valueOf("redis"), valueOf("database"), valueOf("colocate"), problems);
   const workers = valueOf("workers");
   const request = {
     inputs,
@@ -168,13 +174,19 @@ export function readMakeFlags(
   return problems.length > 0 ? problems : request;
 }
 
-/** Interprets `--redis` and `--database`. */
+/** Interprets `--redis`, `--database` and `--colocate`. */
 export function redisPlan(
   placement: string,
   database: string,
+  colocation: string,
   problems: string[],
 ): SetPlan["redis"] {
-  const layout = { ...DEFAULT_LAYOUT, isSlotted: placement === "slots" };
+  const layout = {
+    ...DEFAULT_LAYOUT,
+    isSlotted: placement === "slots",
+    ...colocation && { colocation },
+  };
+  if (colocation !== "" && placement !== "tags") problems.push("--colocate requires --redis tags");
   if (placement !== "no") {
     return database === "" ? { layout } : { layout, database: Number(database) };
   }

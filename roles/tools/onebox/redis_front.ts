@@ -9,6 +9,7 @@ import type { Probe } from "./probe.ts";
 import { pathsOf } from "./processes.ts";
 import { securedAs } from "./secured.ts";
 import type { ServerEntry } from "./state.ts";
+import { COLOCATE_ENV, QUEUE_PATTERNS } from "../../../src/schema/redis_colocation.ts";
 
 /** The front among the servers. */
 const NAME = "f1";
@@ -60,6 +61,7 @@ export function frontTables(settings: string): Map<string, ReadonlyMap<string, s
   const named = REDIS_CLIENTS.fields.redisTables.parse(given["redis-tables"]);
   const envs = new Map([["redis.types", "all"]]);
   if (given["redis-listen"]) envs.set("redis.slots", "true");
+  else envs.set(COLOCATE_ENV, QUEUE_PATTERNS);
   return new Map((named.ok ? named.value : []).map((name) => [name, envs]));
 }
 

@@ -26,7 +26,7 @@ const BLOCK_BYTES_MAX = 2048;
  * @throws {Error} If a row is invalid
  */
 export async function* routeRows(
-  { partitions, ttl, duplicates, redis, database }: Options<"build">,
+  { partitions, ttl, duplicates, redis, database, colocate }: Options<"build">,
   job: BuildJob,
   source: number,
   batches: AsyncIterable<Uint8Array>,
@@ -36,7 +36,7 @@ export async function* routeRows(
     partitions,
     ttl,
     madeAtUs: job.madeAt * 1000,
-    redis: redisPlan(redis, database, []),
+    redis: redisPlan(redis, database, colocate, []),
   };
   const indexes: number[] = [];
   const blocks: Uint8Array[] = [];

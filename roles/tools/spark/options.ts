@@ -86,6 +86,7 @@ const KINDS = {
       ttl: BULK.ttl,
       duplicates: BULK.duplicates,
       redis: BULK.redis,
+      colocate: BULK.colocate,
       database: BULK.database,
       sortMemory: bytes({
         default: "32MiB",
@@ -145,6 +146,9 @@ export function readOptions<Kind extends keyof typeof KINDS>(
   }
   for (const name of required) {
     if (!options[name]) problems.push(`Option "${name}" is required for ${purpose}`);
+  }
+  if (values["colocate"] && values["redis"] !== "tags") {
+    problems.push('Option "colocate" requires redis="tags"');
   }
   if (values["database"] && values["redis"] === "no") {
     problems.push('Option "database" requires redis="tags" or redis="slots"');

@@ -15,7 +15,7 @@ type KeyedCall = structures.CommandCall & {
   readonly key: Uint8Array;
   readonly wantsAge?: boolean | undefined;
 };
-type Placement = Pick<RouteMap, "partitionCount" | "isSlotted">;
+type Placement = Pick<RouteMap, "partitionCount" | "isSlotted" | "colocation">;
 type ListArguments = [readonly KeyedCall[], Placement, boolean, (boolean | undefined)?];
 type SingleArguments = [Uint8Array, structures.CommandCall, Placement];
 
@@ -45,6 +45,9 @@ export abstract class StructureTable {
    */
   abstract get routes(): RouteMap | undefined;
 
+  /** The routes that were loaded last, even if they need confirmation. */
+  protected abstract get knownRoutes(): RouteMap | undefined;
+
   /**
    * @param isFresh Asks although it is known. @throws {StoreError}
    *
@@ -72,11 +75,12 @@ export abstract class StructureTable {
     mayPublish = false,
     mayLeave = false,
   ): Promise<readonly structures.Reply[] | undefined> {
+    const colocation = this.knownRoutes?.colocation;
     return withRedis((redis) => {
       checkOptions("structure", options, { timeoutMs: true, signal: true });
       const target = requests.groupTarget(hashKey);
       const keys = [redis.structures.headKey(target.hashKey)];
-      const body = redis.structures.structureBody(keys, calls, watched, false);
+      const body = redis.structures.structureBody(keys, calls, watched, false, colocation);
       return this.#send(redis, target, body, options, mayPublish, mayLeave);
     });
   }
@@ -120,28 +124,28 @@ export abstract class StructureTable {
   #sendOne(
     hashKey: Uint8Array,
     call: structures.CommandCall,
-    { partitionCount }: Placement,
+    { partitionCount, colocation }: Placement,
   ): Promise<structures.Reply> {
     return withRedis(async (redis) => {
       const target = { ...requests.groupTarget(hashKey), partitionCount };
       const keys = [redis.structures.headKey(hashKey)];
-      const body = redis.structures.structureBody(keys, [call], [], false);
+      const body = redis.structures.structureBody(keys, [call], [], false, colocation);
       return (await this.#send(redis, target, body, undefined, false, false))![0]!;
     });
   }
 
   #sendList(
     calls: readonly KeyedCall[],
-    { partitionCount, isSlotted }: Placement,
+    routes: Placement,
     isPipeline: boolean,
     mayLeave = false,
   ): Promise<structures.AgedReplies> {
     return withRedis((redis) => {
-      const keys = calls.map(({ key }) => redis.structures.headKeyFor(key, isSlotted));
+      const keys = calls.map(({ key }) => redis.structures.headKeyFor(key, routes));
       const { hashKey, sortKey, head } = requests.groupTarget(keys[0]!.subarray(2));
       // A single command follows its key through a split.
-      const count = calls.length > 1 ? partitionCount : undefined;
-      const body = redis.structures.structureBody(keys, calls, [], isPipeline);
+      const count = calls.length > 1 ? routes.partitionCount : undefined;
+      const body = redis.structures.structureBody(keys, calls, [], isPipeline, routes.colocation);
       const target = { hashKey, sortKey, head, partitionCount: count };
       const wantsAges = calls.some(({ wantsAge }) => wantsAge);
       return this.#send(redis, target, body, undefined, true, mayLeave, wantsAges) as Promise<

@@ -24,6 +24,7 @@ import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type AgedReplies, decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
 import type { RequestForm } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec } from "../calls/call.ts";
+import type { KeyPlacement } from "../../schema/redis_colocation.ts";
 
 export { PLAIN_READ };
 export type { AgedReplies, CommandCall, Reply };
@@ -131,8 +132,9 @@ export function headKey(hashKey: Uint8Array): Uint8Array {
 }
 
 /** The raw key of the head of a Redis key. @throws {StoreError} If the key is too long */
-export function headKeyFor(key: Uint8Array, isSlotted: boolean): Uint8Array {
-  return (isSlotted ? slottedHeadKey(key, slab) : undefined) ?? headKey(hashKeyFor(key, isSlotted));
+export function headKeyFor(key: Uint8Array, placement: KeyPlacement): Uint8Array {
+  return (placement.isSlotted ? slottedHeadKey(key, slab) : undefined) ??
+    headKey(hashKeyFor(key, placement));
 }
 
 /** What a request says of some commands. */
@@ -153,9 +155,10 @@ export function structureBody(
   calls: readonly CommandCall[],
   watched: readonly WatchedKey[],
   isPipeline: boolean,
+  colocation: string | undefined,
 ): StructureBody {
   const hasOwnKeys = keys.length === calls.length;
-  const isSlotted = slotOfHashKey(keys[0]!, 2) !== undefined;
+  const placement = { isSlotted: slotOfHashKey(keys[0]!, 2) !== undefined, colocation };
   let isWrite = watched.length > 0;
   for (let i = 0; i < calls.length; i++) {
     const command = commandOf(calls[i]!);
@@ -165,7 +168,7 @@ export function structureBody(
     const { keys: { first, last }, findKeys } = command;
     if (hasOwnKeys && first === last && findKeys === undefined) continue;
     for (const key of keysNamedBy(command, calls[i]!.args)) {
-      const other = headKeyFor(key, isSlotted);
+      const other = headKeyFor(key, placement);
       if (!equalBytes(other, keys[hasOwnKeys ? i : 0]!)) keys.push(other);
     }
   }
@@ -176,7 +179,7 @@ export function structureBody(
     // A shard in this process may keep the list after the caller has reused its own. It only reads the arguments.
     commands: calls.map(({ name, args }) => ({ name, args: args as Uint8Array[] })),
     watched: watched.map(({ key, seen }) => ({
-      key: headKeyFor(key, isSlotted),
+      key: headKeyFor(key, placement),
       version: versionFrom(seen),
     })),
   };

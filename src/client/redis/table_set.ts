@@ -11,13 +11,14 @@ import {
 } from "../../redis/evaluator/command.ts";
 import { evaluate, keysOfCall } from "../../redis/evaluator/command_table.ts";
 import type { FetchedRows } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
-import { sceneIn } from "../../redis/evaluator/databases.ts";
+import { sceneIn } from "../../redis/evaluator/database_scene.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
 import type { Reply } from "../../redis/evaluator/reply.ts";
 import type { TableState } from "../calls/call.ts";
 import type { TableKey } from "../transactions/steps.ts";
 import type { WatchedKey } from "./structures.ts";
+import type { KeyPlacement } from "../../schema/redis_colocation.ts";
 
 /** A command of a transaction. Without `table`, it uses the first table. */
 export interface TableCall<T = TableState> extends CommandCall {
@@ -45,7 +46,7 @@ const ALIAS_BYTES = ALIAS.length + 2;
 export class TableSet {
   private constructor(
     readonly all: readonly TableState[],
-    private readonly areSlotted: readonly boolean[],
+    private readonly placements: readonly KeyPlacement[],
   ) {}
 
   /** @param deadline Monotonic ms. @throws {StoreError} */
@@ -60,7 +61,7 @@ export class TableSet {
       databases?.forEach((other) => all.add(other.table));
     }
     const maps = await Promise.all([...all].map((table) => table.resolver.load(deadline)));
-    return new TableSet([...all], maps.map(({ isSlotted }) => isSlotted));
+    return new TableSet([...all], maps);
   }
 
   #alias(index: number, hashKey: Uint8Array): Uint8Array {
@@ -70,7 +71,7 @@ export class TableSet {
   /** The hash key or alias of a Redis key. */
   idOf(key: Uint8Array, table: TableState = this.all[0]!): Uint8Array {
     const index = this.all.indexOf(table);
-    return this.#alias(index, hashKeyFor(key, this.areSlotted[index]));
+    return this.#alias(index, hashKeyFor(key, this.placements[index]));
   }
 
   /** The same for all keys that a call names. */

@@ -280,7 +280,9 @@ export class Resolver {
   #renew(map: RouteMap, { revision, redisPolicy }: RouteAnswer, askedAt: number): void {
     this.#confirmedAt = askedAt;
     this.#revision = revision;
-    if (!isSamePolicy(map.redisPolicy, redisPolicy)) this.#map = { ...map, redisPolicy };
+    if (!isSamePolicy(map.redisPolicy, redisPolicy)) {
+      this.#map = { ...map, redisPolicy, colocation: redisPolicy?.colocation };
+    }
   }
 
   /** Looks for a leader that was away. No operation waits for this, and it runs beside other queries. */

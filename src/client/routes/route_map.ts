@@ -34,6 +34,8 @@ export interface RouteMap {
   readonly partitionCount: number;
   /** Keys of Redis' clients are placed by slots. */
   readonly isSlotted: boolean;
+  /** The key prefixes that act as hash tags (src/schema/redis_colocation.ts). */
+  readonly colocation?: string | undefined;
   /** Clusters that take the writes instead, and will go on to do so; none = this one does, or it is not known. */
   readonly writesGoTo: readonly string[];
   /** When another table got the name last, which this one had before, Unix ms; absent = never. */
@@ -85,7 +87,8 @@ export function updateRoutes(before: RouteMap | undefined, answer: RouteAnswer):
   const moves = (before?.moves ?? 0) + (hasMoved ? 1 : 0);
   const { isSlotted, writesGoTo, otherNamedAt, term, clusterVersion, redisPolicy } = answer;
   const table = { tableId, partitionCount, isSlotted, writesGoTo, otherNamedAt, term };
-  return { store, moves, clusterVersion, redisPolicy, ...table, routes };
+  const colocation = redisPolicy?.colocation;
+  return { store, moves, clusterVersion, redisPolicy, colocation, ...table, routes };
 }
 
 /**

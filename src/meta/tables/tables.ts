@@ -32,6 +32,8 @@ import { checkEnv, nameProblem } from "../state/table_rules.ts";
 import { foreignText } from "../recovery/recovery.ts";
 import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
+import { COLOCATE_ENV, colocationOf } from "../../schema/redis_colocation.ts";
+import { Version } from "../../schema/cluster_version.ts";
 
 /** Members a partition may have. */
 const REPLICA_COUNT_MAX = 5;
@@ -74,6 +76,21 @@ function slotsProblem(count: number, envs: ReadonlyMap<string, string>): string 
     "is one range of slots";
 }
 
+function hasRedisFormats({ detector }: Reign): boolean {
+  return (detector.reportedVersion ?? Version.UNKNOWN) >= Version.REDIS_FORMATS;
+}
+
+/** Why a table cannot place keys by prefix; `undefined` if it can, or does not. */
+function colocationProblem(reign: Reign, envs: ReadonlyMap<string, string>): string | undefined {
+  if (colocationOf(envs) === undefined) return undefined;
+  if (isSlotted(envs)) {
+    return `${COLOCATE_ENV} cannot be combined with ${SLOTS_ENV}, because cluster clients place keys by their hash tags`;
+  }
+  return hasRedisFormats(reign)
+    ? undefined
+    : `Not every replica server has reported support for ${COLOCATE_ENV}: finish the upgrade, or try again`;
+}
+
 /** The copy of another cluster's table keeps the defaults of its source. */
 function withDefaults(envs: ReadonlyMap<string, string>): Map<string, string> {
   return envs.has(ROLE_ENV) ? new Map(envs) : new Map(envs).set(PIPELINES_DEFAULT_ENV, "ordered");
@@ -106,7 +123,7 @@ export function onCreateTable(
     const text = `Partition count ${partitionCount}: expected 1 to ${partitionCountMax}`;
     return refuse(Err.INVALID_ARGUMENT, text);
   }
-  const unfit = slotsProblem(partitionCount, envs) ??
+  const unfit = slotsProblem(partitionCount, envs) ?? colocationProblem(reign, envs) ??
     replicaCountProblem(reign, maxReplicaCount, own) ??
     capacityProblem(reign, partitionCount * maxReplicaCount);
   if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);

@@ -7,6 +7,7 @@ import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { refusal, type Reply } from "./reply.ts";
 import { EvaluationMemory } from "./evaluation_memory.ts";
 import type { KeyFormats } from "../../schema/redis_formats.ts";
+import type { KeyPlacement } from "../../schema/redis_colocation.ts";
 
 /** The arguments of a command, without its name. */
 export type Args = readonly Uint8Array[];
@@ -91,13 +92,11 @@ export interface WrittenKey {
 }
 
 /** What a table says about the structures in it. */
-export interface StructureRules {
+export interface StructureRules extends KeyPlacement {
   /** Hashes, sets, sorted sets and lists may be made, not only strings. */
   readonly hasCollections: boolean;
   /** Strings with an expiry are stored plainly, with whole seconds. */
   readonly hasPlainExpiry: boolean;
-  /** Keys are placed by Redis' slots. */
-  readonly isSlotted: boolean;
   /** Seconds that a new key lives if the command says nothing; 0 = for ever. */
   readonly defaultTtlSeconds: number;
   /** The flags of keyspace notifications; absent or "" if they are off. */
@@ -112,8 +111,16 @@ export function rulesWith(
   formats: KeyFormats | undefined,
   defaultTtlSeconds: number,
 ): StructureRules {
-  const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = settings;
-  return { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents, formats };
+  const { hasCollections, hasPlainExpiry, isSlotted, colocation, keyspaceEvents } = settings;
+  return {
+    hasCollections,
+    hasPlainExpiry,
+    isSlotted,
+    colocation,
+    defaultTtlSeconds,
+    keyspaceEvents,
+    formats,
+  };
 }
 
 /** The driver of an evaluation that runs page by page (paging.ts). */

@@ -17,7 +17,8 @@ import {
   TOGETHER_MAX,
   TooManyRows,
 } from "./command.ts";
-import { sceneIn, splitName, storedName } from "./databases.ts";
+import { sceneIn } from "./database_scene.ts";
+import { splitName, storedName } from "./databases.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
 import { eventsOf } from "./events/command_events.ts";
 import { recordsEvents, withEvents } from "./events/recorder.ts";

@@ -3,8 +3,7 @@
 // docs/internals/redis-format.md, "Databases".
 
 import { concatBytes, utf8 } from "../../base/bytes.ts";
-import { type CommandCall, type Scene, sceneOver } from "./command.ts";
-import { hashKeyFor, keyFrom } from "./heads.ts";
+import type { CommandCall } from "./command.ts";
 
 /** The databases that every gateway offers, as Redis does by default. */
 export const DATABASES = 16;
@@ -52,19 +51,4 @@ export function splitName(name: string): { name: string; database: number } | un
   const match = /^([^@]+)@([1-9]\d?)$/.exec(name);
   if (match === null || Number(match[2]) >= DATABASES) return undefined;
   return { name: match[1]!, database: Number(match[2]) };
-}
-
-/** The scene in which commands see the keys of a database. */
-export function sceneIn(database: number, scene: Scene): Scene {
-  const { isSlotted } = scene.rules;
-  return sceneOver(scene, {
-    mayPublish: scene.mayPublish === true,
-    view: (hashKey) => scene.view(hashKeyFor(storedName(database, keyFrom(hashKey)), isSlotted)),
-    writtenKeys: () =>
-      (scene.writtenKeys?.() ?? []).flatMap(({ hashKey, existed }) => {
-        const name = keyFrom(hashKey);
-        if (databaseOfName(name) !== database) return [];
-        return [{ hashKey: hashKeyFor(keyOfName(name), isSlotted), existed }];
-      }),
-  });
 }

@@ -12,7 +12,7 @@ import {
   scratchView,
 } from "../../base/integers.ts";
 import { slab } from "../../base/byte_slab.ts";
-import { concatBytes, EMPTY } from "../../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
 import {
   EPOCH_2016_SECONDS,
@@ -20,6 +20,8 @@ import {
   VALUE_HEADER_BYTES,
 } from "../../schema/value_format.ts";
 import { type Mark, markOf, withMark } from "./marks.ts";
+import type { KeyPlacement } from "../../schema/redis_colocation.ts";
+import { colocatedHashKey, colocatedName } from "./colocated_keys.ts";
 
 /** First byte of heads that are not a plain string, and of the sort keys of members. */
 const MARK = 0xff;
@@ -628,11 +630,11 @@ const CLOSE = 0x7d;
 /**
  * The hash key of a Redis key. The empty one has none of its own, and what begins with its stand-in makes room. Keys with the
  * same text between the first "{" and the next "}" are together in one partition, as they are in one slot of Redis.
- *
- * @param isSlotted The table places keys by slots: all of a slot are together.
  */
-export function hashKeyFor(key: Uint8Array, isSlotted = false): Uint8Array {
-  if (isSlotted) return slottedHashKey(key, slab);
+export function hashKeyFor(key: Uint8Array, placement?: KeyPlacement): Uint8Array {
+  if (placement?.isSlotted) return slottedHashKey(key, slab);
+  const colocated = placement?.colocation && colocatedHashKey(key, placement.colocation);
+  if (colocated) return colocated;
   // For keys of ordinary length a loop is faster than the call of indexOf().
   let open = 0;
   while (open < key.length && key[open] !== OPEN) open++;
@@ -650,5 +652,11 @@ export function hashKeyFor(key: Uint8Array, isSlotted = false): Uint8Array {
 /** The Redis key of a hash key. */
 export function keyFrom(hashKey: Uint8Array): Uint8Array {
   if (hashKey[0] !== MARK) return hashKey;
-  return taggedName(hashKey) ?? hashKey.subarray(1);
+  return colocatedName(hashKey) ?? taggedName(hashKey) ?? hashKey.subarray(1);
+}
+
+/** Whether a client has derived a hash key without the table's `redis.colocate`, which stores that key elsewhere. */
+export function ignoresColocation(hashKey: Uint8Array, { colocation }: KeyPlacement): boolean {
+  const expected = colocation && colocatedHashKey(keyFrom(hashKey), colocation);
+  return expected ? !equalBytes(expected, hashKey) : false;
 }

@@ -89,7 +89,7 @@ export class StructureKey {
   constructor(scene: Scene, key: Uint8Array) {
     this.#scene = scene;
     this.#name = key;
-    this.#view = scene.view(hashKeyFor(key, scene.rules.isSlotted));
+    this.#view = scene.view(hashKeyFor(key, scene.rules));
   }
 
   get scene(): Scene {

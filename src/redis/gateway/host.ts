@@ -41,6 +41,8 @@ export interface ServedSlots {
 export interface Slots {
   /** All keys of a slot live together, not only those with one tag. `undefined`: {@link open} finds it out. */
   readonly isSlotted: boolean | undefined;
+  /** The key prefixes that act as hash tags. */
+  readonly colocation?: string | undefined;
   /** The table has one partition, so that all of its keys live together. @default false */
   readonly isWhole?: boolean;
   /** Never rejects: what is wrong shows with the commands. */

@@ -170,7 +170,14 @@ export const RestorePartition = defineRpc({
     /** What becomes of the locks that are open at the end of the log (storage/objects/open_locks.ts). */
     outcomes: optional(struct({ committed: list(str), aborted: list(str), defaultExpireTs: u32 })),
     /** Present for a Redis table, whose keys are restored as wholes. `hashKeys` then also select keys by name. */
-    redis: optional(struct({ hasCollections: bool, hasPlainExpiry: bool, isSlotted: bool })),
+    redis: optional(
+      struct({
+        hasCollections: bool,
+        hasPlainExpiry: bool,
+        isSlotted: bool,
+        colocation: optional(str),
+      }),
+    ),
     /** The time that the rows are restored to, in Unix ms. If it is absent, `shiftMs` gives it. */
     asOfMs: optional(u53),
   },

@@ -93,6 +93,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
       hasPlainExpiry: true,
       isSlotted: false,
       keyspaceEvents: "",
+      colocation: undefined,
       allowedFormats: { mayExtend: true, mayReencode: false, isMultiMaster: false },
       rights: { restricted: true, users: new Map([["ada", 3], ["bob", 7]]) },
       deny: { mode: "reconfig", what: "write" },

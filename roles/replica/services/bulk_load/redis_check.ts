@@ -56,8 +56,9 @@ export class RedisCheck {
     const problem = key.repairableProblem ?? key.placementProblem(layout);
     if (problem === undefined) return;
     const name = JSON.stringify(fromUtf8(key.name.key.subarray(0, NAME_BYTES_SHOWN)));
+    const colocate = layout.colocation ? ` --colocate '${layout.colocation}'` : "";
     const remedy = key.repairableProblem === key.expiryProblem
-      ? `Build the dataset with --redis ${layout.isSlotted ? "slots" : "tags"}`
+      ? `Build the dataset with --redis ${layout.isSlotted ? "slots" : "tags"}${colocate}`
       : "Build the dataset from a complete export";
     throw new RunProblem(`Redis key ${name} cannot be loaded: ${problem}. ${remedy}`);
   }

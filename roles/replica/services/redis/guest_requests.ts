@@ -24,7 +24,7 @@ interface GuestRequest {
 
 const STREAMS = [MESSAGES, SHARD_MESSAGES];
 const [PLAIN_HEADS, SLOTTED_HEADS] = [false, true].map((isSlotted) =>
-  [...STREAMS, FUNCTIONS].map((key) => encodeKey(hashKeyFor(key, isSlotted), EMPTY))
+  [...STREAMS, FUNCTIONS].map((key) => encodeKey(hashKeyFor(key, { isSlotted }), EMPTY))
 );
 
 function isAmong(keys: readonly Uint8Array[], key: Uint8Array): boolean {

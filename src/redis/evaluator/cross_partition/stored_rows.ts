@@ -20,12 +20,13 @@ import {
   type Command,
   type CommandCall,
   commandsOf,
+  Refusal,
   ROWS_READ_MAX,
   type Scene,
   STEPS_PER_ROW,
   type StructureRules,
 } from "../command.ts";
-import { headExpiryMs, keyFrom } from "../heads.ts";
+import { headExpiryMs, ignoresColocation, keyFrom } from "../heads.ts";
 import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../marks.ts";
 
@@ -45,6 +46,7 @@ const foundRows = messageField({
     hasPlainExpiry: bool,
     isSlotted: bool,
     defaultTtlSeconds: u32,
+    colocation: optional(str),
   }),
   single: list(optional(struct({ value: bytes, expireTs: u32 })), ROWS_READ_MAX),
   ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
@@ -52,17 +54,22 @@ const foundRows = messageField({
   keyspaceEvents: withDefault(str, ""),
   formats: optional(keyFormats),
 }, "generated");
-export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents" | "formats"> & {
+export type FoundRows = Omit<Of<typeof foundRows>, "rules" | "keyspaceEvents" | "formats"> & {
   readonly rules: StructureRules;
 };
 
 function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
   const { single, ranges } = decode(wantedRows, wanted!, "wanted rows");
   const view = scene.view(hashKey!);
-  const { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds } = scene.rules;
+  const { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation } = scene.rules;
+  if (ignoresColocation(hashKey!, scene.rules)) {
+    throw new Refusal(
+      "ERR the table has redis.colocate, which needs a later version of the gateway, proxy or client library",
+    );
+  }
   const found = encode(foundRows, {
     nowMs: scene.nowMs,
-    rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds },
+    rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation },
     keyspaceEvents: scene.rules.keyspaceEvents ?? "",
     formats: scene.rules.formats,
     single: single.map((sortKey) => {

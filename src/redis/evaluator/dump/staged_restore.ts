@@ -52,7 +52,7 @@ function restoreRows(scene: Scene, [name, time, encoded, ...options]: Args): Rep
   const head = decodeHead(stored, 0);
   if (typeof head === "string" || head.type === "string") throw new Refusal("ERR Bad data format");
   if (!scene.rules.hasCollections) throw new Refusal(NOT_ENABLED);
-  const view = scene.view(hashKeyFor(name!, scene.rules.isSlotted));
+  const view = scene.view(hashKeyFor(name!, scene.rules));
   const staging = encodeHead({ ...head, expireMs: STAGING_EXPIRE_MS });
   if (!isFirst && !equalBytes(view.get(EMPTY)?.value ?? EMPTY, staging)) {
     throw new Refusal("TRYAGAIN the key was written by another client while it was being restored");

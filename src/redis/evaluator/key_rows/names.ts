@@ -7,6 +7,8 @@ import type { RedisLayout } from "../../../schema/redis_layout.ts";
 import { databaseOfName, DATABASES, keyOfName, storedName } from "../databases.ts";
 import { generationOf, hashKeyFor, keyFrom } from "../heads.ts";
 import type { Filter } from "../../../schema/types.ts";
+import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
+import { colocatedName } from "../colocated_keys.ts";
 
 /** A key as the application names it. The keys of a database that has its own table are in database 0 of that table. */
 export interface KeyName {
@@ -22,15 +24,15 @@ export function nameOf(hashKey: Uint8Array): KeyName | undefined {
   const name = { database: databaseOfName(stored), key: keyOfName(stored) };
   const isStoredAs = (isSlotted: boolean): boolean =>
     equalBytes(hashKeyIn({ isSlotted }, name), hashKey);
-  return isStoredAs(false) || isStoredAs(true) ? name : undefined;
+  return isStoredAs(false) || isStoredAs(true) || colocatedName(hashKey) ? name : undefined;
 }
 
 /** The hash key under which a table stores a key. */
 export function hashKeyIn(
-  layout: Pick<RedisLayout, "isSlotted">,
+  layout: KeyPlacement,
   { database, key }: KeyName,
 ): Uint8Array {
-  return hashKeyFor(storedName(database, key), layout.isSlotted);
+  return hashKeyFor(storedName(database, key), layout);
 }
 
 /** The hash keys that a user's names select: the names themselves and, in a Redis table, those keys of every database. */

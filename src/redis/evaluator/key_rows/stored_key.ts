@@ -19,6 +19,7 @@ import type { RedisLayout } from "../../../schema/redis_layout.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import { assemble, segmentOf } from "../strings/chunks.ts";
 import { RankAudit } from "./rank_audit.ts";
+import { slotOfHashKey } from "../../../schema/key_format.ts";
 
 /** A row of a known hash key. */
 export type KeyRow = Row & StoredRow;
@@ -183,6 +184,9 @@ export class StoredKey {
   /** Why Redis clients do not find the key in a table; `undefined` if they do. */
   placementProblem(layout: RedisLayout): string | undefined {
     if (equalBytes(hashKeyIn(layout, this.name), this.hashKey)) return undefined;
+    if (layout.isSlotted === (slotOfHashKey(this.hashKey) !== undefined)) {
+      return "it is placed for a table with another value of redis.colocate";
+    }
     return `it is placed for a table ${layout.isSlotted ? "without" : "with"} redis.slots`;
   }
 

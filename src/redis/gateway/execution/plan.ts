@@ -11,9 +11,10 @@ import { refusal, type Reply } from "../../evaluator/reply.ts";
 import { wantedListing } from "../../evaluator/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
+import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
 
-/** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag. */
-export type Placement = "table" | "slot" | "tag";
+/** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag or prefix. */
+export type Placement = "table" | "slot" | "tag" | KeyPlacement;
 
 export type Plan =
   /** The gateway replies without a request. */
@@ -105,13 +106,16 @@ export function keysIn(
 }
 
 export function placementOf({ slots }: Keyspace): Placement {
-  return slots?.isWhole === true ? "table" : slots?.isSlotted === true ? "slot" : "tag";
+  if (slots?.isWhole === true) return "table";
+  if (slots?.colocation !== undefined) return { isSlotted: false, colocation: slots.colocation };
+  return slots?.isSlotted === true ? "slot" : "tag";
 }
 
 /** The bytes that colocated keys have in common. */
 function colocationKey(key: Uint8Array, placement: Placement): Uint8Array {
   if (placement === "table") return EMPTY;
-  return placement === "slot" ? slotBytes(slotOf(key)) : placingPart(hashKeyFor(key));
+  if (placement === "slot") return slotBytes(slotOf(key));
+  return placingPart(hashKeyFor(key, placement === "tag" ? undefined : placement));
 }
 
 /** Whether the keys share a partition, also after a split. */

@@ -215,7 +215,7 @@ Deno.test("Transactions are retried while a table is split, and each is applied 
 Deno.test("EXEC sees a committed transaction on a key that it only watches", () =>
   withSimulatedCluster(async ({ client, other, intercept }) => {
     const [watched, written] = [utf8("{t}watched"), utf8("{t}written")];
-    const hashKey = hashKeyFor(watched, false);
+    const hashKey = hashKeyFor(watched);
     await other.table("a").set(hashKey, "", "old");
     const seen = await other.table("a").watchStructure(hashKey);
     // Without the confirmation, the locks stay for a second after the transaction has returned.
@@ -224,13 +224,13 @@ Deno.test("EXEC sees a committed transaction on a key that it only watches", () 
     await client.write(["a", "b"].map((table) => ({ table, hashKey, changes })));
     const calls = [{ name: "set", args: [written, utf8("v")] }];
     const replies = await other.table("a")
-      .structure(hashKeyFor(written, false), calls, [{ key: watched, seen }]);
+      .structure(hashKeyFor(written), calls, [{ key: watched, seen }]);
     assert.equal(replies, undefined);
   }));
 
 Deno.test("A script loses no update of a locked key that it does not declare", () =>
   withSimulatedCluster(async ({ client, other, intercept }) => {
-    const [declared, hashKey] = ["{t}declared", "{t}n"].map((key) => hashKeyFor(utf8(key), false));
+    const [declared, hashKey] = ["{t}declared", "{t}n"].map((key) => hashKeyFor(utf8(key)));
     intercept(({ name }) => name === "transaction_confirm" ? "lost" : undefined);
     await client.write(["a", "b"].map((table) => ({ table, hashKey, changes: [{ incr: "" }] })));
     const args = ["return redis.pcall('incr', '{t}n')", "1", "{t}declared"].map(utf8);

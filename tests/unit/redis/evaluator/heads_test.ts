@@ -141,7 +141,11 @@ Deno.test("heads: keys that could not be hash keys make room", () => {
   for (const [key, hashKey] of pairs) {
     assert.equal(toHex(hashKeyFor(fromHex(key!)!)), hashKey);
     assert.equal(toHex(keyFrom(fromHex(hashKey!)!)), key);
-    assert.equal(toHex(keyFrom(hashKeyFor(fromHex(key!)!, true))), key, "placed by slots");
+    assert.equal(
+      toHex(keyFrom(hashKeyFor(fromHex(key!)!, { isSlotted: true }))),
+      key,
+      "placed by slots",
+    );
   }
 });
 

@@ -57,7 +57,9 @@ Deno.test("the front's settings are those for all servers, and its table unless 
 Deno.test("the front's tables are made for all types, and with slots where servers take cluster clients", () => {
   const told = (settings: string) =>
     [...frontTables(settings)].map(([name, envs]) => `${name} ${[...envs].join(" ")}`);
-  assertEquals(told('redis-tables = ["redis"]\n'), ["redis redis.types,all"]);
+  assertEquals(told('redis-tables = ["redis"]\n'), [
+    "redis redis.types,all redis.colocate,bull:*:,rq:,dramatiq",
+  ]);
   assertEquals(
     told('redis-tables = ["a", "b"]\nredis-listen = "127.0.0.1:0"\n'),
     ["a redis.types,all redis.slots,true", "b redis.types,all redis.slots,true"],

@@ -27,7 +27,7 @@ function call(line: string) {
   return { name: fromUtf8(name!), args };
 }
 
-const headOf = (key: Uint8Array) => encodeKey(hashKeyFor(key, true), EMPTY);
+const headOf = (key: Uint8Array) => encodeKey(hashKeyFor(key, { isSlotted: true }), EMPTY);
 
 async function start(envs: Readonly<Record<string, string>> = {}, partitionCount = 1) {
   const engine = new WriteBehindEngine(new MemoryEngine());
@@ -120,7 +120,7 @@ Deno.test("a table with slots takes no string where Redis' clients do not look f
     (await shard.ask(Put, { ...WRITE_HEAD, ...one })).error;
   assert.equal(await errorOf(row(utf8("k"), "")), Err.INVALID_ARGUMENT);
   assert.equal(await errorOf(row(utf8("k"), "sort")), Err.OK, "a row of another program");
-  assert.equal(await errorOf(row(hashKeyFor(utf8("k"), true), "")), Err.OK);
+  assert.equal(await errorOf(row(hashKeyFor(utf8("k"), { isSlotted: true }), "")), Err.OK);
   // Other writes make rows as well.
   const { key } = row(utf8("k"), "");
   const incr = { ...WRITE_HEAD, key, increment: 1n, expireTs: 0 };
