@@ -36,6 +36,7 @@ import type { OwnServers } from "./own_servers.ts";
 import { originOf, type OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { COLOCATE_ENV, colocationOf } from "../../../src/schema/redis_colocation.ts";
+import { ENCODINGS_ENV } from "../../../src/schema/redis_formats.ts";
 
 /** What it works with. */
 export interface Sharing {
@@ -50,11 +51,12 @@ export interface Sharing {
 type Request = RequestOf<typeof AddDup>;
 type Response = ResponseOf<typeof AddDup>;
 
-const PIPELINE_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV];
+/** A copy in a cluster of an earlier build does without them. */
+const RECENT_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV, ENCODINGS_ENV];
 
 /** Variables that a copy has, too. Throttles are for the clients of a cluster, and so are rules for compactions. */
 const SHARED_ENVS = [
-  ...PIPELINE_ENVS,
+  ...RECENT_ENVS,
   ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV, COLOCATE_ENV],
   ...Object.keys(RIGHT_ENVS),
 ];
@@ -347,12 +349,12 @@ async function makeTable(
     }, 20_000);
   await byAdministrator(peer, command, () =>
     create().catch((error) => {
-      // A cluster of an earlier build knows neither setting, and names the one that it refuses.
+      // A cluster of an earlier build knows none of these settings, and names the one that it refuses.
       const isRefused = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
-      if (!isRefused || !PIPELINE_ENVS.some((env) => error.detail.includes(`"${env}"`))) {
+      if (!isRefused || !RECENT_ENVS.some((env) => error.detail.includes(`"${env}"`))) {
         throw error;
       }
-      for (const env of PIPELINE_ENVS) envs.delete(env);
+      for (const env of RECENT_ENVS) envs.delete(env);
       return create();
     }));
   return true;

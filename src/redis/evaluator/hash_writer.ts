@@ -6,6 +6,7 @@ import { concatBytes, EMPTY } from "../../base/bytes.ts";
 import type { Scene } from "./command.ts";
 import { type CollectionHead, type FieldTtls, restOf, timeBytes, timeFrom } from "./heads.ts";
 import { StructureKey } from "./structure_key.ts";
+import { INLINE_FIELDS_MAX, inlineValue, withInlineField } from "./inline_fields.ts";
 
 /** A write also removes expired fields, up to this number and this total length of their names. */
 const PURGED_MAX = 256;
@@ -24,6 +25,8 @@ export class HashWriter {
   readonly #key: StructureKey;
   readonly #nowMs: number;
   #head: CollectionHead | undefined;
+  /** The fields while the hash is inline. */
+  #inline: Uint8Array | undefined;
   #members: number;
   #ttls: FieldTtls;
   #isChanged = false;
@@ -35,6 +38,8 @@ export class HashWriter {
     this.#key = key;
     this.#nowMs = scene.nowMs;
     this.#head = key.of("hash");
+    const startsInline = this.#head === undefined && scene.rules.formats?.mayReencode;
+    this.#inline = startsInline ? EMPTY : this.#head?.inline;
     this.#members = this.#head?.members ?? 0;
     this.#ttls = this.#head?.fieldTtls ?? NO_TTLS;
   }
@@ -58,11 +63,11 @@ export class HashWriter {
    * @returns Whether the field is new.
    */
   set(name: Uint8Array, value: Uint8Array, expireMs: number | "keep" = 0): boolean {
-    const { generation } = this.#head ??= this.#key.collectionToFill("hash");
+    this.#head ??= this.#key.collectionToFill("hash");
     const old = this.#stored(name);
     const isNew = old === undefined || this.#isPast(old.expireMs);
     if (old === undefined) this.#members++;
-    this.#key.putMember(generation, "field", name, value);
+    this.#store(name, value);
     if (expireMs !== "keep" || isNew) {
       this.#changeTtl(name, old?.expireMs ?? 0, expireMs === "keep" ? 0 : expireMs);
     }
@@ -89,6 +94,7 @@ export class HashWriter {
     if (this.#ttls.firstMs <= this.#nowMs) this.#purge();
     const { type, generation, expireMs: ownMs } = this.#head!;
     const head = { type, generation, expireMs: expireMs ?? ownMs, members: this.#members };
+    if (this.#inline !== undefined) return this.#key.put({ ...head, inline: this.#inline });
     if (this.#ttls.count === 0) return this.#key.put(head);
     const [last] = this.#isLastStale
       ? this.#key.members(generation, "deadline", { reverse: true, count: 1 })
@@ -103,14 +109,33 @@ export class HashWriter {
 
   #stored(name: Uint8Array): Field | undefined {
     const head = this.#head;
-    const value = head && this.#key.getMember(head.generation, "field", name);
+    const value = this.#inline
+      ? inlineValue(this.#inline, name)
+      : head && this.#key.getMember(head.generation, "field", name);
     if (value === undefined) return undefined;
     const time = this.#ttls.count > 0 && this.#key.getMember(head!.generation, "expiry", name);
     return { value, expireMs: time ? timeFrom(time) : 0 };
   }
 
+  /** Writes or removes the value of a field. */
+  #store(name: Uint8Array, value: Uint8Array | undefined): void {
+    const packed = this.#inline && withInlineField(this.#inline, name, value);
+    if (packed !== undefined && this.#members <= INLINE_FIELDS_MAX) this.#inline = packed;
+    else if (value === undefined) this.#key.removeMember(this.#inRows().generation, "field", name);
+    else this.#key.putMember(this.#inRows().generation, "field", name, value);
+  }
+
+  /** Converts an inline hash to rows. As in Redis, it does not convert back when it shrinks. */
+  #inRows(): CollectionHead {
+    if (this.#inline !== undefined) {
+      this.#head = this.#key.expand({ ...this.#head!, inline: this.#inline });
+    }
+    this.#inline = undefined;
+    return this.#head!;
+  }
+
   #remove(name: Uint8Array, expireMs: number): void {
-    this.#key.removeMember(this.#head!.generation, "field", name);
+    this.#store(name, undefined);
     this.#members--;
     this.#changeTtl(name, expireMs, 0);
     this.#isChanged = true;
@@ -118,7 +143,7 @@ export class HashWriter {
 
   #changeTtl(name: Uint8Array, oldMs: number, newMs: number): void {
     if (oldMs === newMs) return;
-    const [key, { generation }] = [this.#key, this.#head!];
+    const [key, { generation }] = [this.#key, this.#inRows()];
     let { count, firstMs, lastMs } = this.#ttls;
     if (oldMs !== 0) {
       key.removeMember(generation, "deadline", concatBytes([timeBytes(oldMs), name]));

@@ -1,4 +1,4 @@
-// Commands on hashes: a row per field.
+// Commands on hashes. `Collection` and `HashWriter` hide whether the fields are rows or inline.
 
 import { EMPTY, utf8 } from "../../base/bytes.ts";
 import {

@@ -21,6 +21,8 @@ import {
 } from "../../schema/value_format.ts";
 import { type Mark, markOf, withMark } from "./marks.ts";
 import type { KeyPlacement } from "../../schema/redis_colocation.ts";
+import { inlineCount, inlineFields } from "./inline_fields.ts";
+import type { Row } from "./command.ts";
 import { colocatedHashKey, colocatedName } from "./colocated_keys.ts";
 
 /** First byte of heads that are not a plain string, and of the sort keys of members. */
@@ -37,6 +39,9 @@ const RANKED_VERSION = 1;
 const RANKED_HEAD_BYTES = 31;
 const CHUNKED_VERSION = 1;
 const CHUNKED_HEAD_BYTES = 31;
+/** A hash whose fields follow its expiry time and generation. */
+const INLINE_VERSION = 2;
+const INLINE_HEAD_BYTES = 19;
 const LIST_HEAD_BYTES = 35;
 const STREAM_HEAD_BYTES = 63;
 /** Mark, generation and kind, in front of every member's sort key. */
@@ -84,6 +89,8 @@ export interface CollectionHead extends Life {
   readonly generation: bigint;
   /** Includes expired hash fields that have not been removed yet. */
   readonly members: number;
+  /** All fields of a small hash (inline_fields.ts), which has no member rows. */
+  readonly inline?: Uint8Array;
   readonly fieldTtls?: FieldTtls;
   /** The ID of a sorted set's rank index (rank_index.ts). */
   readonly rankIndex?: bigint;
@@ -187,6 +194,7 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   if (letter === LIST && (stored[2] === STREAM_VERSION || stored[2] === GROUPED_VERSION)) {
     return decodeStream(stored);
   }
+  if (collection === "hash" && stored[2] === INLINE_VERSION) return decodeInline(stored);
   if (collection === "hash" && stored[2] === FIELD_TTL_VERSION) return decodeHash(stored);
   if (collection === "zset" && stored[2] === RANKED_VERSION) return decodeRanked(stored);
   if (letter === STRING && stored[2] === CHUNKED_VERSION) return decodeChunked(stored);
@@ -295,6 +303,41 @@ function encodeChunked(head: ChunkedHead): Uint8Array {
   return stored;
 }
 
+function decodeInline(stored: Uint8Array): CollectionHead | string {
+  const inline = stored.subarray(INLINE_HEAD_BYTES);
+  const members = inlineCount(inline);
+  if (!members) return "its first row has the wrong length for a hash";
+  return {
+    type: "hash",
+    expireMs: timeFrom(stored, 3),
+    generation: getBigU64BE(stored, 11),
+    members,
+    inline,
+  };
+}
+
+function encodeInline({ expireMs, generation }: CollectionHead, inline: Uint8Array): Uint8Array {
+  const stored = marked(LETTERS.hash, INLINE_HEAD_BYTES + inline.length, expireMs);
+  stored[2] = INLINE_VERSION;
+  putBigU64BE(stored, 11, generation);
+  stored.set(inline, INLINE_HEAD_BYTES);
+  return stored;
+}
+
+export type InlineHead = CollectionHead & { readonly inline: Uint8Array };
+
+export function isInline(head: Head): head is InlineHead {
+  return head.type === "hash" && head.inline !== undefined;
+}
+
+/** The rows that an inline hash would have in the basic encoding. */
+export function inlineRows({ generation, inline }: InlineHead): Row[] {
+  return inlineFields(inline).map(({ name, value }) => ({
+    sortKey: memberKey(generation, "field", name),
+    value,
+  }));
+}
+
 /** Unix ms as 8 bytes that sort by time. */
 export function timeBytes(ms: number): Uint8Array {
   return positionBytes(BigInt(ms));
@@ -391,6 +434,7 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
     return stored;
   }
   if (head.type === "stream") return encodeStream(head);
+  if (head.type === "hash" && head.inline) return encodeInline(head, head.inline);
   if (head.type === "hash" && head.fieldTtls) return encodeHash(head, head.fieldTtls);
   if (head.type === "zset" && head.rankIndex !== undefined) {
     return encodeRanked(head, head.rankIndex);
@@ -569,6 +613,7 @@ export function isMemberOf(head: Head, sortKey: Uint8Array): boolean {
   if (head.type === "zset" && sortKey[9] === KINDS.rank) {
     return head.rankIndex === getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
   }
+  if (isInline(head)) return false;
   if (head.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return true;
   const position = getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
   return position >= head.first && position < head.next;

@@ -15,7 +15,7 @@ import {
 } from "./command.ts";
 import { withEvents } from "./events/recorder.ts";
 import { CLOCKS, momentOf } from "./expiry.ts";
-import { type Head, isPlainString, restOf, withoutRankIndex } from "./heads.ts";
+import { type Head, isInline, isPlainString, restOf, withoutRankIndex } from "./heads.ts";
 import { int64Arg } from "./numbers.ts";
 import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
@@ -122,6 +122,7 @@ function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey):
   if (head.type === "string") return new StringValue(from, head).saveAs(to);
   checkRows(sizeOf(head));
   const generation = scene.nextGeneration();
+  if (isInline(head)) return to.put({ ...head, generation });
   const ttlKinds = "fieldTtls" in head ? ["expiry", "deadline"] as const : [];
   for (const kind of [...MEMBER_KINDS[head.type], ...ttlKinds]) {
     for (const { sortKey, value } of from.members(head.generation, kind)) {

@@ -24,6 +24,8 @@ import {
   hasExpired,
   hashKeyFor,
   type Head,
+  type InlineHead,
+  isInline,
   isPlainString,
   kindEnd,
   LIST_MIDDLE,
@@ -34,6 +36,8 @@ import {
   rowExpiryOf,
   type StreamHead,
 } from "./heads.ts";
+import { inlineFields } from "./inline_fields.ts";
+import { InlineView } from "./inline_view.ts";
 import { INLINE_NAME_BYTES, LongNames, mayBeLong } from "./long_names.ts";
 import { isHolding, KeyBusy, markOf, refuseEdited } from "./marks.ts";
 
@@ -79,10 +83,11 @@ type HeadOf<T> = T extends CollectionType ? CollectionHead : Extract<Head, { rea
 /** See the file comment. */
 export class StructureKey {
   readonly #scene: Scene;
-  readonly #view: KeyView;
   readonly #name: Uint8Array;
   /** Whether the head had a hold when it was read. */
   #wasHeld = false;
+  /** It includes the fields of an inline hash once {@link head} has read them. */
+  #view: KeyView;
   /** The member that was read or written last. */
   #last: { generation: bigint; kind: MemberKind; rest: Uint8Array; key: Uint8Array } | undefined;
 
@@ -110,6 +115,7 @@ export class StructureKey {
     if (this.#wasHeld) refuseEdited(row.value, this.#name);
     const head = decodeHead(row.value, row.expireTs);
     if (typeof head === "string") throw new Refusal(`ERR the value cannot be read: ${head}`);
+    if (isInline(head)) this.#view = new InlineView(this.#view, head);
     return hasExpired(head, this.#scene.nowMs) ? undefined : head;
   }
 
@@ -166,9 +172,22 @@ export class StructureKey {
       : "members" in head && head.members === 0;
     if (isEmpty || hasExpired(head, this.#scene.nowMs)) return this.remove();
     if (isPlainString(head)) this.checkLength(head.value.length);
+    if (isInline(head) && !this.#scene.rules.formats?.mayReencode) head = this.expand(head);
     const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
     this.#scene.pay(stored.length / BYTES_PER_STEP);
     this.#view.put(EMPTY, stored, rowExpiryOf(effectiveExpiryMs(head)));
+  }
+
+  /**
+   * Writes the fields of an inline hash as rows, and returns the head for them. They get a new generation, so that they are not
+   * merged with a concurrent conversion by another master.
+   */
+  expand({ inline, ...head }: InlineHead): CollectionHead {
+    const generation = this.#scene.nextGeneration();
+    for (const { name, value } of inlineFields(inline)) {
+      this.putMember(generation, "field", name, value);
+    }
+    return { ...head, generation };
   }
 
   /** Stores a string. @param expireMs Absent if it expires as a new key does */

@@ -9,6 +9,7 @@ import {
   entryNameFrom,
   generationOf,
   type Head,
+  isInline,
   kindOf,
   memberKey,
   type MemberKind,
@@ -118,6 +119,7 @@ export class Audit {
 
   constructor(head: Collection) {
     this.#head = head;
+    if (isInline(head)) this.#elements = head.members;
     if (head.type !== "stream") return;
     for (const { life } of head.groups) this.#groups.expect(memberKey(life, "group", EMPTY));
   }

@@ -7,6 +7,7 @@ import {
   type CollectionHead,
   entryNameFrom,
   generationOf,
+  isInline,
   isPlainString,
   kindOf,
   type ListHead,
@@ -43,7 +44,9 @@ type Contents = readonly [head: Collection, rows: readonly KeyRow[]];
 export function repaired(key: StoredKey): StoredKey | undefined {
   const { hashKey, head, name } = key;
   if (head === undefined) return key;
-  if (isPlainString(head)) return new StoredKey(hashKey, name, headRow(head, key.row));
+  if (isPlainString(head) || isInline(head)) {
+    return new StoredKey(hashKey, name, headRow(head, key.row));
+  }
   const usable = usableRows(head, key);
   const [next, rows] = head.type === "list"
     ? repairList(head, usable)
