@@ -1,14 +1,10 @@
 // Measures real queue libraries with default options on a onebox, and on one redis-server that syncs every write.
 
-import {
-  freePorts,
-  isListening,
-  PeerGroup,
-  waitUntil,
-} from "../../roles/tools/bench/peers/processes.ts";
+import { isListening, PeerGroup, waitUntil } from "../../roles/tools/bench/peers/processes.ts";
 import { flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { ROOT, run } from "../support/previous_version.ts";
 import { missingFor, QUEUE_LIBRARIES, queueRound, startSyncingRedis } from "./queues/round.ts";
+import { reserveAddress } from "../support/ports.ts";
 
 const USAGE: Usage = {
   summary: "Measures the jobs per second of queue libraries on pegasus and on Redis.",
@@ -27,8 +23,10 @@ const libraries = given.flags.has("--only")
   : QUEUE_LIBRARIES;
 const backlog = Number(given.flags.get("--backlog") ?? 10_000);
 const seconds = Number(given.flags.get("--seconds") ?? 10);
-const ports = await freePorts(Number(given.flags.get("--gateways") ?? 1));
-const gateways = ports.map((port) => `127.0.0.1:${port}`);
+const gateways = Array.from(
+  { length: Number(given.flags.get("--gateways") ?? 1) },
+  () => reserveAddress(),
+);
 
 const redis = await startSyncingRedis();
 const group = new PeerGroup("queues");

@@ -5,12 +5,15 @@ import process from "node:process";
 const [library, backlog, seconds, ...addresses] = process.argv.slice(2);
 const [WORKERS, CONCURRENCY, BATCH] = [4, 8, 200];
 const QUEUE = `jobs${process.pid}`;
-const VERSIONS = { bullmq: "6.9.0", bull: "4.16.5" };
-const { default: Bull, Queue, Worker } = await import(`npm:${library}@${VERSIONS[library]}`);
+const VERSIONS = { bullmq: "6.9.0", bull: "4.16.5", ioredis: "6.2.0" };
+const load = (name) => import(`npm:${name}@${VERSIONS[name]}`);
+const { Redis } = await load("ioredis");
+const { default: Bull, Queue, Worker } = await load(library);
 
 function connection(index) {
   const [host, port] = addresses[index % addresses.length].split(":");
-  return { host, port: Number(port) };
+  const address = { host, port: Number(port) };
+  return library === "bull" ? address : new Redis({ ...address, maxRetriesPerRequest: null });
 }
 
 function startWorker(index) {
