@@ -29,6 +29,11 @@ export class CoreView implements ClusterView {
   }
 
   /** @throws {StoreError} If another process leads by now: a caller that waited here asks that one */
+  /** See `FailureDetector.reportedVersion`. */
+  get version(): number | undefined {
+    return this.#reign.detector.reportedVersion;
+  }
+
   get #reign(): Reign {
     const { reign } = this.#core;
     if (reign === undefined) throw new StoreError(Err.FORWARD_TO_OTHERS, "");

@@ -32,6 +32,8 @@ import { OwnServers } from "./own_servers.ts";
 import { originOf, OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { makeKnown } from "./share_table.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
+import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 
 /** So often other clusters are told who writes a table, and tell what they know. */
 const TELL_MS = 2000;
@@ -149,7 +151,13 @@ export class RegionDriver {
       const own = { info, role, origin, dups };
       const isMaster = role!.masters.length === 1 && takesWrites(role!);
       const names = isNamesTime && isMaster ? await this.subscriptions.of(info.tableId, 0) : [];
-      const { term, masters, targets } = await this.#ask(own, cluster, name, "tell", names);
+      const { term, masters, targets, version } = await this.#ask(
+        own,
+        cluster,
+        name,
+        "tell",
+        names,
+      );
       told.term = term;
       const isNamed = targets.includes(role!.self);
       told.problem = isNamed ? "" : this.#whyLeftOut(own, cluster);
@@ -157,6 +165,7 @@ export class RegionDriver {
       const isNewer = term > role!.term;
       if (isNewer) await this.adopt(info.tableId, term, masters);
       if (isNamed) await this.#heardBy(info.tableId, cluster);
+      if (version !== undefined) await this.#storeVersion(info.tableId, cluster, version);
       if (!isNewer && !told.isRefused) await this.#acquaint(own, cluster, targets, told);
     } catch (error) {
       told.problem = error instanceof StoreError ? error.detail : String(error);
@@ -172,6 +181,17 @@ export class RegionDriver {
       if (found?.[1].isUnheard !== true) return undefined;
       const { isUnheard: _, ...record } = found[1];
       return { dups: new Map([[found[0], record]]) };
+    });
+  }
+
+  /** The formats of Redis keys depend on the versions of all clusters that have the table. */
+  async #storeVersion(id: TableId, cluster: number, version: number): Promise<void> {
+    await this.tables.change(id, ({ info, dups }) => {
+      const found = [...dups].find(([, dup]) => dup.cluster === cluster);
+      if (found === undefined || (found[1].version ?? Version.UNKNOWN) === version) {
+        return undefined;
+      }
+      return redisLayoutOf(info.envs) && { dups: new Map([[found[0], { ...found[1], version }]]) };
     });
   }
 

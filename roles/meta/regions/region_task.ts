@@ -226,7 +226,13 @@ async function lead(
   const { dups } = await takeCopies(driver, info.tableId, request);
   const targets = [...dups.values()].map(({ cluster }) => cluster);
   const unreached = targets.filter((id) => driver.problemWith(info.tableId, id) !== "");
-  return { ...toldOf(tables.named(name)), isStored, targets, unreached };
+  return {
+    ...toldOf(tables.named(name)),
+    isStored,
+    targets,
+    unreached,
+    version: tables.view.version,
+  };
 }
 
 /**
@@ -347,7 +353,7 @@ async function share(
     // At once: it may have to take the writes before it is told again, and would leave the others out.
     await takeCopies(driver, info.tableId, { ...request, newcomer: "", revision: 0 }, true);
   }
-  return toldOf(tables.named(name));
+  return { ...toldOf(tables.named(name)), version: tables.view.version };
 }
 
 // How a table begins to take the writes of a cluster that speaks the protocol of Apache Pegasus. That cluster is asked for

@@ -133,18 +133,8 @@ export async function shareTable(
   if (peer.self) refuse(`The table is already in "${peer.name}": choose another cluster`);
   const table = tables.named(request.table);
   const remote = request.remoteTable === "" ? table.info.name : request.remoteTable;
-  const known = [...table.dups].find(([, { cluster }]) => cluster === peer.id);
-  if (known !== undefined) {
-    const [dup, { table: there }] = known;
-    if (request.peer && table.role?.masters.includes(peer.id) !== true) {
-      refuse(
-        `${peer.name} is a follower: run remove_dup ${table.info.name} ${dup}, then add it with ` +
-          "--peer",
-      );
-    }
-    if (there === remote) return { dup, isOld: true };
-    refuse(`Table "${table.info.name}" is already duplicated to "${there}" in ${peer.name}`);
-  }
+  const existing = existingDup(table, peer, remote, request.peer);
+  if (existing !== undefined) return { dup: existing, isOld: true };
   refuseTakenTarget(tables, table, peer, remote);
   await servers.checkVersions();
   await introduce(around, self, peer);
@@ -152,8 +142,9 @@ export async function shareTable(
   const origin = originOf(self, table);
   await acquaint(around, table, peer);
   const isNew = await makeTable(around, peer, table.info, remote, role, request);
+  let version: number | undefined;
   for (;;) {
-    const { term, masters } = await peers.call(peer, self.name, ShareTable, {
+    const { term, masters, ...joined } = await peers.call(peer, self.name, ShareTable, {
       table: remote,
       from: table.info.name,
       cluster: self.id,
@@ -168,6 +159,7 @@ export async function shareTable(
         { cluster: peer.id, table: remote },
       ],
     });
+    version = joined.version;
     if (term === role.term && masters.join() === role.masters.join()) break;
     if (term < role.term) refuse(`"${remote}" in ${peer.name} is being switched over: try again`);
     // It had a life of its own there.
@@ -181,6 +173,7 @@ export async function shareTable(
     state: "running",
     failMode: "slow",
     ...request.noCopy ? { begin: "log" } : { begin: "rows", isFirst: true },
+    ...version !== undefined && { version },
     createdAt: Math.floor(clock.now().wall),
   };
   await tables.change(table.info.tableId, (now) => {
@@ -191,6 +184,25 @@ export async function shareTable(
     return { ...(isOlder ? { role } : {}), origin, dups: new Map([[dup, record]]) };
   });
   return { dup, isOld: false };
+}
+
+/** The number of the table's duplication to a cluster, if it has one. @throws {StoreError} If it differs from the request */
+function existingDup(
+  { info, role, dups }: SharedTable,
+  peer: ClusterRecord,
+  remote: string,
+  isPeer: boolean,
+): number | undefined {
+  const known = [...dups].find(([, { cluster }]) => cluster === peer.id);
+  if (known === undefined) return undefined;
+  const [dup, { table: there }] = known;
+  if (isPeer && role?.masters.includes(peer.id) !== true) {
+    refuse(
+      `${peer.name} is a follower: run remove_dup ${info.name} ${dup}, then add it with --peer`,
+    );
+  }
+  if (there === remote) return dup;
+  refuse(`Table "${info.name}" is already duplicated to "${there}" in ${peer.name}`);
 }
 
 /** Two tables in one would be neither. */

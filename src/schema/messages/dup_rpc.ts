@@ -227,6 +227,8 @@ export const DupLead = defineRpc({
     targets: withDefault(list(u8, 127), []),
     /** Those of them whose meta servers do not answer. */
     unreached: withDefault(list(u8, 127), []),
+    /** Its cluster version; absent while that is unknown. An earlier build reports 0. */
+    version: withDefault(optional(u32), 0),
   },
 });
 

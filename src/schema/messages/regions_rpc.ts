@@ -202,7 +202,13 @@ export const ShareTable = defineRpc({
     /** The table that they are copies of; absent from an earlier version. */
     origin: optional(dupOrigin),
   },
-  response: { /** The role that it has now. */ term: u53, masters: list(u8, CLUSTER_ID_MAX) },
+  response: {
+    /** The role that it has now. */
+    term: u53,
+    masters: list(u8, CLUSTER_ID_MAX),
+    /** Its cluster version; absent while that is unknown, and from an earlier build. */
+    version: optional(u32),
+  },
 });
 
 /** Compares a part of the rows of a partition with those of another cluster, or writes some again. */
