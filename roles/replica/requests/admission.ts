@@ -17,7 +17,6 @@ import type { Logger } from "../../../src/observe/logger.ts";
 import { specOf } from "../../../storage/rows/ops.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import { copyText } from "../../../src/schema/dup_records.ts";
-import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { BatchGrants, type Grant } from "./batch_grants.ts";
 import { DelayLine } from "./delay_line.ts";
@@ -39,7 +38,7 @@ import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { KeyPlacement } from "../../../src/schema/redis_colocation.ts";
-import { ignoresColocation } from "../../../src/redis/evaluator/heads.ts";
+import { isMisplaced } from "../../../storage/rows/redis/placement.ts";
 
 /** What a read may use of one replica. */
 export interface Readable {
@@ -530,16 +529,9 @@ const HIDDEN_KEY =
   "Redis clients would not find this key, because the table places Redis keys by slot or prefix. " +
   "Write it with a Redis client";
 
-/** Whether a write would create a Redis string where Redis clients do not look for it. */
 function createsHiddenKey(op: WriteOp, placement: KeyPlacement): boolean {
   if (!placement.isSlotted && placement.colocation === undefined) return false;
-  return specOf(op).creates(op).some((key) => {
-    const { hashKey, sortKey } = decodeKey(key)!;
-    if (hashKey.length === 0 || sortKey.length > 0) return false;
-    return placement.isSlotted
-      ? slotOfHashKey(hashKey) === undefined
-      : ignoresColocation(hashKey, placement);
-  });
+  return specOf(op).creates(op).some((key) => isMisplaced(key, placement));
 }
 
 /** Name of the caller; "" = without one. */
