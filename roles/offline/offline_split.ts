@@ -20,7 +20,7 @@ import {
 } from "../../src/schema/key_format.ts";
 import { appliedOp, formatOp, readApplied, sessionsOp } from "../../storage/rows/apply.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import type { BatchOp, Engine } from "../../storage/engine/engine.ts";
+import type { Engine } from "../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { listSegments, segmentPath } from "../../storage/wal/log_segments.ts";
 import {
@@ -38,6 +38,7 @@ import {
 import { absolutePath } from "../process/paths.ts";
 import { openOffline, recordsOf, shownIn } from "./offline.ts";
 import { isSlotted } from "../../src/schema/table_envs.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** What to make of which table. */
 export interface SplitRequest {
@@ -215,7 +216,9 @@ async function splitOne(
       const part = { dir, engine: await openLevelEngine(dir.enginePath) };
       parts.set(indexOf(manifest.partition), part);
       // The new table has no writes yet: its exactly-once window is empty.
-      await part.engine.write([formatOp(), appliedOp(applied), sessionsOp(applied, EMPTY)]);
+      await part.engine.write(
+        WriteBatch.from([formatOp(), appliedOp(applied), sessionsOp(applied, EMPTY)]),
+      );
     }
     rows = await distribute(engine, shownIn(source.dir.path), parts, request.newCount, onRows);
     for (const part of parts.values()) await part.engine.flush();
@@ -271,13 +274,13 @@ async function distribute(
     for (;;) {
       const entries = await iterator.next(BATCH_ROWS, BATCH_BYTES);
       if (entries.length === 0) return rows;
-      const batches = new Map<Part, BatchOp[]>();
+      const batches = new Map<Part, WriteBatch>();
       for (const [key, value] of entries) {
         if (!shows(key)) continue;
         const part = parts.get(partitionIndexOfKey(key, newCount) ?? -1);
         if (part === undefined) throw new Error("A row belongs to none of the new partitions");
-        const batch = batches.get(part) ?? [];
-        batch.push({ type: "put", key, value });
+        const batch = batches.get(part) ?? new WriteBatch();
+        batch.put(key, value);
         batches.set(part, batch);
       }
       for (const [part, batch] of batches) await part.engine.write(batch);

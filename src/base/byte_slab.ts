@@ -18,15 +18,9 @@ export class ByteSlab {
   /** `length` bytes: zeros, or what was written there after {@link reserve}. */
   take(length: number): Uint8Array {
     if (length > SHARE_MAX) return new Uint8Array(length);
-    const start = this.allocate(length);
-    return new Uint8Array(this.#buffer, start, length);
-  }
-
-  /** Like {@link take} for at most {@link SHARE_MAX} bytes, but returns their offset in {@link bytes} instead of a view. */
-  allocate(length: number): number {
     const start = this.reserve(length);
     this.#used += length;
-    return start;
+    return new Uint8Array(this.#buffer, start, length);
   }
 
   copy(bytes: Uint8Array): Uint8Array {

@@ -8,7 +8,12 @@ import { Err } from "../base/errors.ts";
 import { type Decree, NO_NODE, type NodeId } from "../base/ids.ts";
 import { encodeIngest, type Ingest } from "../schema/ingest_body.ts";
 import { type Mutation, MUTATION_HEAD_BYTES, sealMutation } from "../schema/mutation.ts";
-import { encodeBatch, encodeBody, type SessionRecord } from "../schema/mutation_body.ts";
+import {
+  encodeBatch,
+  encodeBody,
+  SESSION_RECORD_BYTES,
+  type SessionRecord,
+} from "../schema/mutation_body.ts";
 import type { PrepareAckMessage } from "../schema/messages/replica_rpc.ts";
 import { isShortOfSpace } from "./full_members.ts";
 import { failQueue, startApply } from "./execution.ts";
@@ -249,19 +254,36 @@ function isLate({ primary, now }: ReplicaState, { times }: WriteRequest): boolea
   return times !== undefined && now >= (primary!.isBackedUp ? times.startBy : times.deadline);
 }
 
+/** The rows of a write are expected to be larger than its request by half, up to this many bytes. */
+const GROWTH_BYTES_MAX = 32 * 1024;
+
+/** A batch whose buffer can become the next mutation, if the queued writes have their usual size. */
+function batchForQueue(s: ReplicaState, bytesMax: number): WriteBatch {
+  let headroom = MUTATION_HEAD_BYTES + SESSION_RECORD_BYTES;
+  let [bytes, growth] = [0, 0];
+  for (let i = s.queueHead; i < s.queue.length; i++) {
+    const request = s.queue[i]!;
+    if (bytes > 0 && bytes + request.bytes > bytesMax) break;
+    bytes += request.bytes;
+    growth += Math.min(request.bytes >> 1, GROWTH_BYTES_MAX);
+    if (request.session !== 0) headroom += SESSION_RECORD_BYTES;
+  }
+  return new WriteBatch(s.translator.hashSeed, slab.take(headroom + bytes + growth), headroom);
+}
+
 /** @returns Whether its last write took long. */
 function formOne(s: ReplicaState): boolean {
   const decree = s.list.maxPrepared + 1;
   const timestampUs = nextTimestamp(s);
   const { traits } = s.translator;
   const pending = new PendingWrites(s);
-  const batch = new WriteBatch(s.translator.hashSeed);
   const sessions: SessionRecord[] = [];
   const replies: PendingReply[] = [];
   let bytes = 0;
   let opened = false;
   let isLong = false;
   const bytesMax = Math.min(s.settings.mutationBytesMax, s.primary!.window.bytes(s.now));
+  const batch = batchForQueue(s, bytesMax);
   while (s.queueHead < s.queue.length && !isLong) {
     const request = s.queue[s.queueHead]!;
     const opens = traits.opensSession(request.op);

@@ -4,6 +4,14 @@
 import { startsWithBytes } from "../base/bytes.ts";
 import { tryVarint } from "../base/varint.ts";
 
+/** A put, or a delete if `value` is undefined. */
+export interface BodyOp {
+  readonly key: Uint8Array;
+  readonly value?: Uint8Array | undefined;
+  /** What was stored before the mutation, where the table keeps that in its log; absent = nothing, or it does not. */
+  readonly old?: Uint8Array | undefined;
+}
+
 /** The value length of an operation that deletes its key. */
 export const REMOVED = -1;
 

@@ -13,7 +13,7 @@ import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 import { getU32LE, putU32LE } from "../base/integers.ts";
 import { putVarint, tryVarint, varintSize } from "../base/varint.ts";
-import { OpCursor } from "./body_ops.ts";
+import { type BodyOp, OpCursor } from "./body_ops.ts";
 import { WriteBatch } from "./write_batch.ts";
 
 /**
@@ -30,13 +30,10 @@ export interface SessionRecord {
   readonly fingerprint: number;
 }
 
-/** A put, or a delete if `value` is undefined. */
-export interface BodyOp {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | undefined;
-  /** What was stored before the mutation, where the table keeps that in its log; absent = nothing, or it does not. */
-  readonly old?: Uint8Array | undefined;
-}
+export type { BodyOp };
+
+/** The usual bound of a session record with its fingerprint and a short result. The records of session 0 need as much. */
+export const SESSION_RECORD_BYTES = 40;
 
 /** Like {@link encodeBatch}, for decoded operations. */
 export function encodeBody(
@@ -55,7 +52,7 @@ export function encodeBody(
  * Encodes a body; empty if there is nothing to say.
  *
  * @param room Bytes left free in front of it, for the mutation's head.
- * @param slab Where the bytes come from; absent = a fresh array.
+ * @param slab Where the bytes come from if they cannot be those of the batch.
  */
 export function encodeBatch(
   sessions: readonly SessionRecord[],
@@ -76,8 +73,7 @@ export function encodeBatch(
     size += varintSize(s.session) + varintSize(s.sequence) + varintSize(s.answeredBelow) +
       varintSize(s.error) + varintSize(resultSize(s)) + (s.result?.length ?? 0);
   }
-  size += batch.bytes;
-  const bytes = slab === undefined ? new Uint8Array(size) : slab.take(size);
+  const bytes = batch.withHeader(size, slab);
   let at = putVarint(bytes, room, records);
   if (oldSize > 0) at = putOld(bytes, at, batch, oldSize);
   if (hasPrints) at = putFingerprints(bytes, at, sessions);
@@ -92,8 +88,7 @@ export function encodeBatch(
       at += s.result.length;
     }
   }
-  batch.copyTo(bytes, at);
-  assert(at + batch.bytes === size, "Mutation body size is wrong", { at, size });
+  assert(at === size, "Mutation body size is wrong", { at, size });
   return bytes;
 }
 

@@ -2,17 +2,12 @@
 // evaluation until LevelDB has it. docs/ARCHITECTURE.md, "Write batches and read views".
 
 import { BLOCK_BYTES, blocks } from "../base/block_pool.ts";
-import { SHARE_MAX, slab } from "../base/byte_slab.ts";
+import { type ByteSlab, SHARE_MAX, slab } from "../base/byte_slab.ts";
 import { EMPTY, hashBytes, successor } from "../base/bytes.ts";
 import { HashIndex } from "../base/hash_index.ts";
 import { putVarint, varintSize } from "../base/varint.ts";
-import { OpCursor } from "./body_ops.ts";
+import { type BodyOp, OpCursor } from "./body_ops.ts";
 import { hashOfGroup, isWithinHashKey } from "./key_format.ts";
-
-/** A decoded operation, as a database takes it. */
-export type BatchOp =
-  | { readonly type: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
-  | { readonly type: "del"; readonly key: Uint8Array };
 
 /** Visits the newest change of each row in key order. It is a snapshot: operations that are added later do not appear. */
 export interface ChangeCursor {
@@ -33,6 +28,8 @@ interface KeyOrder {
   count: number;
 }
 
+/** Blocks start small, because a server has a nearly empty batch for each of hundreds of partitions. */
+const POOLED_BYTES_MIN = BLOCK_BYTES / 4;
 /** Up to this many new operations are inserted into an order one by one. More are sorted together with it. */
 const INSERTS_MAX = 256;
 /** A batch with at most this many operations is searched without an index. */
@@ -44,7 +41,7 @@ const SCAN_MAX = 8;
  *
  * The results of `get` and of cursors stay valid. Those of `at` and of iteration are borrowed, and valid until `release`.
  */
-export class WriteBatch implements Iterable<BatchOp> {
+export class WriteBatch {
   /** By position, the values that the rows had before the mutation, if the table logs them. */
   readonly oldValues: (Uint8Array | undefined)[] = [];
   /** By position, the array that holds an operation, and its offset there. */
@@ -52,24 +49,34 @@ export class WriteBatch implements Iterable<BatchOp> {
   readonly #offsets: number[] = [];
   readonly #cursor = new OpCursor(EMPTY, 0);
   readonly #seed: number;
+  readonly #buffer: Uint8Array;
+  readonly #headroom: number;
   #byKey: HashIndex | undefined;
   #byHashKey: HashIndex | undefined;
   /** By the hash of a hash key, or `undefined` for all keys. A read of one hash key thus never sorts a large write to another. */
   #orders: Map<number | undefined, KeyOrder> | undefined;
   #bytes = 0;
-  /** The pooled block that is being filled. */
-  #block: Uint8Array = EMPTY;
-  #blockUsed = 0;
+  /** The memory that it holds, including unused and shared parts. */
+  allocatedBytes: number;
+  /** The block that is being filled. */
+  #block: Uint8Array;
+  #blockUsed: number;
   /** The blocks that `release` returns to the pool. Those that a reader may still refer to are left to the garbage collector. */
   #reusable: Uint8Array[] | undefined;
 
-  /** @param seed Of the key hashes. If it is secret, clients cannot choose keys that collide. */
-  constructor(seed = 0) {
+  /**
+   * @param seed Of the key hashes. If it is secret, clients cannot choose keys that collide.
+   * @param buffer Takes the operations from offset `headroom` on, as long as they fit. See {@link withHeader}.
+   */
+  constructor(seed = 0, buffer: Uint8Array = EMPTY, headroom = 0) {
     this.#seed = seed;
+    this.#block = this.#buffer = buffer;
+    this.#blockUsed = this.#headroom = headroom;
+    this.allocatedBytes = buffer.length;
   }
 
   /** Copies decoded operations. One without a value is a delete. */
-  static from(ops: Iterable<{ key: Uint8Array; value?: Uint8Array | undefined }>): WriteBatch {
+  static from(ops: Iterable<BodyOp>): WriteBatch {
     const batch = new WriteBatch();
     for (const { key, value } of ops) batch.#encode(key, value);
     return batch;
@@ -131,18 +138,31 @@ export class WriteBatch implements Iterable<BatchOp> {
       if (run.length > BLOCK_BYTES) other.#reusable = undefined;
       const base = run.length > BLOCK_BYTES ? 0 : this.#allocate(run.length);
       const array = run.length > BLOCK_BYTES ? run : this.#block;
-      if (array !== run) array.set(run, base);
+      if (array === run) this.allocatedBytes += run.length;
+      else array.set(run, base);
       const op = new OpCursor(run, 0);
       for (let start = 0; op.next(); start = op.at) this.#push(array, base + start, op.at - start);
     });
   }
 
-  /** Writes the {@link bytes} of the encoding to an offset of `target`. */
-  copyTo(target: Uint8Array, offset: number): void {
+  /**
+   * The encoded operations, after `headerBytes` for the caller to fill. This is the memory that they were written to, unless they
+   * have outgrown it, have gaps, or would leave most of it unused. In those cases they are copied once.
+   */
+  withHeader(headerBytes: number, source: ByteSlab = slab): Uint8Array {
+    const [buffer, start, end] = [this.#buffer, this.#headroom, this.#blockUsed];
+    const isContiguous = this.#block === buffer && end - start === this.#bytes &&
+      this.#arrays.every((array) => array === buffer);
+    if (isContiguous && headerBytes <= start && buffer.length <= Math.max(SHARE_MAX, 2 * end)) {
+      return buffer.subarray(start - headerBytes, end);
+    }
+    const bytes = source.take(headerBytes + this.#bytes);
+    let at = headerBytes;
     this.#forEachRun((run) => {
-      target.set(run, offset);
-      offset += run.length;
+      bytes.set(run, at);
+      at += run.length;
     });
+    return bytes;
   }
 
   /** Returns its memory to the pool. The batch must not be used afterwards. */
@@ -196,28 +216,23 @@ export class WriteBatch implements Iterable<BatchOp> {
     return positions.reverse();
   }
 
-  /** The position of the newest operation on each key, ascending. */
-  newest(): number[] {
+  /** The newest operation on each key, from position `first` on. The result borrows the bytes of this batch. */
+  newest(first = 0): WriteBatch {
     const index = this.#keyIndex();
-    const positions: number[] = [];
-    for (let i = 0; i < this.count; i++) {
+    const newest = new WriteBatch(this.#seed);
+    for (let i = first; i < this.count; i++) {
       if (index.find(index.hashAt(i)) === i || this.#find(this.at(i).key()) === i) {
-        positions.push(i);
+        newest.#push(this.#arrays[i]!, this.#offsets[i]!, this.#sizeAt(i));
       }
     }
-    return positions;
+    return newest;
   }
 
-  /** Decodes an operation into an object. */
-  opAt(position: number): BatchOp {
-    const op = this.at(position);
-    const key = op.key();
-    const value = op.value();
-    return value === undefined ? { type: "del", key } : { type: "put", key, value };
-  }
-
-  *[Symbol.iterator](): Iterator<BatchOp> {
-    for (let i = 0; i < this.count; i++) yield this.opAt(i);
+  *[Symbol.iterator](): Iterator<BodyOp> {
+    for (let i = 0; i < this.count; i++) {
+      const op = this.at(i);
+      yield { key: op.key(), value: op.value() };
+    }
   }
 
   #encode(key: Uint8Array, value: Uint8Array | undefined, header: Uint8Array = EMPTY): void {
@@ -225,8 +240,8 @@ export class WriteBatch implements Iterable<BatchOp> {
     const length = header.length + (value?.length ?? 0);
     const size = varintSize(tag) + key.length +
       (value === undefined ? 0 : varintSize(length) + length);
-    const start = size <= SHARE_MAX ? slab.allocate(size) : this.#allocate(size);
-    const array = size <= SHARE_MAX ? slab.bytes : this.#block;
+    const start = this.#allocate(size);
+    const array = this.#block;
     this.#push(array, start, size);
     const keyAt = putVarint(array, start, tag);
     array.set(key, keyAt);
@@ -239,7 +254,10 @@ export class WriteBatch implements Iterable<BatchOp> {
   /** @returns The offset of `size` free bytes in `#block`, which it may replace. */
   #allocate(size: number): number {
     if (this.#blockUsed + size > this.#block.length) {
-      (this.#reusable ??= []).push(this.#block = blocks.take(size));
+      const wanted = Math.max(size, 4 * this.allocatedBytes);
+      if (wanted < POOLED_BYTES_MIN) this.#block = new Uint8Array(wanted);
+      else (this.#reusable ??= []).push(this.#block = blocks.take(size));
+      this.allocatedBytes += this.#block.length;
       this.#blockUsed = 0;
     }
     return (this.#blockUsed += size) - size;

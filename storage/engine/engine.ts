@@ -2,37 +2,13 @@
 // honest durability barrier. LevelDB stands behind it in production (level_engine.ts), a sorted map in
 // tests and in the simulator (memory_engine.ts); both pass tests/conformance/engine_suite.ts.
 
-import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { isNoSpace } from "../../src/base/files.ts";
 import type { LiveRead } from "../../src/space/empty_spans.ts";
-import type { BatchOp } from "../../src/schema/write_batch.ts";
 import type { RowWatchers } from "./row_watchers.ts";
 import type { Entry, KnownRows, RowRange } from "../../src/schema/row_span.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
-export type { BatchOp, Entry };
-
-/** The same operation with bytes of its own. */
-export function copyOf(op: BatchOp): BatchOp {
-  const key = new Uint8Array(op.key);
-  return op.type === "del" ? { type: "del", key } : { ...op, key, value: new Uint8Array(op.value) };
-}
-
-/** The same of many, whose bytes are freed together: an array for each key and value takes four times as long. */
-export function copiesOf(ops: Iterable<BatchOp>): BatchOp[] {
-  const slab = new ByteSlab();
-  const copy = (bytes: Uint8Array) => {
-    const own = slab.take(bytes.length);
-    own.set(bytes);
-    return own;
-  };
-  return Array.from(
-    ops,
-    (op) =>
-      op.type === "del"
-        ? { type: "del", key: copy(op.key) }
-        : { type: "put", key: copy(op.key), value: copy(op.value) },
-  );
-}
+export type { Entry };
 
 /** A range of keys. Absent bounds are open. */
 export interface RangeOptions {
@@ -116,15 +92,15 @@ export interface Engine {
   fetch(keys: readonly Uint8Array[]): Promise<void>;
   /**
    * Applies all operations in order, or none; writes happen in the order of their calls. Not durable against
-   * power loss until `flush`. Keys and values are copied before the call returns.
+   * power loss until `flush`. The batch must not change until the promise settles.
    */
-  write(ops: Iterable<BatchOp>): Promise<void>;
+  write(ops: WriteBatch): Promise<void>;
   /**
    * Applies all operations in order, or none: reads see them when it returns, or when its promise resolves if they
    * have to wait. They may reach stable storage much later than with `write`, and keys and values must not change
-   * until then. A `WriteBatch` costs least. One replica has one apply outstanding at a time.
+   * until then. One replica has one apply outstanding at a time.
    */
-  apply(ops: Iterable<BatchOp>): Promise<void> | undefined;
+  apply(ops: WriteBatch): Promise<void> | undefined;
   /** A snapshot of a range, with exactly what was applied before the call. It flushes nothing. */
   range(options: RangeOptions): EngineIterator;
   /** As of now. Only inside of {@link Engine.exclusive} if operations are applied. */

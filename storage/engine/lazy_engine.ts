@@ -7,12 +7,9 @@
 import { compareBytes } from "../../src/base/bytes.ts";
 import { background } from "../../src/observe/background.ts";
 import {
-  type BatchOp,
   type ClosableDatabase,
   type ClosedDatabase,
   closedError,
-  copiesOf,
-  copyOf,
   type Database,
   type Engine,
   EngineError,
@@ -24,6 +21,7 @@ import {
 } from "./engine.ts";
 import { LateIterator, MergingIterator } from "./iterators.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 /** With more rows of its own the database is made, too. */
 const ROWS_MAX = 16;
@@ -39,14 +37,12 @@ export interface IdlePolicy {
   mustBeOpen(): boolean;
 }
 
-type Row = Extract<BatchOp, { readonly type: "put" }>;
-
 /** See the file comment. */
 export class LazyEngine implements Database {
   readonly #open: (isNew: boolean) => Promise<ClosableDatabase>;
   readonly #policy: IdlePolicy | undefined;
   /** The rows before the database is created: one for each key; their bytes do not change. */
-  #rows: readonly Row[] = [];
+  #rows = new WriteBatch();
   /** Set while the database is open. */
   #engine: ClosableDatabase | undefined;
   /** Set from the start of an idle close until the database is open again. */
@@ -94,7 +90,7 @@ export class LazyEngine implements Database {
     this.#wasUsed = true;
     if (this.#engine !== undefined) return this.#engine.get(key);
     this.#checkOpen();
-    if (this.#idle === undefined) return find(this.#rows, key);
+    if (this.#idle === undefined) return this.#rows.get(key) ?? undefined;
     void this.#wake();
     return this.#idle.get(key);
   }
@@ -109,28 +105,26 @@ export class LazyEngine implements Database {
     await this.#engine?.fetch(keys);
   }
 
-  write(ops: Iterable<BatchOp>): Promise<void> {
-    return this.#put(ops, (engine, all) => engine.write(all));
+  write(batch: WriteBatch): Promise<void> {
+    return this.#put(batch, (engine) => engine.write(batch));
   }
 
-  apply(ops: Iterable<BatchOp>): Promise<void> {
-    return this.#put(ops, async (engine, all) => await engine.apply(all));
+  apply(batch: WriteBatch): Promise<void> {
+    return this.#put(batch, async (engine) => await engine.apply(batch));
   }
 
-  async #put(
-    ops: Iterable<BatchOp>,
-    put: (engine: Engine, ops: Iterable<BatchOp>) => Promise<void>,
-  ): Promise<void> {
+  async #put(batch: WriteBatch, put: (engine: Engine) => Promise<void>): Promise<void> {
     const ready = this.#use();
-    if (ready !== undefined) return await put(ready, ops);
+    if (ready !== undefined) return await put(ready);
     this.#checkOpen();
-    const copies = copiesOf(ops);
     const isUnmade = !this.#exists && this.#opening === undefined;
-    if (isUnmade && copies.length <= ROWS_MAX && copies.every(isOwn)) {
-      const rows = withOps(this.#rows, copies.map(copyOf));
-      if (rows.length <= ROWS_MAX) return void (this.#rows = rows);
+    if (isUnmade && batch.count <= ROWS_MAX && [...batch].every(isOwn)) {
+      const rows = [...WriteBatch.from([...this.#rows, ...batch]).newest()].filter((op) =>
+        op.value
+      );
+      if (rows.length <= ROWS_MAX) return void (this.#rows = WriteBatch.from(rows));
     }
-    await this.#whenOpen((engine) => put(engine, copies));
+    await this.#whenOpen(put);
   }
 
   /** Runs a call on the open database, after all earlier ones. */
@@ -165,13 +159,13 @@ export class LazyEngine implements Database {
     if (this.#closing !== undefined) await this.#closing;
     const engine = await this.#open(!this.#exists);
     try {
-      if (this.#rows.length > 0) await engine.write(this.#rows);
+      if (this.#rows.count > 0) await engine.write(this.#rows);
     } catch (error) {
       await engine.close();
       throw error;
     }
     this.#damage = this.damage;
-    this.#rows = [];
+    this.#rows = new WriteBatch();
     this.#idle = undefined;
     return this.#engine = engine;
   }
@@ -185,7 +179,7 @@ export class LazyEngine implements Database {
     const ready = this.#use();
     if (ready !== undefined) return ready.range(options);
     this.#checkOpen();
-    if (!this.#exists) return new MergingIterator(NO_ROWS, WriteBatch.from(this.#rows), options);
+    if (!this.#exists) return new MergingIterator(NO_ROWS, this.#rows, options);
     return new LateIterator(this.#whenOpen((engine) => engine.range(options)));
   }
 
@@ -195,7 +189,7 @@ export class LazyEngine implements Database {
     this.#checkOpen();
     if (this.#exists) return this.#laterSnapshot();
     const rows = this.#rows;
-    return { get: (key) => find(rows, key), close: () => {} };
+    return { get: (key) => rows.get(key) ?? undefined, close: () => {} };
   }
 
   /** The rows cannot change before the database is open, and its snapshot is taken before any later write. */
@@ -278,20 +272,7 @@ export class LazyEngine implements Database {
 }
 
 /** Whether it needs no database yet: a small row that the replica has for itself, or a removal. */
-function isOwn(op: BatchOp): boolean {
-  if (op.type === "del") return true;
+function isOwn(op: BodyOp): boolean {
+  if (op.value === undefined) return true;
   return compareBytes(op.key, META_KEY_PREFIX) >= 0 && op.value.length <= VALUE_BYTES_MAX;
-}
-
-function withOps(rows: readonly Row[], ops: readonly BatchOp[]): readonly Row[] {
-  let all = rows;
-  for (const op of ops) {
-    const others = all.filter(({ key }) => compareBytes(key, op.key) !== 0);
-    all = op.type === "put" ? [...others, op] : others;
-  }
-  return all;
-}
-
-function find(rows: readonly Row[], key: Uint8Array): Uint8Array | undefined {
-  return rows.find((row) => compareBytes(row.key, key) === 0)?.value;
 }

@@ -10,7 +10,6 @@
 import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 import { spread } from "../../src/base/prng.ts";
 import {
-  type BatchOp,
   closedError,
   type Database,
   EngineError,
@@ -170,11 +169,9 @@ export class WriteBehindEngine implements ReplicaEngine {
     return this.#view.get(key);
   }
 
-  apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
+  apply(ops: WriteBatch): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
-    return ops instanceof WriteBatch
-      ? this.#enqueue(ops, ops.bytes)
-      : this.#enqueue(WriteBatch.from(ops), Infinity);
+    return this.#enqueue(ops, ops.bytes);
   }
 
   get acceptsOnlySmallWrites(): boolean {
@@ -189,13 +186,13 @@ export class WriteBehindEngine implements ReplicaEngine {
     return undefined;
   }
 
-  async write(ops: Iterable<BatchOp>): Promise<void> {
+  async write(ops: WriteBatch): Promise<void> {
     if (this.#closing !== undefined) throw closedError();
     if (this.#failure !== undefined) throw this.#failure;
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
-    if (this.#isEmpty && this.#held.length === 0) return await this.#load(WriteBatch.from(ops));
+    if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
     // The caller waits for the database, which bounds its memory. Holding its rows would only block the applies behind them.
-    await this.#enqueue(WriteBatch.from(ops), 0);
+    await this.#enqueue(ops, 0);
     await this.#settled();
   }
 
@@ -375,7 +372,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     const [wasFull, before] = [this.#isFull, memoryOf(this.#active)];
     this.#active.append(ops);
     if (wasFull) this.#excessBytes += memoryOf(this.#active) - before;
-    this.#account(this.#waitingBytes);
+    this.#account(allocatedBy(this.#active) + allocatedBy(this.#leaving));
     this.kept.apply(ops);
     this.#empty.apply(ops);
     this.watchers.applied(ops);
@@ -420,17 +417,18 @@ export class WriteBehindEngine implements ReplicaEngine {
   #writeBatch(batch: WriteBatch, failed: (error: unknown) => void): void {
     const startedAt = this.#written === undefined ? 0 : performance.now();
     const newest = batch.newest();
-    const ops = newest.values().map((position) => batch.opAt(position));
-    const writing = newest.length < LARGE_ROWS ? this.#engine.write(ops) : this.#engine.apply(ops);
+    const writing = newest.count < LARGE_ROWS
+      ? this.#engine.write(newest)
+      : this.#engine.apply(newest);
     Promise.resolve(writing).then(() => {
-      this.#written?.(newest.length, performance.now() - startedAt);
+      this.#written?.(newest.count, performance.now() - startedAt);
       // A flush has failed meanwhile: ranges may be made of these rows.
       if (this.#failure !== undefined) return;
       this.#leaving = undefined;
       this.#view = new ReadView([this.#active], this.kept);
       for (const { done } of this.#takeWaiters((waiter) => waiter.batch === batch)) done();
       batch.release();
-      this.#account(this.#waitingBytes);
+      this.#account(allocatedBy(this.#active) + allocatedBy(this.#leaving));
       // A microtask later, so that the waiting callers find the database as it was promised.
       queueMicrotask(() => this.#onBatch());
     }, failed);
@@ -520,6 +518,10 @@ export class WriteBehindEngine implements ReplicaEngine {
 
 function memoryOf(batch: WriteBatch | undefined): number {
   return batch === undefined ? 0 : batch.bytes + OP_BYTES * batch.count;
+}
+
+function allocatedBy(batch: WriteBatch | undefined): number {
+  return batch === undefined ? 0 : batch.allocatedBytes + OP_BYTES * batch.count;
 }
 
 function later(run: () => void, ms: number): () => void {

@@ -6,7 +6,6 @@
 import { EMPTY, plainBytes } from "../../src/base/bytes.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
-  type BatchOp,
   type ClosableDatabase,
   type ClosedDatabase,
   closedError,
@@ -31,6 +30,8 @@ import { LevelMoment } from "./level_moment.ts";
 import { findDamage } from "./level_tables.ts";
 import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 type Db = ClassicLevel<Uint8Array, Uint8Array>;
 
@@ -299,7 +300,7 @@ class LevelEngine implements ClosableDatabase {
     await this.#cold.fetch(keys);
   }
 
-  write(ops: Iterable<BatchOp>): Promise<void> {
+  write(ops: WriteBatch): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     let written: Promise<void>;
     try {
@@ -321,7 +322,7 @@ class LevelEngine implements ClosableDatabase {
   }
 
   /** Copies the rows in pieces: 100,000 at once take 75 ms. */
-  apply(ops: Iterable<BatchOp>): Promise<void> {
+  apply(ops: WriteBatch): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     const before = this.#tail;
     const write = async () => {
@@ -373,14 +374,14 @@ class LevelEngine implements ClosableDatabase {
     return { native: this.#db.batch(), bytes: 0 };
   }
 
-  #add(batch: Batch, op: BatchOp): void {
+  #add(batch: Batch, op: BodyOp): void {
     const { key } = op;
-    const bytes = key.length + (op.type === "del" ? 0 : op.value.length);
+    const bytes = key.length + (op.value === undefined ? 0 : op.value.length);
     this.#log.add(bytes);
     this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
     // The batch's memory doubles as it grows.
     batch.bytes += 2 * bytes;
-    if (op.type === "del") {
+    if (op.value === undefined) {
       batch.native.del(key);
       return;
     }
@@ -434,7 +435,7 @@ class LevelEngine implements ClosableDatabase {
     // a log file leaves the directory only after the manifest names the table made of it, and after a failed
     // background job LevelDB refuses every later write.
     await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
-    await this.write([{ type: "del", key: PROBE }]);
+    await this.write(WriteBatch.from([{ key: PROBE }]));
     const after = logFilesOf(this.#dir);
     const kept = before.find((name) => after.includes(name));
     if (before.length === 0 || kept !== undefined) {
@@ -473,9 +474,11 @@ class LevelEngine implements ClosableDatabase {
       // If a block is corrupt, the compaction meets it too, and the next write reports it.
       const values = await this.#db.getMany(keys).catch(() => undefined);
       if (values === undefined) return;
-      const ops = keys.map((key, i): BatchOp => {
+      const ops = keys.map((key, i) => {
         const value = values[i];
-        return value === undefined ? { type: "del", key } : { type: "put", key, value };
+        return value === undefined
+          ? { key, type: "del" as const }
+          : { key, value, type: "put" as const };
       });
       await this.#moment.write(() => this.#db.batch(ops));
     });

@@ -3,7 +3,7 @@
 
 import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import { type BatchOp, EngineError } from "../engine/engine.ts";
+import { EngineError } from "../engine/engine.ts";
 import { writeVersion } from "./frozen_tables.ts";
 import { openLevelEngine } from "./level_engine.ts";
 import {
@@ -16,6 +16,8 @@ import {
 import { versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
 import type { TableRun } from "./table_run.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Memory in which sorted rows are gathered: what it holds becomes a table. */
 const BUFFER_BYTES = 16 * 1024 * 1024;
@@ -26,7 +28,7 @@ const BATCH_BYTES = 1024 * 1024;
 export async function writeRun(
   dir: string,
   sequence: number,
-  blocks: AsyncIterable<readonly BatchOp[]>,
+  blocks: AsyncIterable<readonly BodyOp[]>,
   writeBufferBytes?: number,
 ): Promise<string[]> {
   const tables = await writeTables(dir, sequence, blocks, writeBufferBytes);
@@ -44,13 +46,17 @@ export async function writeRun(
 export async function writeTables(
   dir: string,
   sequence: number,
-  blocks: AsyncIterable<readonly BatchOp[]>,
+  blocks: AsyncIterable<readonly BodyOp[]>,
   writeBufferBytes = BUFFER_BYTES,
 ): Promise<LevelTable[]> {
   await writeVersion(dir, { tables: new Map(), lastSequence: sequence, nextFile: 2 });
   const engine = await openLevelEngine(dir, { writeBufferBytes });
   try {
-    for await (const ops of blocks) await engine.write(ops);
+    for await (const ops of blocks) {
+      const batch = WriteBatch.from(ops);
+      await engine.write(batch);
+      batch.release();
+    }
     await engine.flush();
   } finally {
     await engine.close();
@@ -79,9 +85,9 @@ async function* rowsOf(
   dir: string,
   run: TableRun,
   keeps: (key: Uint8Array) => boolean,
-): AsyncGenerator<BatchOp[]> {
+): AsyncGenerator<BodyOp[]> {
   const check = new RowCheck(true);
-  let ops: BatchOp[] = [];
+  let ops: BodyOp[] = [];
   let bytes = 0;
   for (const { name } of run.tables) {
     const fail = (what: string): never => {
@@ -89,7 +95,7 @@ async function* rowsOf(
     };
     for (const { key, stored } of versionsInTable(`${dir}/${name}`, EMPTY, fail)) {
       if (!keeps(key)) continue;
-      ops.push({ type: "put", key, value: check.open(key, stored)! });
+      ops.push({ key, value: check.open(key, stored)! });
       bytes += key.length + stored!.length;
       if (ops.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
       yield ops;

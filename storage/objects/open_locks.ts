@@ -6,9 +6,10 @@ import { decode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { openTransactions } from "../../src/schema/messages/transaction_records.ts";
 import { encodeValue, EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
-import type { BatchOp, Engine } from "../engine/engine.ts";
+import type { Engine } from "../engine/engine.ts";
 import { changesOfLock, lockedKey, OPEN_KEY } from "../rows/locks.ts";
 import { transactionId } from "./transaction_history.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** What becomes of open locks. */
 export interface LockOutcomes {
@@ -39,7 +40,7 @@ export class OpenLocks {
   /** A parent and its child may both list a lock. */
   readonly #undecided = new Set<string>();
   /** The lock rows that each child inherited, by its index. */
-  readonly #inherited = new Map<number, BatchOp[]>();
+  readonly #inherited = new Map<number, WriteBatch>();
 
   constructor(engine: Engine, outcomes: LockOutcomes) {
     this.#engine = engine;
@@ -56,10 +57,7 @@ export class OpenLocks {
     const open = this.#engine.get(OPEN_KEY);
     const locks = open === undefined ? [] : decode(openTransactions, open, "locks").locks;
     const keys = [OPEN_KEY, ...locks.map(({ hashKey }) => lockedKey(hashKey))];
-    const rows = keys.map((key): BatchOp => {
-      const value = this.#engine.get(key)?.slice();
-      return value === undefined ? { type: "del", key } : { type: "put", key, value };
-    });
+    const rows = WriteBatch.from(keys.map((key) => ({ key, value: this.#engine.get(key) })));
     this.#inherited.set(child, rows);
   }
 
@@ -74,7 +72,7 @@ export class OpenLocks {
     const { committed, aborted, defaultExpireTs } = this.#outcomes;
     const open = this.#engine.get(OPEN_KEY);
     if (open === undefined) return;
-    const ops: BatchOp[] = [];
+    const ops = new WriteBatch();
     for (const { hashKey, name } of decode(openTransactions, open, "locks").locks) {
       const id = transactionId(name);
       // A child also lists the locks that it inherited for other keys. Their lock rows may belong to later transactions by now.
@@ -89,13 +87,10 @@ export class OpenLocks {
       );
       for (const { key, ...row } of rows) {
         const expireTs = row.expireTs === EXPIRE_TS_MAX ? 0 : row.expireTs || defaultExpireTs;
-        ops.push(
-          row.isRemoved === 1
-            ? { type: "del", key }
-            : { type: "put", key, value: encodeValue(row.value, expireTs, timestampUs) },
-        );
+        if (row.isRemoved === 1) ops.delete(key);
+        else ops.put(key, encodeValue(row.value, expireTs, timestampUs));
       }
     }
-    if (ops.length > 0) await this.#engine.write(ops);
+    if (ops.count > 0) await this.#engine.write(ops);
   }
 }

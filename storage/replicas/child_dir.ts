@@ -36,6 +36,7 @@ import {
   replicasDir,
   writeManifest,
 } from "./replica_dir.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const SUFFIX = ".child";
 /** Holds the exactly-once window of the cut until the child is opened for the first time. */
@@ -198,7 +199,7 @@ export async function finishBirth(files: Files, dir: ReplicaDir, engine: Databas
     const own = [sessionsOp(durable, files.readFile(path))];
     // Rows of later mutations may have survived what was written here.
     if (readApplied(engine) < durable) own.push(appliedOp(durable, readAppliedTimestamp(engine)));
-    await engine.write(own);
+    await engine.write(WriteBatch.from(own));
   }
   engine.flush().then(() => files.remove(path)).catch(() => {
     // It was closed, or its disk failed: the next start finds the file.

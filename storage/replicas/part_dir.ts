@@ -8,11 +8,13 @@ import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
 import { RESULT_ROWS } from "../../src/schema/result_rows.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
-import type { BatchOp, ReplicaEngine } from "../engine/engine.ts";
+import type { ReplicaEngine } from "../engine/engine.ts";
 import type { TableRun } from "../leveldb/table_run.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** What a part consists of. */
 export interface WaitingPart {
@@ -110,11 +112,11 @@ export async function takeIn(
   try {
     await ensureFormat(joined);
     if (old === undefined) await copyResults(engine, joined);
-    await joined.write([
+    await joined.write(WriteBatch.from([
       ...own === undefined ? [] : loadedOps(own, engine, joined, part.run, at),
       sessionsOp(at.decree, at.sessions),
       appliedOp(at.decree, at.timestampUs),
-    ]);
+    ]));
     await joined.flush();
     await dir.commitEngine(number, at.decree);
   } catch (error) {
@@ -131,7 +133,7 @@ async function copyResults(from: ReplicaEngine, to: ReplicaEngine): Promise<void
     for (;;) {
       const rows = await iterator.next(1000, 1 << 20);
       if (rows.length === 0) return;
-      await to.write(rows.map(([key, value]) => ({ type: "put", key, value })));
+      await to.write(WriteBatch.from(rows.map(([key, value]) => ({ key, value }))));
     }
   } finally {
     await iterator.close();
@@ -145,7 +147,7 @@ function loadedOps(
   joined: ReplicaEngine,
   { tables }: TableRun,
   at: TakeIn,
-): BatchOp[] {
+): BodyOp[] {
   // All rows of a set have one version, and each of its tables has a row.
   const first = tables[0] && joined.get(userKey(fromHex(tables[0].smallest)!));
   const loads = [...own.loads, first === undefined ? 0 : timestampUsOf(first)];
@@ -153,5 +155,5 @@ function loadedOps(
   // What they replace may be from the future.
   const takenUs = Math.max(at.timestampUs, readAhead(old));
   const value = encodeRoleRow({ ...own, loads, adopted: new Uint8Array(0), takenUs, clearsUs });
-  return [{ type: "put", key: ROLE_KEY, value }];
+  return [{ key: ROLE_KEY, value }];
 }

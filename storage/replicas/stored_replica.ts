@@ -31,6 +31,7 @@ import {
   type ReserveLimits,
   type StagedGeneration,
 } from "./replica_store.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /**
  * What must be in the directory of an engine. "new": nothing yet, so that one is made; "stored": a database, and without it
@@ -345,7 +346,7 @@ export class StoredReplica implements ReplicaStore {
     holdsNow: () => readonly LogHold[],
   ): Promise<boolean> {
     const log = this.#log;
-    await engine.write([sessionsOp(at.decree, at.sessions)]);
+    await engine.write(WriteBatch.from([sessionsOp(at.decree, at.sessions)]));
     await engine.flush();
     const [savedSequence, mutationBallot] = [log.lastSequence, this.#mutationBallot];
     await log.sync(SEAL_BYTES);

@@ -9,10 +9,10 @@ import { getU64BE, putU64BE } from "../../src/base/integers.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
-import { opsOf } from "../../src/schema/mutation_body.ts";
+import { type BodyOp, opsOf } from "../../src/schema/mutation_body.ts";
 import { type RulePass, rulePass } from "../../src/schema/rule_pass.ts";
 import { DATA_VERSION } from "../../src/schema/value_format.ts";
-import { type BatchOp, type Engine, EngineError, META_KEY_PREFIX } from "../engine/engine.ts";
+import { type Engine, EngineError, META_KEY_PREFIX } from "../engine/engine.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Reads one row: an {@link Engine} or a snapshot of it. */
@@ -79,8 +79,8 @@ export function applyOps(
 }
 
 /** The row of the applied decree. @param timestampUs Of its mutation, 0 = not known. */
-export function appliedOp(decree: Decree, timestampUs = 0): BatchOp {
-  return { type: "put", key: APPLIED_KEY, value: appliedValue(decree, timestampUs) };
+export function appliedOp(decree: Decree, timestampUs = 0): BodyOp {
+  return { key: APPLIED_KEY, value: appliedValue(decree, timestampUs) };
 }
 
 function appliedValue(decree: Decree, timestampUs: number): Uint8Array {
@@ -103,8 +103,8 @@ export function readAppliedTimestamp(source: RowSource): number {
 }
 
 /** The row of the exactly-once window as of `decree`. */
-export function sessionsOp(decree: Decree, image: Uint8Array): BatchOp {
-  return { type: "put", key: SESSIONS_KEY, value: sessionsValue(decree, image) };
+export function sessionsOp(decree: Decree, image: Uint8Array): BodyOp {
+  return { key: SESSIONS_KEY, value: sessionsValue(decree, image) };
 }
 
 /** The value of that row. */
@@ -133,8 +133,8 @@ export function readRulePass(source: RowSource): RulePass | undefined {
 }
 
 /** The row of the data version this program writes. */
-export function formatOp(): BatchOp {
-  return { type: "put", key: FORMAT_KEY, value: new Uint8Array([DATA_VERSION]) };
+export function formatOp(): BodyOp {
+  return { key: FORMAT_KEY, value: new Uint8Array([DATA_VERSION]) };
 }
 
 /**
@@ -144,7 +144,7 @@ export function formatOp(): BatchOp {
  */
 export async function ensureFormat(engine: Engine): Promise<void> {
   const value = engine.get(FORMAT_KEY);
-  if (value === undefined) return await engine.write([formatOp()]);
+  if (value === undefined) return await engine.write(WriteBatch.from([formatOp()]));
   if (value.length !== 1 || value[0] !== DATA_VERSION) {
     const found = value.length === 1 ? String(value[0]) : "unreadable";
     throw new EngineError(

@@ -20,7 +20,6 @@ import {
   sessionsValue,
 } from "./apply.ts";
 import {
-  type BatchOp,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -28,6 +27,7 @@ import {
 } from "../engine/engine.ts";
 import { DUP_ROWS_END, isDupRow } from "./dup_rows.ts";
 import { isLockRow } from "./locks.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /**
  * Default bytes of keys and values after which a chunk ends; the last read of the engine (64 KiB) may exceed them.
@@ -238,13 +238,15 @@ export class ImageImport {
   async add(rows: readonly Uint8Array[], checksum: number): Promise<string | undefined> {
     if (rows.length % 2 !== 0) return "Chunk has a key without a value";
     if (rowsChecksum(rows) !== checksum) return "Chunk does not match its checksum";
-    const ops: BatchOp[] = [];
+    const batch = new WriteBatch();
+    let userRows = 0;
     let sessions: Uint8Array | undefined;
     for (let i = 0; i < rows.length; i += 2) {
       const key = rows[i]!;
       const value = rows[i + 1]!;
       if (isUserKey(key) || isDupRow(key) || isLockRow(key) || isResultRow(key)) {
-        ops.push({ type: "put", key, value });
+        batch.put(key, value);
+        if (isUserKey(key)) userRows++;
       } else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
       else return "Chunk holds an invalid row key";
     }
@@ -253,8 +255,9 @@ export class ImageImport {
       // A copy: the row is a view into a received frame.
       this.#sessions = parseSessions(new Uint8Array(sessions));
     }
-    await this.#engine.write(ops);
-    this.#rows += ops.reduce((sum, { key }) => sum + (isUserKey(key) ? 1 : 0), 0);
+    await this.#engine.write(batch);
+    batch.release();
+    this.#rows += userRows;
     return undefined;
   }
 
@@ -274,11 +277,11 @@ export class ImageImport {
         `Snapshot of decree ${decree} needs its exactly-once window, got ${got}`,
       );
     }
-    await this.#engine.write([
+    await this.#engine.write(WriteBatch.from([
       formatOp(),
       sessionsOp(decree, sessions.image),
       appliedOp(decree, timestampUs),
-    ]);
+    ]));
     await this.#engine.flush();
     return { decree, timestampUs, sessions: sessions.image };
   }

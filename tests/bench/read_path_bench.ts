@@ -10,6 +10,7 @@ import { encodeKey } from "../../src/schema/key_format.ts";
 import { RowBlock, rowBlock } from "../../src/schema/codec/row_block.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROWS = 20_000;
 const BATCH = 500;
@@ -22,7 +23,7 @@ const dir = Deno.makeTempDirSync({ prefix: "pegasus-read-bench-" });
 const engine = await openLevelEngine(dir);
 for (let i = 0; i < ROWS; i += BATCH) {
   const batch = keys.slice(i, i + BATCH);
-  await engine.write(batch.map((key) => ({ type: "put" as const, key, value: stored })));
+  await engine.write(WriteBatch.from(batch.map((key) => ({ key, value: stored }))));
 }
 await engine.flush();
 globalThis.addEventListener("unload", () => Deno.removeSync(dir, { recursive: true }));

@@ -6,10 +6,9 @@ import { partitionId } from "../../src/base/ids.ts";
 import { NEW_REPLICA, type ReplicaEffect, type ReplicaEvent } from "../../src/replication/io.ts";
 import { encodedOf, PrepareList } from "../../src/replication/window/prepare_list.ts";
 import { ReplicaCore } from "../../src/replication/replica.ts";
-import { encodeBody, opsOf } from "../../src/schema/mutation_body.ts";
+import { type BodyOp, encodeBody, opsOf } from "../../src/schema/mutation_body.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
 import { BlockBuffer } from "../../storage/wal/block_buffer.ts";
-import type { BatchOp } from "../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { RecordKind } from "../../storage/wal/log.ts";
 import { StorageTranslator } from "../../storage/rows/translate.ts";
@@ -154,8 +153,8 @@ Deno.bench("log: append and seal a group of 8 records of 350 bytes", () => {
   buffer.clear();
 });
 
-const rowsOf = (count: number): BatchOp[] =>
-  Array.from({ length: count }, () => ({ type: "put", key: someKey(), value: payload }));
+const rowsOf = (count: number): BodyOp[] =>
+  Array.from({ length: count }, () => ({ key: someKey(), value: payload }));
 const hundred = rowsOf(100);
 Deno.bench("write batch: 100 puts", () => WriteBatch.from(hundred).release());
 const hundredBody = encodeBody([], hundred.map(({ key }) => ({ key, value: payload })));
@@ -181,12 +180,12 @@ for (const count of [1, 10, 100, 1000]) {
 }
 const two = rowsOf(2);
 Deno.bench("write-behind: 50 applies of 2 rows", { group: "engine" }, async () => {
-  for (let i = 0; i < 50; i++) await behind.apply(two);
+  for (let i = 0; i < 50; i++) await behind.apply(WriteBatch.from(two));
 });
 Deno.bench("get of a row in LevelDB", { group: "get" }, () => void level.get(keys[7]!));
 Deno.bench("get of a row in front of it", { group: "get" }, () => {
   // One that waits for room ends with the database.
-  behind.apply(two)?.catch(() => {});
+  behind.apply(WriteBatch.from(two))?.catch(() => {});
   behind.get(two[0]!.key);
 });
 // Last, and twice is once: a database that still writes when the process ends takes it down.

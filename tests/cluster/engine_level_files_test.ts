@@ -6,6 +6,7 @@ import { bytesToReopen } from "../../storage/leveldb/leftovers.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";
 import { needs } from "../support/requirements.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 Deno.test({
   name: "LevelEngine that can make no more files does not flush, and goes on",
@@ -15,8 +16,8 @@ Deno.test({
     const disk = new SmallDisk(`${root}/disk`, 64, 64);
     try {
       const engine = await openLevelEngine(`${disk.path}/data`);
-      const row = { type: "put", key: utf8("key"), value: utf8("value") } as const;
-      await engine.write([row]);
+      const row = { key: utf8("key"), value: utf8("value") } as const;
+      await engine.write(WriteBatch.from([row]));
       const fillers: string[] = [];
       for (let isFull = false; !isFull;) {
         const path = `${disk.path}/filler.${fillers.length}`;
@@ -28,7 +29,7 @@ Deno.test({
         }
       }
       for (let i = 0; i < 3; i++) await assert.rejects(engine.flush(), { kind: "noFile" });
-      await engine.write([{ ...row, key: utf8("other") }]);
+      await engine.write(WriteBatch.from([{ ...row, key: utf8("other") }]));
       for (const path of fillers) Deno.removeSync(path);
       await engine.flush();
       for (const key of ["key", "other"]) assert.equal(fromUtf8(engine.get(utf8(key))!), "value");
@@ -50,7 +51,7 @@ Deno.test({
     try {
       let engine = await openLevelEngine(dir);
       for (const key of ["flushed", "logged"]) {
-        await engine.write([{ type: "put", key: utf8(key), value: utf8("value") }]);
+        await engine.write(WriteBatch.from([{ key: utf8(key), value: utf8("value") }]));
         if (key === "flushed") await engine.flush();
       }
       await engine.close();

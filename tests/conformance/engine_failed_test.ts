@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import {
-  type BatchOp,
   EngineError,
   type EngineSnapshot,
   type Entry,
@@ -12,13 +11,14 @@ import {
 } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
-const put = (key: string, value: string): BatchOp => ({
-  type: "put",
+const put = (key: string, value: string): BodyOp => ({
   key: utf8(key),
   value: utf8(value),
 });
-const del = (key: string): BatchOp => ({ type: "del", key: utf8(key) });
+const del = (key: string): BodyOp => ({ key: utf8(key) });
 const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
 
 Deno.test("WriteBehindEngine is read on after a failed batch, and promises nothing more", async () => {
@@ -29,19 +29,19 @@ Deno.test("WriteBehindEngine is read on after a failed batch, and promises nothi
     },
   });
   const engine = new WriteBehindEngine(inner, { batchBytes: 1, waitingBytesMax: 300 });
-  await engine.write([put("a", "1"), put("c", "1"), put("e", "1")]);
+  await engine.write(WriteBatch.from([put("a", "1"), put("c", "1"), put("e", "1")]));
   state.isBroken = true;
-  engine.apply([put("a", "2".repeat(300)), del("c")]);
+  engine.apply(WriteBatch.from([put("a", "2".repeat(300)), del("c")]));
   const range = engine.range({});
-  const held = engine.apply([put("d", "1")]);
+  const held = engine.apply(WriteBatch.from([put("d", "1")]));
   assert.ok(held !== undefined, "It waits for room");
   assert.deepEqual((await range.next(9)).map(([key]) => fromUtf8(key)), ["a", "e"]);
   await range.close();
   await held;
   // What is committed is read, whatever becomes of the database.
-  assert.equal(engine.apply([put("b", "2")]), undefined);
+  assert.equal(engine.apply(WriteBatch.from([put("b", "2")])), undefined);
   assert.deepEqual([engine.failure?.kind, engine.damage], ["corruption", "A table is damaged"]);
-  await assert.rejects(engine.write([put("a", "2")]), { kind: "corruption" });
+  await assert.rejects(engine.write(WriteBatch.from([put("a", "2")])), { kind: "corruption" });
   await assert.rejects(engine.flush(), { kind: "corruption" });
   assert.deepEqual(await keysOf(engine, {}), ["a", "b", "d", "e"]);
   assert.deepEqual(await keysOf(engine, { reverse: true, gt: utf8("a"), lte: utf8("d") }), [
@@ -50,7 +50,7 @@ Deno.test("WriteBehindEngine is read on after a failed batch, and promises nothi
   let snapshot: EngineSnapshot | undefined;
   engine.exclusive(() => snapshot = engine.snapshot());
   await turn();
-  const later = engine.apply([put("b", "3"), del("e")]);
+  const later = engine.apply(WriteBatch.from([put("b", "3"), del("e")]));
   const values = ["b", "c", "e"].map((key) => snapshot!.get(utf8(key)));
   assert.deepEqual(values.map((value) => value && fromUtf8(value)), ["2", undefined, "1"]);
   snapshot!.close();

@@ -3,17 +3,18 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { type BatchOp, type Engine, EngineError } from "../../storage/engine/engine.ts";
+import { type Engine, EngineError } from "../../storage/engine/engine.ts";
 import { IDLE_MS, LazyEngine } from "../../storage/engine/lazy_engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_idle_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
 
-const put = (key: string, value: string): BatchOp => ({
-  type: "put",
+const put = (key: string, value: string): BodyOp => ({
   key: utf8(key),
   value: utf8(value),
 });
@@ -74,9 +75,9 @@ Deno.test("only a database that is idle, flushed and not being read is closed", 
     await wait(ms);
     assert.equal(state.open, 1, why);
   };
-  await engine.write([put("a", "1")]);
+  await engine.write(WriteBatch.from([put("a", "1")]));
   await staysOpen("a write is not flushed");
-  await Promise.all([engine.flush(), engine.write([put("a", "2")])]);
+  await Promise.all([engine.flush(), engine.write(WriteBatch.from([put("a", "2")]))]);
   await staysOpen("a write came during the flush");
   await engine.flush();
   await staysOpen("it was used recently", IDLE_MS - 1);
@@ -107,14 +108,14 @@ Deno.test("a database that cannot be reopened is read from its files, across all
   const model = new Map<string, string>();
   const keyOf = (i: number) => `key ${i}`;
   for (const step of [1, 2, 3, 7, 11]) {
-    const ops: BatchOp[] = [];
+    const ops: BodyOp[] = [];
     for (let i = 0; i < 3000; i += step) {
       const [key, value] = [keyOf(i), step === 1 ? crypto.randomUUID().repeat(20) : `${step}`];
       if (step === 3) model.delete(key);
       else model.set(key, value);
-      ops.push(step === 3 ? { type: "del", key: utf8(key) } : put(key, value));
+      ops.push(step === 3 ? { key: utf8(key) } : put(key, value));
     }
-    await engine.write(ops);
+    await engine.write(WriteBatch.from(ops));
     await engine.flush();
   }
   await wait();
@@ -122,11 +123,11 @@ Deno.test("a database that cannot be reopened is read from its files, across all
   assert.ok(engine.isCold());
   await engine.fetch([utf8(keyOf(1))]);
   for (let i = 0; i < 3100; i += 13) assert.equal(read(engine, keyOf(i)), model.get(keyOf(i)));
-  await assert.rejects(engine.write([put("a", "1")]), { kind: "noSpace" });
+  await assert.rejects(engine.write(WriteBatch.from([put("a", "1")])), { kind: "noSpace" });
   await assert.rejects(engine.range({}).next(1), { kind: "noSpace" });
   assert.deepEqual([state.open, engine.damage], [0, undefined]);
   state.before = async () => {};
-  await engine.write([put("a", "1")]);
+  await engine.write(WriteBatch.from([put("a", "1")]));
   assert.deepEqual([read(engine, "a"), read(engine, keyOf(1))], ["1", model.get(keyOf(1))]);
   await engine.close();
 });
@@ -134,13 +135,13 @@ Deno.test("a database that cannot be reopened is read from its files, across all
 Deno.test("a snapshot and a range of a closed database do not see later writes", async () => {
   const { engine: lazy, state, wait } = await idleEngine();
   const engine = new WriteBehindEngine(lazy, { batchBytes: 1 });
-  await engine.write([put("a", "old")]);
+  await engine.write(WriteBatch.from([put("a", "old")]));
   await engine.flush();
   await wait();
   const gate = Promise.withResolvers<void>();
   state.before = () => gate.promise;
   const [snapshot, rows] = [engine.snapshot(), engine.range({})];
-  await engine.apply([put("a", "new"), put("b", "new")]);
+  await engine.apply(WriteBatch.from([put("a", "new"), put("b", "new")]));
   assert.deepEqual([read(snapshot, "a"), read(engine, "a")], ["old", "new"]);
   gate.resolve();
   assert.deepEqual((await rows.next(9)).map(([, value]) => fromUtf8(value)), ["old"]);
@@ -157,7 +158,7 @@ Deno.test("a snapshot and a range of a closed database do not see later writes",
 Deno.test("files that were lost while a database was closed are reported as corruption", async () => {
   for (const use of ["get", "fetch"] as const) {
     const { engine, wait } = await idleEngine();
-    await engine.write([put("a", "1")]);
+    await engine.write(WriteBatch.from([put("a", "1")]));
     await engine.flush();
     await wait();
     for (const path of engine.tableFiles()) Deno.removeSync(path);

@@ -2,10 +2,12 @@
 
 import assert from "node:assert/strict";
 import { equalBytes, utf8 } from "../../src/base/bytes.ts";
-import { type BatchOp, EngineError } from "../../storage/engine/engine.ts";
+import { EngineError } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_level_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
@@ -36,11 +38,11 @@ function copyWithoutLog(dir: string): string {
 Deno.test("LevelEngine flush makes a table that alone carries the rows", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_flush_" });
   const engine = await openLevelEngine(dir);
-  await engine.write([{ type: "put", key: utf8("a"), value: utf8("1") }]);
+  await engine.write(WriteBatch.from([{ key: utf8("a"), value: utf8("1") }]));
   assert.equal(tables(dir).length, 0);
   await engine.flush();
   assert.equal(tables(dir).length, 1);
-  await engine.write([{ type: "put", key: utf8("b"), value: utf8("2") }]);
+  await engine.write(WriteBatch.from([{ key: utf8("b"), value: utf8("2") }]));
   const copy = await openLevelEngine(copyWithoutLog(dir));
   assert.notEqual(copy.get(utf8("a")), undefined);
   assert.equal(copy.get(utf8("b")), undefined);
@@ -63,7 +65,7 @@ Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
     compact: (...range) => level.compact(...range),
     approximateSize: (...range) => level.approximateSize(...range),
   });
-  function* counted(ops: Iterable<BatchOp>): Iterable<BatchOp> {
+  function* counted(ops: Iterable<BodyOp>): Iterable<BodyOp> {
     for (const op of ops) {
       if (!isSame) {
         inTurn.push(0);
@@ -78,9 +80,9 @@ Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
   const key = (i: number) => utf8(`k${i}`);
   const ops = Array.from(
     { length: 3000 },
-    (_, i): BatchOp => ({ type: "put", key: key(i), value: key(i) }),
+    (_, i): BodyOp => ({ key: key(i), value: key(i) }),
   );
-  void engine.apply(ops);
+  void engine.apply(WriteBatch.from(ops));
   await engine.flush();
   assert.equal(inTurn.reduce((sum, count) => sum + count, 0), 3000);
   assert.ok(Math.max(...inTurn) <= 500, `${inTurn} rows in a turn`);
@@ -91,7 +93,7 @@ Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
 Deno.test("LevelEngine flush reports that it could not switch logs", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_blocked_" });
   const engine = await openLevelEngine(dir);
-  await engine.write([{ type: "put", key: utf8("a"), value: utf8("1") }]);
+  await engine.write(WriteBatch.from([{ key: utf8("a"), value: utf8("1") }]));
   // Directories where the next log files would be: LevelDB cannot create them, and does not tell.
   for (let i = 4; i < 30; i++) {
     const name = `${dir}/${String(i).padStart(6, "0")}.log`;
@@ -108,7 +110,7 @@ Deno.test("LevelEngine flush reports that it could not switch logs", async () =>
 Deno.test("LevelEngine flush reports a vanished directory", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_gone_" });
   const engine = await openLevelEngine(dir);
-  await engine.write([{ type: "put", key: utf8("a"), value: utf8("1") }]);
+  await engine.write(WriteBatch.from([{ key: utf8("a"), value: utf8("1") }]));
   Deno.removeSync(dir, { recursive: true });
   await assert.rejects(engine.flush(), isKind("io"));
   await engine.close();
@@ -124,9 +126,9 @@ Deno.test("LevelEngine makes tables of the size it was told, 4 MiB if of none", 
       for (let i = 0; i < 6; i++) {
         const value = new Uint8Array(16 * 1024).fill(fill);
         const batch = Array.from({ length: 64 }, (_, j) => ({
-          ...{ type: "put" as const, key: utf8(`${i} ${String(j).padStart(2, "0")}`), value },
+          ...{ key: utf8(`${i} ${String(j).padStart(2, "0")}`), value },
         }));
-        await engine.write(batch);
+        await engine.write(WriteBatch.from(batch));
       }
       await engine.flush();
     }
@@ -141,7 +143,7 @@ Deno.test("LevelEngine makes tables of the size it was told, 4 MiB if of none", 
 Deno.test("LevelEngine keeps rows across a reopening", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_reopen_" });
   const first = await openLevelEngine(dir);
-  await first.write([{ type: "put", key: utf8("a"), value: utf8("1") }]);
+  await first.write([{ key: utf8("a"), value: utf8("1") }]);
   await first.close();
   const second = await openLevelEngine(dir, { createIfMissing: false });
   assert.notEqual(second.get(utf8("a")), undefined);
@@ -170,7 +172,7 @@ Deno.test("LevelEngine calls a file that is named and missing damage", async () 
 Deno.test("LevelEngine reports damaged and missing databases by kind", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_bad_" });
   const engine = await openLevelEngine(dir);
-  await engine.write([{ type: "put", key: utf8("a"), value: utf8("1") }]);
+  await engine.write(WriteBatch.from([{ key: utf8("a"), value: utf8("1") }]));
   await engine.flush();
   await engine.close();
   for (const table of tables(dir)) Deno.removeSync(`${dir}/${table}`);

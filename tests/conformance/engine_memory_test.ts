@@ -2,14 +2,15 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
-import { type BatchOp, EngineError } from "../../storage/engine/engine.ts";
+import { EngineError } from "../../storage/engine/engine.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 engineSuite({ name: "MemoryEngine", open: async () => new MemoryEngine() });
 
-const put = (key: string, value: string): BatchOp => ({
-  type: "put",
+const put = (key: string, value: string): BodyOp => ({
   key: utf8(key),
   value: utf8(value),
 });
@@ -35,7 +36,7 @@ Deno.test("MemoryEngine fails and delays operations by its hooks", async () => {
       throw new EngineError("io", "No space left");
     },
   });
-  const written = engine.write([put("a", "1")]);
+  const written = engine.write(WriteBatch.from([put("a", "1")]));
   assert.equal(engine.get(utf8("a")), undefined);
   release();
   await written;

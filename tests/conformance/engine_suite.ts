@@ -5,13 +5,14 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, fromHex, toHex, utf8 } from "../../src/base/bytes.ts";
 import {
-  type BatchOp,
   type Engine,
   EngineError,
   type EngineIterator,
   type Entry,
   type RangeOptions,
 } from "../../storage/engine/engine.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** How the suite makes engines. */
 export interface EngineFactory {
@@ -20,12 +21,11 @@ export interface EngineFactory {
   open(): Promise<Engine>;
 }
 
-const put = (key: string, value: string): BatchOp => ({
-  type: "put",
+const put = (key: string, value: string): BodyOp => ({
   key: utf8(key),
   value: utf8(value),
 });
-const del = (key: string): BatchOp => ({ type: "del", key: utf8(key) });
+const del = (key: string): BodyOp => ({ key: utf8(key) });
 const text = (bytes: Uint8Array | undefined) =>
   bytes === undefined ? undefined : new TextDecoder().decode(bytes);
 const texts = (entries: readonly Entry[]) =>
@@ -57,7 +57,7 @@ export function engineSuite(factory: EngineFactory): void {
     });
   }
   test("returns plain byte arrays, whose slice() makes a copy", async (engine) => {
-    await engine.write([put("k", "v")]);
+    await engine.write(WriteBatch.from([put("k", "v")]));
     const parts = [engine.get(utf8("k")), ...(await all(engine.range({}))).flat()];
     assert.deepEqual(parts.map((part) => part.constructor), [Uint8Array, Uint8Array, Uint8Array]);
   });
@@ -72,7 +72,9 @@ type Register = (name: string, run: (engine: Engine) => Promise<void>) => void;
 
 function pointTests(test: Register): void {
   test("reads what was written, and undefined for the rest", async (engine) => {
-    await engine.write([put("a", "1"), put("b", ""), put("c", "3"), del("c"), del("nothing")]);
+    await engine.write(
+      WriteBatch.from([put("a", "1"), put("b", ""), put("c", "3"), del("c"), del("nothing")]),
+    );
     assert.equal(text(engine.get(utf8("a"))), "1");
     assert.equal(text(engine.get(utf8("b"))), "");
     assert.equal(engine.get(utf8("c")), undefined);
@@ -80,15 +82,15 @@ function pointTests(test: Register): void {
   });
 
   test("applies the operations of a batch in order", async (engine) => {
-    await engine.write([put("k", "1"), del("k"), put("k", "2"), put("k", "3")]);
+    await engine.write(WriteBatch.from([put("k", "1"), del("k"), put("k", "2"), put("k", "3")]));
     assert.equal(text(engine.get(utf8("k"))), "3");
-    await engine.write([]);
+    await engine.write(WriteBatch.from([]));
   });
 
   test("applies concurrent batches in the order of their calls", async (engine) => {
     const writes: Promise<void>[] = [];
     for (let i = 0; i < 50; i++) {
-      writes.push(engine.write([put("k", String(i)), put(`k${i}`, "x")]));
+      writes.push(engine.write(WriteBatch.from([put("k", String(i)), put(`k${i}`, "x")])));
     }
     await Promise.all(writes);
     assert.equal(text(engine.get(utf8("k"))), "49");
@@ -97,7 +99,7 @@ function pointTests(test: Register): void {
   test("copies keys and values of a batch", async (engine) => {
     const key = utf8("key");
     const value = utf8("value");
-    const written = engine.write([{ type: "put", key, value }]);
+    const written = engine.write(WriteBatch.from([{ key, value }]));
     key.fill(0);
     value.fill(0);
     await written;
@@ -107,7 +109,7 @@ function pointTests(test: Register): void {
   test("keeps keys of any bytes, the empty value and a large value", async (engine) => {
     const keys = ["00", "0000", "00ff", "ff", "ffff", "ffff61"].map((hex) => fromHex(hex)!);
     const large = new Uint8Array(1 << 20).fill(7);
-    await engine.write(keys.map((key) => ({ type: "put", key, value: large })));
+    await engine.write(WriteBatch.from(keys.map((key) => ({ key, value: large }))));
     assert.equal(engine.get(fromHex("0000")!)!.length, 1 << 20);
     const got = await all(engine.range({}));
     assert.deepEqual(got.map(([key]) => toHex(key)), [
@@ -123,7 +125,9 @@ function pointTests(test: Register): void {
 
 function rangeTests(test: Register): void {
   test("reads ranges with every kind of bound, both ways", async (engine) => {
-    await engine.write([put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4")]);
+    await engine.write(
+      WriteBatch.from([put("a", "1"), put("b", "2"), put("c", "3"), put("d", "4")]),
+    );
     const cases: [RangeOptions, string][] = [
       [{}, "a=1 b=2 c=3 d=4"],
       [{ gte: utf8("b") }, "b=2 c=3 d=4"],
@@ -145,14 +149,14 @@ function rangeTests(test: Register): void {
   });
 
   test("leaves values out on request", async (engine) => {
-    await engine.write([put("a", "1")]);
+    await engine.write(WriteBatch.from([put("a", "1")]));
     assert.equal(texts(await all(engine.range({ values: false }))), "a=");
   });
 
   test("returns as many entries as asked for, however large they are", async (engine) => {
     const value = new Uint8Array(50_000);
     for (let i = 0; i < 12; i++) {
-      await engine.write([{ type: "put", key: utf8(`k${String(i).padStart(2, "0")}`), value }]);
+      await engine.write(WriteBatch.from([{ key: utf8(`k${String(i).padStart(2, "0")}`), value }]));
     }
     const iterator = engine.range({});
     assert.equal((await iterator.next(10)).length, 10);
@@ -174,9 +178,9 @@ function rangeTests(test: Register): void {
 
 function isolationTests(test: Register): void {
   test("snapshots do not see later writes", async (engine) => {
-    await engine.write([put("a", "1"), put("b", "2")]);
+    await engine.write(WriteBatch.from([put("a", "1"), put("b", "2")]));
     const snapshots = [engine.snapshot(), engine.snapshot()];
-    const write = engine.write([put("a", "new"), del("b"), put("c", "3")]);
+    const write = engine.write(WriteBatch.from([put("a", "new"), del("b"), put("c", "3")]));
     for (const snapshot of snapshots) {
       // As long as the database needs for a batch.
       await new Promise((resolve) => setTimeout(resolve, 20));
@@ -191,11 +195,11 @@ function isolationTests(test: Register): void {
   });
 
   test("iterators see the moment of their creation", async (engine) => {
-    await engine.write([put("a", "1"), put("b", "2"), put("c", "3")]);
+    await engine.write(WriteBatch.from([put("a", "1"), put("b", "2"), put("c", "3")]));
     const iterator = engine.range({});
-    await engine.write([put("aa", "x"), del("c")]);
+    await engine.write(WriteBatch.from([put("aa", "x"), del("c")]));
     assert.equal(texts(await iterator.next(1)), "a=1");
-    await engine.write([put("b", "changed")]);
+    await engine.write(WriteBatch.from([put("b", "changed")]));
     assert.equal(texts(await iterator.next(10)), "b=2 c=3");
     await iterator.close();
   });
@@ -203,10 +207,10 @@ function isolationTests(test: Register): void {
 
 function lifeTests(test: Register): void {
   test("closes twice, with an open iterator and snapshot, and then refuses", async (engine) => {
-    await engine.write([put("a", "1")]);
+    await engine.write(WriteBatch.from([put("a", "1")]));
     const iterator = engine.range({});
     const snapshot = engine.snapshot();
-    const write = engine.write([put("b", "2")]);
+    const write = engine.write(WriteBatch.from([put("b", "2")]));
     await Promise.all([engine.close(), engine.close()]);
     await write;
     const isClosed = (error: unknown) => error instanceof EngineError && error.kind === "closed";
@@ -214,7 +218,7 @@ function lifeTests(test: Register): void {
     assert.throws(() => engine.range({}), isClosed);
     assert.throws(() => engine.snapshot(), isClosed);
     assert.throws(() => snapshot.get(utf8("a")), isClosed);
-    await assert.rejects(engine.write([put("c", "3")]), isClosed);
+    await assert.rejects(engine.write(WriteBatch.from([put("c", "3")])), isClosed);
     await assert.rejects(iterator.next(1), isClosed);
     await assert.rejects(engine.flush(), isClosed);
     await assert.rejects(engine.compact(utf8("a"), utf8("b")), isClosed);
@@ -224,9 +228,9 @@ function lifeTests(test: Register): void {
   });
 
   test("flushes and compacts without losing a row", async (engine) => {
-    for (let i = 0; i < 100; i++) await engine.write([put(`k${i}`, String(i))]);
+    for (let i = 0; i < 100; i++) await engine.write(WriteBatch.from([put(`k${i}`, String(i))]));
     await engine.flush();
-    await engine.write([del("k7")]);
+    await engine.write(WriteBatch.from([del("k7")]));
     await engine.flush();
     await engine.flush();
     await engine.compact(utf8("k"), utf8("l"));
@@ -261,8 +265,8 @@ function modelTest(factory: EngineFactory): void {
         try {
           for (const { batch, low, high, reverse, flush } of steps) {
             await engine.write(
-              batch.map(({ key, value }) =>
-                value === undefined ? { type: "del", key } : { type: "put", key, value }
+              WriteBatch.from(
+                batch.map(({ key, value }) => value === undefined ? { key } : { key, value }),
               ),
             );
             for (const { key, value } of batch) {

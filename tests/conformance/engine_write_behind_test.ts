@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { type BatchOp, EngineError, type Entry } from "../../storage/engine/engine.ts";
+import { EngineError, type Entry } from "../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import {
   batchMsOf,
@@ -16,6 +16,7 @@ import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
 import { waitFor } from "../support/wait.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_behind_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
@@ -30,12 +31,11 @@ engineSuite({
   open: () => Promise.resolve(new WriteBehindEngine(new MemoryEngine())),
 });
 
-const put = (key: string, value: string): BatchOp => ({
-  type: "put",
+const put = (key: string, value: string): BodyOp => ({
   key: utf8(key),
   value: utf8(value),
 });
-const del = (key: string): BatchOp => ({ type: "del", key: utf8(key) });
+const del = (key: string): BodyOp => ({ key: utf8(key) });
 
 /** A database that takes its batches when the test says so. */
 class Gated {
@@ -85,8 +85,11 @@ async function rows(entries: Promise<Entry[]>): Promise<string[]> {
 
 Deno.test("WriteBehindEngine shows rows before the database has them, newest first", async () => {
   const gated = new Gated({ batchBytes: 1 });
-  assert.equal(gated.engine.apply([put("a", "1"), put("b", "1")]), undefined);
-  assert.equal(gated.engine.apply([put("a", "2"), del("b"), put("c", "2")]), undefined);
+  assert.equal(gated.engine.apply(WriteBatch.from([put("a", "1"), put("b", "1")])), undefined);
+  assert.equal(
+    gated.engine.apply(WriteBatch.from([put("a", "2"), del("b"), put("c", "2")])),
+    undefined,
+  );
   assert.equal(gated.inner.size, 0);
   assert.deepEqual(["a", "b", "c", "d"].map((key) => gated.text(key)), [
     "2",
@@ -105,7 +108,9 @@ Deno.test("WriteBehindEngine shows rows before the database has them, newest fir
 
 Deno.test("WriteBehindEngine writes one operation per key, and many applies at once", async () => {
   const gated = new Gated({ batchBytes: 1 << 20, batchMs: 1 });
-  for (let i = 0; i < 100; i++) gated.engine.apply([put("same", String(i)), put(`k${i}`, "x")]);
+  for (let i = 0; i < 100; i++) {
+    gated.engine.apply(WriteBatch.from([put("same", String(i)), put(`k${i}`, "x")]));
+  }
   await gated.pass();
   assert.deepEqual(gated.batches, [101]);
   assert.equal(gated.text("same"), "99");
@@ -114,9 +119,9 @@ Deno.test("WriteBehindEngine writes one operation per key, and many applies at o
 
 Deno.test("WriteBehindEngine makes applies wait while too much waits for the database", async () => {
   const gated = new Gated({ batchBytes: 1, waitingBytesMax: 200 });
-  assert.equal(gated.engine.apply([put("a", "x".repeat(180))]), undefined);
-  const second = gated.engine.apply([put("b", "2")]);
-  const third = gated.engine.apply([put("c", "3")]);
+  assert.equal(gated.engine.apply(WriteBatch.from([put("a", "x".repeat(180))])), undefined);
+  const second = gated.engine.apply(WriteBatch.from([put("b", "2")]));
+  const third = gated.engine.apply(WriteBatch.from([put("c", "3")]));
   assert.ok(second instanceof Promise && third instanceof Promise);
   assert.equal(gated.text("b"), undefined, "A waiting apply is not done");
   await gated.pass();
@@ -127,7 +132,7 @@ Deno.test("WriteBehindEngine makes applies wait while too much waits for the dat
 
 Deno.test("WriteBehindEngine takes an exact snapshot while applies go on", async () => {
   const gated = new Gated();
-  gated.engine.apply([put("a", "1")]);
+  gated.engine.apply(WriteBatch.from([put("a", "1")]));
   assert.throws(() => gated.engine.snapshot(), EngineError);
   let seen: Promise<string[]> | undefined;
   gated.engine.exclusive(() => {
@@ -137,7 +142,7 @@ Deno.test("WriteBehindEngine takes an exact snapshot while applies go on", async
     const range = gated.engine.range({});
     seen = rows(range.next(10)).finally(() => range.close());
   });
-  const later = gated.engine.apply([put("a", "2")]);
+  const later = gated.engine.apply(WriteBatch.from([put("a", "2")]));
   assert.ok(later instanceof Promise, "The apply waits for the snapshot");
   await gated.pass();
   await later;
@@ -150,13 +155,15 @@ Deno.test("A range merges a snapshot of the buffered rows, and writes no batch",
   const gated = new Gated({ later: () => () => {} });
   const key = (name) => `\0\x01h${name}`;
   gated.inner.writeNow(["a", "b", "c"].map((name) => put(key(name), "0")));
-  gated.engine.apply(Array.from({ length: 1000 }, (_, i) => put(`\0\x01i${i}`, "other")));
-  gated.engine.apply([put(key("a"), "1"), del(key("b")), put(key("d"), "1")]);
+  gated.engine.apply(
+    WriteBatch.from(Array.from({ length: 1000 }, (_, i) => put(`\0\x01i${i}`, "other"))),
+  );
+  gated.engine.apply(WriteBatch.from([put(key("a"), "1"), del(key("b")), put(key("d"), "1")]));
   const bounds = { gte: utf8(key("")), lt: utf8("\0\x01i") };
   const ranges = [bounds, { gt: utf8(key("a")), lte: utf8(key("d")), reverse: true }].map((one) =>
     gated.engine.range(one)
   );
-  gated.engine.apply([put(key("c"), "later")]);
+  gated.engine.apply(WriteBatch.from([put(key("c"), "later")]));
   assert.deepEqual(await rows(ranges[0].next(10)), ["a=1", "c=0", "d=1"].map(key));
   assert.deepEqual(await rows(ranges[1].next(10)), ["d=1", "c=0"].map(key));
   assert.deepEqual(gated.batches, []);
@@ -166,9 +173,9 @@ Deno.test("A range merges a snapshot of the buffered rows, and writes no batch",
 
 Deno.test("A range over many buffered operations is a snapshot, and flushes nothing", async () => {
   const gated = new Gated({ later: () => () => {} });
-  gated.engine.apply([...Array(1000).fill(put("a", "1")), put("b", "1")]);
+  gated.engine.apply(WriteBatch.from([...Array(1000).fill(put("a", "1")), put("b", "1")]));
   const range = gated.engine.range({});
-  gated.engine.apply([del("b"), put("c", "1")]);
+  gated.engine.apply(WriteBatch.from([del("b"), put("c", "1")]));
   const later = gated.engine.range({});
   assert.deepEqual(await rows(range.next(10)), ["a=1", "b=1"]);
   assert.deepEqual(await rows(later.next(10)), ["a=1", "c=1"]);
@@ -180,7 +187,7 @@ Deno.test("A range over many buffered operations is a snapshot, and flushes noth
 
 Deno.test("Rewrites of one key fill a batch too", async () => {
   const gated = new Gated({ batchBytes: 10_000, later: () => () => {} });
-  for (let i = 0; i < 100; i++) gated.engine.apply([put("a", "x".repeat(100))]);
+  for (let i = 0; i < 100; i++) gated.engine.apply(WriteBatch.from([put("a", "x".repeat(100))]));
   assert.deepEqual(gated.batches, [1]);
   await gated.close();
 });
@@ -195,11 +202,11 @@ Deno.test("A watcher is woken once, by its own keys, when reads see the change",
   watch("canceled")();
   watch("early", true);
   watch("plain");
-  gated.engine.apply([put(`${a}member`, "1")]);
+  gated.engine.apply(WriteBatch.from([put(`${a}member`, "1")]));
   watchers.evaluated(WriteBatch.from([put(a, "1"), del(a)]), 1);
   assert.deepEqual(woken, []);
   watchers.evaluated(WriteBatch.from([put(a, "1")]), 0);
-  gated.engine.apply([put(b, "1"), put(a, "1")]);
+  gated.engine.apply(WriteBatch.from([put(b, "1"), put(a, "1")]));
   assert.deepEqual(woken.splice(0), ["early undefined", "plain 1"]);
   watchers.watch([a, b].map(utf8), () => woken.push("closed"));
   await gated.close();
@@ -229,7 +236,7 @@ Deno.test("WriteBehindEngine agrees with a map under any order of applies, reads
       for (const one of steps) {
         if ("ops" in one) {
           const ops = one.ops.map(([k, v]) => v === null ? del(k) : put(k, v));
-          const waits = engine.apply(ops);
+          const waits = engine.apply(WriteBatch.from(ops));
           if (waits !== undefined) await waits;
           for (const [k, v] of one.ops) v === null ? model.delete(k) : model.set(k, v);
         } else if (one.do === "pause") await turn();
@@ -238,7 +245,7 @@ Deno.test("WriteBehindEngine agrees with a map under any order of applies, reads
           await engine.flush().catch(() => assert(isBroken));
         } else if (one.do === "write" && !isBroken) {
           model.set("k0", String(++count));
-          await engine.write([put("k0", String(count))]);
+          await engine.write(WriteBatch.from([put("k0", String(count))]));
         } else if (one.do === "range") {
           let range = engine.range({});
           const found = await rows(range.next(100)).catch(async () => {
@@ -283,14 +290,14 @@ function onFullDisk(kind: "noSpace" | "noFile" = "noSpace", waitingBytesMax = 20
 
 Deno.test("WriteBehindEngine keeps rows readable on a full disk and writes them when there is room", async () => {
   const { state, engine } = onFullDisk();
-  assert.equal(engine.apply([put("a", "1")]), undefined);
+  assert.equal(engine.apply(WriteBatch.from([put("a", "1")])), undefined);
   const flushed = engine.flush();
   await new Promise((resolve) => setTimeout(resolve, 0));
   assert.equal(state.refused, 1);
-  engine.apply([put("b", "2".repeat(200))]);
+  engine.apply(WriteBatch.from([put("b", "2".repeat(200))]));
   // What waits is bounded: the next one waits for room.
   let applied = false;
-  const waiting = engine.apply([put("c", "3")])!.then(() => applied = true);
+  const waiting = engine.apply(WriteBatch.from([put("c", "3")]))!.then(() => applied = true);
   await new Promise((resolve) => setTimeout(resolve, 0));
   assert.equal(applied, false);
   assert.equal(fromUtf8(engine.get(utf8("a"))!), "1");
@@ -306,7 +313,7 @@ Deno.test("WriteBehindEngine keeps rows readable on a full disk and writes them 
 Deno.test("WriteBehindEngine retries a batch once while the disk is full, as soon as it fits", async () => {
   for (const broken of [false, true]) {
     const { state, engine } = onFullDisk();
-    engine.apply([put("a", "1")]);
+    engine.apply(WriteBatch.from([put("a", "1")]));
     const flushed = engine.flush();
     await waitFor("the refusal", () => state.refused === 1);
     Object.assign(state, { fitsBatch: true, broken });
@@ -321,21 +328,21 @@ Deno.test("WriteBehindEngine retries a batch once while the disk is full, as soo
 
 Deno.test("WriteBehindEngine fails when the database refuses although there is room", async () => {
   const { state, engine } = onFullDisk();
-  engine.apply([put("a", "1")]);
+  engine.apply(WriteBatch.from([put("a", "1")]));
   const flushed = engine.flush();
   await new Promise((resolve) => setTimeout(resolve, 0));
   state.broken = true;
   state.full = false;
   await assert.rejects(flushed, { kind: "noSpace" });
   assert.equal(fromUtf8(engine.get(utf8("a"))!), "1", "it stays readable");
-  await assert.rejects(engine.write([put("b", "2")]), { kind: "noSpace" });
+  await assert.rejects(engine.write(WriteBatch.from([put("b", "2")])), { kind: "noSpace" });
   assert.equal(engine.damage, undefined, "nothing is wrong with its rows");
   await engine.close();
 });
 
 Deno.test("WriteBehindEngine asks a database that lacks an open file until it has one", async () => {
   const { state, engine } = onFullDisk("noFile");
-  engine.apply([put("a", "1")]);
+  engine.apply(WriteBatch.from([put("a", "1")]));
   const flushed = engine.flush();
   await turn();
   // The disk has room, and files are still missing.
@@ -357,7 +364,7 @@ function failureOf(running: Promise<unknown>): { kind: string } {
 
 Deno.test("WriteBehindEngine serves ranges on a full disk, and does not let snapshots wait", async () => {
   const { state, engine } = onFullDisk("noSpace", 10_000);
-  engine.apply([put("a", "1")]);
+  engine.apply(WriteBatch.from([put("a", "1")]));
   // Asked for before the batch was refused, and after that.
   const early = engine.range({});
   let taken = 0;
@@ -372,7 +379,11 @@ Deno.test("WriteBehindEngine serves ranges on a full disk, and does not let snap
     ["a=1"],
     2,
   ]);
-  assert.equal(engine.apply([put("b", "2")]), undefined, "applies do not wait for a snapshot");
+  assert.equal(
+    engine.apply(WriteBatch.from([put("b", "2")])),
+    undefined,
+    "applies do not wait for a snapshot",
+  );
   state.full = false;
   await flushed;
   const range = engine.range({});
@@ -384,9 +395,9 @@ Deno.test("WriteBehindEngine serves ranges on a full disk, and does not let snap
 Deno.test("WriteBehindEngine refuses callers that wait for room when none shall wait any more", async () => {
   for (const isRefusedFirst of [true, false]) {
     const { engine } = onFullDisk();
-    engine.apply([put("a", "1".repeat(200))]);
+    engine.apply(WriteBatch.from([put("a", "1".repeat(200))]));
     const flushed = failureOf(engine.flush());
-    const applied = engine.apply([put("b", "2")]);
+    const applied = engine.apply(WriteBatch.from([put("b", "2")]));
     if (isRefusedFirst) await turn();
     engine.stopWaiting();
     await turn();
@@ -399,7 +410,7 @@ Deno.test("WriteBehindEngine refuses callers that wait for room when none shall 
 
 Deno.test("WriteBehindEngine closes while it waits for room", async () => {
   const { engine } = onFullDisk();
-  engine.apply([put("a", "1")]);
+  engine.apply(WriteBatch.from([put("a", "1")]));
   const flushed = engine.flush();
   await new Promise((resolve) => setTimeout(resolve, 0));
   const failed = assert.rejects(flushed, { kind: "closed" });

@@ -7,6 +7,7 @@ import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { FilesError } from "../../src/base/files.ts";
 import { openLog } from "../../src/observe/log.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const SHELL = "/bin/sh";
 const ROWS = 20;
@@ -78,8 +79,7 @@ async function story(root: string): Promise<void> {
   const isTold = (error: unknown) =>
     (error instanceof FilesError || error instanceof EngineError) && error.kind === "noFile" &&
     /too many open files.*raise the open file limit/i.test(error.message);
-  const row = (i: number) =>
-    ({ type: "put", key: new Uint8Array([i]), value: new Uint8Array(10_000) }) as const;
+  const row = (i: number) => ({ key: new Uint8Array([i]), value: new Uint8Array(10_000) }) as const;
   const path = `${root}/file`;
   await diskFiles.writeFileAtomic(path, new Uint8Array([1]));
   await writeDuringSync(`${root}/log`);
@@ -100,12 +100,12 @@ async function story(root: string): Promise<void> {
   // The memtable is full after a few rows: then LevelDB wants another log.
   let written = 0;
   const refused = (async () => {
-    for (; written < ROWS; written++) await engine.write([row(written)]);
+    for (; written < ROWS; written++) await engine.write(WriteBatch.from([row(written)]));
   })();
   await assert.rejects(refused, isTold);
   giveBack();
   assert.deepEqual(diskFiles.readFile(path), new Uint8Array([1]));
-  for (; written < ROWS; written++) await engine.write([row(written)]);
+  for (; written < ROWS; written++) await engine.write(WriteBatch.from([row(written)]));
   await flushDuringShortage(engine);
   for (let i = 0; i < ROWS; i++) assert.equal(engine.get(row(i).key)?.length, 10_000);
   await engine.close();

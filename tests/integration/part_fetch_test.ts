@@ -16,6 +16,7 @@ import { DirectoryStore, MARK } from "../../storage/objects/directory_store.ts";
 import { SET_FILE } from "../../storage/objects/bulk_set.ts";
 import { sha256Hex } from "../../storage/objects/record_text.ts";
 import { makeSet, type SetRow } from "../support/bulk_set.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 const ROWS: SetRow[] = Array.from({ length: 500 }, (_, i) => [`u${i}`, "f", `value ${i}`]);
 
@@ -66,11 +67,10 @@ Deno.test("A part that is here already is not copied again, and one of an older 
     assert.equal(Deno.statSync(table).ino, ino);
     // The database has rows that are newer than the set.
     const engine = await openLevelEngine(`${dir}/engine`);
-    await engine.write([{
-      type: "put",
+    await engine.write(WriteBatch.from([{
       key: new Uint8Array([0, 1, 65]),
       value: new Uint8Array(20),
-    }]);
+    }]));
     await engine.flush();
     await engine.close();
     const above = await fetch({ ...job, engine: `${dir}/engine` });

@@ -5,7 +5,6 @@ import { isDupRow } from "../../storage/rows/dup_rows.ts";
 import { isLockRow } from "../../storage/rows/locks.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import {
-  type BatchOp,
   type Engine,
   type EngineIterator,
   type EngineSnapshot,
@@ -15,6 +14,8 @@ import {
 } from "../../storage/engine/engine.ts";
 import { FilelessEngine } from "./memory_engine.ts";
 import { keyBytes, keyText, rowHash } from "./model_rows.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Whether a row belongs to its partition: of the replica's own rows those of duplications and transactions do. */
 export function isOfPartition(key: Uint8Array): boolean {
@@ -30,7 +31,7 @@ export class HashedEngine extends FilelessEngine implements Engine {
   #hash = 0;
 
   /** @param content What the engine holds. */
-  constructor(inner: Engine, content: readonly BatchOp[]) {
+  constructor(inner: Engine, content: readonly BodyOp[]) {
     super();
     this.#inner = inner;
     if (inner.kept !== undefined) this.kept = inner.kept;
@@ -66,12 +67,11 @@ export class HashedEngine extends FilelessEngine implements Engine {
   override async fetch(keys: readonly Uint8Array[]): Promise<void> {
     await this.#inner.fetch(keys);
   }
-  async write(all: Iterable<BatchOp>): Promise<void> {
-    const ops = [...all];
+  async write(ops: WriteBatch): Promise<void> {
     await this.#inner.write(ops);
     this.#note(ops);
   }
-  apply(ops: Iterable<BatchOp>): Promise<void> | undefined {
+  apply(ops: WriteBatch): Promise<void> | undefined {
     const waiting = this.#inner.apply(ops);
     if (waiting === undefined) return this.#note(ops);
     return waiting.then(() => this.#note(ops));
@@ -98,12 +98,12 @@ export class HashedEngine extends FilelessEngine implements Engine {
     return this.#inner.close();
   }
 
-  #note(ops: Iterable<BatchOp>): undefined {
+  #note(ops: Iterable<BodyOp>): undefined {
     for (const op of ops) {
       if (!isOfPartition(op.key)) continue;
       const key = keyText(op.key);
       this.#hash ^= this.#hashes.get(key) ?? 0;
-      if (op.type === "put") {
+      if (op.value !== undefined) {
         const hash = rowHash(key, op.value);
         this.#hashes.set(key, hash);
         this.#hash ^= hash;

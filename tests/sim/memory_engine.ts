@@ -4,7 +4,6 @@
 
 import { compareBytes } from "../../src/base/bytes.ts";
 import {
-  type BatchOp,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -12,10 +11,12 @@ import {
   type Entry,
   type RangeOptions,
 } from "../../storage/engine/engine.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Called before an operation takes effect: throw an EngineError to fail it, return a promise to delay it. */
 export interface MemoryEngineHooks {
-  write?(ops: readonly BatchOp[]): void | Promise<void>;
+  write?(ops: readonly BodyOp[]): void | Promise<void>;
   flush?(): void | Promise<void>;
   get?(key: Uint8Array): void;
 }
@@ -81,7 +82,7 @@ export class MemoryEngine extends FilelessEngine implements Engine {
   }
 
   /** Applies a batch at once, without hooks. */
-  writeNow(ops: readonly BatchOp[]): void {
+  writeNow(ops: readonly BodyOp[]): void {
     this.#assertOpen();
     if (this.#shared) {
       this.#content = { keys: this.#content.keys.slice(), values: this.#content.values.slice() };
@@ -91,7 +92,7 @@ export class MemoryEngine extends FilelessEngine implements Engine {
     for (const op of ops) {
       const at = lowerBound(keys, op.key);
       const found = at < keys.length && compareBytes(keys[at]!, op.key) === 0;
-      if (op.type === "del") {
+      if (op.value === undefined) {
         if (found) {
           keys.splice(at, 1);
           values.splice(at, 1);
@@ -105,21 +106,21 @@ export class MemoryEngine extends FilelessEngine implements Engine {
     }
   }
 
-  async write(all: Iterable<BatchOp>): Promise<void> {
+  async write(all: WriteBatch): Promise<void> {
     this.#assertOpen();
     const ops = [...all];
     const wait = this.#hooks.write?.(ops);
     if (wait === undefined) return this.writeNow(ops);
-    const copy = ops.map((op): BatchOp =>
-      op.type === "del"
-        ? { type: "del", key: new Uint8Array(op.key) }
-        : { type: "put", key: new Uint8Array(op.key), value: new Uint8Array(op.value) }
+    const copy = ops.map((op): BodyOp =>
+      op.value === undefined
+        ? { key: new Uint8Array(op.key) }
+        : { key: new Uint8Array(op.key), value: new Uint8Array(op.value) }
     );
     await wait;
     this.writeNow(copy);
   }
 
-  apply(ops: Iterable<BatchOp>): Promise<void> {
+  apply(ops: WriteBatch): Promise<void> {
     return this.write(ops);
   }
 

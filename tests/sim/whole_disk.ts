@@ -108,7 +108,7 @@ export class WholeDisk implements SimDisk {
   /** The rows of a load over what was flushed. @param from Directory of the database below; "" = none */
   joinEngine(from: string, load: number, to: string, rows = rowsOfLoad(load)): void {
     const joined = from === "" ? new EngineFiles() : this.engine(from).links();
-    const ops = rows.map(({ key, value }) => ({ type: "put", key, value: value! }) as const);
+    const ops = rows.map(({ key, value }) => ({ key, value: value! }) as const);
     joined.wrote(ops, false);
     joined.flushed(1);
     this.#engines.set(lastName(to), joined);

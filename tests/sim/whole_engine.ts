@@ -4,7 +4,6 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import {
-  type BatchOp,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -14,20 +13,22 @@ import {
 import { FilelessEngine, MemoryEngine } from "./memory_engine.ts";
 import { keyText } from "./model_rows.ts";
 import type { CrashKind } from "./watched.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 interface Batch {
   readonly segment: number;
-  readonly ops: readonly BatchOp[];
+  readonly ops: readonly BodyOp[];
 }
 
 /** What one database leaves on disk. */
 export class EngineFiles {
   /** Content at the last flush, and what was written since. */
-  #flushed: BatchOp[] = [];
+  #flushed: BodyOp[] = [];
   #batches: Batch[] = [];
   #segment = 0;
 
-  wrote(ops: readonly BatchOp[], switchSegment: boolean): void {
+  wrote(ops: readonly BodyOp[], switchSegment: boolean): void {
     if (switchSegment) this.#segment++;
     this.#batches.push({ segment: this.#segment, ops });
   }
@@ -73,18 +74,18 @@ export class EngineFiles {
   }
 
   /** Everything, as one batch. */
-  get content(): readonly BatchOp[] {
+  get content(): readonly BodyOp[] {
     return this.#flushed;
   }
 
   #compact(batches: readonly Batch[]): void {
     if (batches.length === 0) return;
-    const rows = new Map<string, BatchOp>();
+    const rows = new Map<string, BodyOp>();
     for (const op of this.#flushed) rows.set(keyText(op.key), op);
     for (const { ops } of batches) {
       for (const op of ops) {
         const key = keyText(op.key);
-        if (op.type === "put") rows.set(key, op);
+        if (op.value !== undefined) rows.set(key, op);
         else rows.delete(key);
       }
     }
@@ -131,13 +132,13 @@ export class WholeEngine extends FilelessEngine implements Engine {
     return this.#world.wait("read");
   }
 
-  write(ops: Iterable<BatchOp>): Promise<void> {
+  write(ops: WriteBatch): Promise<void> {
     const copy = Array.from(
       ops,
-      (op): BatchOp =>
-        op.type === "del"
-          ? { type: "del", key: op.key.slice() }
-          : { type: "put", key: op.key.slice(), value: op.value.slice() },
+      (op): BodyOp =>
+        op.value === undefined
+          ? { key: op.key.slice() }
+          : { key: op.key.slice(), value: op.value.slice() },
     );
     const before = this.#last;
     const done = (async () => {
@@ -151,7 +152,7 @@ export class WholeEngine extends FilelessEngine implements Engine {
     return done;
   }
 
-  apply(ops: Iterable<BatchOp>): Promise<void> {
+  apply(ops: WriteBatch): Promise<void> {
     return this.write(ops);
   }
 

@@ -4,15 +4,15 @@ import { compareBytes, EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
-import type { BatchOp } from "../../storage/engine/engine.ts";
 import { writeRun } from "../../storage/leveldb/run_writer.ts";
 import { inspectSlowly } from "../../storage/leveldb/table_run.ts";
 import { bulkPartText, bulkSetText, partFile, SET_FILE } from "../../storage/objects/bulk_set.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 
 /** A row: hash key, sort key, value. */
 export type SetRow = readonly [hashKey: string, sortKey: string, value: string];
 
-async function* blocksOf(ops: readonly BatchOp[]): AsyncGenerator<BatchOp[]> {
+async function* blocksOf(ops: readonly BodyOp[]): AsyncGenerator<BodyOp[]> {
   for (let at = 0; at < ops.length; at += 1000) yield ops.slice(at, at + 1000);
 }
 
@@ -34,7 +34,6 @@ export async function makeSet(
     const ops = rows
       .filter(([hashKey]) => partitionIndexOf(utf8(hashKey), EMPTY, partitions) === index)
       .map(([hashKey, sortKey, value]) => ({
-        type: "put" as const,
         key: encodeKey(utf8(hashKey), utf8(sortKey)),
         value: encodeValue(utf8(value), 0, madeAt * 1000),
       }))

@@ -6,7 +6,6 @@ import type { BulkPartRef, BulkSet, BulkTable } from "../../../src/schema/bulk_r
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { EPOCH_2016_SECONDS, expireTsOf } from "../../../src/schema/value_format.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
-import type { BatchOp } from "../../../storage/engine/engine.ts";
 import {
   type LevelTable,
   sequenceOf,
@@ -21,6 +20,7 @@ import { compareRows, u32 } from "./row_order.ts";
 import { linesBefore, type Share } from "./shares.ts";
 import { rowLength, type RowStream, withSortedRows } from "./sorted_rows.ts";
 import { HEAD_BYTES, type RowOrigin, type SpillBlock } from "./spill.ts";
+import type { BodyOp } from "../../../src/schema/mutation_body.ts";
 
 /** What to do about rows with the same key: refuse them, or keep the one with the largest version. */
 export type Duplicates = "refuse" | "newest";
@@ -175,8 +175,8 @@ async function* batchesOf(
   plan: TablePlan,
   ends: RowEnds,
   onRows: (rows: number) => void,
-): AsyncGenerator<BatchOp[], void> {
-  let ops: BatchOp[] = [];
+): AsyncGenerator<BodyOp[], void> {
+  let ops: BodyOp[] = [];
   let size = 0;
   let last: Placed | undefined;
   /** A row with the key and version of `last`, which is an error unless a newer row follows. */
@@ -184,7 +184,7 @@ async function* batchesOf(
   const take = ({ bytes, start }: Placed) => {
     const valueAt = start + HEAD_BYTES + u32(bytes, start);
     const value = bytes.subarray(valueAt, valueAt + u32(bytes, start + 4));
-    ops.push({ type: "put", key: bytes.subarray(start + HEAD_BYTES, valueAt), value });
+    ops.push({ key: bytes.subarray(start + HEAD_BYTES, valueAt), value });
     const expireTs = expireTsOf(value);
     ends.add(expireTs === 0 ? 0 : expireTs + EPOCH_2016_SECONDS);
   };

@@ -162,7 +162,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/objects/open_locks.ts",
     together: true,
     transactions: true,
-    edits: [["if (ops.length > 0) await this.#engine.write(ops);", ""]],
+    edits: [["if (ops.count > 0) await this.#engine.write(ops);", ""]],
   },
   {
     name: "M277 a restore cuts every log by its own clock",

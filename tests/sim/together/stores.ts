@@ -2,7 +2,7 @@
 // one table. Everything else about backups, archives and restores is production code.
 
 import { createHash } from "node:crypto";
-import type { BatchOp, Engine } from "../../../storage/engine/engine.ts";
+import type { Engine } from "../../../storage/engine/engine.ts";
 import type { ListedObject, ObjectStore } from "../../../storage/objects/object_store.ts";
 import type { BackupPart } from "../../../src/schema/backup_records.ts";
 import { tableObject } from "../../../src/schema/backup_records.ts";
@@ -16,6 +16,7 @@ import type { OwnFolder } from "../../../roles/replica/services/backup/part_sour
 import { MemoryEngine } from "../memory_engine.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { WholeDisk } from "../whole_disk.ts";
+import type { BodyOp } from "../../../src/schema/mutation_body.ts";
 
 /** A store that answers one process, as long as that lives. */
 export class ProcessStore implements ObjectStore {
@@ -60,8 +61,8 @@ export class ProcessStore implements ObjectStore {
 }
 
 /** Rows as the bytes of one table. */
-function packRows(ops: readonly BatchOp[]): Uint8Array {
-  const rows = ops.flatMap((op) => op.type === "put" ? [op] : []);
+function packRows(ops: readonly BodyOp[]): Uint8Array {
+  const rows = ops.flatMap((op) => op.value !== undefined ? [op] : []);
   const size = rows.reduce((sum, { key, value }) => sum + 8 + key.length + value.length, 0);
   const bytes = new Uint8Array(size);
   const view = new DataView(bytes.buffer);
@@ -76,14 +77,14 @@ function packRows(ops: readonly BatchOp[]): Uint8Array {
   return bytes;
 }
 
-function unpackRows(bytes: Uint8Array): BatchOp[] {
+function unpackRows(bytes: Uint8Array): BodyOp[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const rows: BatchOp[] = [];
+  const rows: BodyOp[] = [];
   for (let at = 0; at < bytes.length;) {
     const valueAt = at + 8 + view.getUint32(at);
     const end = valueAt + view.getUint32(at + 4);
     const [key, value] = [bytes.slice(at + 8, valueAt), bytes.slice(valueAt, end)];
-    rows.push({ type: "put", key, value });
+    rows.push({ key, value });
     at = end;
   }
   return rows;

@@ -107,9 +107,7 @@ export class Partition {
     const timestampUs = this.#timestampUs;
     this.log.push({ ballot: 1, decree, lastCommitted: decree - 1, timestampUs, body });
     this.engine.writeNow(
-      ops.map(({ key, value }) =>
-        value === undefined ? { type: "del", key } : { type: "put", key, value }
-      ),
+      ops.map(({ key, value }) => value === undefined ? { key } : { key, value }),
     );
     return last;
   }
@@ -121,12 +119,12 @@ export class Partition {
     const body = encodeIngest({ load: decree, replace }, 0);
     this.log.push({ ballot: 1, decree, lastCommitted: decree - 1, timestampUs, body });
     const own = readRoleRow(this.engine)!;
-    this.engine.writeNow(rows.map((row) => ({ type: "put", ...row })));
+    this.engine.writeNow(rows.map((row) => ({ ...row })));
     const loads = [...own.loads, rows[0] === undefined ? 0 : timestampUsOf(rows[0].value)];
     const takenUs = Math.max(timestampUs, readAhead(this.engine));
     const clearsUs = replace ? timestampUs : own.clearsUs;
     const value = encodeRoleRow({ ...own, loads, adopted: EMPTY, takenUs, clearsUs });
-    this.engine.writeNow([{ type: "put", key: ROLE_KEY, value }]);
+    this.engine.writeNow([{ key: ROLE_KEY, value }]);
     this.translator.reign();
   }
 
@@ -166,7 +164,7 @@ export class Partition {
   /** Another partition is in the place of this one, without anything that it had. */
   async lose(): Promise<void> {
     const rows = await this.engine.range({ gte: EMPTY }).next(1_000_000);
-    this.engine.writeNow(rows.map(([key]) => ({ type: "del", key })));
+    this.engine.writeNow(rows.map(([key]) => ({ key })));
     this.log.length = this.collected = 0;
     this.translator.reign();
   }
@@ -177,8 +175,8 @@ export class Partition {
     const { length } = this.log;
     return async () => {
       const now = await this.#all();
-      this.engine.writeNow(now.map(([key]) => ({ type: "del", key })));
-      this.engine.writeNow(rows.map(([key, value]) => ({ type: "put", key, value })));
+      this.engine.writeNow(now.map(([key]) => ({ key })));
+      this.engine.writeNow(rows.map(([key, value]) => ({ key, value })));
       this.log.length = length;
       this.collected = Math.min(this.collected, length);
       this.translator.reign();
@@ -195,7 +193,7 @@ export class Partition {
       const isOwn = (key: Uint8Array) =>
         !isUserKey(key) || partitionIndexOfKey(key, 2 * count) === half.index;
       half.engine.writeNow(
-        rows.map(([key, value]) => isOwn(key) ? { type: "put", key, value } : { type: "del", key }),
+        rows.map(([key, value]) => isOwn(key) ? { key, value } : { key }),
       );
     }
     child.log.push(...this.log);

@@ -46,7 +46,10 @@ Deno.test("A batch reads and encodes like a list, while it is built, prepared an
   const random = seeded("write batch");
   const [buffer, prepared, all] = [new WriteBatch(), [], []];
   for (let round = 0; round < 30; round++) {
-    const [batch, ops] = [new WriteBatch(round), []];
+    const [batch, ops] = [
+      new WriteBatch(round, new Uint8Array(random.pick([9, 2000, 9000])), round % 9),
+      [],
+    ];
     for (let steps = 1 + random.below(120); steps > 0; steps--) {
       if (random.chance(0.05)) batch.rollBack(ops.length = random.below(ops.length + 1));
       const key = random.pick(KEYS);
@@ -71,8 +74,8 @@ Deno.test("A batch reads and encodes like a list, while it is built, prepared an
   }
   assert.ok(equalBytes(encodeBatch([], buffer), documentedBody(all)));
   assert.deepEqual(
-    buffer.newest(),
-    [...new Map(all.map(([key], i) => [key, i])).values()].sort((a, b) => a - b),
+    Array.from(buffer.newest(), ({ key, value }) => [key, value ?? null]),
+    [...new Map(all.map(([key], i) => [key, i])).values()].sort((a, b) => a - b).map((i) => all[i]),
   );
 });
 
@@ -84,10 +87,7 @@ Deno.test("Keys with the same hash keep their own values", () => {
   for (let i = 0; i < 20; i++) batch.put(first, first);
   assert.equal(batch.get(second), undefined);
   batch.put(second, second);
-  assert.deepEqual([batch.get(first), batch.get(second), batch.newest()], [first, second, [
-    19,
-    20,
-  ]]);
+  assert.deepEqual([batch.get(first), batch.get(second), batch.newest().count], [first, second, 2]);
 });
 
 Deno.test("What was read from a batch stays valid after its release", () => {
@@ -105,9 +105,9 @@ Deno.test("What was read from a batch stays valid after its release", () => {
     const filled = (byte) => {
       const batch = new WriteBatch();
       const value = new Uint8Array(length).fill(byte);
-      // Small values reach pooled blocks only by being appended.
-      if (length === 10) batch.append(WriteBatch.from([{ key, value }]));
-      else batch.put(key, value);
+      // Small values reach pooled blocks only in a large batch.
+      batch.put(key, new Uint8Array(20_000));
+      batch.put(key, value);
       value.fill(0);
       return batch;
     };

@@ -6,11 +6,12 @@
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
-import { type BatchOp, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
+import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { RowBudget, walkIn, type WalkOptions } from "./row_walk.ts";
 import type { Replica } from "../../replica.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** A walk over all rows of one replica. */
 interface Pass {
@@ -113,15 +114,15 @@ class ForeignRows implements ShardService {
     if (pass.uncompacted >= COMPACT_ROWS) await this.#compact(pass);
     else if (pass.isOver) await this.#finish(driver, pass);
     else {
-      const foreign: BatchOp[] = [];
+      const foreign = new WriteBatch();
       const last = await this.#budget.step(pass.engine, pass.after, rows, (key) => {
-        if (!guard.ownsKey(key)) foreign.push({ type: "del", key });
+        if (!guard.ownsKey(key)) foreign.delete(key);
       });
       // After one more split its rows are others.
       if (!isSame(pass, driver)) return;
-      if (foreign.length > 0) await pass.engine.write(foreign);
-      pass.removed += foreign.length;
-      pass.uncompacted += foreign.length;
+      if (foreign.count > 0) await pass.engine.write(foreign);
+      pass.removed += foreign.count;
+      pass.uncompacted += foreign.count;
       pass.isOver = last === undefined;
       pass.after = last ?? pass.after;
     }

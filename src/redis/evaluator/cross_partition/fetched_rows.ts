@@ -433,8 +433,7 @@ class TransactionSource implements RowSource {
   writtenKeys(): readonly WrittenKey[] | undefined {
     const written: WrittenKey[] = [];
     let isLoaded = true;
-    for (const position of this.#batch.newest()) {
-      const head = this.#batch.at(position).key();
+    for (const { key: head } of this.#batch.newest()) {
       if (!isHeadKey(head)) continue;
       const { owner } = this.#locate(head);
       written.push({ hashKey: owner.hashKey, existed: owner.rows.get("") !== undefined });
@@ -459,9 +458,7 @@ class TransactionSource implements RowSource {
     const batch = this.#batch;
     if (batch.bytes < 2 * this.#compactedBytes + COMPACTION_BYTES) return;
     const size = this.#sizes[this.mark()]!;
-    const newest = WriteBatch.from(
-      batch.newest().filter((i) => i >= outer).map((i) => batch.opAt(i)),
-    );
+    const newest = batch.newest(outer);
     this.undo(outer);
     batch.append(newest);
     this.#sizes[this.mark()] = size;
@@ -471,9 +468,8 @@ class TransactionSource implements RowSource {
   /** Keys without changes are left out. */
   changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
     const changed = new Map<FetchedKey, ChangedRow[]>();
-    for (const position of this.#batch.newest()) {
-      const op = this.#batch.at(position);
-      const [{ owner, sortKey }, stored] = [this.#locate(op.key()), op.value()];
+    for (const { key, value: stored } of this.#batch.newest()) {
+      const { owner, sortKey } = this.#locate(key);
       const row = stored && { value: userDataOf(stored), expireTs: expireTsOf(stored) };
       if (!changed.has(owner)) changed.set(owner, []);
       changed.get(owner)!.push({ sortKey, row });

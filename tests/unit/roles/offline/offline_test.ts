@@ -22,6 +22,7 @@ import {
 } from "../../../../storage/replicas/stored_info.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { runOn, type ShellRun } from "../shell/fake_shell.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const PARTITION = partitionId(1, 3);
 const ROW = {
@@ -37,7 +38,7 @@ async function makeReplica(dataDir: string): Promise<ReplicaDir> {
     ...{ tableName: "users", partitionCount: 8, info: null, copies: 0 },
   });
   const engine = await openLevelEngine(dir.enginePath);
-  await engine.write([{ type: "put", ...ROW }]);
+  await engine.write(WriteBatch.from([{ ...ROW }]));
   await engine.close();
   const { log } = await openPrivateLog(
     { files: diskFiles, dir: dir.logPath, generation: 7 },
@@ -165,11 +166,11 @@ Deno.test("local_partition_split makes whole replicas of a new table, and refuse
     const rows = Array.from({ length: 50 }, (_, i) => encodeKey(utf8(`h${i}`), utf8("s")))
       .filter((key) => partitionIndexOfKey(key, 8) === 3);
     const engine = await openLevelEngine(dir.enginePath);
-    await engine.write([
-      { type: "del", key: ROW.key },
-      ...rows.map((key) => ({ type: "put" as const, key, value: ROW.value })),
+    await engine.write(WriteBatch.from([
+      { key: ROW.key },
+      ...rows.map((key) => ({ key, value: ROW.value })),
       appliedOp(1),
-    ]);
+    ]));
     await engine.close();
     assert.match((await split("1 9 20 many"))[2], /has 8 partitions: expected a multiple/);
     assert.match((await split("1 9 16 users"))[2], /needs a name/);

@@ -6,12 +6,11 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import { SILENT } from "../../../../src/observe/logger.ts";
 import { encodeKey, USER_KEYS_END } from "../../../../src/schema/key_format.ts";
 import { decodeMutation, encodeMutation } from "../../../../src/schema/mutation.ts";
-import { encodeBody, readBody } from "../../../../src/schema/mutation_body.ts";
+import { type BodyOp, encodeBody, readBody } from "../../../../src/schema/mutation_body.ts";
 import { encodeValue, userDataOf } from "../../../../src/schema/value_format.ts";
 import { ReplicaRescue } from "../../../../roles/offline/offline_rescue.ts";
 import { openStored } from "../../../../roles/replica/shard/shard_replicas.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import type { BatchOp } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../../storage/wal/log.ts";
 import { applyOps } from "../../../../storage/rows/apply.ts";
@@ -26,6 +25,7 @@ import { ReplicaPlaces } from "../../../../storage/replicas/replica_places.ts";
 import type { OpenedReplica, ReplicaStore } from "../../../../storage/replicas/replica_store.ts";
 import { StoredReplicas } from "../../../../storage/replicas/stored_replicas.ts";
 import { tableInfo } from "../../../support/table_info.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 export const P = partitionId(1, 0);
 /** Decrees of checkpoints; what comes behind is in logs only. */
@@ -162,10 +162,10 @@ export async function makeDirs(dir: string): Promise<{ crashed: string; stopped:
   const server = await start(dir, 1);
   const { store } = await server.stores.create(P, tableInfo({ maxReplicaCount: 1 }));
   server.sharedLog.append(store.append({ kind: "ballot", ballot: 1, reconcileEnd: 0 }));
-  const late: Iterable<BatchOp>[] = [];
+  const late: Iterable<BodyOp>[] = [];
   for (let decree = 1; decree <= LAST; decree++) {
     const ops = await write(store, server.sharedLog, decree);
-    if (decree < BEHIND) await store.engine.apply(ops);
+    if (decree < BEHIND) await store.engine.apply(WriteBatch.from(ops));
     else late.push(ops);
     if (decree < SHARED_ONLY) store.writeLog();
     if (decree % 5 === 0 && decree < SHARED_ONLY) await store.syncLog();
@@ -175,7 +175,7 @@ export async function makeDirs(dir: string): Promise<{ crashed: string; stopped:
   }
   const [crashed, stopped] = [`${dir}.crashed`, `${dir}.stopped`];
   copy(dir, crashed);
-  for (const ops of late) await store.engine.apply(ops);
+  for (const ops of late) await store.engine.apply(WriteBatch.from(ops));
   await stop({ ...server, opened: { store } as OpenedReplica });
   Deno.renameSync(dir, stopped);
   return { crashed, stopped };

@@ -19,6 +19,7 @@ import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { memoryIo } from "../shell/fake_shell.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const PARTITION = partitionId(1, 3);
 const ROWS = 1000;
@@ -39,7 +40,7 @@ async function makeReplica(dataDir: string): Promise<{ dir: ReplicaDir; table: s
   await ensureFormat(engine);
   const rows = Array.from({ length: ROWS }, (_, i) => rowOf(nameOf(i), `value ${i * 7919}`));
   const all = [...rows, rowOf("expired", "v", 1)];
-  await engine.write([...all.map((row) => ({ type: "put" as const, ...row })), appliedOp(2)]);
+  await engine.write(WriteBatch.from([...all.map((row) => ({ ...row })), appliedOp(2)]));
   await engine.flush();
   const table = engine.tableFiles!()[0]!;
   await engine.close();

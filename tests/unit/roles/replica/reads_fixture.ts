@@ -31,7 +31,6 @@ export function engineOf(...rows: string[]): MemoryEngine {
   for (const row of rows) {
     const match = /^(.*)\/(.*)=(.*?)(?:@(\d+))?$/.exec(row)!;
     engine.writeNow([{
-      type: "put",
       key: key(match[1]!, match[2]!),
       value: encodeValue(utf8(match[3]!), Number(match[4] ?? 0), 1),
     }]);

@@ -4,22 +4,22 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeValue, isExpired } from "../../../../src/schema/value_format.ts";
 import { EmptySpans, type SkippedRows } from "../../../../src/space/empty_spans.ts";
-import type { BatchOp, Engine, Entry, RangeOptions } from "../../../../storage/engine/engine.ts";
+import type { Engine, Entry, RangeOptions } from "../../../../storage/engine/engine.ts";
 import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { seeded } from "../../../support/seed.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
 
 const nameOf = (i: number) => `q${String(i).padStart(6, "0")}`;
 const keyOf = (i: number) => utf8(nameOf(i));
-const put = (i: number): BatchOp => ({ type: "put", key: keyOf(i), value: utf8("v") });
-const expiring = (i: number, at: number): BatchOp => ({
-  type: "put",
+const put = (i: number): BodyOp => ({ key: keyOf(i), value: utf8("v") });
+const expiring = (i: number, at: number): BodyOp => ({
   key: keyOf(i),
   value: encodeValue(utf8("v"), at, 1),
 });
-const del = (i: number): BatchOp => ({ type: "del", key: keyOf(i) });
+const del = (i: number): BodyOp => ({ key: keyOf(i) });
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
 async function withEngine(test: (engine: Engine) => Promise<void>): Promise<void> {
@@ -49,9 +49,9 @@ Deno.test("The second read of a queue's head starts behind the deleted rows", ()
       return iterator.call(this, options);
     } as typeof iterator;
     try {
-      await engine.write(numbers(0, 2000).map(put));
+      await engine.write(WriteBatch.from(numbers(0, 2000).map(put)));
       // These deletes stay in the buffer.
-      await engine.apply(numbers(0, 1000).map(del));
+      await engine.apply(WriteBatch.from(numbers(0, 1000).map(del)));
       assert.deepEqual([await head(engine), await head(engine)], [nameOf(1000), nameOf(1000)]);
       const cursor = engine.range({ gt: keyOf(10), lte: keyOf(1001) });
       assert.deepEqual(
@@ -59,11 +59,11 @@ Deno.test("The second read of a queue's head starts behind the deleted rows", ()
         [1000, 1001].map(nameOf),
       );
       await cursor.close();
-      await engine.write([put(500)]);
+      await engine.write(WriteBatch.from([put(500)]));
       assert.equal(await head(engine), nameOf(500));
-      await engine.write(numbers(0, 2000).map(del));
+      await engine.write(WriteBatch.from(numbers(0, 2000).map(del)));
       assert.deepEqual([await head(engine), await head(engine)], [undefined, undefined]);
-      await engine.write([put(3000)]);
+      await engine.write(WriteBatch.from([put(3000)]));
       assert.equal(await head(engine), nameOf(3000));
       assert.deepEqual(starts, ["q", ...[1000, 1000, 500, 500, 3000].map(nameOf)]);
     } finally {
@@ -81,7 +81,9 @@ Deno.test("No row is skipped, whichever writes overlap the reads", () =>
       const all = numbers(from, from + (isPut ? 1 + random.below(3) : 600));
       for (const i of all) isPut ? rows.add(i) : rows.delete(i);
       const ops = all.map(isPut ? put : del);
-      return random.chance(0.5) ? engine.write(ops) : engine.apply(ops);
+      return random.chance(0.5)
+        ? engine.write(WriteBatch.from(ops))
+        : engine.apply(WriteBatch.from(ops));
     };
     for (let round = 0; round < 300; round++) {
       await Promise.all(numbers(0, 3).map(() => random.chance(0.5) ? change() : head(engine)));
@@ -94,14 +96,14 @@ Deno.test("No row is skipped, whichever writes overlap the reads", () =>
 Deno.test("A seek finds the rows of its snapshot, whether they are stored, buffered or next to skipped ones", () =>
   withEngine(async (engine) => {
     const random = seeded("seek");
-    await engine.write(numbers(0, 1000).filter((i) => i % 2 === 0).map(put));
-    await engine.apply([...numbers(0, 400), ...numbers(600, 1000)].map(del));
-    await engine.apply(numbers(400, 600).filter((i) => i % 3 === 0).map(put));
+    await engine.write(WriteBatch.from(numbers(0, 1000).filter((i) => i % 2 === 0).map(put)));
+    await engine.apply(WriteBatch.from([...numbers(0, 400), ...numbers(600, 1000)].map(del)));
+    await engine.apply(WriteBatch.from(numbers(400, 600).filter((i) => i % 3 === 0).map(put)));
     const rows = numbers(400, 600).filter((i) => i % 2 === 0 || i % 3 === 0);
     for (const reverse of [false, false, true, true]) {
       const iterator = engine.range({ gte: utf8("q"), lt: utf8("r"), reverse });
       await iterator.next(1);
-      await engine.apply([del(498)]);
+      await engine.apply(WriteBatch.from([del(498)]));
       for (const at of [0, 999, 498, ...numbers(0, 20).map(() => 390 + random.below(220))]) {
         iterator.seek(keyOf(at));
         const rest = reverse ? rows.filter((i) => i <= at).reverse() : rows.filter((i) => i >= at);
@@ -110,7 +112,7 @@ Deno.test("A seek finds the rows of its snapshot, whether they are stored, buffe
           rest.slice(0, 3).map(nameOf),
         );
       }
-      await engine.apply([put(498)]);
+      await engine.apply(WriteBatch.from([put(498)]));
       await iterator.close();
     }
   }));
@@ -133,7 +135,9 @@ async function firstLive(engine: Engine, nowSeconds: number, more: RangeOptions 
 
 Deno.test("Expired rows are read once, in either direction, and stay visible to other ranges", () =>
   withEngine(async (engine) => {
-    await engine.write(numbers(0, 2001).map((i) => expiring(i, i === 1000 ? 0 : 50)));
+    await engine.write(
+      WriteBatch.from(numbers(0, 2001).map((i) => expiring(i, i === 1000 ? 0 : 50))),
+    );
     for (const reverse of [false, true]) {
       for (const passed of [1000, 0]) {
         assert.deepEqual(await firstLive(engine, 50, { reverse }), { name: nameOf(1000), passed });
@@ -141,14 +145,16 @@ Deno.test("Expired rows are read once, in either direction, and stay visible to 
     }
     assert.equal(await head(engine), nameOf(0));
     assert.equal((await firstLive(engine, 49)).name, nameOf(0));
-    await engine.write([expiring(300, 60), expiring(1700, 60)]);
+    await engine.write(WriteBatch.from([expiring(300, 60), expiring(1700, 60)]));
     assert.deepEqual(await firstLive(engine, 50), { name: nameOf(300), passed: 0 });
     assert.equal((await firstLive(engine, 50, { reverse: true })).name, nameOf(1700));
   }));
 
 Deno.test("A read that gives up in expired rows is continued by the next, and reports them", () =>
   withEngine(async (engine) => {
-    await engine.write(numbers(0, 1001).map((i) => expiring(i, i === 1000 ? 0 : 50)));
+    await engine.write(
+      WriteBatch.from(numbers(0, 1001).map((i) => expiring(i, i === 1000 ? 0 : 50))),
+    );
     const skipped: SkippedRows[] = [];
     const live = { nowSeconds: 50, skipped };
     for (const start of [{ gte: utf8("q") }, { gt: keyOf(398) }]) {
@@ -172,7 +178,9 @@ Deno.test("No live row is skipped, whichever writes and deletes overlap the read
       const at = kind === 0 ? now + 5 : now - 2 + random.below(4);
       for (const i of all) kind === 1 ? expiry.delete(i) : expiry.set(i, at);
       const ops = all.map((i) => kind === 1 ? del(i) : expiring(i, at));
-      return random.chance(0.5) ? engine.write(ops) : engine.apply(ops);
+      return random.chance(0.5)
+        ? engine.write(WriteBatch.from(ops))
+        : engine.apply(WriteBatch.from(ops));
     };
     const read = async (isChecked: boolean) => {
       const from = random.chance(0.6) ? 0 : random.below(1000);

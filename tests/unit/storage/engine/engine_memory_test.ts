@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { MemoryAccount, MemoryBudget } from "../../../../src/base/memory_budget.ts";
 import { EngineMemory } from "../../../../storage/engine/engine_memory.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const MIB = 2 ** 20;
 
@@ -76,7 +77,7 @@ Deno.test("engine memory: real databases stay within the share and keep their ro
   }
   const value = crypto.getRandomValues(new Uint8Array(60_000));
   for (let row = 1; row <= 60; row++) {
-    await engines[row % 3]!.write([{ type: "put", key: Uint8Array.of(row), value }]);
+    await engines[row % 3]!.write(WriteBatch.from([{ key: Uint8Array.of(row), value }]));
     assert.ok(memtables.usedBytes < 1.5 * MIB + 2 * value.length);
   }
   for (const engine of engines) await engine.flush();
@@ -95,7 +96,7 @@ Deno.test("engine memory: a block cache reports what it holds, not what it was g
   const engine = await openLevelEngine(root, { memory: memory.lease(1) });
   const held = () => [memtables, caches].map((account) => Math.round(account.measure() / MIB));
   const keys = Array.from({ length: 100 }, (_, i) => Uint8Array.of(1, i));
-  await engine.write(keys.map((key) => ({ type: "put", key, value: new Uint8Array(30_000) })));
+  await engine.write(WriteBatch.from(keys.map((key) => ({ key, value: new Uint8Array(30_000) }))));
   assert.deepEqual(held(), [3, 0]);
   await engine.flush();
   for (const key of keys) engine.get(key);

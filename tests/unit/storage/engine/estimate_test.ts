@@ -7,6 +7,7 @@ import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { estimateRows } from "../../../../storage/engine/estimate.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const ALL = { start: USER_KEYS_START, end: USER_KEYS_END };
 const NOW = 1000;
@@ -20,9 +21,9 @@ async function fill(engine: Engine, count: number, bytes: (i: number) => number)
       const key = i % 3 === 0
         ? encodeKey(utf8("big"), utf8(`row${i}`))
         : encodeKey(utf8(`user${i % 7919}`), utf8(String(i)));
-      return { type: "put" as const, key, value: encodeValue(value, 0, 1) };
+      return { key, value: encodeValue(value, 0, 1) };
     });
-    await engine.write(ops);
+    await engine.write(WriteBatch.from(ops));
   }
 }
 
@@ -42,11 +43,10 @@ Deno.test("estimateRows counts what is small, without expired rows", async () =>
     assert.deepEqual(await estimateRows(engine, ALL, NOW), { rows: 0, exact: true });
     await fill(engine, 1000, () => 10);
     const put = (name: string, expireTs: number) => ({
-      type: "put" as const,
       key: encodeKey(utf8("ttl"), utf8(name)),
       value: encodeValue(utf8("v"), expireTs, 1),
     });
-    await engine.write([put("expired", NOW - 1), put("living", NOW + 1)]);
+    await engine.write(WriteBatch.from([put("expired", NOW - 1), put("living", NOW + 1)]));
     assert.deepEqual(await estimateRows(engine, ALL, NOW), { rows: 1001, exact: true });
     // In memory still, so LevelDB knows no bytes: it is read to the end.
     await fill(engine, 3000, () => 10);

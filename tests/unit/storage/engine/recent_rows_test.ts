@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import type { BatchOp } from "../../../../storage/engine/engine.ts";
 import { RecentRows } from "../../../../storage/engine/recent_rows.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { seeded } from "../../../support/seed.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
 
@@ -38,16 +39,14 @@ Deno.test("Reads through memory are those of a map, in two databases with the sa
     } else if (kind < 98) {
       const isPut = random.chance(0.8);
       const value = `${n} ${"v".repeat(random.pick([0, 10, 3000]))}`;
-      const op: BatchOp = isPut
-        ? { type: "put", key: utf8(key), value: utf8(value) }
-        : { type: "del", key: utf8(key) };
-      await engine.apply([op]);
+      const op: BodyOp = isPut ? { key: utf8(key), value: utf8(value) } : { key: utf8(key) };
+      await engine.apply(WriteBatch.from([op]));
       if (isPut) model.set(key, value);
       else model.delete(key);
     } else if (kind === 98) await turn();
     else {
       await engine.flush();
-      await engine.write([{ type: "put", key: utf8(key), value: utf8(`loaded ${n}`) }]);
+      await engine.write(WriteBatch.from([{ key: utf8(key), value: utf8(`loaded ${n}`) }]));
       model.set(key, `loaded ${n}`);
     }
   }
@@ -61,11 +60,14 @@ Deno.test("The database is not asked again for an absent row, which is found onc
   const get = inner.get.bind(inner);
   let lookups = 0;
   inner.get = (key) => (lookups++, get(key));
-  const put = (key: string): BatchOp => ({ type: "put", key: utf8(key), value: utf8("") });
+  const put = (key: string): BodyOp => ({ key: utf8(key), value: utf8("") });
   const ways = {
-    applied: () => engine.apply([put("applied")]),
-    loaded: () => engine.write([put("loaded")]),
-    many: () => engine.write([put("many"), ...Array.from({ length: 999 }, (_, i) => put(`${i}`))]),
+    applied: () => engine.apply(WriteBatch.from([put("applied")])),
+    loaded: () => engine.write(WriteBatch.from([put("loaded")])),
+    many: () =>
+      engine.write(
+        WriteBatch.from([put("many"), ...Array.from({ length: 999 }, (_, i) => put(`${i}`))]),
+      ),
   };
   for (const [key, write] of Object.entries(ways)) {
     lookups = 0;
@@ -127,12 +129,11 @@ Deno.test("What a checkpoint writes makes a database forget no other row or rang
   const inner = new MemoryEngine();
   const engine = new WriteBehindEngine(inner);
   const rowKey = (group: string, n: number) => encodeKey(utf8(group), new Uint8Array([n]));
-  const put = (key: Uint8Array, value: string): BatchOp => ({
-    type: "put",
+  const put = (key: Uint8Array, value: string): BodyOp => ({
     key,
     value: utf8(value),
   });
-  await engine.write([put(rowKey("a", 1), "a1"), put(rowKey("b", 1), "b1")]);
+  await engine.write(WriteBatch.from([put(rowKey("a", 1), "a1"), put(rowKey("b", 1), "b1")]));
   const rangeOf = (group: string) => {
     return { from: rowKey(group, 0), to: rowKey(group, 9), reverse: false, count: 1 };
   };
@@ -144,7 +145,7 @@ Deno.test("What a checkpoint writes makes a database forget no other row or rang
     lookups++;
     return get(key);
   };
-  await engine.write([put(rowKey("b", 1), "new")]);
+  await engine.write(WriteBatch.from([put(rowKey("b", 1), "new")]));
   assert.equal(textOf(engine.get(rowKey("a", 1))), "a1");
   assert.equal(lookups, 0);
   assert.equal(engine.kept.find(rangeOf("a")).rows.length, 1);

@@ -5,12 +5,14 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, equalBytes, successor, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import type { BatchOp, Entry, LoadedRows } from "../../../../storage/engine/engine.ts";
+import type { Entry, LoadedRows } from "../../../../storage/engine/engine.ts";
 import { evictRanges, RowCache } from "../../../../storage/engine/row_cache.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import type { RowRange } from "../../../../src/schema/row_span.ts";
 import { MissingRows } from "../../../../roles/replica/requests/pending_request.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const rowKey = (group: string, n: number) => encodeKey(utf8(group), new Uint8Array([n]));
 const cacheOver = (range) => new RowCache({ range });
@@ -54,7 +56,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 /** A database whose only range has more bytes than all of a thread may have: reading it makes others leave. */
 async function startCrowd(): Promise<{ crowd(): Promise<void>; close(): Promise<void> }> {
   const engine = new WriteBehindEngine(new MemoryEngine());
-  await engine.write([{ type: "put", key: rowKey("c", 1), value: new Uint8Array(9 << 20) }]);
+  await engine.write(WriteBatch.from([{ key: rowKey("c", 1), value: new Uint8Array(9 << 20) }]));
   const all = { from: rowKey("c", 0), to: rowKey("c", 2), reverse: false, count: 1 };
   return {
     crowd: async () => (await engine.kept.load(all)).release(),
@@ -125,16 +127,16 @@ Deno.test("row cache: what is found is what a read would give now", async () => 
       };
       for (const one of steps) {
         if (one.do === "apply") {
-          const ops = one.rows.map(([group, n, value]): BatchOp => {
+          const ops = one.rows.map(([group, n, value]): BodyOp => {
             const key = rowKey(group, n);
-            if (value === 0) return { type: "del", key };
-            return { type: "put", key, value: new Uint8Array([value]) };
+            if (value === 0) return { key };
+            return { key, value: new Uint8Array([value]) };
           });
           for (const op of ops) {
-            if (op.type === "del") model.delete(toHex(op.key));
+            if (op.value === undefined) model.delete(toHex(op.key));
             else model.set(toHex(op.key), [op.key, op.value]);
           }
-          await engine.apply(ops);
+          await engine.apply(WriteBatch.from(ops));
         } else if (one.do === "load") {
           const { wanted } = one;
           loading.push({ wanted, range: rangeOf(model, wanted), rows: engine.kept.load(wanted) });
@@ -155,7 +157,7 @@ Deno.test("row cache: a small one that has to make room is known until its hash 
   const engine = new WriteBehindEngine(new MemoryEngine());
   const others = await startCrowd();
   const rows = [1, 2, 3].map((n): Entry => [rowKey("a", n), new Uint8Array([n])]);
-  await engine.write(rows.map(([key, value]) => ({ type: "put", key, value })));
+  await engine.write(WriteBatch.from(rows.map(([key, value]) => ({ key, value }))));
   const wanted = { from: rowKey("a", 0), to: rowKey("a", 9), reverse: false, count: 9 };
   (await engine.kept.load(wanted)).release();
   await others.crowd();
@@ -167,9 +169,9 @@ Deno.test("row cache: a small one that has to make room is known until its hash 
   ]);
   assert.equal(known.edge, undefined);
   assert.deepEqual(engine.kept.find({ ...wanted, to: rowKey("a", 10) }).edge, wanted.to);
-  await engine.apply([{ type: "put", key: rowKey("b", 1), value: new Uint8Array(1) }]);
+  await engine.apply(WriteBatch.from([{ key: rowKey("b", 1), value: new Uint8Array(1) }]));
   assert.equal(engine.kept.find(wanted).rows.length, 3);
-  await engine.apply([{ type: "del", key: rowKey("a", 2) }]);
+  await engine.apply(WriteBatch.from([{ key: rowKey("a", 2) }]));
   assert.deepEqual(engine.kept.find(wanted), { rows: [], edge: wanted.from });
   await others.close();
   await engine.close();
@@ -235,7 +237,7 @@ Deno.test("A new collection that is evicted before its first read stays in memor
   const engine = new WriteBehindEngine(new MemoryEngine());
   const others = await startCrowd();
   engine.kept.begin(rowKey("a", 1));
-  await engine.apply([{ type: "put", key: rowKey("a", 1), value: utf8("job") }]);
+  await engine.apply(WriteBatch.from([{ key: rowKey("a", 1), value: utf8("job") }]));
   await others.crowd();
   assert.deepEqual(
     engine.kept.find({ from: rowKey("a", 1), to: rowKey("a", 2), reverse: false, count: 9 }),
@@ -249,7 +251,12 @@ Deno.test("A load reads ahead of small rows, but not of large ones", async () =>
   for (const [bytes, expected] of [[10, 8], [300_000, 2]]) {
     const engine = new WriteBehindEngine(new MemoryEngine());
     await engine.write(
-      Array.from({ length: 9 }, (_, i) => ({ key: rowKey("a", i), value: new Uint8Array(bytes) })),
+      WriteBatch.from(
+        Array.from(
+          { length: 9 },
+          (_, i) => ({ key: rowKey("a", i), value: new Uint8Array(bytes) }),
+        ),
+      ),
     );
     const range = { from: rowKey("a", 0), to: rowKey("a", 9), reverse: false, count: 2 };
     const missing = new MissingRows();

@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 Deno.test("LevelEngine caches blocks with a cache of 4 GiB as with one of 8 MiB", async () => {
   for (const cacheBytes of [8 * 2 ** 20, 4 * 2 ** 30, 64 * 2 ** 30]) {
     const dir = Deno.makeTempDirSync({ prefix: "pegasus_cache_" });
     const engine = await openLevelEngine(dir, { cacheBytes });
     const key = new Uint8Array([1]);
-    await engine.write([{ type: "put", key, value: new Uint8Array(1000).fill(7) }]);
+    await engine.write(WriteBatch.from([{ key, value: new Uint8Array(1000).fill(7) }]));
     await engine.flush();
     const first = engine.get(key);
     // A read that goes to the file again finds its first block damaged.
@@ -25,7 +26,7 @@ Deno.test("LevelEngine reports the memory of the rows that it reads, so that the
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_cache_" });
   const engine = await openLevelEngine(dir, {});
   const [key, size] = [new Uint8Array([1]), 2 ** 20];
-  await engine.write([{ type: "put", key, value: new Uint8Array(size) }]);
+  await engine.write(WriteBatch.from([{ key, value: new Uint8Array(size) }]));
   const iterator = engine.range({ gte: key, lte: key });
   const before = threadMemory.onAllocation;
   try {

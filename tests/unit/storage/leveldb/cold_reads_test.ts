@@ -5,6 +5,7 @@ import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/leveldb/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const FAST_MS = 0.004;
 const DISK_MS = 0.15;
@@ -157,7 +158,7 @@ Deno.test("A fetched row needs no second lookup, and is never older than the las
     return getSync.apply(this, args);
   } as typeof getSync;
   const [key, none] = [utf8("key"), utf8("none")];
-  const put = (value: string) => engine.write([{ type: "put", key, value: utf8(value) }]);
+  const put = (value: string) => engine.write(WriteBatch.from([{ key, value: utf8(value) }]));
   const read = () => fromUtf8(engine.get(key)!);
   try {
     await put("first");
@@ -217,7 +218,7 @@ Deno.test("LevelDB fetches rows beside the event loop", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_cold_" });
   const engine = await openLevelEngine(dir);
   const key = utf8("key");
-  await engine.write([{ type: "put", key, value: utf8("value") }]);
+  await engine.write(WriteBatch.from([{ key, value: utf8("value") }]));
   await engine.flush();
   assert.equal(fromUtf8(engine.get(key)!), "value");
   await engine.fetch!([key, utf8("none")]);

@@ -5,6 +5,7 @@ import { utf8 } from "../../../../src/base/bytes.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { freezeLevel, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const OPTIONS = { writeBufferBytes: 64 * 1024, tableBytes: 64 * 1024 };
 
@@ -20,15 +21,12 @@ async function rowsOf(engine: Engine): Promise<Map<string, string>> {
 }
 
 function put(engine: Engine, from: number, count: number, value: string): Promise<void> {
-  return engine.write(
-    Array.from({ length: count }, (_, i) => {
-      return {
-        type: "put" as const,
-        key: utf8(`k${from + i}`),
-        value: utf8(value + "x".repeat(80)),
-      };
-    }),
-  );
+  return engine.write(WriteBatch.from(Array.from({ length: count }, (_, i) => {
+    return {
+      key: utf8(`k${from + i}`),
+      value: utf8(value + "x".repeat(80)),
+    };
+  })));
 }
 
 async function withDirs(test: (from: string, to: string) => Promise<void>): Promise<void> {

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+import type { Engine } from "../../../../storage/engine/engine.ts";
 import {
   joinAnyTables,
   joinTables,
@@ -14,6 +14,8 @@ import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
 import { seeded } from "../../../support/seed.ts";
+import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const OPTIONS = { writeBufferBytes: 64 * 1024, tableBytes: 64 * 1024 };
 const ALL = [new Uint8Array(0), new Uint8Array([255, 255])] as const;
@@ -23,9 +25,9 @@ function keyOf(i: number): Uint8Array {
   return encodeKey(utf8("h"), utf8(String(i).padStart(7, "0")));
 }
 
-function rows(numbers: Iterable<number>, value: string): BatchOp[] {
+function rows(numbers: Iterable<number>, value: string): BodyOp[] {
   return Array.from(numbers, (i) => {
-    return { type: "put", key: keyOf(i), value: utf8(`${value} ${i} ${"x".repeat(60)}`) };
+    return { key: keyOf(i), value: utf8(`${value} ${i} ${"x".repeat(60)}`) };
   });
 }
 
@@ -38,7 +40,7 @@ function inspected(dir: string, names: readonly string[]): TableRun {
   for (let step = steps.next();; step = steps.next()) if (step.done) return step.value;
 }
 
-async function makeRun(dir: string, sequence: number, ops: readonly BatchOp[]): Promise<TableRun> {
+async function makeRun(dir: string, sequence: number, ops: readonly BodyOp[]): Promise<TableRun> {
   Deno.mkdirSync(dir);
   async function* blocks() {
     for (let at = 0; at < ops.length; at += 500) yield ops.slice(at, at + 500);
@@ -77,7 +79,7 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
     const prng = seeded(7);
     const engine = await openLevelEngine(`${dir}/old`, OPTIONS);
     const expected = new Map<string, string>();
-    const note = (ops: readonly BatchOp[], value?: string) => {
+    const note = (ops: readonly BodyOp[], value?: string) => {
       for (const { key } of ops) {
         const name = fromUtf8(key.subarray(3));
         if (value === undefined) expected.delete(name);
@@ -87,10 +89,10 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
     for (let i = 0; i < 30; i++) {
       const start = prng.below(9000);
       const ops = rows(every(1 + prng.below(3), start, start + 900), `old${i}`);
-      await engine.write(ops);
+      await engine.write(WriteBatch.from(ops));
       note(ops, `old${i}`);
-      const gone = ops.slice(0, 50).map(({ key }): BatchOp => ({ type: "del", key }));
-      await engine.write(gone);
+      const gone = ops.slice(0, 50).map(({ key }): BodyOp => ({ key }));
+      await engine.write(WriteBatch.from(gone));
       note(gone);
       if (i % 7 === 0) await engine.flush();
     }
@@ -103,14 +105,14 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
     const old = { path: `${dir}/old`, engine };
     await joinAnyTables(old, { dir: `${dir}/run`, run }, `${dir}/new`);
     // The old one goes on, and no reader sees what it writes.
-    await engine.write(rows(every(1, 0, 3000), "after"));
+    await engine.write(WriteBatch.from(rows(every(1, 0, 3000), "after")));
     await engine.close();
     Deno.removeSync(`${dir}/old`, { recursive: true });
     Deno.removeSync(`${dir}/run`, { recursive: true });
     const joined = await openLevelEngine(`${dir}/new`, OPTIONS);
     assert.deepEqual(await contentOf(joined), expected);
     const later = rows(every(5, 0, 12_000), "later");
-    await joined.write(later);
+    await joined.write(WriteBatch.from(later));
     note(later, "later");
     assert.deepEqual(await contentOf(joined), expected);
     await joined.compact(...ALL);
@@ -125,7 +127,7 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
 Deno.test("A run that was made before the newest rows is refused, and wins once it was renewed", async () => {
   await inDir(async (dir) => {
     const engine = await openLevelEngine(`${dir}/old`, OPTIONS);
-    await engine.write(rows(every(1, 0, 5000), "old"));
+    await engine.write(WriteBatch.from(rows(every(1, 0, 5000), "old")));
     await engine.flush();
     const run = await makeRun(`${dir}/run`, 10, rows(every(2, 0, 5000), "set"));
     Deno.mkdirSync(`${dir}/new`);
@@ -151,7 +153,7 @@ Deno.test("Run after run is taken in, and the database never has too many levels
     for (let night = 1; night <= 9; night++) {
       for (let i = 0; i < 4; i++) {
         const ops = rows(every(7, i, 4000), `day${night}`);
-        await engine.write(ops);
+        await engine.write(WriteBatch.from(ops));
         for (const { key } of ops) expected.set(fromUtf8(key.subarray(3)), `day${night}`);
         await engine.flush();
       }
@@ -159,7 +161,7 @@ Deno.test("Run after run is taken in, and the database never has too many levels
       const run = await makeRun(`${dir}/run${night}`, NOW_US + night * 1e9, ops);
       for (const { key } of ops) expected.set(fromUtf8(key.subarray(3)), `night${night}`);
       await makeShallow({ path: `${dir}/${night - 1}`, engine });
-      await engine.write(rows([0], `day${night}`));
+      await engine.write(WriteBatch.from(rows([0], `day${night}`)));
       expected.set("0000000", `day${night}`);
       await engine.flush();
       const counted = {
@@ -190,7 +192,7 @@ Deno.test("A run alone is a database, also an empty one", async () => {
       assert.equal(await joinTables(undefined, from, run, to), undefined);
       const engine = await openLevelEngine(to, OPTIONS);
       assert.equal((await contentOf(engine)).size, count);
-      await engine.write(rows([1, 2], "more"));
+      await engine.write(WriteBatch.from(rows([1, 2], "more")));
       assert.equal((await contentOf(engine)).get("0000001"), "more");
       await engine.close();
     }

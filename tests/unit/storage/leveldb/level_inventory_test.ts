@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { takeInventory } from "../../../../storage/leveldb/level_inventory.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** Two tables, and rows in LevelDB's log. */
 async function withDatabase(story: (dir: string, names: () => string[]) => Promise<void>) {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-inventory-" });
   const engine = await openLevelEngine(dir);
   for (let i = 0; i < 3; i++) {
-    await engine.write([{ type: "put", key: utf8(`key ${i}`), value: utf8("v") }]);
+    await engine.write(WriteBatch.from([{ key: utf8(`key ${i}`), value: utf8("v") }]));
     if (i < 2) await engine.flush();
   }
   await engine.close();

@@ -13,6 +13,7 @@ import { META_KEY_PREFIX } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { LevelRescue } from "../../../../storage/leveldb/level_rescue.ts";
 import { seeded } from "../../../support/seed.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const ROWS = 1500;
 /** A block has 4 KiB of rows, and the last of them may reach beyond. */
@@ -45,11 +46,11 @@ async function make(compression: boolean): Promise<Made> {
       model.set(text, [...model.get(text) ?? [], value]);
       ops.push(
         value === undefined
-          ? { type: "del", key: keyOf(i) } as const
-          : { type: "put", key: keyOf(i), value: utf8(value) } as const,
+          ? { key: keyOf(i) } as const
+          : { key: keyOf(i), value: utf8(value) } as const,
       );
     }
-    await engine.write([...ops, appliedOp(round + 1)]);
+    await engine.write(WriteBatch.from([...ops, appliedOp(round + 1)]));
     if (round < 3) await engine.flush();
     if (round === 1) await engine.compact(EMPTY, META_KEY_PREFIX);
   }

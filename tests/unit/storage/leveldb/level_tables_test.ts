@@ -8,6 +8,7 @@ import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { takeInventory } from "../../../../storage/leveldb/level_inventory.ts";
 import { findDamage } from "../../../../storage/leveldb/level_tables.ts";
 import { seeded } from "../../../support/seed.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const FOOTER_BYTES = 48;
 
@@ -17,12 +18,12 @@ async function makeDatabase(compression: boolean): Promise<{ dir: string; tables
   const engine = await openLevelEngine(dir, { compression });
   const random = seeded("tables");
   for (let batch = 0; batch < 3; batch++) {
-    await engine.write(Array.from({ length: 300 }, (_, i) => {
+    await engine.write(WriteBatch.from(Array.from({ length: 300 }, (_, i) => {
       const value = new Uint8Array(200).fill(i);
       if (i % 2 === 0) value.forEach((_, j) => value[j] = random.below(256));
       const key = new TextEncoder().encode(`key ${batch} ${String(i).padStart(5, "0")}`);
-      return { type: "put", key, value };
-    }));
+      return { key, value };
+    })));
     await engine.flush();
   }
   await engine.close();

@@ -4,12 +4,13 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { LogWriteBack } from "../../../../storage/leveldb/log_write_back.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 Deno.test("LevelDB's log is written back when it rests, or after 20 s; a small one is not", async () => {
   const dir = Deno.makeTempDirSync();
   const engine = await openLevelEngine(dir);
   const put = (bytes: number) =>
-    engine.write([{ type: "put", key: utf8("key"), value: new Uint8Array(bytes) }]);
+    engine.write(WriteBatch.from([{ key: utf8("key"), value: new Uint8Array(bytes) }]));
   const isWritten = async (now: number) => {
     const names = await engine.tick!(now) as string[] | undefined;
     return names?.length === 1 && names[0]!.endsWith(".log");

@@ -2,6 +2,7 @@
 
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { serveThread, Thread } from "../../../../roles/process/thread.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 async function load() {
   const { openLevelEngine } = await import("../../../../storage/leveldb/level_engine.ts");
@@ -9,7 +10,7 @@ async function load() {
   return {
     async read(dir: string) {
       const engine = await openLevelEngine(dir);
-      await engine.write([{ type: "put", key: utf8("key"), value: utf8("value") }]);
+      await engine.write(WriteBatch.from([{ key: utf8("key"), value: utf8("value") }]));
       await engine.flush();
       const isFound = engine.get(utf8("key")) !== undefined;
       const maps = Deno.readTextFileSync("/proc/self/maps");

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 Deno.test("LevelEngine gives the room of LevelDB's notes back", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_notes_" });
@@ -10,7 +11,7 @@ Deno.test("LevelEngine gives the room of LevelDB's notes back", async () => {
   // Notes of half a year: each checkpoint adds to them.
   Deno.writeFileSync(`${dir}/LOG`, new Uint8Array(10_000_000).fill(65), { append: true });
   for (let i = 0; i < 3; i++) {
-    await engine.write([{ type: "put", key, value: new Uint8Array([i]) }]);
+    await engine.write(WriteBatch.from([{ key, value: new Uint8Array([i]) }]));
     await engine.flush();
   }
   const { blocks } = Deno.statSync(`${dir}/LOG`);

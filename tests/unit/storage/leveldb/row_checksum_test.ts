@@ -8,6 +8,7 @@ import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck, RowSeal } from "../../../../storage/leveldb/row_checksum.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { seeded } from "../../../support/seed.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const ROWS = 200;
 const keyOf = (i: number) => utf8(`key ${String(i).padStart(4, "0")}`);
@@ -18,11 +19,10 @@ const isCorruption = (error: Error) => error instanceof EngineError && error.kin
 async function open(dir: string, compression = false): Promise<{ engine: Engine; path: string }> {
   const engine = await openLevelEngine(dir, { compression, cacheBytes: 0 });
   await ensureFormat(engine);
-  await engine.write(Array.from({ length: ROWS }, (_, i) => ({
-    type: "put",
+  await engine.write(WriteBatch.from(Array.from({ length: ROWS }, (_, i) => ({
     key: keyOf(i),
     value: utf8(valueOf(i)),
-  })));
+  }))));
   await engine.flush();
   return { engine, path: engine.tableFiles!()[0]! };
 }
@@ -96,9 +96,9 @@ Deno.test("A database that stops at a damaged table is read on, with what was ap
   const bytes = Deno.readFileSync(path);
   bytes[0]! ^= 1;
   Deno.writeFileSync(path, bytes);
-  await engine.write([{ type: "put", key: keyOf(8), value: utf8("new") }]);
+  await engine.write(WriteBatch.from([{ key: keyOf(8), value: utf8("new") }]));
   await engine.compact(keyOf(0), keyOf(ROWS));
-  engine.apply([{ type: "put", key: keyOf(9), value: utf8("newer") }]);
+  engine.apply(WriteBatch.from([{ key: keyOf(9), value: utf8("newer") }]));
   await assert.rejects(engine.flush(), isCorruption);
   assert.equal(engine.failure?.kind, "corruption");
   assert.match(engine.damage!, /corrupted compressed block/);
@@ -119,7 +119,7 @@ Deno.test("Damage that LevelDB merges into a new table is still found", async ()
   bytes[new TextDecoder("latin1").decode(bytes).indexOf(valueOf(7))]! ^= 4;
   Deno.writeFileSync(path, bytes);
   // Written again, so that there is something to merge.
-  await engine.write([{ type: "put", key: keyOf(8), value: utf8("new") }]);
+  await engine.write(WriteBatch.from([{ key: keyOf(8), value: utf8("new") }]));
   await engine.compact(keyOf(0), keyOf(ROWS));
   assert.equal(engine.tableFiles!().includes(path), false, "it was merged");
   assert.equal(fromUtf8(engine.get(keyOf(8))!), "new");
@@ -137,7 +137,7 @@ Deno.test("A database of before checksums is read and written as it is", async (
   const views = { keyEncoding: "view", valueEncoding: "view" } as const;
   const db = new ClassicLevel<Uint8Array, Uint8Array>(dir, views);
   const format = formatOp();
-  assert(format.type === "put");
+  assert(format.value !== undefined);
   await db.put(FORMAT_KEY, format.value);
   await db.put(keyOf(1), utf8("old"));
   await db.close();
@@ -145,7 +145,7 @@ Deno.test("A database of before checksums is read and written as it is", async (
     const engine = await openLevelEngine(dir);
     await ensureFormat(engine);
     assert.equal(fromUtf8(engine.get(keyOf(1))!), "old");
-    await engine.write([{ type: "put", key: keyOf(2), value: utf8("new") }]);
+    await engine.write(WriteBatch.from([{ key: keyOf(2), value: utf8("new") }]));
     assert.equal(fromUtf8(engine.get(keyOf(2))!), "new");
     await engine.close();
   }

@@ -36,7 +36,7 @@ function logOf(steps) {
   return steps.map((step, i) => {
     const ops = [];
     translateInto(translator, { kind: "transaction", step }, i + 1, ops);
-    const batch = ops.map((op) => ({ ...op, type: op.value === undefined ? "del" : "put" }));
+    const batch = ops;
     engine.writeNow(batch);
     return batch;
   });

@@ -23,6 +23,7 @@ import {
 import { recordText, sha256Hex } from "../../../../storage/objects/record_text.ts";
 import { mutationFrame } from "../../../../storage/objects/tail_format.ts";
 import { applyOps, formatOp } from "../../../../storage/rows/apply.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 /** Objects in memory; counts what is read. */
 export class MapStore implements ObjectStore {
@@ -109,7 +110,7 @@ export async function storePart(
     writeBufferBytes: 64 * 1024,
     tableBytes: 64 * 1024,
   });
-  await engine.write([formatOp()]);
+  await engine.write(WriteBatch.from([formatOp()]));
   // Most of it in tables of one level, the newest above them.
   const settled = Math.floor(inTables * 0.8);
   await applyAll(engine, mutations.slice(0, settled), 0);

@@ -38,7 +38,7 @@ class Partition {
     const op = { kind: "transaction", step };
     const { result } = translateInto(this.translator, op, timestampUs, ops);
     this.engine.writeNow(
-      ops.map((op) => ({ ...op, type: op.value === undefined ? "del" : "put" })),
+      ops,
     );
     const record = { ...step.name, answeredBelow: 0, error: 0, result, fingerprint: 1 };
     const body = encodeBody(step.kind === "commit" ? [record] : [], ops);

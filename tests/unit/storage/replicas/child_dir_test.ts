@@ -18,6 +18,7 @@ import {
 } from "../../../../storage/rows/apply.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const PATH = "/data/replicas/1.1";
 const CUT = new Uint8Array([1, 2, 3]);
@@ -34,7 +35,9 @@ async function child(applied: number, sessions: number) {
   await writeManifest(files, PATH, manifest);
   await files.writeFileAtomic(`${PATH}/born`, CUT);
   const engine = new MemoryEngine();
-  await engine.write([appliedOp(applied, 77), sessionsOp(sessions, new Uint8Array([9]))]);
+  await engine.write(
+    WriteBatch.from([appliedOp(applied, 77), sessionsOp(sessions, new Uint8Array([9]))]),
+  );
   await finishBirth(files, ReplicaDir.open(files, "/data", partitionId(1, 1)), engine);
   const seen = [readApplied(engine), readAppliedTimestamp(engine), readSessions(engine).decree];
   await engine.flush();

@@ -23,6 +23,7 @@ import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
 import { seeded } from "../../../support/seed.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 function emptyDisk(): MemoryFiles {
   const files = new MemoryFiles();
@@ -345,7 +346,7 @@ Deno.test("StoredReplica whose log has failed says at its end that something is 
   store.append({ kind: "mutation", decree: 1, payload: new Uint8Array(200_000) });
   files.fault = () => {};
   await assert.rejects(store.close(), /injected/);
-  await assert.rejects(engine.write([]), { kind: "closed" });
+  await assert.rejects(engine.write(WriteBatch.from([])), { kind: "closed" });
 });
 
 Deno.test("StoredReplicas leave a replica where it is that turns out to be damaged when it is opened again", async () => {

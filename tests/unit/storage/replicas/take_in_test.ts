@@ -85,7 +85,7 @@ async function addPart(store: ReplicaStore, names: readonly string[]): Promise<v
   const dir = unfinishedPart(store.path, LOAD);
   diskFiles.makeDir(dir);
   const ops = names.map((name) => {
-    return { type: "put", key: keyOf(name), value: utf8("set") } as const;
+    return { key: keyOf(name), value: utf8("set") } as const;
   });
   async function* blocks() {
     yield ops;

@@ -85,11 +85,11 @@ Deno.test("The sessions row keeps decree and image", () => {
 
 Deno.test("Damaged meta rows are corruption", () => {
   const engine = new MemoryEngine();
-  const short = { type: "put", value: new Uint8Array(3) } as const;
+  const short = { value: new Uint8Array(3) } as const;
   engine.writeNow([{ ...short, key: sessionsOp(1, utf8("")).key }]);
   assert.throws(() => readSessions(engine), isCorrupt);
   const huge = new Uint8Array(8).fill(0xff);
-  engine.writeNow([{ type: "put", key: APPLIED_KEY, value: huge }]);
+  engine.writeNow([{ key: APPLIED_KEY, value: huge }]);
   assert.throws(() => readApplied(engine), isCorrupt);
 });
 
@@ -98,7 +98,7 @@ Deno.test("ensureFormat marks a new engine and refuses an unknown version", asyn
   await ensureFormat(engine);
   assert.deepEqual([...engine.get(FORMAT_KEY)!], [1]);
   await ensureFormat(engine);
-  engine.writeNow([{ type: "put", key: FORMAT_KEY, value: new Uint8Array([9]) }]);
+  engine.writeNow([{ key: FORMAT_KEY, value: new Uint8Array([9]) }]);
   await assert.rejects(ensureFormat(engine), coded("other", 9, 1));
 });
 

@@ -20,14 +20,15 @@ import {
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { resultKey } from "../../../../src/schema/result_rows.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const key = (i: number) => encodeKey(utf8("h"), utf8(String(i).padStart(5, "0")));
 const WINDOW = utf8("window");
 
 async function fill(engine: Engine, rows: number, decree: number, bytes = 10): Promise<void> {
   const value = new Uint8Array(bytes).fill(decree);
-  for (let i = 0; i < rows; i++) await engine.write([{ type: "put", key: key(i), value }]);
-  await engine.write([appliedOp(decree, 1000 + decree)]);
+  for (let i = 0; i < rows; i++) await engine.write(WriteBatch.from([{ key: key(i), value }]));
+  await engine.write(WriteBatch.from([appliedOp(decree, 1000 + decree)]));
 }
 
 async function copy(from: ImageExport, into: ImageImport): Promise<number> {
@@ -153,7 +154,7 @@ Deno.test("ImageExport repeats its newest chunk and refuses all other positions"
 
 Deno.test("ImageExport refuses keys that name no row", async () => {
   const source = new MemoryEngine();
-  source.writeNow([{ type: "put", key: new Uint8Array([0]), value: utf8("x") }]);
+  source.writeNow([{ key: new Uint8Array([0]), value: utf8("x") }]);
   const image = new ImageExport(source, WINDOW);
   await assert.rejects(image.chunk(0)!, EngineError);
   await assert.rejects(image.chunk(0)!, EngineError);
@@ -213,7 +214,7 @@ Deno.test("An image has result rows only for a learner that accepts them", async
   const key = resultKey({ session: 1, sequence: 2 });
   for (const omitsResults of [false, true]) {
     const [source, target] = [new MemoryEngine(), new MemoryEngine()];
-    await source.write([{ type: "put", key, value: utf8("popped") }]);
+    await source.write([{ key, value: utf8("popped") }]);
     const image = new ImageExport(source, WINDOW, { omitsResults });
     await copy(image, new ImageImport(target));
     await image.close();

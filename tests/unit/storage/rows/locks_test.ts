@@ -48,9 +48,7 @@ class Partition {
     const ops: BodyOp[] = [];
     const { result } = translateInto(this.translator, op, ++this.us, ops);
     this.engine.writeNow(
-      ops.map(({ key, value }) =>
-        value === undefined ? { type: "del", key } : { type: "put", key, value }
-      ),
+      ops.map(({ key, value }) => value === undefined ? { key } : { key, value }),
     );
     return { result, ops };
   }
@@ -417,7 +415,7 @@ Deno.test("Transactions that 927bf662 left open keep their locks, and are settle
   const partition = new Partition();
   partition.engine.writeNow(
     Object.entries(ROWS_OF_927BF662)
-      .map(([key, value]) => ({ type: "put", key: fromHex(key)!, value: fromHex(value)! })),
+      .map(([key, value]) => ({ key: fromHex(key)!, value: fromHex(value)! })),
   );
   const [committed, locked, staged] = [nameOf(9, "a"), nameOf(1), nameOf(2, "c")];
   assert.deepEqual(["a", "b", "c", "d"].map((key) => partition.hides(key)), [

@@ -58,9 +58,7 @@ class Bench {
   /** Moves what was translated so far into the engine. */
   apply(): void {
     this.engine.writeNow(
-      this.ops.map(({ key, value }) =>
-        value === undefined ? { type: "del", key } : { type: "put", key, value }
-      ),
+      this.ops.map(({ key, value }) => value === undefined ? { key } : { key, value }),
     );
     this.batch = new WriteBatch();
   }

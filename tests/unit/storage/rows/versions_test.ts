@@ -72,9 +72,7 @@ class Partition {
     this.ops = [];
     const translation = translateInto(this.translator, op, this.timestampUs, this.ops);
     this.engine.writeNow(
-      this.ops.map(({ key, value }) =>
-        value === undefined ? { type: "del", key } : { type: "put", key, value }
-      ),
+      this.ops.map(({ key, value }) => value === undefined ? { key } : { key, value }),
     );
     return translation;
   }
@@ -409,11 +407,11 @@ Deno.test("adopt: rows of a table from outside get versions of this cluster, ste
   const takenUs = partition.timestampUs;
   for (const name of ["a", "b", "written"]) {
     const value = encodeValue(utf8("set"), NOW + 500, madeUs);
-    partition.engine.writeNow([{ type: "put", key: key(name), value }]);
+    partition.engine.writeNow([{ key: key(name), value }]);
   }
   const loaded = { loads: [madeUs], adopted: EMPTY, takenUs, clearsUs: takenUs, ended: [] };
   const value = encodeRoleRow({ role: MASTER, sinceUs: 1, ...loaded });
-  partition.engine.writeNow([{ type: "put", key: ROLE_KEY, value }]);
+  partition.engine.writeNow([{ key: ROLE_KEY, value }]);
   partition.translator.reign();
   partition.put("written", "since");
   // Older than the set, although its rows were made long before.

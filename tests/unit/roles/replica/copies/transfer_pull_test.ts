@@ -12,6 +12,7 @@ import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { appliedOp } from "../../../../../storage/rows/apply.ts";
 import { ImageExport } from "../../../../../storage/rows/image.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
+import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
 
 /** Sources that give images of a few chunks, and learners that share their turns. */
 class Story {
@@ -45,9 +46,11 @@ class Story {
       const engine = new MemoryEngine();
       for (let i = 0; i < 3; i++) {
         const value = new Uint8Array(100);
-        await engine.write([{ type: "put", key: encodeKey(utf8("h"), utf8(String(i))), value }]);
+        await engine.write(
+          WriteBatch.from([{ key: encodeKey(utf8("h"), utf8(String(i))), value }]),
+        );
       }
-      await engine.write([appliedOp(partition)]);
+      await engine.write(WriteBatch.from([appliedOp(partition)]));
       image = new ImageExport(engine, utf8("window"), { chunkBytesMax: 150 });
       this.#images.set(partition, image);
     }

@@ -5,16 +5,17 @@ import { setImmediate } from "node:timers";
 import { POINTS_AT_ONCE, readPoints } from "../../../../../roles/replica/driver/point_reads.ts";
 import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
-import type { BatchOp, Engine } from "../../../../../storage/engine/engine.ts";
+import type { Engine } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { seeded } from "../../../../support/seed.ts";
+import type { BodyOp } from "../../../../../src/schema/mutation_body.ts";
+import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
 
 const COUNT = 4 * POINTS_AT_ONCE;
 const keyOf = (i: number) => utf8(`key ${i}`);
-const put = (i: number, value: string, expireTs = 0): BatchOp => ({
-  type: "put",
+const put = (i: number, value: string, expireTs = 0): BodyOp => ({
   key: keyOf(i),
   value: encodeValue(utf8(value), expireTs, 1),
 });
@@ -95,12 +96,12 @@ Deno.test("readPoints answers a long list as of one moment, whatever is applied 
   const dir = Deno.makeTempDirSync();
   const engine = new WriteBehindEngine(await openLevelEngine(dir));
   const all = (value: string) => Array.from({ length: COUNT }, (_, i) => put(i, value));
-  await engine.apply(all("old"));
+  await engine.apply(WriteBatch.from(all("old")));
   const list = read(engine, {});
   let writing = true;
   const writer = (async () => {
     for (let n = 0; writing; n++) {
-      await engine.apply(all(`new ${n}`));
+      await engine.apply(WriteBatch.from(all(`new ${n}`)));
       await new Promise((resolve) => setImmediate(resolve));
     }
   })();
@@ -116,7 +117,7 @@ Deno.test("readPoints answers a long list as of one moment, whatever is applied 
 Deno.test("readPoints fails when its database is closed in the middle", async () => {
   const dir = Deno.makeTempDirSync();
   const engine = new WriteBehindEngine(await openLevelEngine(dir));
-  await engine.write(Array.from({ length: COUNT }, (_, i) => put(i, "v")));
+  await engine.write(WriteBatch.from(Array.from({ length: COUNT }, (_, i) => put(i, "v"))));
   const list = read(engine, {});
   const failed = assert.rejects(list.done as Promise<boolean>, { kind: "closed" });
   while (list.rows.length === 0) await new Promise((resolve) => setImmediate(resolve));

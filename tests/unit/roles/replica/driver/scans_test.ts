@@ -15,6 +15,7 @@ import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import { EngineError } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { engineOf, key, ok, rawTexts, scanRequest, scopeOf } from "../reads_fixture.ts";
+import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
 
 const filter = (type: Filter["type"], pattern: string): Filter => ({
   type,
@@ -174,8 +175,7 @@ Deno.test("ScanContexts scans see the moment of their opening", async () => {
   const contexts = new ScanContexts(1);
   const scope = scopeOf(engine);
   const batch = ok(await contexts.open(scope, scanRequest({ batchSize: 1 })));
-  engine.writeNow([{ type: "del", key: key("h", "b") }, {
-    type: "put",
+  engine.writeNow([{ key: key("h", "b") }, {
     key: key("h", "bb"),
     value: utf8(""),
   }]);
@@ -291,11 +291,10 @@ Deno.test("ScanContexts says that a scan is worth nothing that went past a damag
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-scans-" });
   const engine = await openLevelEngine(dir, { cacheBytes: 0 });
   const rows = Array.from({ length: 3000 }, (_, i) => ({
-    type: "put" as const,
     key: key("h", String(1000 + i)),
     value: encodeValue(utf8(`value ${i * 7919}`), 0, 1),
   }));
-  await engine.write(rows);
+  await engine.write(WriteBatch.from(rows));
   await engine.flush();
   const table = engine.tableFiles!()[0]!;
   // A compressed block begins with its length.

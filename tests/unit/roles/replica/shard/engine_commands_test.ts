@@ -12,6 +12,7 @@ import { partitionId } from "../../../../../src/base/ids.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
+import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
 
 /** A replica whose checkpoint takes a moment. */
 function replica(index: number): StoredReplica & { core: { applied: number; durable: number } } {
@@ -35,7 +36,7 @@ Deno.test("checkpoint answers when what was applied is durable", async () => {
 Deno.test("estimate-rows tells a line for each replica, and why it cannot", async () => {
   const one = replica(0);
   const value = encodeValue(utf8("v"), 0, 1);
-  await one.engine!.write([{ type: "put", key: encodeKey(utf8("h"), utf8("s")), value }]);
+  await one.engine!.write(WriteBatch.from([{ key: encodeKey(utf8("h"), utf8("s")), value }]));
   const commands = engineCommands(() => [one, replica(1)], systemClock);
   assert.deepEqual(
     (await runRemote(commands, "estimate-rows", [])).split("\n").map((line) => JSON.parse(line)),

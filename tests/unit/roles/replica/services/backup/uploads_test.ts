@@ -14,6 +14,7 @@ import {
   Uploads,
 } from "../../../../../../roles/replica/services/backup/uploads.ts";
 import { MapStore } from "../../../../storage/objects/part_fixture.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 /** Some tables of a database that is closed. */
 async function withTables(test: (tables: TableFile[]) => Promise<void>): Promise<void> {
@@ -21,11 +22,10 @@ async function withTables(test: (tables: TableFile[]) => Promise<void>): Promise
   try {
     const engine = await openLevelEngine(dir);
     for (let i = 0; i < 4; i++) {
-      await engine.write([{
-        type: "put",
+      await engine.write(WriteBatch.from([{
         key: utf8(`key ${i}`),
         value: utf8(`${i}`.repeat(5000)),
-      }]);
+      }]));
       await engine.flush();
     }
     const paths = engine.tableFiles!();

@@ -15,7 +15,7 @@ Deno.test("Adopter deletes no rows that a split has given away: others may have 
   const engine = new MemoryEngine();
   const row = (name: string, versionUs: number) => {
     const value = encodeValue(utf8(name), 0, versionUs, 1);
-    return { type: "put", key: encodeKey(utf8(name), utf8("")), value } as const;
+    return { key: encodeKey(utf8(name), utf8("")), value } as const;
   };
   const role = { term: 1, self: 1, masters: [1] };
   const times = {
@@ -28,7 +28,7 @@ Deno.test("Adopter deletes no rows that a split has given away: others may have 
   };
   engine.writeNow([
     ...["own", "given away"].map((name) => row(name, 3)),
-    { type: "put", key: ROLE_KEY, value: encodeRoleRow({ role, ...times }) },
+    { key: ROLE_KEY, value: encodeRoleRow({ role, ...times }) },
   ]);
   const guard = {
     ownsKey: (key: Uint8Array) => fromUtf8(decodeKey(key)!.hashKey) !== "given away",

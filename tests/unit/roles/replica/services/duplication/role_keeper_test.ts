@@ -22,7 +22,7 @@ Deno.test("A partition that has heard of a later role does not say that it has t
   const engine = new MemoryEngine();
   const role: DupRole = { term: 258, self: 1, masters: [2] };
   const value = encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED });
-  engine.writeNow([{ type: "put", key: ROLE_KEY, value }]);
+  engine.writeNow([{ key: ROLE_KEY, value }]);
   const driver = {
     partition: 1,
     engine,

@@ -65,7 +65,6 @@ function shipperOf(
 ): { readonly shipper: Shipper; readonly driver: ReplicaDriver } {
   const engine = new MemoryEngine();
   engine.writeNow([{
-    type: "put",
     key: ROLE_KEY,
     value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }),
   }]);
@@ -204,7 +203,7 @@ Deno.test("Deletes wait for a master that is new before there is a duplication t
     };
     const key = fromKey({ cluster, table: 1, index: 0, count: 1 });
     const value = encode(fromRow, { ...place, ...rest });
-    (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+    (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
   };
   const until = () => heardUntil(encodeKey(utf8("h"), utf8("s")), shipper.heard(driver)!);
   hear(2);
@@ -227,7 +226,7 @@ Deno.test("Deletes wait until a cluster has been seen for all keys: comparisons 
     const rest = { walk: 1, walks: 1, keepsUs: 0, sinceUs: 1, ownCount: 1, isHalf: false };
     const key = fromKey({ cluster: 2, table: 1, index, count: 2 });
     const value = encode(fromRow, { ...place, ...rest, seenUs });
-    (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+    (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
   };
   const untilOf = (hashKey: string) =>
     heardUntil(encodeKey(utf8(hashKey), utf8("s")), shipper.heard(driver)!);
@@ -269,7 +268,7 @@ Deno.test("Deletes wait for the time of another follower, for that one may take 
     isHalf: false,
   });
   const key = fromKey({ cluster: 2, table: 1, index: 0, count: 1 });
-  (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+  (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
   shipper.tick();
   await new Promise((resolve) => setTimeout(resolve, 0));
   const [east] = shipper.heard(driver)!;
@@ -286,7 +285,7 @@ Deno.test("What an earlier version heard before a partition was split is not bel
   const key = fromKey(source);
   const seenOf = async (ownCount: number, committed: number) => {
     const value = encode(fromRow, { ...place, ...rest, ownCount });
-    (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+    (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
     (driver.core as { committed: number }).committed = committed;
     shipper.tick();
     await new Promise((resolve) => setTimeout(resolve, 0));
@@ -305,7 +304,7 @@ Deno.test("What is heard of a partition after it was split says nothing of its o
   const key = fromKey({ cluster: 2, table: 1, index: 0, count: 1 });
   const hear = (count: number, seenUs: number) => {
     const value = encode(fromRow, { ...place, ...rest, count, seenUs });
-    (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+    (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
   };
   const eastUntil = () =>
     shipper.seenOf(P, { index: 0, count: 1 }).find(({ cluster }) => cluster === 2)?.us;
@@ -356,7 +355,7 @@ Deno.test("Deletes wait until a cluster that writes nothing older has them: afte
     isHalf: false,
   });
   const key = fromKey({ cluster: 2, table: 1, index: 0, count: 1 });
-  (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+  (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
   const until = () => heardUntil(encodeKey(utf8("h"), utf8("s")), shipper.heard(driver)!);
   shipper.tick();
   assert.equal(until(), 0, "it has not said yet what it has");
@@ -375,7 +374,7 @@ function heardBefore(driver: ReplicaDriver, seenUs: number): void {
   const rest = { seenUs, walk: 1, walks: 1, keepsUs: 0, sinceUs: 1, ownCount: 1, isHalf: false };
   const key = fromKey({ cluster: 2, table: 1, index: 0, count: 1 });
   const value = encode(fromRow, { ...place, ...rest });
-  (driver.engine as unknown as MemoryEngine).writeNow([{ type: "put", key, value }]);
+  (driver.engine as unknown as MemoryEngine).writeNow([{ key, value }]);
 }
 
 Deno.test("Deletes wait in a partition that is new since a split until the other cluster has said what it has", async () => {

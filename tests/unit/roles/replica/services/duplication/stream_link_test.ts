@@ -110,14 +110,14 @@ Deno.test("StreamLink compares no row of a load that no log has: a forced switch
     const role = { term: 1, self: 1, masters: [1] };
     const own = encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED, ...loaded });
     engine.writeNow([
-      { type: "put", key, value: encodeValue(EMPTY, 0, 5) },
-      { type: "put", key: ROLE_KEY, value: own },
+      { key, value: encodeValue(EMPTY, 0, 5) },
+      { key: ROLE_KEY, value: own },
     ]);
     link.tick();
     for (let i = 0; i < 10; i++) await settled();
     assert.deepEqual(sent, []);
     assert.match(link.view.detail, /waits until the rows of a bulk load/);
-    engine.writeNow([{ type: "put", key, value: encodeValue(EMPTY, 0, 9, 1) }]);
+    engine.writeNow([{ key, value: encodeValue(EMPTY, 0, 9, 1) }]);
     for (let i = 0; i < 10; i++) await settled();
     link.close();
     assert.deepEqual([sent, link.view.detail], [[DupCompare.code], ""]);
@@ -130,9 +130,8 @@ Deno.test("StreamLink sends another follower only its own rows, unless that foll
     Object.assign(driver.guard, { ownsKey: () => true });
     const role = { term: 131, self: 1, masters: [3] };
     engine.writeNow([
-      { type: "put", key: ROLE_KEY, value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }) },
+      { key: ROLE_KEY, value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }) },
       ...[0, 1, 3].map((cluster) => ({
-        type: "put" as const,
         key: encodeKey(utf8(`h${cluster}`), EMPTY),
         value: encodeValue(EMPTY, 0, 2, cluster),
       })),

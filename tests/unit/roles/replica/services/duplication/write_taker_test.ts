@@ -44,7 +44,6 @@ function takerOf(denial?: string, skips = false) {
   const engine = new MemoryEngine();
   const role = { term: 129, self: 1, masters: [1] };
   engine.writeNow([{
-    type: "put",
     key: ROLE_KEY,
     value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }),
   }]);

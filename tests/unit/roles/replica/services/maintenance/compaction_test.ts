@@ -12,6 +12,7 @@ import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 async function done(compactor: Compactor): Promise<string[]> {
   for (const end = performance.now() + 60_000;;) {
@@ -27,9 +28,9 @@ Deno.test("Compactor gives the space of deleted rows back", async () => {
   const engine = await openLevelEngine(dir);
   const value = crypto.getRandomValues(new Uint8Array(1000));
   const keys = Array.from({ length: 5000 }, (_, i) => encodeKey(utf8("h"), utf8(`s${i}`)));
-  await engine.write(keys.map((key) => ({ type: "put", key, value })));
+  await engine.write(WriteBatch.from(keys.map((key) => ({ key, value }))));
   await engine.flush();
-  await engine.write(keys.map((key) => ({ type: "del", key })));
+  await engine.write(WriteBatch.from(keys.map((key) => ({ key }))));
   await engine.flush();
   const compactor = new Compactor(new Map([[partitionId(1, 0), { engine }]]), SILENT);
   assert.equal(compactor.start([partitionId(1, 0)]), 1);

@@ -8,15 +8,16 @@ import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { startForeignRows } from "../../../../../../roles/replica/services/maintenance/foreign_rows.ts";
 import type { ShardHost } from "../../../../../../roles/replica/service.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 const PARTITION = partitionId(1, 0);
 const keyOf = (name: string) => encodeKey(utf8(name), utf8(""));
 
 Deno.test("Rows of the other half are not gone where tables from outside are being joined to them", async () => {
   const engine = new MemoryEngine();
-  await engine.write(["own", "other"].map((name) => {
-    return { type: "put", key: keyOf(name), value: utf8("v") } as const;
-  }));
+  await engine.write(WriteBatch.from(["own", "other"].map((name) => {
+    return { key: keyOf(name), value: utf8("v") } as const;
+  })));
   let mono = 0;
   let isGone = false;
   const guard = {

@@ -13,6 +13,7 @@ import type { Engine } from "../../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.ts";
 import { LeadShard, WRITE_HEAD } from "../../shard_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 const RATE = 1_000_000;
 
@@ -21,11 +22,10 @@ async function makeEngine(dir: string): Promise<Engine> {
   const engine = await openLevelEngine(dir);
   for (let batch = 0; batch < 4; batch++) {
     const rows = Array.from({ length: 400 }, (_, i) => ({
-      type: "put" as const,
       key: utf8(`key ${batch} ${i}`),
       value: crypto.getRandomValues(new Uint8Array(1000)),
     }));
-    await engine.write(rows);
+    await engine.write(WriteBatch.from(rows));
     await engine.flush();
   }
   return engine;
@@ -133,7 +133,7 @@ Deno.test("Scrubber finds a missing table, and takes merged ones for none", asyn
   story.add(1, engine);
   for (let i = 0; i < 6; i++) {
     await story.pass(200);
-    await engine.write([{ type: "put", key: utf8(`more ${i}`), value: new Uint8Array(1000) }]);
+    await engine.write(WriteBatch.from([{ key: utf8(`more ${i}`), value: new Uint8Array(1000) }]));
     await engine.compact(utf8("a"), utf8("z"));
   }
   const { passes } = story.scrubber.counters;

@@ -23,6 +23,7 @@ import { untilSwept } from "../../../../../../roles/replica/services/space/manua
 import { waitFor } from "../../../../../support/wait.ts";
 import { key } from "../../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../../shard_fixture.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 /** Sort keys that are stored, expired or not. */
 async function stored(engine: Engine): Promise<string[]> {
@@ -73,10 +74,10 @@ async function withLevel(test: (engine: Engine, size: () => Promise<number>) => 
 
 /** Writes rows that do not compress straight to an engine, as an earlier process did. */
 async function store(engine: Engine, all: readonly string[], expireTs: number, bytes = 200) {
-  await engine.write(all.map((name) => {
+  await engine.write(WriteBatch.from(all.map((name) => {
     const value = encodeValue(crypto.getRandomValues(new Uint8Array(bytes)), expireTs, 1);
-    return { type: "put", key: key("h", name), value };
-  }));
+    return { key: key("h", name), value };
+  })));
   await engine.flush();
 }
 
@@ -248,7 +249,7 @@ Deno.test("Expired rows that an earlier process stored leave the disk", () =>
 Deno.test("Rows that an earlier process deleted leave the disk", () =>
   withLevel(async (engine, size) => {
     await store(engine, names("n", 9000), 0);
-    await engine.write(names("n", 9000).map((name) => ({ type: "del", key: key("h", name) })));
+    await engine.write(WriteBatch.from(names("n", 9000).map((name) => ({ key: key("h", name) }))));
     await store(engine, ["o"], 0);
     const shard = await LeadShard.start({ sweepRowsPerSecond: 1000, engine });
     await until(shard, "the space", async () => await size() < 10_000);
@@ -288,8 +289,8 @@ Deno.test("Compaction drops deleted rows of a memtable that was flushed straight
   withLevel(async (engine, size) => {
     const value = encodeValue(crypto.getRandomValues(new Uint8Array(500)), 0, 1);
     const keys = names("n", 2000).map((name) => key("h", name));
-    await engine.write(keys.map((key) => ({ type: "put", key, value })));
-    await engine.write(keys.slice(1).map((key) => ({ type: "del", key })));
+    await engine.write(WriteBatch.from(keys.map((key) => ({ key, value }))));
+    await engine.write(WriteBatch.from(keys.slice(1).map((key) => ({ key }))));
     await engine.compact(keys[0]!, keys.at(-1)!);
     assert(await size() < 5000);
     assert.deepEqual(await stored(engine), ["n0000"]);

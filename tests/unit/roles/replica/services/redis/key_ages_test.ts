@@ -8,6 +8,7 @@ import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../../../src/schema/value_format.ts";
 import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 
 Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", async () => {
   const now = { mono: 0, wall: 1_800_000_000_000 };
@@ -16,12 +17,12 @@ Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", as
   let ballot = 1;
   const ageOf = (key, stored) =>
     shard.of(engine.watchers, ballot).ageOf(encodeKey(utf8(key), EMPTY), stored, now);
-  const put = (key) => ({ type: "put", key: encodeKey(utf8(key), utf8("member")), value: EMPTY });
+  const put = (key) => ({ key: encodeKey(utf8(key), utf8("member")), value: EMPTY });
   assert.equal(ageOf("a"), 0);
   now.mono = 100;
-  await engine.write([put("b")]);
+  await engine.write(WriteBatch.from([put("b")]));
   now.mono = 150;
-  engine.apply([put("a")]);
+  engine.apply(WriteBatch.from([put("a")]));
   now.mono = 160;
   assert.deepEqual([ageOf("a"), ageOf("b")], [10, 60]);
 
@@ -38,7 +39,7 @@ Deno.test("Ages restart with a write, a field's expiry, a ballot and a load", as
 
   // Many of these keys share a slot with another one.
   const names = Array.from({ length: 2000 }, (_, i) => `key ${i}`);
-  engine.apply(names.map(put));
+  engine.apply(WriteBatch.from(names.map(put)));
   assert.ok(names.every((name) => ageOf(name) === 0));
   assert.ok(names.filter((name) => ageOf(`other ${name}`) === 0).length < 40);
   now.mono++;
