@@ -162,8 +162,6 @@ export interface ReplicaEngine extends Database {
   readonly watchers: RowWatchers;
   /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */
   readonly failure: EngineError | undefined;
-  /** Whether a large apply would have to wait, and would block small ones that can still proceed. */
-  readonly acceptsOnlySmallWrites: boolean;
   /** Operations that wait for room on a full disk are refused, now and from now on. */
   stopWaiting(): void;
 }

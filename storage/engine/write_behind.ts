@@ -74,8 +74,6 @@ export function batchMsOf(n: number): number {
 
 /** A batch of so many rows is handed over in pieces. */
 const LARGE_ROWS = 500;
-/** Small writes may add this part to a full buffer until the current batch is written, so that they do not wait for a large write. */
-const SMALL_WRITES_PART = 1 / 8;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
 
@@ -94,8 +92,6 @@ interface Waiter {
 /** A caller that waits for its turn to apply. */
 interface Held {
   readonly ops: WriteBatch;
-  /** The space that it needs in a full buffer. */
-  readonly bytes: number;
   readonly done: () => void;
   readonly failed: (error: unknown) => void;
 }
@@ -118,8 +114,6 @@ export class WriteBehindEngine implements ReplicaEngine {
   readonly #memory: MemoryAccount | undefined;
   /** What this database has added to `#memory`. */
   #accountedBytes = 0;
-  /** The part of `#active` that was added while the buffer was full. */
-  #excessBytes = 0;
   /** Takes new rows. */
   #active = new WriteBatch(HASH_SEED);
   /** On its way to the database; older than `#active`. */
@@ -171,16 +165,8 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   apply(ops: WriteBatch): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
-    return this.#enqueue(ops, ops.bytes);
-  }
-
-  get acceptsOnlySmallWrites(): boolean {
-    return this.#isFull && this.#held.length === 0 && this.#cancelLook === undefined;
-  }
-
-  #enqueue(ops: WriteBatch, bytes: number): Promise<void> | undefined {
-    if (this.#exclusive > 0 || this.#held.length > 0 || !this.#hasRoomFor(bytes)) {
-      return new Promise((done, failed) => this.#held.push({ ops, bytes, done, failed }));
+    if (this.#exclusive > 0 || this.#held.length > 0 || this.#isFull) {
+      return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
     }
     this.#take(ops);
     return undefined;
@@ -191,8 +177,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     if (this.#failure !== undefined) throw this.#failure;
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
     if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
-    // The caller waits for the database, which bounds its memory. Holding its rows would only block the applies behind them.
-    await this.#enqueue(ops, 0);
+    await this.apply(ops);
     await this.#settled();
   }
 
@@ -321,12 +306,6 @@ export class WriteBehindEngine implements ReplicaEngine {
     return memoryOf(this.#active) + memoryOf(this.#leaving);
   }
 
-  #hasRoomFor(bytes: number): boolean {
-    if (!this.#isFull) return true;
-    const fullBytes = Math.max(this.#waitingBytes - this.#excessBytes, this.#batchBytes);
-    return this.#excessBytes + bytes <= SMALL_WRITES_PART * fullBytes;
-  }
-
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */
   get #isFull(): boolean {
     if (this.#failure !== undefined) return false;
@@ -369,9 +348,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   #take(ops: WriteBatch): void {
-    const [wasFull, before] = [this.#isFull, memoryOf(this.#active)];
     this.#active.append(ops);
-    if (wasFull) this.#excessBytes += memoryOf(this.#active) - before;
     this.#account(allocatedBy(this.#active) + allocatedBy(this.#leaving));
     this.kept.apply(ops);
     this.#empty.apply(ops);
@@ -408,7 +385,6 @@ export class WriteBehindEngine implements ReplicaEngine {
     const batch = this.#active;
     if (this.#leaving !== undefined || batch.count === 0) return;
     this.#leaving = batch;
-    this.#excessBytes = 0;
     this.#active = new WriteBatch(HASH_SEED);
     this.#view = new ReadView([this.#active, batch], this.kept);
     this.#writeBatch(batch, (error) => this.#onRefused(batch, error, isShortOfRoom(error)));
@@ -497,8 +473,7 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   /** Applies what was held, as far as there is room. */
   #release(): void {
-    while (this.#held.length > 0 && this.#exclusive === 0) {
-      if (!this.#hasRoomFor(this.#held[0]!.bytes)) return;
+    while (this.#held.length > 0 && this.#exclusive === 0 && !this.#isFull) {
       const { ops, done } = this.#held.shift()!;
       this.#take(ops);
       done();

@@ -39,7 +39,6 @@ export abstract class FilelessEngine {
   }
   tick(): undefined {}
   closedReader(): undefined {}
-  readonly acceptsOnlySmallWrites = false;
   stopWaiting(): void {}
 }
 
