@@ -24,6 +24,7 @@ import { waitFor } from "../../../../../support/wait.ts";
 import { key } from "../../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../../shard_fixture.ts";
 import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
+import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
 
 /** Sort keys that are stored, expired or not. */
 async function stored(engine: Engine): Promise<string[]> {
@@ -63,7 +64,7 @@ function pass(shard: LeadShard): Promise<void> {
 
 async function withLevel(test: (engine: Engine, size: () => Promise<number>) => Promise<void>) {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_sweep_" });
-  const engine = await openLevelEngine(`${dir}/engine`);
+  const engine = new WriteBehindEngine(await openLevelEngine(`${dir}/engine`));
   try {
     await test(engine, () => engine.approximateSize(USER_KEYS_START, USER_KEYS_END));
   } finally {
