@@ -8,6 +8,7 @@ import { refusal, replyBytesOf } from "../../src/redis/evaluator/reply.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { isTombstone, userDataOf } from "../../src/schema/value_format.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import { kindOf } from "../../src/redis/evaluator/heads.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
 export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
@@ -20,6 +21,8 @@ export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
       const op = batch.at(i);
       const [row, value] = [decodeKey(op.key()), op.value()];
       if (row === undefined || value === undefined || isTombstone(value)) continue;
+      // A removal must keep a rank index exact, which takes a few hundred bytes per member at most.
+      if (kindOf(row.sortKey) === "rank") continue;
       bytes += row.sortKey.length + userDataOf(value).length;
     }
     if (bytes <= fullDiskBytesMax(call)) return reply;

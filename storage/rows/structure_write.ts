@@ -40,6 +40,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     generation: state.generation,
     draw: op.draw,
     pacing: op.pacing,
+    onRequest: op.onRequest,
     mayPublish: op.mayPublish,
     mayLeave: op.mayLeave,
   });

@@ -54,6 +54,8 @@ export interface StructureOp {
   readonly mustFetch?: (key: Uint8Array) => boolean;
   /** Decides whether a long evaluation continues or is repeated later. @default it continues */
   readonly pacing?: Pacing;
+  /** Takes requests for the reorganization of a key. @default they are ignored */
+  readonly onRequest?: (key: Uint8Array) => boolean;
   /** What chance decides, kept for when the commands begin again. */
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */

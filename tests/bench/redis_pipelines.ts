@@ -5,6 +5,7 @@ import { flagsOrExit } from "../support/flags.ts";
 import { withCluster } from "../support/harness.ts";
 import { RELEASES, withPrevious } from "../support/previous_version.ts";
 import { Front } from "../support/redis_front.ts";
+import { cpuUs } from "./cpu_time.ts";
 
 const { flags } = flagsOrExit({
   summary: "Measures ordered and concurrent Redis pipelines. Needs Linux and redis-benchmark.",
@@ -30,13 +31,6 @@ const WORKLOADS = [
   },
   { title: "Hot `INCR`, one by one", line: `-r 10 incr n${KEY}`, count: 2560, gateways: 2 },
 ].filter(({ title }) => title.match(flags.get("--only") ?? ""));
-
-function cpuUs(pids: readonly number[]): number {
-  return pids.reduce((sum, pid) => {
-    const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1].split(" ");
-    return sum + 10_000 * (Number(fields[11]) + Number(fields[12]));
-  }, 0);
-}
 
 async function measure(
   { line, count, gateways = 1 },

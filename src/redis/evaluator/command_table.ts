@@ -44,6 +44,8 @@ import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 import { NEEDS_PAGING, withRowBudget } from "./row_budget.ts";
 
+export { reorganize } from "./reorganize.ts";
+
 const SCRIPTABLE: Scriptable = {
   evaluate,
   find: (name) => COMMANDS.get(name),

@@ -61,6 +61,7 @@ import { MissingRows } from "../../requests/pending_request.ts";
 import { reportReadFailure } from "../../requests/read_failure.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
 import { isGuestRequest } from "./guest_requests.ts";
+import { Reorganizer } from "./reorganizer.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
 import type { RowRange } from "../../../../src/schema/row_span.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
@@ -70,6 +71,8 @@ const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
   TOGETHER_MAX.changedBytes / MIB
 } MiB, reply with ${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`;
+
+const BEING_INDEXED = "The rank index of a large sorted set is being built";
 
 /** What the handlers need of their shard. */
 export interface StructureHost {
@@ -211,6 +214,7 @@ function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): stri
 class StructureDesk {
   readonly #host: StructureHost;
   readonly #ages: ShardAges;
+  #reorganizer: Reorganizer | undefined;
   #waiting = 0;
 
   constructor(host: StructureHost) {
@@ -261,11 +265,16 @@ class StructureDesk {
           generation,
           draw,
           pacing: missing,
+          onRequest: (key) => this.#reorganize(request, key),
         });
         const evaluated = pipelined === undefined
           ? context.run(commands, source.aging(evaluate))
           : context.runPipeline(commands, pipelined, source.aging(evaluate));
-        if (evaluated === undefined) return admission.load(partition, pending);
+        if (evaluated === undefined) {
+          return missing.isEmpty
+            ? pending.fail(Err.TRY_AGAIN, BEING_INDEXED)
+            : admission.load(partition, pending);
+        }
         const replies = encodeReply(array(evaluated), slab);
         const versions = pipelined !== undefined
           ? []
@@ -292,6 +301,12 @@ class StructureDesk {
         pending.fail(Err.INVALID_STATE, reportReadFailure(logger, StructureRead.name, error));
       }
     }, missing);
+  }
+
+  #reorganize({ partition }: ReadRequest | WriteRequest, key: Uint8Array): boolean {
+    const { admission, clock } = this.#host;
+    this.#reorganizer ??= new Reorganizer(clock, admission.longEvaluations, known!.reorganize);
+    return this.#reorganizer.request(admission.driverOf(partition), key);
   }
 
   #sourceOf(
@@ -396,6 +411,7 @@ class StructureDesk {
       want: missing.want,
       mustFetch: missing.mustFetch,
       pacing: missing,
+      onRequest: (key) => this.#reorganize(request, key),
       draw: {},
     };
     const token: WriteCall = withReply(call, {

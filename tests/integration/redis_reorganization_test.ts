@@ -1,0 +1,118 @@
+// Rank indexes and chunked strings in a simulated cluster, whose primaries reorganize keys between the commands of clients.
+
+import assert from "node:assert/strict";
+import { readKey } from "../../roles/shell/redis/key_reader.ts";
+import { utf8 } from "../../src/base/bytes.ts";
+import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
+import { SortedSetModel, StringModel } from "../support/redis_large_keys.ts";
+import { seeded } from "../support/seed.ts";
+import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
+
+/** Runs a command once, however often it is sent. The second key decides whether it is a cross-partition transaction. */
+const ONCE = `
+  if not redis.call('set', KEYS[2], 1, 'nx') then return 'repeated' end
+  return redis.call(unpack(ARGV))`;
+
+function test(title, body) {
+  Deno.test(`Reorganization: ${title}`, () =>
+    withSimulatedCluster(async (world) => {
+      const envs = { "redis.types": "all", "redis.encodings": "compact" };
+      await world.other.admin.createTable("t", {
+        partitionCount: 2,
+        replicaCount: 3,
+        timeoutMs: 60_000,
+        envs,
+      });
+      await sleep(5000);
+      const [first, second] = [world.client, world.other].map((cluster) => {
+        const client = new FrontClient(frontOf(cluster, "t"));
+        return async (...commands) => (await client.pipeline(commands)).at(-1);
+      });
+      const stored = (name) => readKey(world.other.table("t"), utf8(name), false);
+      await body({ ...world, first, second, stored, random: seeded(title) });
+    }));
+}
+
+/** A transaction that the gateway evaluates. */
+const across = (words) => [["multi"], words, ["mset", ..."a1b1c1d1e1f1"], ["exec"]];
+
+test("replies equal the models during failovers and a split", async ({ cluster, other, first, second, stored, random }) => {
+  const seen = new Set();
+  const play = async (model, send) => {
+    let number = 0;
+    for (const { words, reply } of model.steps(80)) {
+      const guard = `${random.pick([`{${model.key}}`, model.key])}${number++}`;
+      const isRead = /^(get|strlen|bitcount|bitpos|z(rev)?ran|z(lex)?count)/.test(words[0]);
+      const command = isRead && random.chance(0.5)
+        ? words
+        : ["eval", ONCE, "2", model.key, guard, ...words];
+      let got;
+      while ((got = await send(command)) instanceof Error) {
+        assert.match(got.message, /^(UNKNOWN|TRYAGAIN|ERR timeout)/);
+      }
+      if (got !== "repeated") assert.deepEqual(got, reply, words.join(" ").slice(0, 80));
+      if (random.chance(0.3)) await sleep(random.below(1500));
+      const key = number % 10 === 0 ? await stored(model.key).catch(() => undefined) : undefined;
+      assert.equal(key?.repairableProblem, undefined);
+      for (const name in key?.head) seen.add(name);
+    }
+  };
+  const disturb = async () => {
+    for (const machine of cluster.machines) {
+      await sleep(random.below(3000));
+      machine.crash("process");
+      await sleep(500);
+      machine.start();
+      while (cluster.unserved !== undefined) await sleep(50);
+      await sleep(4000);
+    }
+  };
+  await Promise.all([
+    play(new SortedSetModel("z", random), first),
+    play(new StringModel("s", random, false), second),
+    sleep(2000).then(() => other.admin.splitTable("t", "start", 4)).then(disturb),
+  ]);
+  assert.ok(seen.has("rankIndex") && seen.has("ones"));
+});
+
+test("reads in transactions alone convert their keys", async ({ first, stored, random }) => {
+  const model = new SortedSetModel("z", random);
+  await first(model.add(1500).words, ["set", "s", "a".repeat(300_000)]);
+  assert.deepEqual(await first(...across(["zrank", "z", model.members[1400].name])), [1400, "OK"]);
+  assert.deepEqual(await first(...across(["getbit", "s", "1"])), [1, "OK"]);
+  await sleep(1000);
+  assert.notEqual((await stored("z")).head.rankIndex, undefined);
+  assert.equal((await stored("s")).head.ones, 900_000);
+});
+
+test("splitting a leaf does not abort WATCH, but repeats a transaction that has read its counts", async ({ first, second, stored, intercept, other }) => {
+  const add = (
+    from,
+    count,
+  ) => ["zadd", "z", ...Array.from({ length: 2 * count }, (_, i) => String(from + (i >> 1)))];
+  await second(add(0, 1500), ["zrank", "z", "1400"]);
+  await sleep(1000);
+  // The request of a transaction precedes its commit, so the last leaf stays large.
+  await second(...across(add(1500, 1500)));
+  await sleep(5000);
+  await second(["watch", "z"]);
+  const indexBytes = async () =>
+    (await Array.fromAsync(other.table("t").scan("z"))).reduce(
+      (sum, { value }) => sum + value.length,
+      0,
+    );
+  const before = await indexBytes();
+  const commit = Promise.withResolvers();
+  intercept(({ name }) =>
+    name === "structure_read" || /config|route|session/.test(name) ? undefined : commit.promise
+  );
+  const removal = first(...across(["zrem", "z", "0"]));
+  await sleep(200);
+  await second(["zrank", "z", "2900"]);
+  await sleep(200);
+  assert.ok(await indexBytes() > before);
+  assert.deepEqual(await second(["multi"], ["zcard", "z"], ["exec"]), [3000]);
+  commit.resolve();
+  assert.deepEqual(await removal, [1, "OK"]);
+  assert.equal((await stored("z")).repairableProblem, undefined);
+});
