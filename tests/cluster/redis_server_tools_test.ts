@@ -90,14 +90,17 @@ const STORIES = {
     const seconds = Number((await tags.call("time"))[0]) + 500_000;
     const rules = [
       "-o delete --hashkey_pattern user: --hashkey_match prefix",
-      "-o delete --sortkey_pattern a",
+
       `-o update-ttl -u timestamp -v ${seconds} --start_ttl 0 --stop_ttl 0`,
       `-o update-ttl -u timestamp -v ${seconds + 60} --start_ttl 1 --stop_ttl 400000`,
     ].map((rule) => `add_compaction_operation ${rule};`).join("");
-    assert.match(
-      (await shell("tags", `${rules} manual_compact tags`)).text,
-      /matches no Redis key/,
+    const refused = await shell(
+      "tags",
+      "add_compaction_operation -o delete --sortkey_pattern a",
+      1,
     );
+    assert.match(refused.text, /a part of a Redis collection/);
+    await shell("tags", `${rules} manual_compact tags`);
     const kept = only(before, ({ key }) => !key.startsWith("user:"));
     assert.deepEqual(
       await tags.snapshot(),
