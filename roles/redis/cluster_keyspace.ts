@@ -7,7 +7,7 @@ import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
 import { type Cluster, Err, StoreError, type Table, type TableRow } from "../../src/client/mod.ts";
-import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
+import { isHidden, keyIn } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type {
   DatabaseCall,
@@ -18,6 +18,7 @@ import type {
   ScannedKeys,
   ServedSlots,
   Slots,
+  SnapshotRows,
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
@@ -94,12 +95,6 @@ function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): 
   if (sortKey.length > 0) return false;
   const name = keyFrom(hashKey);
   return !isHidden(name) && (database === undefined || databaseOfName(name) === database);
-}
-
-/** The key that users of a database see for a hash key; `undefined` if it is hidden or in another database. */
-function keyIn(database: number, hashKey: Uint8Array): Uint8Array | undefined {
-  const name = keyFrom(hashKey);
-  return !isHidden(name) && databaseOfName(name) === database ? keyOfName(name) : undefined;
 }
 
 /** Names keys that were read from a place on. */
@@ -291,6 +286,19 @@ export class ClusterKeyspace implements Keyspace, Slots {
     });
     this.#wroteKeys(routes, calls.flatMap(keysOfCall));
     return replies;
+  }
+
+  async snapshot(keys: readonly Uint8Array[], withOthers: boolean): Promise<SnapshotRows> {
+    const routes = await this.routes();
+    return await this.rows.snapshotStructures(
+      keys,
+      (index) => withOthers && this.lists(routes, index),
+    );
+  }
+
+  /** Whether commands on the whole table include a partition. */
+  protected lists(_routes: RouteMap, _index: number): boolean {
+    return true;
   }
 
   async tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined> {

@@ -55,7 +55,7 @@ export class Front {
    * @param isNode Cluster clients are sent there, for the part of the first table that this shard leads.
    */
   host(address: () => string, isCluster: boolean, isNode = false): Host {
-    const { tables, multi, isTestMode } = this.#settings;
+    const { tables, multi, isTestMode, rowsMax } = this.#settings;
     const accounts = this.#accounts;
     const shown = (account: ClusterAccount): Account => isNode ? account.node : account;
     return {
@@ -72,6 +72,7 @@ export class Front {
       multi,
       isCluster,
       isTestMode,
+      rowsMax,
       cursors: this.#cursors,
       arrivals: this.#arrivals,
       counts: this.#counts,

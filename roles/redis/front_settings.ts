@@ -17,6 +17,7 @@ export interface FrontSettings {
   /** Whether clients must say who they are. */
   readonly isRequired: boolean;
   readonly isTestMode: boolean;
+  readonly rowsMax: number;
 }
 
 /**
@@ -44,5 +45,6 @@ export function frontSettings(
     defaultUser: redisClients.redisDefaultUser,
     isRequired: auth === "required",
     isTestMode: redisClients.redisTestMode,
+    rowsMax: redisClients.redisPagingThreshold,
   };
 }

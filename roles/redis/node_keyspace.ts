@@ -36,7 +36,7 @@ export class NodeKeyspace extends ClusterKeyspace {
   }
 
   /** Whether the keys of a partition are for this shard to tell; all are where no slots lead to servers. */
-  #isHere({ isSlotted, tableId }: RouteMap, index: number): boolean {
+  protected override lists({ isSlotted, tableId }: RouteMap, index: number): boolean {
     return !isSlotted || this.#own.leads(partitionId(tableId, index));
   }
 
@@ -60,7 +60,7 @@ export class NodeKeyspace extends ClusterKeyspace {
     const { known } = this;
     if (known?.isSlotted !== true) return undefined;
     const index = partitionOfSlot(slot, known.partitionCount);
-    if (this.#isHere(known, index)) return undefined;
+    if (this.lists(known, index)) return undefined;
     const { redis } = known.routes[index]!;
     return redis === "" || redis === this.#own.redis ? undefined : redis;
   }
@@ -85,7 +85,7 @@ export class NodeKeyspace extends ClusterKeyspace {
   override async scan(place: ScanPlace, count: number, withType: boolean): Promise<ScannedKeys> {
     const routes = await this.routes();
     if (place.partition >= routes.partitionCount) return { keys: undefined, next: undefined };
-    if (!this.#isHere(routes, place.partition)) return { keys: [], next: undefined };
+    if (!this.lists(routes, place.partition)) return { keys: [], next: undefined };
     return await super.scan(place, count, withType);
   }
 
@@ -93,11 +93,11 @@ export class NodeKeyspace extends ClusterKeyspace {
   protected override reports(hashKey: Uint8Array): boolean {
     const routes = this.rows.routes ?? this.known;
     return routes === undefined ||
-      this.#isHere(routes, partitionIndexOf(hashKey, EMPTY, routes.partitionCount));
+      this.lists(routes, partitionIndexOf(hashKey, EMPTY, routes.partitionCount));
   }
 
   protected override async partitions(): Promise<number[]> {
     const routes = await this.routes();
-    return (await super.partitions()).filter((index) => this.#isHere(routes, index));
+    return (await super.partitions()).filter((index) => this.lists(routes, index));
   }
 }

@@ -14,6 +14,7 @@ import type {
   Parts,
   ScannedKeys,
   Slots,
+  SnapshotRows,
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
@@ -95,6 +96,10 @@ export class SharedDatabase implements Keyspace {
 
   transact(calls: readonly CommandCall[], watched?: readonly WatchedKey[]): Replies {
     return this.base.transact(this.#calls(calls), this.#watched(watched));
+  }
+
+  snapshot(keys: readonly Uint8Array[], withOthers: boolean): Promise<SnapshotRows> {
+    return this.base.snapshot(keys.map((key) => this.#name(key)), withOthers);
   }
 
   tryTransact(calls: readonly CommandCall[]): Replies {

@@ -27,6 +27,7 @@ import { startTransactions } from "./services/txn/transaction_service.ts";
 import { startScrubber } from "./services/maintenance/scrubber.ts";
 import { startSpaceReport } from "./services/maintenance/space_report.ts";
 import { startSweeper } from "./services/maintenance/sweeper.ts";
+import { startSnapshots } from "./services/redis/snapshot_handlers.ts";
 
 /** See the file comment. */
 export const SERVICES: readonly StartService[] = [
@@ -52,4 +53,5 @@ export const SERVICES: readonly StartService[] = [
   startBackups,
   startThrift,
   startRedis,
+  startSnapshots,
 ];

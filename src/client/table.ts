@@ -78,6 +78,7 @@ import type { ApartCommands } from "./redis/cross_partition.ts";
 import { extraTimeoutMs } from "./transactions/groups.ts";
 import type { TransactionWriter } from "./transactions/steps.ts";
 import type { ZstdValues } from "./zstd_values.ts";
+import type { TableSnapshot } from "./redis/table_snapshot.ts";
 
 /** Most sort keys removed by one request of multiDelRange. */
 const DELETE_CHUNK = 100;
@@ -591,15 +592,41 @@ export class Table extends StructureTable {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
     const stateOf = (table: Table = this) => table.#state;
-    const placed = calls.map(({ name, args, table, transfer, adds, databases }) => {
+    const placed = calls.map(({ name, args, rowsMax, table, transfer, adds, databases }) => {
       const target = transfer && { ...transfer, table: stateOf(transfer.table) };
       const others = databases?.map((one) => ({ ...one, table: stateOf(one.table) }));
-      return { name, args, table: stateOf(table), transfer: target, adds, databases: others };
+      return {
+        name,
+        args,
+        rowsMax,
+        table: stateOf(table),
+        transfer: target,
+        adds,
+        databases: others,
+      };
     });
     const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
     return await withRedis((redis) =>
       this.#apart(redis).run(this.#state, placed, seen, deadline, triesOnce)
     );
+  }
+
+  /**
+   * Takes an atomic snapshot of Redis keys, from which they can be read page by page.
+   *
+   * @param covers Selects the partitions whose other keys are read too.
+   * @internal
+   */
+  snapshotStructures(
+    keys: readonly Uint8Array[],
+    covers: (index: number) => boolean,
+  ): Promise<TableSnapshot> {
+    const client = {
+      table: this.#state,
+      executor: this.#executor,
+      timeoutMs: this.#timeoutMs(undefined),
+    };
+    return withRedis((redis) => this.#apart(redis).snapshot(client, keys, covers));
   }
 
   /**

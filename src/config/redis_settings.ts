@@ -1,7 +1,7 @@
 // Settings of fronts for Redis clients, in a process of their own or in replica servers. settings.ts joins all groups and explains names. docs/develop/redis.md.
 
 import { stopTimeout } from "./common_settings.ts";
-import { bool, choice, duration, hostPort, hostPorts, names, text } from "./field.ts";
+import { bool, choice, duration, hostPort, hostPorts, int, names, text } from "./field.ts";
 import { group } from "./group.ts";
 
 /** The front as a process of its own. */
@@ -62,6 +62,13 @@ export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
     default: "strict",
     doc: "Handling of a MULTI transaction that cannot run atomically: strict rejects it, and " +
       "ordered runs its commands one by one, so other clients may see a part of it",
+  }),
+  redisPagingThreshold: int({
+    default: 10_000,
+    min: 1,
+    max: 100_000,
+    doc:
+      "Number of members above which a command runs page by page, so that it does not delay other clients",
   }),
   redisDefaultUser: text({
     default: "default",

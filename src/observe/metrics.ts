@@ -592,6 +592,10 @@ const REDIS = {
     name: "pegasus_redis_seconds",
     doc: "Latency of a batch of pipelined Redis commands, from its start to its last reply",
   }),
+  snapshots: gauge({
+    name: "pegasus_redis_snapshots",
+    doc: "Snapshots that a replica server keeps open for large Redis reads",
+  }),
 };
 
 /** The memory budget and load shedding. */

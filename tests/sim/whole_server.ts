@@ -63,6 +63,7 @@ import { WholeEngine } from "./whole_engine.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
 import type { WriteTranslator } from "../../src/replication/io.ts";
+import { startSnapshots } from "../../roles/replica/services/redis/snapshot_handlers.ts";
 
 const SETTINGS = defaultSettings();
 /** A disk that is never too full to take another replica. */
@@ -604,6 +605,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       startForeignRows,
       startFeeds,
       startCuts,
+      startSnapshots,
       startOutageRoutes,
     ];
     if (extend !== undefined || follows) all.push(startLogRetention);

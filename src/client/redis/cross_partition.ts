@@ -28,7 +28,7 @@ import type { TableState } from "../calls/call.ts";
 import { memoryOf } from "../../redis/evaluator/evaluation_memory.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import { headKey, versionFrom } from "./structures.ts";
-import { fetchRows, type RowQuery } from "./row_fetch.ts";
+import { fetchRows, nextHoldMs, type RowQuery } from "./row_fetch.ts";
 import { accessOf, type TableAccess } from "./table_access.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraTimeoutMs } from "../transactions/groups.ts";
@@ -36,6 +36,8 @@ import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
+import { type SnapshotClient, TableSnapshot } from "./table_snapshot.ts";
+import { needsPaging } from "../../redis/evaluator/row_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -56,10 +58,6 @@ const TRACKED_KEYS_MAX = 1000;
 /** An evaluation over so many bytes of rows waits for a turn. */
 const LONG_READ_BYTES = 2 * 1024 * 1024;
 
-/** The first read hold, in ms. It doubles with each further conflict. */
-const HOLD_MS_MIN = 10;
-const HOLD_MS_MAX = 250;
-
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
 /** The user cannot lock the keys of a table that the commands only read. */
@@ -76,6 +74,12 @@ function keysNamed(calls: readonly TableCall[], tables: TableSet): readonly Uint
     }
   }
   return [...keys.values()];
+}
+
+/** No other command may commit before one that has to run page by page. @throws {BeyondTransaction} */
+function withinBudget(reply: Reply): Reply {
+  if (needsPaging(reply)) throw new BeyondTransaction("A command exceeds its row budget");
+  return reply;
 }
 
 function argumentBytes(calls: readonly CommandCall[]): number {
@@ -248,6 +252,15 @@ export class ApartCommands {
     }
   }
 
+  /** See {@link TableSnapshot.open}. */
+  snapshot(
+    client: Omit<SnapshotClient, "transactor">,
+    keys: readonly Uint8Array[],
+    covers: (index: number) => boolean,
+  ): Promise<TableSnapshot> {
+    return TableSnapshot.open({ ...client, transactor: this.#transactor }, keys, covers);
+  }
+
   /** Tries until the commands meet no conflict. */
   async #retry(same: Omit<Try, keyof TryState>): Promise<readonly Reply[] | undefined> {
     const seed = toHex(crypto.getRandomValues(new Uint8Array(16)));
@@ -268,7 +281,7 @@ export class ApartCommands {
         touched.some(({ version }) => version !== undefined);
       const isHeld: boolean = locksReads ? isContended : isWrite(same);
       if (isContended && !locksReads) {
-        holdMs = Math.min(HOLD_MS_MAX, holdMs === undefined ? HOLD_MS_MIN : 2 * holdMs);
+        holdMs = nextHoldMs(holdMs);
       }
       const tracksAbsence = isTracked && !isHeld;
       const own: Try = {
@@ -403,7 +416,8 @@ export class ApartCommands {
         evaluateFetched(
           rows,
           calls,
-          (scene, call) => tables.evaluate(scene, tables.completed(call, rows), rulesOf),
+          (scene, call) =>
+            withinBudget(tables.evaluate(scene, tables.completed(call, rows), rulesOf)),
           options,
         );
       const result = rows.bytes < LONG_READ_BYTES

@@ -36,6 +36,14 @@ export interface RowQuery extends TableKey {
 /** Decoding the rows of a key waits for a turn from this size on. */
 const LONG_DECODING_BYTES = 256 * 1024;
 
+const HOLD_MS_MIN = 10;
+const HOLD_MS_MAX = 250;
+
+/** The read hold after a conflict, which doubles with each one. */
+export function nextHoldMs(holdMs: number | undefined): number {
+  return Math.min(HOLD_MS_MAX, holdMs === undefined ? HOLD_MS_MIN : 2 * holdMs);
+}
+
 const READ = spec({
   rpc: StructureRead,
   result: ({ replies, versions }) => {

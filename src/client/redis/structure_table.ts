@@ -157,7 +157,7 @@ export abstract class StructureTable {
   #send(
     { structures, SentTexts }: RedisSupport,
     target: requests.ReadTarget,
-    { isWrite, isPipeline, keys, commands, watched }: structures.StructureBody,
+    { isWrite, isPipeline, keys, commands, watched, rowsMax }: structures.StructureBody,
     options: CallOptions | undefined,
     mayPublish: boolean,
     mayLeave: boolean,
@@ -165,7 +165,16 @@ export abstract class StructureTable {
   ): Promise<readonly structures.Reply[] | undefined> {
     const { length } = commands;
     if (isWrite) {
-      const body = { keys, commands, watched, mayPublish, scripts: [], isPipeline, mayLeave };
+      const body = {
+        keys,
+        commands,
+        watched,
+        mayPublish,
+        scripts: [],
+        isPipeline,
+        mayLeave,
+        rowsMax,
+      };
       const form = (this.#texts ??= new SentTexts()).formOf(commands);
       const spec = structures.writeSpec(length, isPipeline, form);
       return this.write(spec, Object.assign(requests.writeHead(), body), target, options);
@@ -186,6 +195,7 @@ export abstract class StructureTable {
           wantsAges,
           existenceOnly: undefined,
           holdMs: undefined,
+          rowsMax,
         };
       },
       target,

@@ -141,6 +141,7 @@ export function headKeyFor(key: Uint8Array, placement: KeyPlacement): Uint8Array
 export interface StructureBody {
   readonly isWrite: boolean;
   readonly isPipeline: boolean;
+  readonly rowsMax: number | undefined;
   readonly keys: Uint8Array[];
   readonly commands: RequestOf<typeof Structure>["commands"];
   readonly watched: RequestOf<typeof Structure>["watched"];
@@ -159,11 +160,13 @@ export function structureBody(
 ): StructureBody {
   const hasOwnKeys = keys.length === calls.length;
   const placement = { isSlotted: slotOfHashKey(keys[0]!, 2) !== undefined, colocation };
+  let rowsMax: number | undefined;
   let isWrite = watched.length > 0;
   for (let i = 0; i < calls.length; i++) {
     const command = commandOf(calls[i]!);
     // The server says what is wrong with it.
     if (typeof command === "string") continue;
+    if (command.isPaged === true) rowsMax = calls[i]!.rowsMax;
     isWrite ||= command.access === "write";
     const { keys: { first, last }, findKeys } = command;
     if (hasOwnKeys && first === last && findKeys === undefined) continue;
@@ -175,6 +178,7 @@ export function structureBody(
   return {
     isWrite,
     isPipeline,
+    rowsMax,
     keys,
     // A shard in this process may keep the list after the caller has reused its own. It only reads the arguments.
     commands: calls.map(({ name, args }) => ({ name, args: args as Uint8Array[] })),

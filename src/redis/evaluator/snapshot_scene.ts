@@ -75,6 +75,7 @@ export class SnapshotPager implements Pager {
       nowMs,
       isWhole,
       view: (hashKey) => this.#view(hashKey),
+      lacksRows: () => this.#isWaiting,
       nextGeneration: readOnly,
       chance: () => chance,
       pay: () => {},

@@ -17,7 +17,8 @@ import { fitsArity } from "../evaluator/command.ts";
 import { keysNamedBy } from "../evaluator/command_table.ts";
 import { refusal, type Reply, replyBytesOf } from "../evaluator/reply.ts";
 import { BLOCKED_READ, replyMemory, type Requester, type Reservation } from "./reply_memory.ts";
-import { writeReply } from "./reply_writer.ts";
+import { raw, writeReply } from "./reply_writer.ts";
+import { type StreamedReply, streamReply } from "./streamed_reply.ts";
 
 /** Commands that wait, and their bytes; then reading stops. */
 const WAITING_MAX = 10_000;
@@ -35,6 +36,8 @@ const TOGETHER_MIN = 2;
 const TOGETHER_FIRST = 4;
 const TOGETHER_MAX = 4096;
 const ANSWER_BYTES = 1024 * 1024;
+/** A streamed reply pauses while this many bytes are unsent. */
+const UNSENT_BYTES_MAX = 256 * 1024;
 
 /** What a connection needs of its listener. */
 export interface RedisListener extends ClientList {
@@ -85,6 +88,8 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   /** What ends the connection once all before it is answered. */
   #fault = "";
   #drained: (() => void) | undefined;
+  /** While a reply is being streamed, the pushes that wait for its end. */
+  #pushes: OutBuffer | undefined;
 
   constructor(wire: Wire, listener: RedisListener) {
     this.#listener = listener;
@@ -94,12 +99,15 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
       this.#out,
       () => this.#beforeBlocking(),
       () => this.#betweenRounds(),
+      (reply) => this.#sendStreamed(reply),
     );
     const { send } = this.client;
     this.client.send = (reply) => {
       if (!this.#isOpen) return;
       // Messages do not wait for who does not read, and none is left out.
-      if (this.#stream.congested) return this.drop();
+      const isFull = (this.#pushes?.end ?? 0) > listener.context.settings.sendBufferBytesMax;
+      if (isFull || this.#stream.congested) return this.drop();
+      if (this.#pushes !== undefined) return writeReply(this.#pushes, reply, this.client.version);
       send(reply);
       this.#stream.queued();
     };
@@ -206,6 +214,28 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     if (!this.#isOpen) return void this.#out.take();
     this.#stream.flush();
     return this.#stream.isBackedUp ? new Promise((drained) => this.#drained = drained) : undefined;
+  }
+
+  async #sendStreamed(reply: StreamedReply): Promise<void> {
+    // Like a blocked command, it may take long, and holds little memory.
+    this.#beforeBlocking();
+    const pushes = this.#pushes = new OutBuffer();
+    const failure = await streamReply(reply, this.client, this.#out, async () => {
+      this.#stream.flush();
+      while (this.#isOpen && this.#stream.pendingBytes > UNSENT_BYTES_MAX) {
+        await new Promise<void>((drained) => this.#drained = drained);
+      }
+      return this.#isOpen;
+    });
+    this.#pushes = undefined;
+    if (failure === undefined) return raw(this.#out, pushes.take());
+    const fields = { peer: this.client.remote, reason: failure };
+    this.#listener.context.log(
+      "warn",
+      "Closed a connection in the middle of a large reply",
+      fields,
+    );
+    this.drop();
   }
 
   async #gather(read: () => Promise<Reply>): Promise<Reply> {
@@ -418,6 +448,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.#waiting = [];
     this.#charge();
     this.onDrained();
+    this.#conversation.close();
     this.#listener.forget(this);
   }
 }

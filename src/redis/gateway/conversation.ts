@@ -25,6 +25,7 @@ import { type FrontReply, writeReply } from "./reply_writer.ts";
 import { runListing } from "./script_listings.ts";
 import { soloRunOf } from "./solo_commands.ts";
 import { type Follower, followerOf, trackerOf, trackScript } from "./tracking.ts";
+import { discard, StreamedReply, streamReply } from "./streamed_reply.ts";
 
 /** A command as it came. */
 export interface Said {
@@ -67,14 +68,19 @@ function readingForm(command: Command, args: readonly Uint8Array[]): Command {
     : form;
 }
 
+function isFailure(reply: FrontReply): boolean {
+  return reply.kind === "error" && !(reply instanceof StreamedReply);
+}
+
 /** Never rejects: others of its transaction are done already. */
 async function answerOf(
   own: OwnCommand,
   client: Client,
   args: readonly Uint8Array[],
+  run = own.run,
 ): Promise<FrontReply> {
   try {
-    return await own.run(client, args);
+    return await run(client, args);
   } catch (error) {
     return failureReply(error, own.flags.includes("write"));
   }
@@ -101,6 +107,7 @@ export class Conversation {
   readonly #client: Client;
   readonly #out: OutBuffer;
   readonly #flush: () => void;
+  readonly #stream: (reply: StreamedReply) => Promise<void>;
   /** Answers that are not written yet; absent: on its way, or not wanted. */
   #answers: (FrontReply | undefined)[] = [];
   /** So many of them have been written. */
@@ -119,17 +126,24 @@ export class Conversation {
    * @param out Takes the answers.
    * @param flush Sends them before something that takes long.
    * @param drain Sends them between two rounds of a pipeline. It returns a promise while the client has too much to read.
+   * @param stream Sends a large reply, and closes it.
    */
   constructor(
     client: Client,
     out: OutBuffer,
     flush: () => void = () => {},
     drain: () => Promise<void> | undefined = () => undefined,
+    stream = async (reply: StreamedReply): Promise<void> => {
+      if (await streamReply(reply, client, out, () => !client.isLeaving) !== undefined) {
+        client.hangUp();
+      }
+    },
   ) {
+    this.#stream = stream;
     this.#client = client;
     this.#pipeline = new Pipeline(
       client,
-      () => (this.#writeComplete(), drain()),
+      () => this.#writeComplete()?.then(drain) ?? drain(),
       ({ command, args }) => runListing(client, command, args),
     );
     this.#out = out;
@@ -150,8 +164,7 @@ export class Conversation {
     }
     const work = this.#settle();
     if (work !== undefined) return work.then(this.#write);
-    this.#write();
-    return undefined;
+    return this.#write();
   }
 
   /** What was said is answered. @param startedAt Monotonic ms, as `endedAt` */
@@ -174,7 +187,7 @@ export class Conversation {
       await this.#begin(all[i]!);
     }
     await this.#settle();
-    this.#write();
+    await this.#write();
   }
 
   /** @returns What has to be waited for before the next command. */
@@ -359,12 +372,13 @@ export class Conversation {
     const count = this.#count;
     const take = (given: Reply) => {
       const reply = monitors.answerOf(given, client);
-      if (reply.kind === "error") count!.failed++;
+      if (isFailure(reply)) count!.failed++;
       else if (command.access === "read") counts.found(!isNothing(reply));
       arrivals.done(table, command.name, args);
       const shown = cursorReply(command.name, reply, cursors);
       const answer = shape?.(shown) ?? shown;
       if (isWanted) answers[place] = answer;
+      else discard(reply);
     };
     const solo = soloRunOf(command, args);
     if (solo !== undefined) {
@@ -386,7 +400,7 @@ export class Conversation {
   async #runOwn(own: OwnCommand, args: readonly Uint8Array[]): Promise<void> {
     await this.#settle();
     // The protocol's version may change now, and counts from this answer on.
-    this.#write();
+    await this.#write();
     if (own.flags.includes("blocking")) {
       this.#hasWaited = true;
       this.#client.host.monitors.show(this.#client);
@@ -394,14 +408,15 @@ export class Conversation {
     }
     const { silence } = this.#client;
     const count = this.#count;
-    const reply = await answerOf(own, this.#client, args);
-    if (reply.kind === "error") count!.failed++;
+    const reply = await answerOf(own, this.#client, args, own.runAlone);
+    if (isFailure(reply)) count!.failed++;
     this.#outdateCopies(own, args);
     // CLIENT REPLY speaks of the answers after its own, except that it is silent when it says so.
     const isSwitch = this.#client.silence !== silence;
     if (isSwitch && this.#client.silence !== "off") return;
     if (isSwitch || this.#isWanted()) this.#answers.push(reply);
-    this.#write();
+    else discard(reply);
+    await this.#write();
   }
 
   /** A write of the front's own has ended. */
@@ -462,11 +477,15 @@ export class Conversation {
     return silence === "off";
   }
 
-  /** Writes the answers up to the first one that is missing. */
-  #writeComplete(): void {
+  /** Writes the answers up to the first one that is missing. @returns A promise while one is being streamed. */
+  #writeComplete(): Promise<void> | undefined {
     const { version, host: { counts } } = this.#client;
     const answers = this.#answers;
     for (let answer; (answer = answers[this.#written]) !== undefined;) {
+      if (answer instanceof StreamedReply) {
+        answers[this.#written++] = undefined;
+        return this.#stream(answer).then(() => this.#writeComplete());
+      }
       if (answer.kind === "error") counts.failed(answer.text);
       else if (answer.kind !== "bytes" && "items" in answer && answer.items.length >= MANY_ROWS) {
         this.itemBytes += answer.items.length * ROW_OBJECT_BYTES;
@@ -475,12 +494,19 @@ export class Conversation {
       writeReply(this.#out, answer, version);
       answers[this.#written++] = undefined;
     }
+    return undefined;
   }
 
-  readonly #write = (): void => {
-    this.#writeComplete();
+  readonly #write = (): Promise<void> | undefined => {
+    const streaming = this.#writeComplete();
+    if (streaming !== undefined) return streaming.then(this.#write);
     this.#answers = [];
     this.#written = 0;
-    followerOf(this.#client)?.answered();
+    return void followerOf(this.#client)?.answered();
   };
+
+  /** Releases the replies that can no longer be sent. */
+  close(): void {
+    this.#answers.forEach(discard);
+  }
 }

@@ -2,7 +2,7 @@
 // fail; nothing of it knows sockets or bytes of the protocol.
 
 import type { RedisPolicy } from "../../schema/redis_policy.ts";
-import type { CommandCall } from "../evaluator/command.ts";
+import type { CommandCall, StructureRules } from "../evaluator/command.ts";
 import type { KeyTransfer } from "../evaluator/keys.ts";
 import type { AgedReplies, Reply } from "../evaluator/reply.ts";
 import type { Arrivals } from "./arrivals.ts";
@@ -12,6 +12,7 @@ import type { Monitors } from "./monitors.ts";
 import type { UserRules } from "./kept/rules.ts";
 import type { Pause } from "./pause.ts";
 import type { Refusals } from "./refusals.ts";
+import type { SnapshotPager } from "../evaluator/snapshot_scene.ts";
 
 /** A key as a scan finds it. */
 export interface FoundKey {
@@ -105,6 +106,17 @@ export interface Notifications {
   events(signal: AbortSignal): AsyncIterable<KeyEvent | "live">;
 }
 
+/** The rows of some partitions at one time. It must be closed. What its methods reject with is a StoreError. */
+export interface SnapshotRows {
+  readonly rules: StructureRules;
+  readonly nowMs: number;
+  /** Loads the rows that an evaluation is waiting for. */
+  load(pager: SnapshotPager): Promise<void>;
+  /** The hash keys of the keys of all databases. */
+  heads(): AsyncIterator<readonly Uint8Array[]>;
+  close(): void;
+}
+
 /** A table of keys as one user may use it. What it rejects with is a StoreError. */
 export interface Keyspace {
   /** Name of the table, followed by the database's number if it has no table of its own. */
@@ -119,6 +131,13 @@ export interface Keyspace {
   readonly notifications?: Notifications;
   /** The current partitions; a promise only if the meta server has to be asked. */
   parts(): Parts | Promise<Parts>;
+  /**
+   * Takes an atomic snapshot of some keys.
+   *
+   * @param withOthers It includes all other keys, each as of the time of its partition's snapshot.
+   * @default large commands are refused
+   */
+  snapshot?(keys: readonly Uint8Array[], withOthers: boolean): Promise<SnapshotRows>;
   /**
    * Commands in order and all at one moment. One reply each; what scripts publish is for the caller to send (messages.ts).
    *
@@ -293,6 +312,8 @@ export interface Host {
   readonly isCluster: boolean;
   /** Accepts what public test suites need and no client does: CONFIG SET of anything. */
   readonly isTestMode: boolean;
+  /** A command that needs more rows runs page by page. */
+  readonly rowsMax: number;
   readonly cursors: Cursors;
   readonly arrivals: Arrivals;
   readonly counts: Counts;

@@ -10,7 +10,7 @@ import { head, isPaired, listHead, raw, type RespVersion, writeReply } from "./r
 
 const LINE_END = utf8("\r\n");
 
-function hasDeferred(reply: Reply): boolean {
+export function hasDeferred(reply: Reply): boolean {
   if (reply.kind === "bytes") return false;
   return reply instanceof DeferredReply || ("items" in reply && reply.items.some(hasDeferred));
 }

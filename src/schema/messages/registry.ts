@@ -16,6 +16,7 @@ import * as part from "./part_rpc.ts";
 import * as regions from "./regions_rpc.ts";
 import * as replica from "./replica_rpc.ts";
 import * as restore from "./restore_rpc.ts";
+import * as snapshot from "./snapshot_rpc.ts";
 import * as structure from "./structure_rpc.ts";
 import * as transaction from "./transaction_rpc.ts";
 import type { AnyRpc } from "./rpc.ts";
@@ -44,6 +45,7 @@ export const RPC_BY_CODE: ReadonlyMap<number, AnyRpc> = (() => {
     regions,
     restore,
     structure,
+    snapshot,
     transaction,
   ];
   for (const exported of files.flatMap((file) => Object.values<unknown>(file))) {

@@ -64,6 +64,9 @@ function requestBytes(
  */
 const mayLeave = optional(bool);
 
+/** The row budget of each command (src/redis/evaluator/row_budget.ts). A pipeline stops before one that exceeds it. Earlier servers ignore it. */
+const rowsMax = optional(u32);
+
 /** Commands whose answers have numbers of keys and members, and no value: they need no right to read. */
 const COUNTING: ReadonlySet<string> = new Set([
   ...["set", "setex", "psetex", "mset", "del", "unlink"],
@@ -117,6 +120,7 @@ export const Structure = defineRpc({
     revision: writeTail.revision,
     isPipeline,
     mayLeave,
+    rowsMax,
   },
   response: writeResponse,
   operations,
@@ -162,6 +166,7 @@ export const PLAIN_READ = {
   wantsAges: false,
   existenceOnly: undefined,
   holdMs: undefined,
+  rowsMax: undefined,
 } as const;
 
 /** Commands that change nothing, all at one moment. */
@@ -188,6 +193,7 @@ export const StructureRead = defineRpc({
     existenceOnly: optional(choice("read", "write")),
     /** Delays new writes to the keys for this long, so that the reader can validate them. Earlier servers ignore it. */
     holdMs: optional(u32),
+    rowsMax,
   },
   response: {
     replies: bytes,

@@ -22,6 +22,7 @@ export function frontOf(cluster: Cluster, ...tables: string[]): Host {
     defaultUser: "default",
     isRequired: false,
     isTestMode: false,
+    rowsMax: 10_000,
   } as const;
   const front = new Front(settings, openMetrics().live.redis, () => ({ cluster }));
   return front.host(() => "127.0.0.1:1", false);

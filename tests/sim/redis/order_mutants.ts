@@ -141,4 +141,11 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
     ...checker("flushes"),
     edits: [["hasBegun || isLarge", "true"]],
   },
+  {
+    name: "M801 the snapshots of several partitions are not validated",
+    file: "src/client/redis/table_snapshot.ts",
+    test: "tests/integration/redis_large_reads_test.ts",
+    filter: "atomic",
+    edits: [["if (named.size <= 1) return true;", "return true;"]],
+  },
 ];

@@ -71,6 +71,8 @@ export interface Beside {
   readonly tls?: TlsMaterial;
   /** Tables for Redis clients, by database number. */
   readonly redisTables?: readonly string[];
+  /** Further settings of the gateway. */
+  readonly redisClients?: object;
   /** Expired rows are removed, as by default in production. */
   readonly sweeps?: boolean;
 }
@@ -285,7 +287,12 @@ export class SecuredCluster {
         ...(this.#beside.sweeps === true ? { expiry: { sweepRowsPerSecond: 1000 } } : {}),
         traces: { slowRequestMs: 0, traceOneIn: 1 },
         redisListener: { redisListen: redisTables.length === 0 ? "" : "127.0.0.1:0" },
-        redisClients: { ...redisClients, redisTables, redisTimeoutMs: 60_000 },
+        redisClients: {
+          ...redisClients,
+          redisTables,
+          redisTimeoutMs: 60_000,
+          ...this.#beside.redisClients,
+        },
       },
       security: this.#security,
       logger,

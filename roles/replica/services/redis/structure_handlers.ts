@@ -66,6 +66,7 @@ import { type KeyAges, ShardAges } from "./key_ages.ts";
 import type { RowRange } from "../../../../src/schema/row_span.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
 import { ReadView } from "../../../../src/schema/read_view.ts";
+import { NEEDS_PAGING } from "../../../../src/redis/evaluator/row_budget.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -148,7 +149,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     withCommands(refusable(call), (commands) => {
       const problem = keysProblem(request) ?? readProblem(request, commands);
       if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-      desk.read(request, call, commands.evaluate);
+      desk.read(request, call, budgeted(commands.evaluate, request));
     });
   server.handle(StructureRead, read);
   server.handle(StructureWait, (request, call) => {
@@ -195,6 +196,20 @@ function reading(
   return {
     ...caller,
     reply: (answer) => answer.isThere ? queueMicrotask(readNow) : call.reply(answer),
+  };
+}
+
+/** Gives each command the row budget of its request. */
+function budgeted(
+  evaluate: Evaluate,
+  { rowsMax, isPipeline }: ReadRequest | WriteRequest,
+): Evaluate {
+  if (rowsMax === undefined) return evaluate;
+  return (scene, { name, args }) => {
+    const reply = evaluate(scene, { name, args, rowsMax });
+    // As for a script that needs a transaction, the pipeline stops so that no later command overtakes this one.
+    if (isPipeline && reply === NEEDS_PAGING) throw new OtherPartition();
+    return reply;
   };
 }
 
@@ -406,7 +421,7 @@ class StructureDesk {
       mayPublish: request.mayPublish,
       mayLeave: request.mayLeave,
       pipelined: this.#pipelined("write", request),
-      evaluate,
+      evaluate: budgeted(evaluate, request),
       isWriteCall,
       want: missing.want,
       mustFetch: missing.mustFetch,

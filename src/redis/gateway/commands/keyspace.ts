@@ -28,7 +28,7 @@ import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
-import type { FoundKey, Keyspace } from "../host.ts";
+import type { FoundKey, Keyspace, SnapshotRows } from "../host.ts";
 import { ListingMemory } from "../listing_memory.ts";
 import { databasesOf, tablesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
@@ -39,8 +39,13 @@ import {
   ownCommandsOf,
   wordOf,
 } from "./own_command.ts";
+import { trySnapshot } from "../execution/large.ts";
+import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
+import { DeferredReply, flatMapPages } from "../../evaluator/paging.ts";
+import { keyIn } from "../kept/hidden_keys.ts";
+import { Semaphore, withTimeout } from "../../../base/async.ts";
 
-/** Names that one KEYS may answer with. */
+/** The most names that KEYS returns in a script or transaction. */
 const KEYS_MAX = 100_000;
 
 /** Keys read at a time where all are wanted. */
@@ -108,6 +113,38 @@ export async function keys(
     place = next;
   }
   return { kind: "array", items };
+}
+
+/** Each KEYS needs a snapshot of every partition, so they take turns. A slow client keeps its turn only for a while. */
+const turns = new Semaphore(2);
+const TURN_MS_MAX = 5000;
+
+/** @returns The function that ends the turn. */
+function takeTurn(): Promise<() => void> {
+  return new Promise((granted) =>
+    void turns.run(() => withTimeout(new Promise<void>((end) => granted(end)), TURN_MS_MAX))
+  );
+}
+
+/** KEYS without a limit. RESP sends the number of keys first, so many keys are listed twice, from snapshots. */
+async function streamKeys(client: Client, args: Args): Promise<Reply> {
+  const { keyspace } = client;
+  const matches = globOf(args[0]!);
+  const endTurn = await takeTurn();
+  let snapshot: SnapshotRows | undefined;
+  try {
+    snapshot = await trySnapshot(keyspace, [], true);
+  } finally {
+    if (snapshot === undefined) endTurn();
+  }
+  if (snapshot === undefined) return await keys(client, args);
+  const matching = (hashKey: Uint8Array): Reply[] => {
+    const key = keyIn(keyspace.number ?? 0, hashKey);
+    return key !== undefined && matches(key) ? [bytes(key)] : [];
+  };
+  const source = new AwaitedPages(() => (endTurn(), snapshot.close()));
+  const pages = () => flatMapPages(source.of(snapshot.heads()), matching);
+  return new StreamedReply(new DeferredReply({ kind: "array", pages, length: undefined }), source);
 }
 
 async function randomKey({ keyspace }: Client): Promise<Reply> {
@@ -230,7 +267,7 @@ export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
   generic("move", 3, "write fast", MOVE.run, { keys: FIRST_KEY, ...MOVE }),
   generic("copy", -3, "write denyoom", COPY.run, { ...TWO_KEYS, ...COPY, asData: localCopy }),
   generic("scan", -2, "readonly", scan),
-  generic("keys", 2, "readonly", keys),
+  generic("keys", 2, "readonly", keys, { runAlone: streamKeys }),
   generic("randomkey", 1, "readonly", randomKey),
   server("dbsize", 1, "readonly fast", async ({ keyspace }) => integer(await keyspace.count())),
   server("flushdb", -1, "write", flushDatabase),

@@ -58,6 +58,8 @@ export interface OwnCommand {
   readonly asMessage?: (client: Client, args: Args) => AtOnce | undefined;
   /** @param args Without the name; their number fits the arity. */
   readonly run: (client: Client, args: Args) => Answer;
+  /** Replaces `run` outside scripts and transactions, where the reply may be streamed. */
+  readonly runAlone?: OwnCommand["run"];
 }
 
 /** Declares a command. @param flags Separated by spaces */

@@ -11,8 +11,16 @@ import { refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { completeListing, type PendingCommand, type Step, type Target } from "./plan.ts";
+import {
+  completeListing,
+  isTooLarge,
+  type PendingCommand,
+  type Step,
+  type Target,
+} from "./plan.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
+import { needsPaging } from "../../evaluator/row_budget.ts";
+import { StreamedReply } from "../streamed_reply.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
 export const WINDOW_MAX = 8192;
@@ -44,6 +52,7 @@ export class KeyedCommand implements KeyedCall {
   readonly name: string;
   reply: Reply | undefined = undefined;
   wantsAge = false;
+  rowsMax: number | undefined = undefined;
 
   /** @param key Any of its keys. @param whole The scattered command that it is a part of. */
   constructor(
@@ -112,6 +121,7 @@ export class PartitionBatch {
   add(command: KeyedCommand): void {
     this.#isCheap &&= isCheap(command.command);
     command.wantsAge = this.#mode === "snapshot";
+    if (command.whole === undefined) command.rowsMax = this.#target.rowsMax;
     this.#window.push(command);
   }
 
@@ -153,8 +163,9 @@ export class PartitionBatch {
     this.#waitingBytes = 0;
     for (const [i, { reply }] of window.entries()) {
       const bytes = reply === undefined ? 0 : replyBytesOf(reply);
-      if (first >= 0 && i > first) this.#waitingBytes += bytes;
-      else this.#receivedBytes += bytes;
+      if (first >= 0 && i > first) {
+        this.#waitingBytes += reply instanceof StreamedReply ? Infinity : bytes;
+      } else this.#receivedBytes += bytes;
     }
     this.#window = first < 0 ? [] : window.slice(first);
     if (this.#rest !== undefined) this.addAll(this.#rest);
@@ -220,6 +231,9 @@ export class PartitionBatch {
       const received = await (isShared
         ? runShared(parts, request, this.#target.connection)
         : parts.run(commands, isPipeline));
+      if (commands[0]!.command.isPaged && needsPaging(received[0])) {
+        return await this.#runLarge(commands[0]!);
+      }
       const published = completeListing(this.#target, commands, received) ??
         sendPublished(received, this.#target.messages);
       const replies = published instanceof Promise ? await published : published;
@@ -239,6 +253,9 @@ export class PartitionBatch {
       if ((isShared || isPipeline) && maySucceedApart(code, isWrite)) {
         return this.#limit(partition, commands.length >> 1);
       }
+      if (isTooLarge(commands[0]!.command, error) && !isPipeline) {
+        return await this.#runLarge(commands[0]!);
+      }
       if (this.#mode !== "concurrent" && isOutage(code)) {
         (this.#target.unavailable ??= new Set()).add(partition);
       }
@@ -253,6 +270,11 @@ export class PartitionBatch {
         if (writes || !keepsReads) one.answer(failureReply(error, writes));
       }
     }
+  }
+
+  async #runLarge(command: KeyedCommand): Promise<void> {
+    // Its snapshot is newer than the start of the batch.
+    command.answer(await this.#target.runLarge(command), true);
   }
 
   /** An upper bound of the time since the start of the snapshot, as any server measures it. */

@@ -16,13 +16,17 @@ import {
   type Step,
   type Target,
 } from "./plan.ts";
+import { runLarge } from "./large.ts";
 
 /** In a table with concurrent pipelines, so many commands in a row that need no order get a batch of their own. */
 const CONCURRENT_MIN = 16;
 
+/** Without a host, commands have no row budget, and no reply is streamed. */
+type Sender = Pick<Client, "keyspace" | "account"> & Partial<Pick<Client, "host">>;
+
 /** See the file comment. */
 export class Pipeline {
-  readonly #client: Pick<Client, "keyspace" | "account">;
+  readonly #client: Sender;
   readonly #writeReplies: Target["writeReplies"];
   readonly #runListing: Target["runListing"];
   /** Collected and not sent yet. */
@@ -36,7 +40,7 @@ export class Pipeline {
   #failure: Plan | undefined;
 
   constructor(
-    client: Pick<Client, "keyspace" | "account">,
+    client: Sender,
     writeReplies: Target["writeReplies"] = () => undefined,
     runListing?: Target["runListing"],
   ) {
@@ -111,7 +115,8 @@ export class Pipeline {
   }
 
   #target(): Target {
-    const { keyspace, account } = this.#client;
+    const { keyspace, account, host } = this.#client;
+    const rowsMax = host?.rowsMax;
     const messages = account!.database(0)!;
     return {
       keyspace,
@@ -119,6 +124,11 @@ export class Pipeline {
       connection: this,
       unavailable: undefined,
       writeReplies: this.#writeReplies,
+      rowsMax,
+      runLarge: (pending) =>
+        runLarge(keyspace, pending, rowsMax).catch((error) =>
+          failureReply(error, pending.command.access === "write")
+        ),
       runListing: this.#runListing,
     };
   }

@@ -64,13 +64,13 @@ function hadNoEffect(error: unknown): boolean {
 
 /** @returns Whether the commands have their replies. Otherwise nothing was done. */
 export async function tryCommit(
-  { keyspace, messages }: Target,
+  { keyspace, messages, rowsMax }: Target,
   commands: readonly PendingCommand[],
 ): Promise<boolean> {
   let replies: GroupReplies;
   try {
     replies = await commitsOf(keyspace).run(
-      commands.map(({ command: { name }, args }) => ({ name, args })),
+      commands.map(({ command: { name }, args }) => ({ name, args, rowsMax })),
     );
     replies &&= await sendPublished(replies, messages);
   } catch (error) {

@@ -12,6 +12,7 @@ import { wantedListing } from "../../evaluator/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
+import { Err, StoreError } from "../../../base/errors.ts";
 
 /** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag or prefix. */
 export type Placement = "table" | "slot" | "tag" | KeyPlacement;
@@ -49,6 +50,10 @@ export interface Target {
   unavailable: Set<number> | undefined;
   /** Writes the replies that are complete so far. @returns A promise while the client has too much to read. */
   writeReplies(): Promise<void> | undefined;
+  /** The row budget of each command. */
+  readonly rowsMax: number | undefined;
+  /** Runs a command that exceeds that budget (large.ts). It never rejects. */
+  runLarge(command: PendingCommand): Promise<Reply>;
   /** Runs a script again, and answers its calls of commands such as KEYS. */
   readonly runListing?: ((script: PendingCommand) => Promise<Reply>) | undefined;
 }
@@ -63,6 +68,14 @@ export function completeListing(
     return undefined;
   }
   return runListing?.(commands[0]!).then((final) => [final]);
+}
+
+/** Whether a command that was sent alone has had no effect because of its size, and can run page by page. */
+export function isTooLarge({ isPaged }: Command, error: unknown): boolean {
+  const isLimit = error instanceof StoreError
+    ? error.code === Err.INVALID_DATA
+    : error instanceof Refusal;
+  return isPaged === true && isLimit;
 }
 
 export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {

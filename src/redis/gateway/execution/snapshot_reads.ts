@@ -5,6 +5,7 @@ import type { Reply } from "../../evaluator/reply.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { Step, Target } from "./plan.ts";
 import { Scatter } from "./scatter.ts";
+import { discard } from "../streamed_reply.ts";
 
 /** Executes a prefix of some reads. @returns Its length, which is 0 only if the first read has keys in several partitions. */
 export async function readInOrder(target: Target, steps: readonly Step[]): Promise<number> {
@@ -30,5 +31,6 @@ export async function readInOrder(target: Target, steps: readonly Step[]): Promi
     if (batch.isFull) end = at + 1;
   }
   await batch.run();
+  replies.forEach(discard);
   return delivered;
 }

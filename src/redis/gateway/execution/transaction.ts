@@ -6,7 +6,7 @@ import { memoize } from "../../../base/memoize.ts";
 import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import type { RedisPolicy } from "../../../schema/redis_policy.ts";
-import type { CommandCall } from "../../evaluator/command.ts";
+import { type CommandCall, Refusal } from "../../evaluator/command.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
@@ -17,6 +17,7 @@ import { GroupCommit } from "./group_commit.ts";
 import {
   areColocated,
   completeListing,
+  isTooLarge,
   type PendingCommand,
   placementOf,
   type Target,
@@ -56,7 +57,7 @@ export async function runAtomically(
 
 /** Whether a transaction had no effect, and may have failed because of only one of its commands. */
 function maySucceedApart(error: unknown): boolean {
-  return isRejected(error) || error instanceof ListingsNeeded ||
+  return isRejected(error) || error instanceof ListingsNeeded || error instanceof Refusal ||
     (error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT);
 }
 
@@ -116,8 +117,14 @@ export class TransactionBatch {
     } catch (error) {
       if (commands.length > 1 && maySucceedApart(error)) {
         // Only one of them may be the cause.
-        for (const pending of commands) await this.run([pending]);
+        for (const pending of commands) {
+          await this.#target.writeReplies();
+          await this.run([pending]);
+        }
         return;
+      }
+      if (isTooLarge(commands[0]!.command, error)) {
+        return commands[0]!.onReply(await this.#target.runLarge(commands[0]!));
       }
       if (runsKeyByKey(commands[0]!, error, this.#policy)) {
         return await runKeyByKey(this.#target, commands[0]!);
@@ -132,8 +139,8 @@ export class TransactionBatch {
     commands: readonly PendingCommand[],
     isWrite: boolean,
   ): Promise<readonly Reply[]> {
-    const { keyspace } = this.#target;
-    const calls = commands.map(({ command: { name }, args }) => ({ name, args }));
+    const { keyspace, rowsMax } = this.#target;
+    const calls = commands.map(({ command: { name }, args }) => ({ name, args, rowsMax }));
     if (
       commands.every(({ command, args }) =>
         command.joining !== "never" && args.length <= SHARED_ARGUMENTS_MAX

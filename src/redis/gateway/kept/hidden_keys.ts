@@ -3,6 +3,8 @@
 
 import { equalBytes, utf8 } from "../../../base/bytes.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
+import { keyFrom } from "../../evaluator/heads.ts";
+import { databaseOfName, keyOfName } from "../../evaluator/databases.ts";
 
 /** The stream of messages. */
 export const MESSAGES: Uint8Array = utf8("\u00ff\u0000messages");
@@ -45,4 +47,10 @@ export function publishCall(
   // No message has to wait until thousands of others are gone.
   const how = ["maxlen", "~", String(kept), "limit", "100", "*"].map(utf8);
   return { name: "xadd", args: [stream, ...how, channel, message] };
+}
+
+/** The key that users of a database see for a hash key; `undefined` if it is hidden or in another database. */
+export function keyIn(database: number, hashKey: Uint8Array): Uint8Array | undefined {
+  const name = keyFrom(hashKey);
+  return !isHidden(name) && databaseOfName(name) === database ? keyOfName(name) : undefined;
 }

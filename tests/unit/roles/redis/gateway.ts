@@ -24,9 +24,9 @@ export class Gateway implements AsyncDisposable {
   }
 
   /** "first" has four partitions and "second" has one. Only users who were granted something may use them. */
-  static async start(): Promise<Gateway> {
+  static async start(redisClients = {}): Promise<Gateway> {
     const gateway = new Gateway(
-      await SecuredCluster.start({ redisTables: ["first", "second"], sweeps: true }),
+      await SecuredCluster.start({ redisTables: ["first", "second"], sweeps: true, redisClients }),
     );
     const { admin } = gateway.cluster;
     for (const [name, partitionCount] of [["first", 4], ["second", 1]] as const) {

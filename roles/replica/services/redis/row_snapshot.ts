@@ -1,0 +1,114 @@
+// The rows of a partition at one time, in any order of access. It consists of two iterators, because a native LevelDB snapshot must
+// not outlive a write (storage/leveldb/level_moment.ts). It delays no write, but keeps the files and memtables of its time.
+
+import { compareBytes, EMPTY, equalBytes, successor } from "../../../../src/base/bytes.ts";
+import { hashKeyOf, isHeadKey, nextHashKey } from "../../../../src/schema/key_format.ts";
+import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import type { SnapshotRead } from "../../../../src/schema/messages/snapshot_rpc.ts";
+import { BytesPacker, unpackBytes } from "../../../../src/schema/packed_bytes.ts";
+import { VALUE_HEADER_BYTES } from "../../../../src/schema/value_format.ts";
+import {
+  type Engine,
+  type EngineIterator,
+  type Entry,
+  META_KEY_PREFIX,
+} from "../../../../storage/engine/engine.ts";
+import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+
+type Request = Pick<RequestOf<typeof SnapshotRead>, "keys" | "range">;
+type Range = NonNullable<Request["range"]>;
+type Page = ResponseOf<typeof SnapshotRead>;
+
+const PAGE_BYTES = 512 * 1024;
+const PAGE_ROWS_MAX = 4096;
+/** A seek costs about as much as reading this many rows. */
+const SEEK_ROWS = 16;
+/** The length of the hash key, at the start of a raw key. */
+const LENGTH_BYTES = 2;
+
+/** See the file comment. */
+export class RowSnapshot {
+  readonly #forward: EngineIterator;
+  readonly #backward: EngineIterator;
+  readonly #nowMs: number;
+  /** Reads take turns, because a retry may arrive while the first attempt still uses an iterator. */
+  #tail: Promise<unknown> = Promise.resolve();
+
+  /** @param nowMs Rows that have expired by this time are left out. @throws {EngineError} */
+  constructor(engine: Engine, nowMs: number) {
+    this.#nowMs = nowMs;
+    this.#forward = engine.range({ lt: META_KEY_PREFIX });
+    this.#backward = engine.range({ lt: META_KEY_PREFIX, reverse: true });
+  }
+
+  /** @throws {EngineError} */
+  read({ keys, range }: Request): Promise<Page> {
+    const page = this.#tail.then(() =>
+      range ? this.#range(range) : this.#lookUp(unpackBytes(keys))
+    );
+    this.#tail = page.catch(() => {});
+    return page;
+  }
+
+  async close(): Promise<void> {
+    await this.#tail;
+    // They fail only if the engine has closed them already.
+    await Promise.allSettled([this.#forward.close(), this.#backward.close()]);
+  }
+
+  #isLive([key, stored]: Entry): boolean {
+    const expiresAtMs = expiryMsOf(key, stored);
+    return expiresAtMs === 0 || expiresAtMs > this.#nowMs;
+  }
+
+  async #range({ from, to, reverse, count, headsOnly }: Range): Promise<Page> {
+    const iterator = reverse ? this.#backward : this.#forward;
+    iterator.seek(reverse ? to : from);
+    // A reverse seek includes the row at the exclusive bound.
+    const block = await iterator.next(Math.min(count, PAGE_ROWS_MAX), PAGE_BYTES);
+    if (reverse && block.length > 0 && equalBytes(block[0]![0], to)) {
+      block.shift();
+      block.push(...await iterator.next(1));
+    }
+    const isWithin = ([key]: Entry): boolean =>
+      reverse ? compareBytes(key, from) >= 0 : compareBytes(key, to) < 0;
+    const isComplete = block.length === 0 || !isWithin(block.at(-1)!);
+    const rows = new BytesPacker();
+    const sortKeyAt = LENGTH_BYTES + (hashKeyOf(from)?.length ?? 0);
+    for (const row of isComplete ? block.filter(isWithin) : block) {
+      if ((headsOnly && !isHeadKey(row[0])) || !this.#isLive(row)) continue;
+      rows.add(row[0], headsOnly ? LENGTH_BYTES : sortKeyAt);
+      if (!headsOnly) rows.add(row[1], VALUE_HEADER_BYTES);
+    }
+    if (isComplete) return { rows: rows.take(), next: undefined };
+    const [last] = block.at(-1)!;
+    return {
+      rows: rows.take(),
+      next: reverse ? last : headsOnly ? nextHashKey(hashKeyOf(last)!) : successor(last),
+    };
+  }
+
+  /** Reads blocks of rows, which grow while they contain enough of the keys to save seeks. */
+  async #lookUp(keys: readonly Uint8Array[]): Promise<Page> {
+    const values = new BytesPacker();
+    for (let i = 0, size = 1; i < keys.length && values.end < PAGE_BYTES;) {
+      const start = i;
+      this.#forward.seek(keys[i]!);
+      const block = await this.#forward.next(size, PAGE_BYTES);
+      for (let at = 0; i < keys.length && values.end < PAGE_BYTES;) {
+        const row = block[at];
+        const order = row === undefined ? 1 : compareBytes(row[0], keys[i]!);
+        if (order < 0) {
+          if (++at === block.length) break;
+          continue;
+        }
+        values.add(order === 0 && this.#isLive(row!) ? row![1] : EMPTY);
+        i++;
+      }
+      const found = i - start;
+      const needed = Math.ceil((keys.length - i) * size / found);
+      size = Math.min(found * SEEK_ROWS, needed, PAGE_ROWS_MAX);
+    }
+    return { rows: values.take(), next: undefined };
+  }
+}

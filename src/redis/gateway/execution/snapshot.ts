@@ -1,0 +1,56 @@
+// Drives a paged evaluation over a snapshot of some keys. docs/internals/redis-gateway.md.
+
+import { threadMemory } from "../../../runtime/thread_memory.ts";
+import { threadScheduler } from "../../../runtime/scheduler.ts";
+import type { Scene } from "../../evaluator/command.ts";
+import { sceneIn } from "../../evaluator/database_scene.ts";
+import { loaded, type Work } from "../../evaluator/paging.ts";
+import { SnapshotPager } from "../../evaluator/snapshot_scene.ts";
+import type { Keyspace, SnapshotRows } from "../host.ts";
+import type { PageSource } from "../streamed_reply.ts";
+import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+
+/** The open snapshots of this thread whose commands sort. They divide the memory that a script may use. */
+const sorting = new Set<Snapshot>();
+
+/** It must be closed. */
+export class Snapshot implements PageSource {
+  /** Shows the keys of the keyspace's database. */
+  readonly scene: Scene;
+  readonly #rows: SnapshotRows;
+  readonly #pager: SnapshotPager;
+
+  constructor({ number }: Keyspace, rows: SnapshotRows, pageRows: number) {
+    this.#rows = rows;
+    const { scene } = this.#pager = new SnapshotPager({
+      memory: memoryOf(threadMemory),
+      rules: rows.rules,
+      nowMs: rows.nowMs,
+      isWhole: true,
+      seed: crypto.getRandomValues(new Uint32Array(2)).join(),
+      pageRows,
+      sortBytes: () => threadMemory.scriptBytesMax / sorting.add(this).size,
+    });
+    this.scene = number === undefined ? scene : sceneIn(number, scene);
+  }
+
+  /** Call it after each page. It also lets other clients be served. @throws {StoreError} */
+  async load(): Promise<void> {
+    await this.#rows.load(this.#pager);
+    if (threadScheduler.leftMs("background") < 0) await threadScheduler.yield();
+  }
+
+  /** Runs a function that reads a bounded number of rows. @throws {StoreError | Refusal} */
+  async read<T>(read: (scene: Scene) => T): Promise<T> {
+    const work: Work<T> = loaded(this.scene, () => read(this.scene));
+    for (;; await this.load()) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+    }
+  }
+
+  close(): void {
+    sorting.delete(this);
+    this.#rows.close();
+  }
+}
