@@ -205,7 +205,13 @@ export class ReplicaDir {
     // Has the entries of both directories, too: a table may have a thousand partitions, and each sync holds up others.
     await files.syncDir(unborn);
     files.rename(unborn, path);
-    await files.syncDir(replicasDir(dataDir));
+    try {
+      await files.syncDir(replicasDir(dataDir));
+    } catch (error) {
+      // The caller does not know of the directory, so it would block every retry.
+      files.rename(path, unborn);
+      throw error;
+    }
     return new ReplicaDir(files, dataDir, manifest);
   }
 

@@ -230,3 +230,19 @@ Deno.test("ReplicaDir refuses a durable decree that goes back, except with other
   await dir.commitGeneration(generation + 1, { ballot, durable });
   assert.equal(dir.manifest.durable, durable);
 });
+
+Deno.test("ReplicaDir can be created after any one step of its creation has failed", async () => {
+  for (let step = 1;; step++) {
+    const files = new MemoryFiles();
+    let calls = 0;
+    files.fault = () => {
+      if (++calls === step) throw new FilesError("io", "Input/output error");
+    };
+    const create = () => ReplicaDir.create(files, "/data", MANIFEST);
+    await create().catch(create);
+    files.fault = () => {};
+    files.powerLoss(seeded(step));
+    assert.deepEqual(ReplicaDir.open(files, "/data", PARTITION).manifest, MANIFEST);
+    if (calls < step) break;
+  }
+});
