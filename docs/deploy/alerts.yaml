@@ -197,10 +197,10 @@ groups:
       - alert: PegasusStandsStill
         expr: >-
           increase(pegasus_event_loop_delay_seconds_count[5m])
-          - ignoring(le) increase(pegasus_event_loop_delay_seconds_bucket{le="2.5"}[5m]) > 0
+          - ignoring(le) increase(pegasus_event_loop_delay_seconds_bucket{le=~"1|1.0"}[5m]) > 0
           and time() - process_start_time_seconds > 360
         labels: { severity: ticket }
-        annotations: { summary: "{{ $labels.instance }} stalled for more than 2.5 s" }
+        annotations: { summary: "{{ $labels.instance }} stalled for more than 1 s" }
       - alert: PegasusOverloaded
         expr: sum by (job, instance) (rate(pegasus_request_errors_total{error=~"BUSY|CAPACITY_EXCEEDED"}[5m])) > 1
         for: 5m

@@ -70,10 +70,10 @@ Deno.test(
   async () => {
     const [all, prompt, started] = [
       'pegasus_event_loop_delay_seconds_count{instance="a"}',
-      'pegasus_event_loop_delay_seconds_bucket{instance="a",le="2.5"}',
+      'pegasus_event_loop_delay_seconds_bucket{instance="a",le="1"}',
       'process_start_time_seconds{instance="a"}',
     ];
-    // Ten turns a second; at 10 min one that came 8 s late.
+    // Ten turns a second; at 10 min one that came 1.5 s late.
     await fires(
       { [all]: "0+150x39 5901+150x40", [prompt]: "0+150x39 5900+150x40", [started]: "0x80" },
       { "9m": "", "11m": "PegasusStandsStill", "16m": "" },
