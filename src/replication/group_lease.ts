@@ -8,7 +8,7 @@ import type { LeaseGrantMessage, LeaseRequestMessage } from "../schema/messages/
 import { failWaiting } from "./execution.ts";
 import type { LeaseTerms, RecoveredState } from "./io.ts";
 import { becomePrimary } from "./primary.ts";
-import { becomeSecondary, becomeTransient, discardGrants } from "./standing.ts";
+import { becomeInactive, becomeSecondary, becomeTransient, discardGrants } from "./standing.ts";
 import {
   head,
   note,
@@ -65,6 +65,7 @@ export function onOutage(s: ReplicaState, active: boolean): void {
 function endOutage(s: ReplicaState): void {
   const { outage } = s;
   if (outage.isUnconfirmed) suspend(s, "lost contact with meta");
+  if (!s.connected && s.status === "learner") becomeInactive(s, "lost contact with meta");
   if (s.connected && isIdle(s)) s.out.push({ kind: "requestConfigSync" });
   discardGrants(s);
   if (outage.askedUnder !== s.ballot) return;

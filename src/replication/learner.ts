@@ -31,7 +31,8 @@ const LOGGED_ROUNDS = 16;
  * @returns True if it concerns the start of learning; false if the learner is already following prepares.
  */
 export function onLearnerCheck(s: ReplicaState, message: GroupCheckMessage): boolean {
-  if (s.status === "error" || message.ballot < s.ballot || !s.connected) return true;
+  if (s.status === "error" || message.ballot < s.ballot) return true;
+  if (!s.connected && !s.outage.isActive) return true;
   const current = s.learner;
   if (s.status === "learner" && current !== undefined) {
     if (message.signature < current.signature) return true;

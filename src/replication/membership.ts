@@ -263,8 +263,11 @@ export function onMetaContact(s: ReplicaState, connected: boolean): void {
   if (s.status === "primary" || s.status === "secondary") {
     if (s.outage.isActive) s.outage.isUnconfirmed = true;
     else suspend(s, "lost contact with meta");
-  } else if (s.status === "learner") becomeInactive(s, "lost contact with meta");
-  else failQueue(s, Err.INVALID_STATE);
+  } else if (s.status === "learner") {
+    // One that receives prepares would delay commits for a promotion that cannot happen.
+    const continues = s.outage.isActive && s.learner?.prepareStart === 0;
+    if (!continues) becomeInactive(s, "lost contact with meta");
+  } else failQueue(s, Err.INVALID_STATE);
 }
 
 /** Resends what meta or the primary has not answered. */

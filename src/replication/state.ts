@@ -62,6 +62,8 @@ export interface Learner extends Receiver {
   rounds: number;
   /** The learner says it holds everything. */
   completed: boolean;
+  /** When it was first asked to respond because another server wants its place, monotonic ms. */
+  probedAt: number;
   /** Set while it only fetches committed mutations. Its `prepareStart` is then 0, so it is never promoted (§11.10). */
   trail: Trail | undefined;
 }

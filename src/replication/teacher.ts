@@ -33,6 +33,7 @@ import {
   type Learner,
   minMembers,
   note,
+  reachesMeta,
   type ReplicaState,
   send,
 } from "./state.ts";
@@ -57,13 +58,22 @@ export function addLearner(s: ReplicaState, node: NodeId, forBalance: boolean): 
   if (known === undefined || known.trail !== undefined) {
     const others = s.primary!.secondaries.size + joiningLearners(s).length;
     const room = s.config.maxReplicaCount - 1 + (forBalance ? 1 : 0);
-    if (others >= room) return;
+    if (others >= room) return probeLearners(s);
   }
   const learner = known ?? newLearner(s, node);
   const request = learner.trail?.request;
   learner.trail = undefined;
   groupCheck(s, node);
   if (request !== undefined) onLearn(s, request);
+}
+
+/** Frees the place of a learner that does not respond, long before the periodic group checks would. Meta repeats its proposal. */
+function probeLearners(s: ReplicaState): void {
+  for (const learner of joiningLearners(s)) {
+    if (Math.max(learner.heardAt, learner.transferAt) >= learner.probedAt) learner.probedAt = s.now;
+    if (s.now - learner.probedAt < s.settings.prepareTimeoutMs) groupCheck(s, learner.node);
+    else receiverFailed(s, learner, "silent");
+  }
 }
 
 /** Meta wants an excluded server to stay close behind without delaying commits (§11.10). */
@@ -82,6 +92,14 @@ export function addTrailingLearner(s: ReplicaState, node: NodeId): void {
   tryCommit(s);
 }
 
+/** Forgets a learner. A trailing one starts again, at intervals, if no meta leader is there to propose that. */
+function learnerStopped(s: ReplicaState, learner: Learner, reason: string): void {
+  const restarts = learner.trail !== undefined && !reachesMeta(s);
+  if (restarts && s.now - learner.since < s.settings.learnerPrepareTimeoutMs) return;
+  receiverFailed(s, learner, reason);
+  if (restarts) addTrailingLearner(s, learner.node);
+}
+
 function newLearner(s: ReplicaState, node: NodeId): Learner {
   s.signatureCounter = Math.max(s.signatureCounter, s.ballot * SIGNATURES_PER_BALLOT) + 1;
   const learner: Learner = {
@@ -90,6 +108,7 @@ function newLearner(s: ReplicaState, node: NodeId): Learner {
     prepareStart: 0,
     rounds: 0,
     completed: false,
+    probedAt: -Infinity,
     trail: undefined,
   };
   s.learners.set(node, learner);
@@ -118,7 +137,7 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
     learner.heardAt = s.now;
     // A learner that gave up a signature does not take it again: meta proposes it anew.
     const hasGivenUp = reply.status === "error" || reply.status === "inactive";
-    if (hasGivenUp) receiverFailed(s, learner, `says it is ${reply.status}`);
+    if (hasGivenUp) learnerStopped(s, learner, `says it is ${reply.status}`);
     else {
       learner.trail?.limit.reached(Math.min(reply.committed, s.list.committed), s.now);
       onMemberHolds(learner, reply.holdsSaved);
@@ -323,7 +342,7 @@ export function tickTeacher(s: ReplicaState): void {
   const { groupCheckIntervalMs, idleCommitMs } = s.settings;
   for (const learner of [...s.learners.values()]) {
     if (s.now - learner.heardAt > groupCheckIntervalMs * SILENT_GROUP_CHECKS) {
-      receiverFailed(s, learner, "silent");
+      learnerStopped(s, learner, "silent");
     } else if (learner.trail !== undefined) tickTrailing(s, learner);
   }
   const idle = s.list.committed > primary.committedTold && s.now - primary.toldAt >= idleCommitMs;

@@ -1,6 +1,12 @@
 // Degraded servers in the simulator: one scenario of each kind. tests/long/degraded_test.ts runs all of them.
 
-import { checkFault, checkLookalike, FAULTS, LOOKALIKES } from "../sim/degraded.ts";
+import {
+  checkFault,
+  checkLookalike,
+  checkTrailingWithoutMeta,
+  FAULTS,
+  LOOKALIKES,
+} from "../sim/degraded.ts";
 
 for (
   const [name, servers] of [["syncs of 400 ms", 3], ["syncs of 400 ms", 4], [
@@ -14,3 +20,5 @@ for (
 
 Deno.test("a server that lags because it is busy is not excluded", () =>
   checkLookalike(LOOKALIKES["a server that lags because it is busy"], 3, "1"));
+
+Deno.test("an excluded server trails during a meta outage", () => checkTrailingWithoutMeta("1"));

@@ -207,6 +207,21 @@ export function checkFault(fault: Condition, servers: number, seed: string): Pro
   });
 }
 
+/** An excluded server keeps trailing while no meta server leads. */
+export function checkTrailingWithoutMeta(seed: string): Promise<void> {
+  return run(seed, 3, async (env, machines, runFor) => {
+    await runFor(5000);
+    const endFault = slowDisks(400)(env, machines);
+    await runFor(REACTION_MS);
+    assert.equal(countOf(env, "nodeExcluded"), 1);
+    const endOutage = cuts(machines.map(({ id }) => [id, env.metas[0]!]))(env, machines);
+    await runFor(REACTION_MS);
+    await checkTrailing(env, machines[0]!, runFor);
+    endOutage();
+    endFault();
+  });
+}
+
 /** The condition excludes no server. */
 export function checkLookalike(condition: Condition, servers: number, seed: string): Promise<void> {
   return run(seed, servers, async (env, machines, runFor) => {

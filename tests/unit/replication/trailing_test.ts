@@ -13,7 +13,9 @@ function trail(group, primary = "A") {
 
 /** A leads B, and C trails. */
 function trailing(settings = {}) {
-  const group = formed({ ...SETTINGS, excludedLagMaxMs: 2000, ...settings });
+  const lease = { leaseMs: 5000, safetyMs: 250 };
+  const group = new Group([..."ABC"], { ...SETTINGS, excludedLagMaxMs: 2000, ...settings }, lease);
+  group.form();
   group.propose("A", "REMOVE", "C");
   group.run();
   trail(group);
@@ -150,4 +152,35 @@ Deno.test("a learner does not repeat its request while the response may be in tr
   assert.equal(requests, 0);
   group.pass(1000);
   assert.equal(requests, 1);
+});
+
+Deno.test("a learner gives its place to another server only if it does not respond", () => {
+  for (const responds of [false, true]) {
+    const group = new Group(["A", "B", "C", "D"]);
+    group.drop = (to, { kind }) => to === "C" && (!responds || kind === "learnReply");
+    group.propose("A", "ASSIGN_PRIMARY", "A");
+    group.run();
+    for (const name of "BCDDDDD") {
+      group.propose("A", "ADD_SECONDARY", name);
+      group.pass(1000);
+    }
+    assert.deepEqual(group.config.secondaries, responds ? ["B"] : ["B", "D"]);
+  }
+});
+
+Deno.test("a learner trails during a meta outage, also if its lease expired first", () => {
+  const events = [{ kind: "outage", active: true }, { kind: "metaContact", connected: false }];
+  for (const order of [events, events.toReversed()]) {
+    const group = trailing();
+    for (const event of order) {
+      for (const name of "ABC") group.step(name, event);
+      group.pass(500);
+    }
+    group.pass(order === events ? 0 : 12_000);
+    assert.ok(write(group, "during"));
+    group.pass(100);
+    assert.equal(group.row("C", "k"), "during");
+    group.step("C", { kind: "outage", active: false });
+    assert.equal(group.core("C").status, "inactive");
+  }
 });
