@@ -16,6 +16,7 @@ for (
     ["a lost host", "a server cut off from its peers", 3, "embedded"],
     ["a server cut off from its peers", "a server cut off from its peers", 5, "embedded"],
     ["a full disk", "a full disk", 5, "zookeeper"],
+    ["a power loss on all hosts", "a lost host", 3, "embedded", 0],
     ["packet loss", "a power loss on all hosts", 5, "embedded"],
     ["a meta outage", "a network outage of 6 s", 3, "embedded", 0],
     ["a meta outage", "a clock that steps ahead", 3, "zookeeper", 0],

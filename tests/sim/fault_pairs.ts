@@ -18,8 +18,6 @@ const REACTION_MS = 20_000;
 const PROGRESS_MS = 10_000;
 /** After this time, the cluster has finished reacting to the first fault. */
 const SETTLED_MS = 13_000;
-/** After a power loss on all hosts, the leader waits this long for a missing member (docs/internals/meta.md, "Failure detector"). */
-const BOOT_WAIT_MS = 75_000;
 const BLACKOUT = "a power loss on all hosts";
 
 interface Scene {
@@ -256,8 +254,12 @@ export async function checkPair(
       const scene = { env, machines, metas: metas as SimMetas };
       const gapMs = gap === "random" ? between(env.chance.stream("gap"), 0, SETTLED_MS) : gap;
       env.network.isRefusing = false;
-      // The clocks of a random world differ by seconds, which would be a third fault.
-      for (const { clock } of machines) clock.step(WALL_START - clock.now().wall);
+      // Clocks differ by seconds. If no server has kept the time and one cannot vote, the cluster deliberately waits until they
+      // agree (docs/internals/time.md, "The vote").
+      const losesTime = [pair.first, pair.second].includes(BLACKOUT);
+      if (losesTime && faults.some(({ stopsProcess }) => stopsProcess)) {
+        for (const { clock } of machines) clock.step(WALL_START - clock.now().wall);
+      }
       await runFor(6000);
       const ends = [faults[0]!.start(scene, machines[0]!)];
       await runFor(gapMs);
@@ -265,9 +267,6 @@ export async function checkPair(
       const blocking = blockers(faults, servers, gapMs);
       if (blocking.length > 0) await runFor(10_000);
       for (const i of blocking) ends[i]?.();
-      const overlapsBlackout = gapMs < SETTLED_MS && [pair.first, pair.second].includes(BLACKOUT);
-      const staysDown = faults.some(({ stopsProcess }) => stopsProcess);
-      if (overlapsBlackout && staysDown) await runFor(BOOT_WAIT_MS - PROGRESS_MS);
       await expectProgress(scene, runFor);
       for (const [i, end] of ends.entries()) if (!blocking.includes(i)) end?.();
     },

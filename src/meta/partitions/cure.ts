@@ -20,6 +20,7 @@ import {
   type CureContext,
   isNeeded,
   isPossible,
+  keepsPlace,
   replacePrimary,
   shouldHandOver,
   shouldTrail,
@@ -159,8 +160,10 @@ export function curePartition(
   if (primary !== NO_NODE && !reign.detector.isAlive(primary)) {
     partition.wholeSince = NOT_WHOLE;
     // Decided here and not only when it dies: it may have died while a change was in flight.
-    if (!allows(level, "freezed") || reign.detector.isAwaited(primary)) return;
-    const cure = replacePrimary(contextOf(s, reign), table, partition);
+    if (!allows(level, reign.detector.isAwaited(primary) ? "steady" : "freezed")) return;
+    const context = contextOf(s, reign);
+    if (keepsPlace(context, partition.config, primary)) return;
+    const cure = replacePrimary(context, table, partition);
     if (cure.kind === "wait") return noteStuck(s, partition, cure.reason);
     const next = nextConfig(partition.config, "DOWNGRADE_TO_INACTIVE", primary)!;
     partition.lastLeader = primary;

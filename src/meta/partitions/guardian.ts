@@ -175,7 +175,7 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   }
   // The primary itself removes a dead secondary: it alone knows what is still uncommitted.
   const dead = config.secondaries.find((node) =>
-    !c.detector.isAlive(node) && !c.detector.isAwaited(node)
+    !c.detector.isAlive(node) && !keepsPlace(c, config, node)
   );
   if (dead !== undefined) {
     return { kind: "propose", change: "DOWNGRADE_TO_INACTIVE", target, node: dead };
@@ -204,6 +204,12 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   if (replacement !== undefined) return replacement;
   if (maySplit(c, table, p)) return { kind: "propose", change: "SPLIT", target, node: target };
   return { kind: "healthy" };
+}
+
+/** Whether a member that has not booted since a power failure stays, because writes could not resume without it anyway. */
+export function keepsPlace(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
+  return c.detector.isAwaited(node) &&
+    c.detector.aliveMembers(config) < Math.max(2, writeMinimum(c, config));
 }
 
 /** The fewest members with which a partition accepts writes, whichever of them is the primary. */
@@ -550,7 +556,7 @@ const NO_LABELS: ReadonlyMap<string, string> = new Map();
 function isUrgent(c: CureContext, config: PartitionConfig, newest: Dropped): boolean {
   const members = writingMembers(c, config);
   const required = minMembers(config.maxReplicaCount);
-  if (c.blackList.has(newest.node)) return true;
+  if (c.blackList.has(newest.node) || c.drained.has(newest.node)) return true;
   if (c.detector.isAwaited(newest.node)) return false;
   if (c.isExcluded(newest.node) && lacksMembers(c, config)) return true;
   if (members < required && required < config.maxReplicaCount) return true;

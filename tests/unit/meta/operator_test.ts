@@ -36,6 +36,17 @@ Deno.test("A black-listed server keeps what it has and gets nothing new", () => 
   assert.ok(long.detail.length < 400);
 });
 
+Deno.test("A lost member that is drained is not waited for", () => {
+  const w = new World(4, { replicaAssignDelayMs: 1_000_000 });
+  const id = w.table("t");
+  const [node] = w.stored(id).secondaries;
+  w.node(node).up = false;
+  w.run(10_000);
+  w.ok("drain", { node, drained: true });
+  w.run(3000);
+  assert.equal(membersOf(w.stored(id)).length, 3);
+});
+
 Deno.test("A lost member that is black-listed is not waited for", () => {
   const w = new World(4, { replicaAssignDelayMs: 1_000_000 });
   const id = w.table("t");

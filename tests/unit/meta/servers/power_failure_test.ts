@@ -47,7 +47,7 @@ function deaths(w: World): unknown[] {
 }
 
 function stored(w: World, id: number): unknown[] {
-  return Array.from({ length: PARTITIONS }, (_, i) => w.stored(id, i));
+  return Array.from({ length: PARTITIONS }, (_, i) => membersOf(w.stored(id, i)).toSorted());
 }
 
 Deno.test("After a power failure servers have a minute to come back, and keep what they had", () => {
@@ -64,6 +64,11 @@ Deno.test("A server that stays away after a power failure is replaced when the m
   const [away, ...others] = losePower(w, id);
   comeBack(w, others, 1000);
   w.run(50_000);
+  for (let i = 0; i < PARTITIONS; i++) {
+    const { primary, secondaries, lastDrops } = w.stored(id, i);
+    assert.ok(w.node(primary).up, "a partition does not wait for it");
+    assert.equal(secondaries.length, lastDrops.includes(away!.name) ? 1 : 2, "nothing is copied");
+  }
   assert.deepEqual(deaths(w), []);
   w.run(60_000);
   assert.deepEqual(deaths(w), [away!.name]);
