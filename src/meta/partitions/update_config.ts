@@ -74,7 +74,7 @@ export function onUpdateConfig(
   const { change, node: about, from } = request;
   const isUnwanted = change === "UPGRADE_TO_SECONDARY" && partition.actions.length === 0;
   // The learner may have been collected as garbage while this request was delayed.
-  if (isUnwanted && isWholeForLong(s, partition)) {
+  if (isUnwanted && (isWholeForLong(s, partition) || reign.exclusions.blocking.has(about))) {
     return refuse(s, reign, found, request, token, "the move was abandoned");
   }
   const mayChange = allows(levelNow(s, reign), "steady") || TAKES_NOBODY_OUT.has(change);

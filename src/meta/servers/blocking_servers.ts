@@ -2,12 +2,16 @@
 // evidence, so their exclusions are not stored, and they do not count toward the limit of one degraded server. Rules:
 // docs/internals/meta.md, "Degraded servers".
 
-import type { NodeId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import type { DiskSpaceLevel } from "../../schema/messages/health_rpc.ts";
+import type { DiskInfo, ReplicaReport } from "../../schema/types.ts";
+import { isMember, membersOf } from "../state/config_change.ts";
 import type { Reign } from "../state/meta_state.ts";
 
 /** A server may free space by itself, and its peers may be about to report the same. */
 const FULL_ROUNDS = 3;
+/** Outdated replicas are discarded only if new copies would leave this share of their disk free. */
+const SAVED_SHARE_MIN = 1 / 10;
 
 /** What a server last reported about its fullest disk. A server of an earlier build counts as having space. */
 function spaceOf({ exclusions }: Reign, node: NodeId): DiskSpaceLevel {
@@ -44,4 +48,35 @@ export function findStalledServers(
     detector.isStalled(node) && detector.findingOf(node).level === "degraded" &&
     !degraded.nodes.has(node)
   );
+}
+
+/**
+ * The outdated replicas that a server with a full disk should discard and copy again, because their partitions have shrunk. It
+ * receives no deletes while it is excluded, so it would otherwise never have space to return.
+ */
+export function findShrunkReplicas(
+  reign: Reign,
+  node: NodeId,
+  disks: readonly DiskInfo[],
+  replicas: readonly ReplicaReport[],
+): PartitionId[] {
+  if (!reign.exclusions.blocking.has(node) || spaceOf(reign, node) !== "full") return [];
+  return disks.filter(({ totalBytes, freeBytes }) => freeBytes < totalBytes / 2).flatMap((disk) => {
+    const own = replicas.filter((report) => report.disk === disk.tag);
+    const saved = own.map((report) => savedBytes(reign, node, report));
+    if (saved.reduce((a, b) => a + b, 0) < SAVED_SHARE_MIN * disk.totalBytes) return [];
+    return own.filter((_, i) => saved[i]! > 0).map(({ partition }) => partition);
+  });
+}
+
+/** By how much a new copy would be smaller; 0 unless two live members have everything that the replica has committed. */
+function savedBytes({ cluster, detector }: Reign, node: NodeId, outdated: ReplicaReport): number {
+  const partition = cluster.partition(outdated.partition)?.partition;
+  if (partition === undefined || isMember(partition.config, node)) return 0;
+  const sizes = membersOf(partition.config).flatMap((member) => {
+    const report = detector.isAlive(member) ? partition.reports.get(member) : undefined;
+    const serves = report?.status === "primary" || report?.status === "secondary";
+    return serves && report.committed >= outdated.committed ? [report.bytes] : [];
+  });
+  return sizes.length < 2 ? 0 : outdated.bytes - Math.max(...sizes);
 }

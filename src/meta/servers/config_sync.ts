@@ -1,7 +1,7 @@
 // What a server stores against what meta wants it to store. Invariants: a server is never told that
 // it is a member while its removal is being written (the answer is BUSY as a whole, rDSN #504); a
-// replica is garbage only if its partition is whole without it, or its table was dropped and has
-// expired; one that meta does not know is never touched. Rules: docs/internals/meta.md, "Config sync".
+// replica is garbage only if its partition is whole without it, it keeps a full disk from taking a smaller copy, or its
+// table was dropped and has expired; one that meta does not know is never touched. Rules: docs/internals/meta.md, "Config sync".
 
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";
@@ -18,6 +18,7 @@ import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { PartitionList } from "../state/partition_list.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
+import { findShrunkReplicas } from "./blocking_servers.ts";
 import { deletionTime } from "../../base/clock.ts";
 
 /** A server's report, answered with every partition it serves or stores. */
@@ -53,6 +54,7 @@ export function onConfigSync(
   }
 
   limitDropped(s, reign, name, request.stats.disks, replicas);
+  const shrunk = new Set(findShrunkReplicas(reign, name, request.stats.disks, replicas));
   const configs: PartitionConfig[] = [];
   const garbage: PartitionId[] = [];
   const spareHalves: PartitionId[] = [];
@@ -71,7 +73,7 @@ export function onConfigSync(
     if (inFlight?.node === name || isLeaving) {
       return fail(s, token, Err.BUSY, "A change that affects the requester is being stored");
     }
-    if (report !== undefined && isGarbage(s, reign, table, partition, name, report)) {
+    if (report !== undefined && isGarbage(s, reign, table, partition, name, report, shrunk)) {
       garbage.push(id);
       continue;
     }
@@ -166,6 +168,7 @@ function isGarbage(
   partition: PartitionState,
   node: NodeId,
   report: ReplicaReport,
+  shrunk: ReadonlySet<PartitionId>,
 ): boolean {
   const { config, inFlight, actions } = partition;
   if (!allows(levelNow(s, reign), "steady") || isMember(config, node)) return false;
@@ -175,6 +178,7 @@ function isGarbage(
   if (!isIdle || reign.cluster.outdated.has(partition)) return false;
   if (table.info.status === "dropped") return deletionTime(s.now) >= table.info.expiresAt * 1000;
   if (table.info.status !== "available" || config.primary === NO_NODE) return false;
+  if (shrunk.has(report.partition)) return true;
   const members = membersOf(config);
   if (!isWholeForLong(s, partition)) return false;
   return members.length >= config.maxReplicaCount &&

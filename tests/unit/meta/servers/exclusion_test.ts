@@ -396,3 +396,28 @@ Deno.test("a lost member that the primary cannot reach is not chosen again", () 
   const members = membersOf(w.configs[0]);
   assert.deepEqual([members.length, members.includes(lost)], [3, false]);
 });
+
+Deno.test("a full server discards its replicas only if two members have much smaller ones", () => {
+  const w = new Cluster(3);
+  const sync = (name, status, bytes) => {
+    for (const { partition, ballot } of w.configs) {
+      w.node(name).reports.set(
+        partition,
+        w.report(partition, ballot, { status, bytes, disk: "d" }),
+      );
+    }
+    return w.sync(w.node(name)).response.garbage.length;
+  };
+  const discardsAt = (bytes, status = "secondary") => {
+    sync("n2:1", "primary", bytes);
+    sync("n3:1", status, bytes);
+    return sync("n1:1", "inactive", 120);
+  };
+  w.node("n1:1").disks = [{ tag: "d", state: "low", totalBytes: 1000, freeBytes: 40, ahead: [] }];
+  w.own["n1:1"] = { space: "full" };
+  w.run(5000);
+  assert.deepEqual([discardsAt(115), discardsAt(50, "error"), discardsAt(50)], [0, 0, PARTITIONS]);
+  w.node("n3:1").up = false;
+  w.run(8000);
+  assert.equal(sync("n1:1", "inactive", 120), 0);
+});
