@@ -8,6 +8,7 @@ import { needs } from "../support/requirements.ts";
 const SCENARIOS = {
   embedded: "with the embedded coordinator survives the loss of its meta host",
   zookeeper: "with ZooKeeper survives the loss of a meta host",
+  revocation: "with ZooKeeper locks a replaced meta host out",
   rotation: "removes a dead and a live host, and rotates its secret without downtime",
 };
 

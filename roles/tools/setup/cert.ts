@@ -10,7 +10,9 @@ import {
   checkHosts,
   ClusterDirectory,
   DIR_FLAG,
+  EXPOSED,
   type Plan,
+  ROTATION,
   zooKeeperHosts,
 } from "./cluster_directory.ts";
 import { USER_NAME } from "../../../src/schema/access.ts";
@@ -46,7 +48,7 @@ const USAGE =
   list             Print every certificate with its expiry date
   renew [HOST...]  Issue new keys and certificates into the bundles of these hosts, or of all
   renew-ca         Extend the CAs by ten years; they keep their keys, so all certificates stay valid
-  revoke NAME      Revoke a user's or host's certificates, except ZooKeeper's; a host gets a new one
+  revoke NAME      Revoke a user's or host's certificates; a host gets new ones
   user NAME        Issue or renew the client certificate of a user`;
 
 /** Runs the command. @returns The exit code. */
@@ -133,8 +135,9 @@ async function revoke(
   }
   if (isHost) {
     dir.revoke(`hosts/${name}/etc/server`);
+    dir.write(EXPOSED, JSON.stringify([...dir.exposedHosts, name]));
     await dir.issueForHost(plan, name, days);
-    console.log(`Revoked the server certificates of the host ${name}, and issued a new one.`);
+    console.log(`Revoked the certificates of the host ${name}, and issued new ones.`);
   }
   await writeBundles(dir, plan);
   console.log(
@@ -142,11 +145,10 @@ async function revoke(
       ? `The old ones work until you run "pegasus cluster install ${name}" and "pegasus cluster rotate-secret".`
       : 'They work until you run "pegasus cluster install" and, after the first revocation, "pegasus cluster restart".',
   );
-  if (zooKeeperHosts(plan).includes(name)) {
+  if (isHost && dir.has(ROTATION)) {
     console.error(
-      `Warning: the ZooKeeper certificate and password of ${name} stay valid even then. Whoever has ` +
-        "them can read and change the metadata, including the users. Erase the old machine's disks, " +
-        "and let only the current meta hosts reach the ports 2281, 2888 and 3888.",
+      `Warning: ${name} may know the new secret of an unfinished rotation, so "pegasus cluster rotate-secret" ` +
+        "will finish that rotation and then perform another one.",
     );
   }
 }

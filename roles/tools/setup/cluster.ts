@@ -16,7 +16,16 @@ import { CLUSTER_USER } from "../../../src/schema/access.ts";
 import { NO_SECURITY_FLAGS, readClientSecurity } from "../../process/client_security.ts";
 import { refuseWords, runCommand, UsageError } from "../../process/command_line.ts";
 import { readSecret } from "../../process/security.ts";
-import { checkHosts, ClusterDirectory, DIR_FLAG, metaHosts } from "./cluster_directory.ts";
+import type { KeyPair } from "../../process/x509.ts";
+import {
+  checkHosts,
+  ClusterDirectory,
+  DIR_FLAG,
+  EXPOSED,
+  metaHosts,
+  ROTATION,
+  zooKeeperHosts,
+} from "./cluster_directory.ts";
 import { META_PORT, REPLICA_PORT } from "./host_bundle.ts";
 import { writeBundles } from "./init.ts";
 import { installBundle, run, sudo } from "./remote_host.ts";
@@ -66,13 +75,14 @@ The hosts are reached with ssh, scp and sudo.`;
 
 const SECRET = "secrets/cluster.secret";
 const ALTERNATE = "secrets/alternate.secret";
-const ROTATION = "secrets/rotation.json";
 const HOSTS_MIN = 3;
 
 /** A rotation in progress. */
 interface Rotation {
   readonly old: string;
   readonly next: string;
+  /** ZooKeeper checks no revocation list, so its CA is replaced too after one of its hosts was revoked. */
+  readonly zooKeeper?: { readonly old: KeyPair; readonly next: KeyPair } | undefined;
   /** The number of steps that all hosts have completed. */
   readonly done: number;
 }
@@ -156,13 +166,29 @@ async function restartWith(
   console.log(`Restarted ${counted(names.length, "server")}`);
 }
 
-function newRotation(dir: ClusterDirectory): Rotation {
+async function startRotation(dir: ClusterDirectory): Promise<void> {
   if (dir.has(ALTERNATE)) {
     throw new UsageError(
       `"${dir.path(ALTERNATE)}" exists: finish the secret rotation that is in progress first`,
     );
   }
-  return { old: dir.read(SECRET), next: `${randomBytes(32).toString("hex")}\n`, done: 0 };
+  const plan = dir.needPlan();
+  const isCaExposed = zooKeeperHosts(plan).some((host) => dir.exposedHosts.includes(host));
+  const rotation: Rotation = {
+    old: dir.read(SECRET),
+    next: `${randomBytes(32).toString("hex")}\n`,
+    zooKeeper: isCaExposed ? await dir.planZooKeeperCa(plan) : undefined,
+    done: 0,
+  };
+  dir.write(ROTATION, JSON.stringify(rotation));
+  dir.remove(EXPOSED);
+}
+
+async function restartZooKeeper(dir: ClusterDirectory, { wait }: Flags): Promise<void> {
+  for (const host of zooKeeperHosts(dir.needPlan())) {
+    console.log(`Restarting pegasus-zookeeper on ${host}`);
+    await sudo(host, `sh /etc/pegasus/restart-zookeeper.sh ${Math.ceil(wait / 1000)}`);
+  }
 }
 
 async function rotateSecret(
@@ -171,33 +197,45 @@ async function rotateSecret(
   names: readonly string[],
 ): Promise<void> {
   refuseWords(names);
-  dir.needPlan();
-  if (!dir.has(ROTATION)) dir.write(ROTATION, JSON.stringify(newRotation(dir)));
-  const { old, next, done }: Rotation = JSON.parse(dir.read(ROTATION));
+  const plan = dir.needPlan();
+  if (!dir.has(ROTATION)) await startRotation(dir);
+  const rotation: Rotation = JSON.parse(dir.read(ROTATION));
+  const { zooKeeper, done } = rotation;
   const steps = [
-    ["accept the new secret", old, next],
-    ["present the new secret", next, old],
-    ["refuse the old secret", next, undefined],
+    ["accept the new secret", "old", "next"],
+    ["present the new secret", "next", "old"],
+    ["refuse the old secret", "next", undefined],
   ] as const;
   for (const [index, [title, presented, alternate]] of steps.entries()) {
     if (index < done) continue;
-    if (flags.pause && index === 2) {
+    // Having paused once, a rotation that another one follows must be able to end with the same flag.
+    if (flags.pause && index === 2 && !(done === 2 && dir.has(EXPOSED))) {
       return console.log(
         `Both secrets are valid. Give ${
           dir.path(SECRET)
-        } to your other programs, and run the command again without --pause.`,
+        } to your other programs, and run the command again${
+          dir.has(EXPOSED) ? "" : " without --pause"
+        }.`,
       );
     }
     console.log(`Step ${index + 1} of 3: ${title}`);
-    dir.write(SECRET, presented);
+    dir.write(SECRET, rotation[presented]);
     if (alternate === undefined) dir.remove(ALTERNATE);
-    else dir.write(ALTERNATE, alternate);
+    else dir.write(ALTERNATE, rotation[alternate]);
     dir.setSetting("alternate-secret-file", alternate && "/etc/pegasus/alternate.secret");
+    if (zooKeeper) {
+      await dir.useZooKeeperCa(plan, zooKeeper[presented], alternate && zooKeeper[alternate]);
+    }
     await install(dir, flags, []);
+    if (zooKeeper) await restartZooKeeper(dir, flags);
     await restart(dir, flags, []);
-    dir.write(ROTATION, JSON.stringify({ old, next, done: index + 1 }));
+    dir.write(ROTATION, JSON.stringify({ ...rotation, done: index + 1 }));
   }
   dir.remove(ROTATION);
+  if (dir.has(EXPOSED)) {
+    console.log(`Rotating again, because ${dir.exposedHosts.join(", ")} may know this secret`);
+    return await rotateSecret(dir, flags, []);
+  }
   console.log(`The cluster accepts only the new secret in ${dir.path(SECRET)}.`);
 }
 

@@ -1,5 +1,5 @@
 // The directory that `pegasus init` creates on the operator's machine: the plan of a cluster, its CAs, its secrets, and
-// one bundle for each host. Invariant: a CA's key or a secret that exists is never replaced, so every command can be repeated.
+// one bundle for each host. Invariant: a CA's key or a secret that exists is replaced only by a rotation, so every command can be repeated.
 
 import { randomBytes, X509Certificate } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
@@ -25,6 +25,11 @@ const LEDGER = "ca/issued.json";
 const SETTINGS = "pegasus.toml";
 /** The revocation list, which exists once a certificate has been revoked. */
 export const CRL = "ca/revoked.pem";
+/** The hosts that were revoked after the newest secrets were generated, and so may know them. */
+export const EXPOSED = "secrets/exposed.json";
+/** The state of an unfinished rotation. */
+export const ROTATION = "secrets/rotation.json";
+const ALTERNATE_CA = "ca/zookeeper-alternate.pem";
 const INSTALLED_CRL = "/etc/pegasus/revoked.pem";
 
 /** A certificate that the main CA has issued. It stays valid after a renewal, so a revocation must find it. */
@@ -73,8 +78,13 @@ export function authoritiesOf(plan: Plan): Authority[] {
 /** ZooKeeper has a CA of its own, so that a user's certificate does not open its ports. */
 export type Authority = "ca" | "zookeeper-ca";
 
-function caSubject({ cluster }: Plan, name: Authority): Subject {
-  return { commonName: `pegasus ${name} ${cluster}`.slice(0, 64), kind: "ca", days: CA_DAYS };
+function caSubject({ cluster }: Plan, name: Authority, tag = ""): Subject {
+  return { commonName: `pegasus ${name}${tag} ${cluster}`.slice(0, 64), kind: "ca", days: CA_DAYS };
+}
+
+/** The names in a host's certificates. The loopback names are for health checks and SSH tunnels. */
+function namesOf(host: string): string[] {
+  return [...new Set([host, "localhost", "127.0.0.1"])];
 }
 
 /** Reads and writes files by their paths within the directory. */
@@ -171,7 +181,7 @@ export class ClusterDirectory {
     const revoked = this.#ledger.filter(({ revokedAt }) => revokedAt > 0);
     if (revoked.length === 0) return;
     const list = await revocationList(
-      { cert: this.read("ca/ca.pem"), key: this.read("ca/ca.key") },
+      this.#authority("ca"),
       revoked,
     );
     this.write(CRL, list + (this.has("ca/own-crl.pem") ? this.read("ca/own-crl.pem") : ""), 0o644);
@@ -222,18 +232,62 @@ export class ClusterDirectory {
    */
   async renewAuthorities(plan: Plan): Promise<void> {
     for (const name of authoritiesOf(plan)) {
-      const [subject, stem] = [caSubject(plan, name), `ca/${name}`];
-      const old = { cert: this.read(`${stem}.pem`), key: this.read(`${stem}.key`) };
-      const isSingle = old.cert.split("BEGIN CERTIFICATE").length === 2;
-      if (!isSingle || new X509Certificate(old.cert).subject !== `CN=${subject.commonName}`) {
+      const [subject, stem] = [this.#ownSubject(plan, name), `ca/${name}`];
+      if (subject === undefined) {
         throw new Error(
           `"${
             this.path(`${stem}.pem`)
           }" was not written by "pegasus init"; renew it with its own tools`,
         );
       }
-      this.write(`${stem}.pem`, await reissue(subject, old), 0o644);
+      this.write(`${stem}.pem`, await reissue(subject, this.#authority(name)), 0o644);
     }
+  }
+
+  #authority(name: Authority): KeyPair {
+    return { cert: this.read(`ca/${name}.pem`), key: this.read(`ca/${name}.key`) };
+  }
+
+  /** The subject of a CA; `undefined` if the operator has put another CA in its place. */
+  #ownSubject(plan: Plan, name: Authority): Subject | undefined {
+    const cert = this.read(`ca/${name}.pem`);
+    const { subject } = new X509Certificate(cert);
+    const own = caSubject(plan, name, /(?<=^CN=pegasus [\w-]+)\.\w+/.exec(subject)?.[0]);
+    const isSingle = cert.split("BEGIN CERTIFICATE").length === 2;
+    return isSingle && subject === `CN=${own.commonName}` ? own : undefined;
+  }
+
+  /** The content of {@link EXPOSED}. */
+  get exposedHosts(): string[] {
+    return this.has(EXPOSED) ? JSON.parse(this.read(EXPOSED)) : [];
+  }
+
+  /** The certificates of the CAs that ZooKeeper and its clients accept. */
+  get zooKeeperTrust(): string {
+    return this.read("ca/zookeeper-ca.pem") +
+      (this.has(ALTERNATE_CA) ? this.read(ALTERNATE_CA) : "");
+  }
+
+  /** ZooKeeper's present CA and a successor; `undefined` if the CA is the operator's own. */
+  async planZooKeeperCa(plan: Plan): Promise<{ old: KeyPair; next: KeyPair } | undefined> {
+    if (this.#ownSubject(plan, "zookeeper-ca") === undefined) {
+      return void console.error(
+        `Warning: "${
+          this.path("ca/zookeeper-ca.pem")
+        }" was not written by "pegasus init". A revoked host can use ZooKeeper until you replace that CA.`,
+      );
+    }
+    // ZooKeeper's trust store keeps only one certificate of each name.
+    const subject = caSubject(plan, "zookeeper-ca", `.${randomBytes(4).toString("hex")}`);
+    return { old: this.#authority("zookeeper-ca"), next: await issue(subject) };
+  }
+
+  /** Makes `ca` the issuer of ZooKeeper's certificates, and accepts those of `alternate` too. */
+  async useZooKeeperCa(plan: Plan, ca: KeyPair, alternate: KeyPair | undefined): Promise<void> {
+    if (alternate === undefined) this.remove(ALTERNATE_CA);
+    else this.write(ALTERNATE_CA, alternate.cert, 0o644);
+    this.#writePair("ca/zookeeper-ca", ca);
+    for (const host of zooKeeperHosts(plan)) await this.#issueForZooKeeper(host, CERTIFICATE_DAYS);
   }
 
   /** @throws {Error} If a CA has expired. */
@@ -257,10 +311,7 @@ export class ClusterDirectory {
 
   /** Writes `stem`.pem and `stem`.key. The certificate expires with its CA at the latest. @throws {Error} If the CA has expired. */
   async issue(stem: string, subject: Subject, authority: Authority = "ca"): Promise<KeyPair> {
-    const issuer = {
-      cert: this.read(`ca/${authority}.pem`),
-      key: this.read(`ca/${authority}.key`),
-    };
+    const issuer = this.#authority(authority);
     const days = Math.min(subject.days, this.#daysLeft(authority));
     if (days < subject.days - 1 && !this.#reported.has(authority)) {
       this.#reported.add(authority);
@@ -284,18 +335,19 @@ export class ClusterDirectory {
   async issueForHost(plan: Plan, host: string, days: number): Promise<void> {
     // An expired CA must be noticed before half of a bundle is replaced.
     this.checkAuthorities(plan);
-    const etc = `hosts/${host}/etc`;
-    // The loopback names are for health checks and SSH tunnels.
-    const hosts = [...new Set([host, "localhost", "127.0.0.1"])];
-    await this.issue(`${etc}/server`, {
+    await this.issue(`hosts/${host}/etc/server`, {
       commonName: "pegasus-server",
       kind: "server",
-      hosts,
+      hosts: namesOf(host),
       days,
     });
-    if (!zooKeeperHosts(plan).includes(host)) return;
+    if (zooKeeperHosts(plan).includes(host)) await this.#issueForZooKeeper(host, days);
+  }
+
+  async #issueForZooKeeper(host: string, days: number): Promise<void> {
+    const hosts = namesOf(host);
     const subject = { commonName: "pegasus-zookeeper", kind: "server", hosts, days } as const;
-    const { cert, key } = await this.issue(`${etc}/zookeeper`, subject, "zookeeper-ca");
+    const { cert, key } = await this.issue(`hosts/${host}/etc/zookeeper`, subject, "zookeeper-ca");
     this.write(`hosts/${host}/zookeeper/keystore.pem`, key + cert);
   }
 

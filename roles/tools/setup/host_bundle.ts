@@ -120,6 +120,7 @@ export function hostFiles(plan: Plan, host: string): Record<string, string> {
     ...common,
     ...meta,
     "systemd/pegasus-zookeeper.service": template("pegasus-zookeeper.service"),
+    "etc/restart-zookeeper.sh": template("restart-zookeeper.sh"),
     "zookeeper/zoo.cfg": zooKeeperConfig(plan),
     "zookeeper/myid": `${id}\n`,
   };

@@ -103,9 +103,16 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   );
   dir.write("admin.env", lines.join(""));
   console.log(nextSteps(flags.dir, plan));
-  for (const table of flags.redis.split(",").filter((name) => name !== "")) {
+  const tables = flags.redis.split(",").filter((name) => name !== "");
+  for (const table of tables) {
     console.log(
       `For Redis clients, create the table: pegasus shell -e "create ${table} -e redis.types=all"`,
+    );
+  }
+  if (tables.length > 1) {
+    const command = `use ${tables[0]}; set_app_envs redis.shared_with ${tables.slice(1).join(",")}`;
+    console.log(
+      `To give the users of all tables Pub/Sub and functions: pegasus shell -e "${command}"`,
     );
   }
   if (previous !== undefined && previous.embeddedHost !== plan.embeddedHost) {
@@ -234,8 +241,10 @@ async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Pro
   const shared = ["pegasus.toml", "stores.toml", "ca/ca.pem", "secrets/cluster.secret"];
   shared.push(...["secrets/alternate.secret", CRL].filter((name) => dir.has(name)));
   if (isCoordinator) {
-    shared.push("ca/zookeeper-ca.pem", "secrets/zookeeper.auth");
-    dir.write(`${bundle}/zookeeper/truststore.pem`, dir.read("ca/zookeeper-ca.pem"));
+    shared.push("secrets/zookeeper.auth");
+    for (const name of ["etc/zookeeper-ca.pem", "zookeeper/truststore.pem"]) {
+      dir.write(`${bundle}/${name}`, dir.zooKeeperTrust);
+    }
   }
   for (const name of shared) dir.write(`${bundle}/etc/${name.split("/").at(-1)}`, dir.read(name));
   const last = isCoordinator ? "zookeeper/keystore.pem" : "etc/server.pem";

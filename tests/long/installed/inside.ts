@@ -88,7 +88,7 @@ exec nsenter --target "$(cat ${dir}/$host.pid)" --mount --net sh -c "cd ${dir}/h
 for (const name of NAMES) await boot(name);
 
 const DEPLOY = "docs/operate/deploy-systemd.md";
-const isEmbedded = scenario !== "zookeeper";
+const isEmbedded = scenario !== "zookeeper" && scenario !== "revocation";
 const [init, ...installs] = blocksOf(DEPLOY, "A secure cluster on three machines")[0]!.split("\n");
 await sh(isEmbedded ? blocksOf(DEPLOY, "A cluster without ZooKeeper")[0]! : init!);
 await sh("mkdir home; ssh db2 sysctl -w net.ipv4.ip_local_reserved_ports=9000");
@@ -115,6 +115,35 @@ let written = 0;
 const write = () => client.table("t").set(`${written}`, "", "v").then(() => ++written);
 while (written < 100) await write();
 
+/** Runs commands, during which no write may fail. */
+async function writeDuring(lines: string): Promise<void> {
+  let isDone = false;
+  await Promise.all([
+    sh(lines).finally(() => isDone = true),
+    waitFor(lines, () => write().then(() => isDone), { timeoutMs: 1_800_000, intervalMs: 200 }),
+  ]);
+}
+
+if (scenario === "revocation") {
+  const keystore = "pegasus-cluster/hosts/db1/zookeeper/keystore.pem";
+  const accepting = (file: string) =>
+    sh(
+      `for host in db1 db2 db3; do echo srvr | timeout 30 openssl s_client -quiet -connect $host:2281 -cert ${file} || true
+done 2>&1 | grep -c ^Mode: || true`,
+    );
+  await sh(`cp ${keystore} old.pem`);
+  assert.equal(await accepting("old.pem"), "3\n");
+  await destroy("db1");
+  await boot("db1");
+  // An earlier rotation was interrupted after its last step, so db1 knows its secret.
+  await sh(`echo '{"done":3}' > pegasus-cluster/secrets/rotation.json`);
+  await writeDuring(blocksOf(DEPLOY, "Removing a host")[1]!);
+  assert.deepEqual([await accepting("old.pem"), await accepting(keystore)], ["0\n", "3\n"]);
+  await sh("pegasus cert renew-ca");
+  step("replaced ZooKeeper's CA");
+  Deno.exit(0);
+}
+
 if (scenario === "rotation") {
   await sh("cp pegasus-cluster/secrets/cluster.secret old.secret");
   for (const name of ["db4", "db5"]) await boot(name);
@@ -132,16 +161,9 @@ if (scenario === "rotation") {
   await sh("mv unreachable.pid db4.pid");
   step("evacuated db5");
   const remove = blocksOf(DEPLOY, "Removing a host")[0]!.trim();
-  let isRemoved = false;
-  const removal = sh(
+  await writeDuring(
     `${remove} --pause; pegasus shell --cluster-secret-file old.secret -e ls; ${remove}`,
-  )
-    .finally(() => isRemoved = true);
-  await waitFor("the removal", () => write().then(() => isRemoved), {
-    timeoutMs: 900_000,
-    intervalMs: 200,
-  });
-  await removal;
+  );
   assert.match(await sh(`! ${asOldHost}`), /revoked/);
   assert.doesNotMatch(
     await sh('pegasus init; ls pegasus-cluster/hosts; pegasus shell -e "nodes"'),

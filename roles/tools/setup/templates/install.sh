@@ -49,7 +49,7 @@ for file in etc/*; do
   case $file in
     # The operator may have added PEGASUS_DATA_DIR and other settings of this machine.
     etc/machine) [ -f /etc/pegasus/machine ] || install -m 644 "$file" /etc/pegasus/ ;;
-    *.pem | *.toml) install -m 644 "$file" /etc/pegasus/ ;;
+    *.pem | *.toml | *.sh) install -m 644 "$file" /etc/pegasus/ ;;
     *) install -o pegasus -m 600 "$file" /etc/pegasus/ ;;
   esac
 done

@@ -173,7 +173,7 @@ Deno.test("A meta host, an unknown host and one of the last three are not remove
   assert.deepEqual(dir.plan, plan);
 });
 
-Deno.test("Revoking a ZooKeeper host warns that its ZooKeeper credentials stay valid", async () => {
+Deno.test("Revoking a host during a rotation warns that another rotation follows", async () => {
   using setup = setUp();
   assert.equal(await setup.init("a", "b", "c", "d"), 0);
   const { error } = console;
@@ -181,7 +181,34 @@ Deno.test("Revoking a ZooKeeper host warns that its ZooKeeper credentials stay v
   const warnings = [];
   console.error = (text) => warnings.push(text);
   assert.equal(await setup.cert("revoke", "d"), 0);
-  assert.doesNotMatch(warnings.join(), /ZooKeeper/);
+  assert.doesNotMatch(warnings.join(), /rotation/);
+  setup.dir.write("secrets/rotation.json", "{}");
   assert.equal(await setup.cert("revoke", "a"), 0);
-  assert.match(warnings.join(), /ZooKeeper certificate and password of a stay valid/);
+  assert.match(warnings.join(), /a may know the new secret/);
+  assert.deepEqual(setup.dir.exposedHosts, ["d", "a"]);
+});
+
+Deno.test("While ZooKeeper's CA is replaced, the bundles of consecutive steps accept each other", async () => {
+  using setup = setUp();
+  const { dir, init, cert } = setup;
+  const bundle = () => ({
+    own: new X509Certificate(dir.read("hosts/a/etc/zookeeper.pem")),
+    trusted: dir.read("hosts/a/zookeeper/truststore.pem").split(/(?=-----BEGIN)/).map((pem) =>
+      new X509Certificate(pem)
+    ),
+  });
+  const accepts = ({ trusted }, { own }) => trusted.some((ca) => own.verify(ca.publicKey));
+  assert.equal(await init("a", "b", "c"), 0);
+  const revoked = bundle();
+  const { old, next } = await dir.planZooKeeperCa(dir.plan);
+  for (const [ca, alternate] of [[old, next], [next, old], [next]]) {
+    const before = bundle();
+    await dir.useZooKeeperCa(dir.plan, ca, alternate);
+    assert.equal(await init(), 0);
+    assert(accepts(before, bundle()) && accepts(bundle(), before));
+  }
+  assert(!accepts(bundle(), revoked));
+  assert.notEqual(bundle().own.issuer, revoked.own.issuer);
+  assert.deepEqual([await cert("renew-ca"), await init()], [0, 0]);
+  assert.equal(bundle().own.issuer, bundle().trusted[0].subject);
 });
