@@ -3,6 +3,7 @@
 
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { listNames } from "../../src/base/name_list.ts";
+import type { FailureDetector } from "../../src/meta/state/failure_detector.ts";
 import type { MetaRequest } from "../../src/meta/state/io.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
 import { ACCESS_ENVS } from "../../src/schema/access.ts";
@@ -48,7 +49,8 @@ export function accessChangeOf({ name, body }: MetaRequest): AccessChange | unde
         : { scope: "tables", mayRevoke: true };
     case "updateTableEnvs": {
       const keys = [...body.set.keys(), ...body.keys];
-      const isAccess = ACCESS_ENVS
+      const clearsAll = body.action === "clear" && keys.length === 0;
+      const isAccess = clearsAll || ACCESS_ENVS
         .some((env) => keys.some((key) => env === key || env.startsWith(`${key}.`)));
       return isAccess ? { scope: "tables", mayRevoke: true } : undefined;
     }
@@ -85,7 +87,7 @@ export function whenEnforced(
   };
 }
 
-/** Makes all servers reload. Returns the live replica servers that have not confirmed it within `waitMs`. */
+/** Makes all servers reload. Returns the replica servers that may be serving and have not confirmed it within `waitMs`. */
 export async function syncAccess(
   { core, client, clock, pause, self, heartbeatMs }: Omit<BarrierHost, "backUp">,
   scope: AccessChange["scope"],
@@ -101,7 +103,7 @@ export async function syncAccess(
       .then(() => Err.OK, (error) => error instanceof StoreError ? error.code : Err.INTERNAL);
   };
   const confirm = async (node: string): Promise<boolean> => {
-    // A dead server has no lease, and reloads everything before it gets a new one.
+    // A dead server has no lease from meta, and reloads everything before it gets a new one.
     while (reign.detector.isAlive(node)) {
       if (core.reign !== reign || leftMs() <= 0) return false;
       const code = await ask(node);
@@ -118,5 +120,16 @@ export async function syncAccess(
   const standbys = scope === "users" ? core.metaServers.filter((one) => one !== self) : [];
   const nodes = Array.from(reign.detector.nodes, ({ node }) => node);
   const [confirmed] = await Promise.all([Promise.all(nodes.map(confirm)), ...standbys.map(ask)]);
-  return nodes.filter((_, i) => !confirmed[i]);
+  const cutOff = mayServeWithoutLeader(reign.detector);
+  return nodes.filter((node, i) => !confirmed[i] || cutOff.has(node));
+}
+
+/** The dead servers that may only be cut off, if they are enough to grant each other outage leases. */
+function mayServeWithoutLeader(detector: FailureDetector): Set<string> {
+  const silent = [...detector.nodes].filter(({ alive, hasExited, joinsOutages }) =>
+    !alive && !hasExited && joinsOutages
+  );
+  const names = new Set(silent.map(({ node }) => node));
+  const voters = detector.voters();
+  return 2 * voters.filter((node) => names.has(node)).length > voters.length ? names : new Set();
 }

@@ -3,13 +3,17 @@
 import assert from "node:assert/strict";
 import { accessChangeOf, whenEnforced } from "../../../../roles/meta/access_barrier.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
+import { World } from "../../meta/world.ts";
 
 /** Server r2 fails with `code`, and is declared dead at `deadAt` on a simulated clock. */
-function respond({ code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true, heartbeatMs = 1000 }) {
+function respond(
+  { code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true, heartbeatMs = 1000, real },
+) {
   let mono = 0;
   const asked = new Set();
   const isAlive = (node) => node === "r1" || mono < deadAt;
-  const detector = { nodes: [{ node: "r1" }, { node: "r2" }], isAlive };
+  const detector = real ??
+    { nodes: [{ node: "r1" }, { node: "r2" }], isAlive, voters: () => ["r1", "r2"] };
   const call = async (address) => {
     asked.add(address);
     if (address === "r2") throw new StoreError(code);
@@ -48,9 +52,22 @@ Deno.test("a revocation waits until a silent server is dead, and two heartbeats 
 });
 
 Deno.test("table settings count as a revocation only if they are permissions", () => {
-  const revokes = (set, keys) =>
-    accessChangeOf({ name: "updateTableEnvs", body: { set: new Map(set), keys } })?.mayRevoke;
+  const revokes = (set, keys, action) =>
+    accessChangeOf({ name: "updateTableEnvs", body: { set: new Map(set), keys, action } })
+      ?.mayRevoke;
   assert.equal(revokes([["replica_access_controller.read_users", "ada"]], []), true);
+  assert.equal(revokes([], [], "clear"), true, "it removes redis.shared_with");
   assert.equal(revokes([], ["replica_access_controller"]), true);
   assert.equal(revokes([["default_ttl", "5"]], ["replica"]), undefined);
+});
+
+Deno.test("a revocation is not acknowledged while most servers may be serving without the leader", async () => {
+  const w = new World(3);
+  for (const node of w.nodes.values()) node.outage = { isActive: false, contactAt: 0 };
+  w.run(2000);
+  for (const [lost, expected] of [["n1:1", Err.OK], ["n2:1", Err.OUTCOME_UNKNOWN]]) {
+    w.node(lost).up = false;
+    w.run(10_000);
+    assert.equal((await respond({ real: w.core.reign.detector })).error, expected);
+  }
 });
