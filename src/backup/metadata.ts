@@ -7,7 +7,7 @@ import type { Users } from "../meta/state/meta_state.ts";
 import { readUsers, usersValue } from "../meta/state/stored.ts";
 import type { RoleRecord } from "../schema/access.ts";
 import type { Versioned } from "../schema/backup_records.ts";
-import type { ClusterRecord, DupRecord } from "../schema/dup_records.ts";
+import { type ClusterRecord, type DupRecord, nameOfCluster } from "../schema/dup_records.ts";
 import type { BackupPolicy } from "../schema/messages/backup_admin_rpc.ts";
 
 /** The directory of the metadata backups in a repository. */
@@ -30,7 +30,15 @@ export interface ClusterMetadata {
     readonly stores: Readonly<Record<string, Values>>;
   };
   readonly clusters: readonly ClusterRecord[];
-  readonly links: readonly { readonly table: string; readonly link: DupRecord }[];
+  readonly links: readonly SavedLink[];
+}
+
+/** A replication link of a table. */
+interface SavedLink {
+  readonly table: string;
+  readonly link: DupRecord;
+  /** The IDs of the clusters that accepted the table's writes. @default only this cluster */
+  readonly masters?: readonly number[] | undefined;
 }
 
 /** The content of an object. */
@@ -108,4 +116,33 @@ function namesByKind(metadata: ClusterMetadata): Record<string, string[]> {
     "repositories": Object.keys(config.stores),
     "replication peers": clusters.map(nameOf),
   };
+}
+
+/**
+ * The commands that recreate the link of a lost table. The link itself cannot be restored, because a restored table is older than
+ * what its peer has received, and only the operator knows whose rows to keep.
+ */
+export function relinkAdvice(
+  { table, link, masters }: SavedLink,
+  clusters: readonly ClusterRecord[],
+): string {
+  const own = clusters.find(({ self }) => self)?.id ?? 0;
+  const [self, peer] = [own, link.cluster].map((id) => nameOfCluster(clusters, id));
+  const writers = masters ?? [own];
+  const mode = writers.includes(own) && writers.includes(link.cluster) ? " --peer" : "";
+  const here = `add_dup ${table} ${peer} -a ${link.table}`;
+  if (link.thrift !== undefined) {
+    return `Restore the table, and run "${here} --thrift ${link.thrift}"`;
+  }
+  const master = writers.find((id) => id !== own);
+  if (master !== undefined && !writers.includes(link.cluster)) {
+    return `Recreate the link to ${
+      nameOfCluster(clusters, master)
+    }, and then see "query_dup ${table}"`;
+  }
+  const promote = master === undefined ? `switch_dup ${link.table} ${peer} --force; ` : "";
+  const there =
+    `${promote}remove_dup ${link.table} ${self}; add_dup ${link.table} ${self} -a ${table}${mode}`;
+  return `To copy the table from ${peer}, rename any restored one, and run there "${there}". ` +
+    `If ${peer} has lost it too, restore it, and run here "${here}${mode}"`;
 }

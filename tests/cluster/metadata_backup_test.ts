@@ -48,17 +48,22 @@ async function link(cluster, admin) {
 }
 
 /** A repository that outlives the clusters. */
-function setUp() {
+function setUp(isSecured = true) {
   const { dir, settings: stores } = makeStore();
   Deno.writeTextFileSync(`${dir}/secret`, SECRET, { mode: 0o600 });
-  const settings = { ...stores, "auth": "required", "cluster-secret-file": `${dir}/secret` };
+  const settings = isSecured
+    ? { ...stores, "auth": "required", "cluster-secret-file": `${dir}/secret` }
+    : stores;
   const objects = `${dir}/objects/test/metadata`;
   const newest = () =>
     `${objects}/${[...Deno.readDirSync(objects)].map(({ name }) => name).sort().at(-1)}`;
   const shell = async ({ metas }, command, expected = 0) => {
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["run", "-A", MAIN, "shell", "--timeout", "60000", "--yes", "-e", command],
-      env: { PEGASUS_META: metas[0], PEGASUS_CLUSTER_SECRET_FILE: `${dir}/secret` },
+      env: {
+        PEGASUS_META: metas[0],
+        ...isSecured && { PEGASUS_CLUSTER_SECRET_FILE: `${dir}/secret` },
+      },
     }).output();
     assert.equal(code, expected, fromUtf8(stdout) + fromUtf8(stderr));
     return fromUtf8(stdout);
@@ -198,6 +203,40 @@ Deno.test("the metadata is restored from an encrypted repository, and resumes on
     await checkAccess(cluster);
     assert.equal(tableDups((await tableOf(admin)).envs).dups.get(1).state, "running");
     assert.equal((await admin.backups.policies())[0].retentionPaused, false);
+
+    await waitFor("backups resume", async () => await warningOf(admin) === "");
+    Deno.removeSync(`${dir}/key`);
+    await admin.users.create("late", { password: PASSWORD });
+    await waitFor("the warning", async () => /not being backed up/.test(await warningOf(admin)));
+  });
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("the commands that a restore prints bring replicated tables back from their peer", async () => {
+  const { dir, settings, shell } = setUp(false);
+  const tables = ["led", "followed", "both"];
+  const forEach = (command) => tables.map(command).join("; ");
+  await withCluster({ replicas: 1 }, async (east) => {
+    await withCluster(
+      { replicas: 1, settings },
+      (west) =>
+        shell(
+          west,
+          `add_cluster west 1 --self; add_cluster east 2 -m ${east.metas}
+        ${forEach((t) => `create ${t} -p 1 -r 1`)}; backup_app '*'
+        ${forEach((t) => `use ${t}; set h s newer`)}
+        add_dup led east -a copy -w; add_dup followed east -w; add_dup both east --peer -w
+        switch_dup followed east; backup_metadata`,
+        ),
+    );
+    await withCluster({ replicas: 1, settings }, async (west) => {
+      const report = await shell(west, "restore_metadata", 1);
+      await shell(west, `restore_app -a '*'; ${forEach((t) => `rename ${t} old_${t}`)}`);
+      const commands = [...report.matchAll(/run there "(.*?)"/g)].map(([, line]) => `${line} -w`);
+      await shell(east, `add_cluster west 1 -m ${west.metas}; ${commands.join("; ")}`);
+      const rows = await shell(west, `${forEach((t) => `use ${t}; get h s`)}; set h s writable`);
+      assert.equal(rows.match(/newer/g).length, tables.length);
+    });
   });
   Deno.removeSync(dir, { recursive: true });
 });

@@ -2,7 +2,11 @@
 // partial restore can be repeated. docs/operate/backup-restore.md, "Cluster metadata".
 
 import { isDeepStrictEqual } from "node:util";
-import { type ClusterMetadata, decodeAccounts } from "../../../src/backup/metadata.ts";
+import {
+  type ClusterMetadata,
+  decodeAccounts,
+  relinkAdvice,
+} from "../../../src/backup/metadata.ts";
 import { Err, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { MetaBody, MetaRequestName } from "../../../src/meta/state/io.ts";
 import { mergeUsers } from "../../../src/meta/tables/user_import.ts";
@@ -118,7 +122,10 @@ class MetadataRestore {
     for (const cluster of saved.clusters) {
       const existing = named(current.clusters, cluster.name);
       if (existing === undefined && request.cluster !== core.cluster) {
-        this.#skip("cluster", cluster.name, "The backup is of another cluster; use add_cluster");
+        const how = cluster.self ? "--self" : `-m ${cluster.metas.join(",")}`;
+        const detail = "The backup is of another cluster. If this one replaces it, run " +
+          `"add_cluster ${cluster.name} ${cluster.id} ${how}"`;
+        this.#skip("cluster", cluster.name, detail);
         continue;
       }
       await this.#add("cluster", cluster.name, [cluster, existing], async () => {
@@ -126,15 +133,14 @@ class MetadataRestore {
         await this.#ask("clusters", { add: cluster });
       });
     }
-    for (const { table, link } of saved.links) {
+    for (const entry of saved.links) {
+      const { table, link } = entry;
       const peer = nameOfCluster(saved.clusters, link.cluster);
       const name = `${table} to ${peer}`;
       const { dups } = tableDups(new CoreView(core).tableNamed(table)?.envs ?? new Map());
       const [id, found] = [...dups].find(([, one]) => one.cluster === link.cluster) ?? [];
       if (found === undefined) {
-        const detail = `"${link.table}" in ${peer} may have newer rows; run add_dup in the ` +
-          "cluster whose rows are to be kept";
-        this.#skip("link", name, detail);
+        this.#skip("link", name, relinkAdvice(entry, saved.clusters));
         continue;
       }
       const isKnown = current.clusters.some((one) => one.id === link.cluster);

@@ -47,7 +47,7 @@ interface Repository {
   running: Promise<void> | undefined;
   /** The last failure that was logged. */
   problem: string;
-  /** Set while a backup of a lost metadata store waits to be restored. */
+  /** Set while writes fail, or while a backup of a lost metadata store waits to be restored. */
   warning: string;
 }
 
@@ -105,9 +105,10 @@ export class MetadataTask implements LeaderTask {
     }
     const { core, backups, config } = this.#host;
     const { users, clusters } = core.reign!;
-    const links = [...new CoreView(core).tables].flatMap(({ name: table, envs }) =>
-      Array.from(tableDups(envs).dups.values(), (link) => ({ table, link }))
-    );
+    const links = [...new CoreView(core).tables].flatMap(({ name: table, envs }) => {
+      const { dups, role } = tableDups(envs);
+      return Array.from(dups.values(), (link) => ({ table, link, masters: role?.masters }));
+    });
     const { policies } = backups;
     return {
       ...encodeAccounts(users),
@@ -124,14 +125,17 @@ export class MetadataTask implements LeaderTask {
     const { core, backups, clock, logger } = this.#host;
     const { repositories } = backups;
     const reign = core.reign!;
-    core.backupWarning = [...repositories.keys()]
-      .map((name) => this.#stateOf(name).warning).find((text) => text !== "") ?? "";
+    core.backupWarning =
+      [...repositories.keys()].map((name) => this.#stateOf(name).warning).find((text) =>
+        text !== ""
+      ) ?? "";
     if (repositories.size === 0) return;
     const input = sha256Hex(toJson([this.#current(), reign.identity, [...repositories]]));
     const { mono } = clock.now();
     for (const [name, isUsed] of repositories) {
       const state = this.#stateOf(name);
       if (state.running !== undefined || (state.input === input && mono < state.dueAt)) continue;
+      if (!isUsed && state.problem !== "") state.warning = "";
       Object.assign(state, { input, dueAt: mono + REFRESH_MS });
       this.#inTurn(state, () => this.#update(name, isUsed)).catch((error) => {
         state.dueAt = clock.now().mono + RETRY_MS;
@@ -143,6 +147,11 @@ export class MetadataTask implements LeaderTask {
           });
         }
         state.problem = problem;
+        // Every user can read the warning, so it leaves the details to administrators.
+        if (isUsed) {
+          state.warning ||=
+            `The cluster metadata is not being backed up to "${name}": see the meta leader's log`;
+        }
       });
     }
   }
