@@ -574,6 +574,8 @@ export type ReplicaMachine =
     readonly sessionsImage: Uint8Array;
     /** Bytes of the mutations in memory. @default 0 */
     readonly heldBytes?: number;
+    /** Whether a mutation that alone exceeds `inflightBytesMax` is uncommitted. No write follows it until then. @default false */
+    readonly isReplicatingLarge?: boolean;
     /** Bytes of the session window in memory. @default 0 */
     readonly sessionBytes?: number;
     /** Since when the oldest write has waited for room in the window, monotonic ms. @default Infinity: none does */

@@ -168,6 +168,14 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     const { status, list, applied } = this.#s;
     return status === "primary" ? list.get(applied + 1)?.preparedAt ?? Infinity : Infinity;
   }
+  get isReplicatingLarge(): boolean {
+    const { list, settings: { inflightBytesMax } } = this.#s;
+    if (list.entryBytes <= inflightBytesMax) return false;
+    for (let decree = list.maxPrepared; decree > list.committed; decree--) {
+      if ((list.get(decree)?.encoded.length ?? 0) > inflightBytesMax) return true;
+    }
+    return false;
+  }
   /** Bytes of the mutations in memory. */
   get heldBytes(): number {
     return this.#s.list.heldBytes;

@@ -121,6 +121,7 @@ interface Running {
   readonly services: RunningServices;
   readonly server: TcpRpcServer;
   readonly client: TcpRpcClient;
+  readonly bulkClient: TcpRpcClient;
   readonly remote: RunRemote;
   readonly stopTimers: () => Promise<void>;
   readonly traces: RequestTraces;
@@ -349,9 +350,10 @@ export class Shard implements ShardLink {
     const port = Number(bound.slice(bound.lastIndexOf(":") + 1));
     const address = shard === 0 ? node : shardAddress(node, [port], 0);
     const dial = serverDialSecurity(security, this.#tls);
-    const client = new TcpRpcClient({ ...rpc, identity: { ...identity, node }, dialMap, dial });
+    const dialing = { ...rpc, identity: { ...identity, node }, dialMap, dial };
+    const [client, bulkClient] = [new TcpRpcClient(dialing), new TcpRpcClient(dialing)];
     const traces = new RequestTraces({ clock, node, settings: settings.traces, exportSpans });
-    const inbox = this.#makeInbox(node, server, client, traces);
+    const inbox = this.#makeInbox(node, server, client, bulkClient, traces);
     this.#adopt(inbox);
     const host = this.#hostOf(inbox, { node, address, bound, server, client });
     const services = new RunningServices(SERVICES, host);
@@ -360,7 +362,7 @@ export class Shard implements ShardLink {
     const ticks = [() => inbox.tick(), () => traces.tick(TICK_MS), ...services.ticks];
     const stopTimers = this.#startTimers(ticks, () => inbox.syncLogs());
     const remote = shardCommands(inbox, services.commands);
-    this.#running = { inbox, services, server, client, remote, traces, stopTimers };
+    this.#running = { inbox, services, server, client, bulkClient, remote, traces, stopTimers };
     return bound;
   }
 
@@ -386,7 +388,8 @@ export class Shard implements ShardLink {
   command(command: ShardCommand): void {
     switch (command.kind) {
       case "access":
-        return this.#book.update(command.access.users);
+        this.#book.update(command.access.users);
+        return this.#running?.services.command(command);
       case "tls":
         return this.#tls?.update(command.material);
       case "diskAdded":
@@ -431,7 +434,9 @@ export class Shard implements ShardLink {
     try {
       await this.#running?.services.close();
     } finally {
-      await this.#closeStored().finally(() => this.#running?.client.close());
+      await this.#closeStored().finally(() =>
+        Promise.all([this.#running?.client.close(), this.#running?.bulkClient.close()])
+      );
     }
   }
 
@@ -456,6 +461,7 @@ export class Shard implements ShardLink {
     node: NodeId,
     server: TcpRpcServer,
     client: TcpRpcClient,
+    bulkClient: TcpRpcClient,
     traces: RequestTraces,
   ): ShardInbox {
     const { shard, shardCount, settings: { replication, contact }, storage } = this.#plan;
@@ -480,6 +486,7 @@ export class Shard implements ShardLink {
       shardCount,
       server,
       client,
+      bulkClient,
       clock,
       logger,
       lease,

@@ -110,6 +110,8 @@ export interface ShardInboxOptions {
   readonly room?: DiskRoom;
   readonly server: RpcServer;
   readonly client: RpcClient;
+  /** Has connections of its own, so that other partitions do not wait behind a large mutation. @default `client` */
+  readonly bulkClient?: RpcClient;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lease: LeaseGate;
@@ -465,7 +467,12 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   send(to: NodeId, message: PeerMessage): void {
-    sendPeer(this.#options.client, this.#book.address(to, message.body.partition), message);
+    const { client, bulkClient = client } = this.#options;
+    const { kind, body: { partition } } = message;
+    // A group check that overtook the mutation would have it sent again.
+    const isBulk = (kind === "prepare" || kind === "groupCheck") &&
+      this.#drivers.get(partition)?.core.isReplicatingLarge === true;
+    sendPeer(isBulk ? bulkClient : client, this.#book.address(to, partition), message);
   }
 
   holdsLease({ core }: ReplicaDriver): boolean {
