@@ -234,6 +234,8 @@ Deno.test("ReplicaDir refuses a durable decree that goes back, except with other
 Deno.test("ReplicaDir can be created after any one step of its creation has failed", async () => {
   for (let step = 1;; step++) {
     const files = new MemoryFiles();
+    files.makeDir("/data");
+    await files.syncDir("/");
     let calls = 0;
     files.fault = () => {
       if (++calls === step) throw new FilesError("io", "Input/output error");
