@@ -9,8 +9,8 @@ export interface ClusterView {
   readonly name: string;
   /** Whether it answers. */
   readonly isUp: boolean;
-  /** Whether its replica servers can be asked for routes until it first responds. */
-  readonly hasServers?: boolean;
+  /** Its tables are known only from its replica servers, so some may be missing. */
+  readonly isPartial?: boolean;
   /** What each table says of who writes it; `undefined`: it was never duplicated. Absent: it has never answered. */
   readonly tables: ReadonlyMap<string, DupRole | undefined> | undefined;
 }
@@ -68,9 +68,9 @@ function pinnedTo(cluster: string, clusters: readonly ClusterView[]): Choice {
 }
 
 function missing(table: string, clusters: readonly ClusterView[]): Choice {
-  const served = clusters.find(({ tables, hasServers }) => tables === undefined && hasServers);
-  if (served !== undefined) return { cluster: served.name };
-  const silent = clusters.filter(({ tables }) => tables === undefined).map(({ name }) => name);
+  const silent = clusters.filter(({ tables, isPartial }) => tables === undefined || isPartial).map((
+    { name },
+  ) => name);
   if (silent.length === 0) {
     const names = clusters.map(({ name }) => name).join(", ");
     return {

@@ -16,6 +16,7 @@ import {
   ListTables,
   QueryConfig,
 } from "../../src/schema/messages/meta_rpc.ts";
+import { OutageCatalog } from "../../src/schema/messages/outage_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { ClusterView } from "./choice.ts";
@@ -26,6 +27,7 @@ const LOOK_MS = 1500;
 const NODES_MS = 10_000;
 /** So long a client waits for routes before it gets the known ones; it has a second and a half itself, ms. */
 const ROUTES_MS = 1000;
+const NOT_YET = "It has not responded yet";
 const UNREACHABLE = "no meta leader responds to the proxy, so writes may fail: " +
   'see /proxy/clusters for the error, and run "cluster_info" in that cluster';
 
@@ -35,13 +37,16 @@ type Routes = ResponseOf<typeof QueryConfig>;
 export class ClusterBehind implements ClusterView {
   readonly name: string;
   readonly metas: readonly string[];
-  readonly hasServers: boolean;
+  isPartial = false;
+  /** Whether its replica servers serve without a meta leader. */
+  isInOutage = false;
+  #asking: Promise<void> | undefined;
   isUp = false;
   tables: ReadonlyMap<string, DupRole | undefined> | undefined;
   /** As the cluster lists them. */
   infos: readonly TableInfo[] = [];
   /** Why it does not answer; "" if it does. */
-  problem = "It has not responded yet";
+  problem = NOT_YET;
   /** Replica servers, "host:port". */
   nodes: readonly string[] = [];
   /** Who may log in there, if that is asked for. */
@@ -69,7 +74,6 @@ export class ClusterBehind implements ClusterView {
     this.#meta = new MetaClient(rpc, metas, clock, (level, message, details) => {
       logger[level](message, { cluster: name, ...details });
     }, servers);
-    this.hasServers = servers.length > 0;
   }
 
   /** Why clients may be unable to write. It names no table, because health checks need no login. */
@@ -81,15 +85,15 @@ export class ClusterBehind implements ClusterView {
   /** Asks which tables there are. @param withUsers Also who may log in */
   async look(withUsers: boolean): Promise<void> {
     const options = { timeoutMs: LOOK_MS, isRead: true, attemptMs: LOOK_MS / 2 };
+    const isFirst = this.problem === NOT_YET;
     let problem = "";
     try {
       const { details } = await this.#meta.call(ClusterInfo, {}, options);
       const { tables } = await this.#meta.call(ListTables, { status: "available" }, options);
       this.#store = details.get("store") ?? "";
       this.#writeProblem = details.get("write_problem") ?? "";
-      this.infos = tables;
-      this.tables = new Map(tables.map(({ name, envs }) => [name, tableDups(envs).role]));
-      for (const name of this.#routes.keys()) if (!this.tables.has(name)) this.#routes.delete(name);
+      this.#setTables(tables);
+      this.isPartial = this.isInOutage = false;
       if (withUsers) {
         const { version, digest } = this.access;
         const { access } = await this.#meta.call(SyncUsers, { version, digest }, options);
@@ -99,10 +103,14 @@ export class ClusterBehind implements ClusterView {
       if (now - this.#nodesAt >= NODES_MS) {
         const { nodes } = await this.#meta.call(ListNodes, {}, options);
         this.nodes = nodes.map(({ node }) => node);
+        this.#meta.servers.learn(nodes.filter(({ alive }) => alive));
         this.#nodesAt = now;
       }
     } catch (error) {
       problem = error instanceof StoreError ? error.message : String(error);
+      // A lost region must not delay the news of a failover in another one.
+      this.#asking ??= this.#askServers(withUsers).finally(() => this.#asking = undefined);
+      if (isFirst) await this.#asking;
     }
     if ((problem === "") !== this.isUp) {
       const message = problem === "" ? "Cluster is reachable" : "Cluster is unreachable";
@@ -113,11 +121,31 @@ export class ClusterBehind implements ClusterView {
     this.isUp = problem === "";
   }
 
+  /** Takes the catalog from the replica servers, which respond only during a meta outage. */
+  async #askServers(withUsers: boolean): Promise<void> {
+    const catalog = await this.#meta.servers.ask(OutageCatalog, {});
+    this.isInOutage = catalog !== undefined;
+    // What a leader has listed is complete, and at least as new.
+    if (catalog === undefined || (this.tables !== undefined && !this.isPartial)) return;
+    this.#store = catalog.store;
+    // Tables do not change during an outage, but one is missing while its primaries are silent.
+    const byName = new Map([...this.infos, ...catalog.tables].map((info) => [info.name, info]));
+    this.#setTables([...byName.values()]);
+    this.isPartial = true;
+    if (withUsers) this.access = catalog.access;
+  }
+
+  #setTables(tables: readonly TableInfo[]): void {
+    this.infos = tables;
+    this.tables = new Map(tables.map(({ name, envs }) => [name, tableDups(envs).role]));
+    for (const name of this.#routes.keys()) if (!this.tables.has(name)) this.#routes.delete(name);
+  }
+
   /** Where the partitions of a table are. @throws {StoreError} What the cluster says, or that it does not answer */
   async routes(request: RequestOf<typeof QueryConfig>): Promise<Routes> {
     const { table, indices } = request;
     const known = this.#routes.get(table);
-    if (known === undefined && !this.isUp && this.hasServers) {
+    if (known === undefined && this.isInOutage) {
       const served = await this.#meta.servers.find({ table, tableId: 0 });
       // Servers respond only during an outage. Their routes may be incomplete, so they are not cached.
       const unknown = { store: this.#store, asOf: undefined, otherNamedAt: undefined };

@@ -178,6 +178,10 @@ export class Proxy {
     return this.#looking ??= Promise.all(looks()).then(() => {
       this.#lookedAt = now();
       this.#looking = undefined;
+      for (const table of this.#chosen.keys()) {
+        const exists = this.clusters.some(({ tables }) => tables?.has(table));
+        if (!exists && !this.#options.pinned().has(table)) this.#chosen.delete(table);
+      }
       if (this.clusters.some(({ access }) => access !== NO_USERS)) {
         onUsers?.(usersOf(this.clusters));
       }

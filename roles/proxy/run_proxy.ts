@@ -70,7 +70,9 @@ async function assemble(process: ServerProcess): Promise<string> {
     }),
   });
   http?.setReadiness(() => {
-    const silent = proxy.clusters.filter(({ isUp }) => !isUp).map(({ name }) => name);
+    const silent = proxy.clusters.filter(({ isUp, isInOutage }) => !isUp && !isInOutage).map((
+      { name },
+    ) => name);
     return silent.length < proxy.clusters.length ? "" : "No cluster is responding: " +
       `${silent.join(", ")}`;
   });
@@ -94,22 +96,20 @@ function takeUsers(book: AccessBook): (users: readonly KnownUser[]) => void {
 
 /** Each cluster has a client of its own: they may have different secrets. */
 function openClusters({ settings, log, security, certificates, dialMap }: ServerProcess) {
-  const { clusters, secrets, pin } = settings.proxyServer;
+  const { clusters, secrets, pin, servers, clusterServers } = settings.proxyServer;
   const network = { settings: settings.rpc, log: callbackOf(log.logger("proxy.rpc")) };
   if (clusters.size === 0) {
     throw new Error("Cannot start without clusters: name them, as in --clusters west=w1:34601");
   }
-  for (const name of [...secrets.keys(), ...[...pin.values()].flat()]) {
+  for (const name of [...secrets.keys(), ...clusterServers.keys(), ...[...pin.values()].flat()]) {
     if (!clusters.has(name)) {
       throw new Error(`Cannot start: "${name}" is not one of the clusters in --clusters`);
     }
   }
-  // Replica servers provide neither the users nor the store identity by which clients tell clusters apart.
-  const servers = clusters.size === 1 && security.auth === "off"
-    ? settings.proxyServer.servers
-    : [];
-  if (servers.length < settings.proxyServer.servers.length) {
-    log.logger("proxy").warn("The servers setting is ignored: it needs one cluster and auth off");
+  if (clusters.size > 1 && servers.length > 0) {
+    log.logger("proxy").warn(
+      "The servers setting is ignored: several clusters need cluster-servers",
+    );
   }
   return [...clusters].map(([name, metas]) => {
     const [file] = secrets.get(name) ?? [];
@@ -117,6 +117,7 @@ function openClusters({ settings, log, security, certificates, dialMap }: Server
     const dial = serverDialSecurity({ ...security, clusterSecret }, certificates?.book);
     const rpc = new TcpRpcClient({ ...network, identity: IDENTITY, dialMap, dial });
     const logger = log.logger("proxy.clusters");
-    return { behind: new ClusterBehind(name, metas, rpc, systemClock, logger, servers), rpc };
+    const own = clusterServers.get(name) ?? (clusters.size === 1 ? servers : []);
+    return { behind: new ClusterBehind(name, metas, rpc, systemClock, logger, own), rpc };
   });
 }

@@ -26,7 +26,13 @@ export const PROXY_SERVER = group("Proxy", ["proxy"], {
   servers: hostPorts({
     default: [],
     doc: "Addresses of a few replica servers, which provide routes if the proxy starts while no " +
-      "meta server leads; used only with a single cluster and with auth off",
+      "meta server leads; used only with a single cluster",
+  }),
+  clusterServers: named({
+    fits: (servers) => servers.length > 0 && servers.every(isHostPort),
+    expected: "CLUSTER=HOST:PORT,HOST:PORT such as west=w1:34801,w2:34801",
+    doc:
+      "Addresses of a few replica servers of each cluster; replaces servers if there are several clusters",
   }),
   pin: named({
     fits: (clusters) => clusters.length === 1 && clusters[0] !== "",

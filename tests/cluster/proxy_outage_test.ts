@@ -2,10 +2,12 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
+import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
+import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
 import { OriginalTable } from "../support/original_client.ts";
 import { withProxy } from "../support/proxy.ts";
-import { waitForSuccess } from "../support/wait.ts";
+import { waitFor, waitForSuccess } from "../support/wait.ts";
 
 Deno.test("A proxy that starts without a meta leader serves routes", async () => {
   await withCluster({ replicas: 1, settings: { thrift: true } }, async (cluster) => {
@@ -26,10 +28,41 @@ Deno.test("A proxy that starts without a meta leader serves routes", async () =>
           () => OriginalTable.open(proxy.address, "t", 1),
         );
         await thrift.close();
+        assert.match((await proxy.ask("/readyz")).warning, /no meta leader/);
         await cluster.start("m1");
-        await waitForSuccess("the proxy finds the leader", () => proxy.ask("/readyz"));
+        await waitFor(
+          "the proxy finds the leader",
+          async () => (await proxy.ask("/proxy/clusters"))[0].problem === "",
+        );
         assert.equal(await client.table("t").incr("h", "n"), 3n);
       },
     );
   });
+});
+
+Deno.test("A proxy of two clusters that starts without a meta leader checks logins", async () => {
+  const secret = Deno.makeTempFileSync();
+  const auth = { user: CLUSTER_USER, password: "the secret of the cluster in this test" };
+  Deno.writeTextFileSync(secret, auth.password, { mode: 0o600 });
+  const settings = { "auth": "required", "cluster-secret-file": secret };
+  await withCluster({ replicas: 1, settings, dial: clientDialSecurity(auth) }, async (cluster) => {
+    await cluster.createTable("t", 2, 1);
+    const open = (meta, auth) => openCluster({ meta, auth, timeoutMs: 30_000 });
+    const app = { user: "app", password: "a long password" };
+    await using root = open(cluster.metas, auth);
+    await root.admin.users.create(app.user, { password: app.password });
+    await using direct = open(cluster.metas, app);
+    await direct.table("t").incr("h", "n");
+    await cluster.kill("m1");
+    const flags = [
+      ...Object.entries(settings).map(([name, value]) => `--${name}=${value}`),
+      `--cluster-servers=west=${cluster.addressOf("r1")}`,
+    ];
+    await withProxy({ east: cluster.metas, west: cluster.metas }, flags, async (proxy) => {
+      await using client = open([proxy.address], app);
+      assert.equal(await client.table("t").incr("h", "n"), 2n);
+      await using mistyped = open([proxy.address], { ...app, password: "another password" });
+      await assert.rejects(mistyped.admin.clusterInfo(), /UNAUTHENTICATED/);
+    }, auth);
+  }).finally(() => Deno.removeSync(secret));
 });

@@ -6,6 +6,8 @@ import { MAIN } from "./program.ts";
 /** Allows changes of settings over HTTP. */
 const TOKEN = "token-of-the-tests-proxy";
 
+type Login = { readonly user: string; readonly password: string };
+
 /** A running proxy. */
 export interface TestProxy {
   /** What clients name instead of meta servers. */
@@ -27,6 +29,7 @@ export async function withProxy(
   clusters: Readonly<Record<string, readonly string[]>>,
   flags: readonly string[],
   story: (proxy: TestProxy) => Promise<void>,
+  auth?: Login,
 ): Promise<void> {
   const tokenFile = Deno.makeTempFileSync({ prefix: "pegasus-proxy-" });
   Deno.writeTextFileSync(tokenFile, TOKEN);
@@ -43,7 +46,7 @@ export async function withProxy(
   try {
     const address = await readyLine(child.stdout);
     if (address === undefined) throw new Error(`The proxy does not start: ${await log}`);
-    const http = await httpOf(address);
+    const http = await httpOf(address, auth);
     const call = async (path: string, init?: RequestInit) => {
       const response = await fetch(`${http}${path}`, init);
       const text = await response.text();
@@ -85,9 +88,9 @@ async function readyLine(output: ReadableStream<Uint8Array>): Promise<string | u
   return undefined;
 }
 
-async function httpOf(address: string): Promise<string> {
+async function httpOf(address: string, auth?: Login): Promise<string> {
   const { openCluster } = await import("../../src/client/mod.ts");
-  await using cluster = openCluster({ meta: [address] });
+  await using cluster = openCluster({ meta: [address], ...auth && { auth } });
   const { httpPort } = await cluster.admin.serverInfo(address);
   return `http://127.0.0.1:${httpPort}`;
 }

@@ -398,8 +398,9 @@ export class NodeDriver {
         const time = this.#time?.timeForVote(this.#options.clock.now());
         return void this.#options.client.send(effect.to, OutageVote, { ...effect.vote, time });
       }
-      case "contact":
       case "outage":
+        return this.#toAll({ ...effect, store: this.#identity.store });
+      case "contact":
       case "nodes":
       case "tables":
       case "clusterVersion":

@@ -18,7 +18,9 @@ import type { DataDir } from "../../../storage/replicas/data_dir.ts";
 /** From the control part to a shard. */
 export type ShardCommand =
   /** Effects of the server's core that the control part passes on. */
-  | Extract<NodeEffect, { kind: "contact" | "outage" | "nodes" | "tables" | "config" | "missing" }>
+  | Extract<NodeEffect, { kind: "contact" | "nodes" | "tables" | "config" | "missing" }>
+  /** With the identity of the metadata store. */
+  | Extract<NodeEffect, { kind: "outage" }> & { readonly store: string }
   | Extract<NodeEffect, { kind: "proposal" | "closeReplica" | "garbage" | "spareHalf" }>
   | Extract<NodeEffect, { kind: "clusterVersion" }>
   /** Answer to `updateConfig`. */

@@ -3,7 +3,7 @@
 
 import type { RpcClient } from "../../rpc/contract.ts";
 import { OutageRoutes } from "../../schema/messages/outage_rpc.ts";
-import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf, Rpc } from "../../schema/messages/rpc.ts";
 
 /** Any server can respond, so a few are enough. */
 const REMEMBERED_MAX = 16;
@@ -44,15 +44,24 @@ export class KnownServers {
   }
 
   /** A table by name or ID; `undefined` if no server that was tried can provide it. */
-  async find(
+  find(
     query: RequestOf<typeof OutageRoutes>,
     servers: readonly string[] = this.addresses,
   ): Promise<ServedTable | undefined> {
+    return this.ask(OutageRoutes, query, servers);
+  }
+
+  /** The response of any server; `undefined` if none that was tried has one. */
+  async ask<Q, A>(
+    rpc: Rpc<Q, A>,
+    request: Q,
+    servers: readonly string[] = this.addresses,
+  ): Promise<A | undefined> {
     for (let attempt = 0; attempt < Math.min(ATTEMPTS_MAX, servers.length); attempt++) {
       const cursor = this.#cursor;
-      const found = await new Promise<ServedTable | undefined>((resolve) => {
+      const found = await new Promise<A | undefined>((resolve) => {
         const address = servers[cursor % servers.length]!;
-        this.#rpc.start(address, OutageRoutes, query, ATTEMPT_MS, (_, table) => resolve(table));
+        this.#rpc.start(address, rpc, request, ATTEMPT_MS, (_, response) => resolve(response));
       });
       if (found !== undefined) return found;
       this.#cursor = Math.max(this.#cursor, cursor + 1);

@@ -4,6 +4,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { crc32 } from "../../base/crc.ts";
 import type { NodeId } from "../../base/ids.ts";
+import { accessState } from "../access.ts";
 import { bool, f64, list, type Of, optional, str, struct, u32, u53 } from "../codec/field.ts";
 import { redisPolicy } from "../redis_policy.ts";
 import { nodeAddress, partitionConfig, tableInfo } from "../types.ts";
@@ -93,7 +94,22 @@ export const OutageRoutes = defineRpc({
   },
 });
 
-/** That server to every shard: your replicas of the table. */
+/** Proxy to any replica server, during an outage: what a proxy otherwise learns from the meta leader. */
+export const OutageCatalog = defineRpc({
+  code: 236,
+  name: "outage_catalog",
+  access: "server",
+  request: {},
+  response: {
+    /** The identity of the metadata store. */
+    store: str,
+    /** The tables of which a partition is being served. */
+    tables: list(tableInfo),
+    access: accessState,
+  },
+});
+
+/** That server to every shard: your replicas of the table. A query without a name or ID lists only the tables that it serves. */
 export const LocalRoutes = defineRpc({
   code: 235,
   name: "local_routes",

@@ -4,10 +4,14 @@
 
 import { Err } from "../../../../src/base/errors.ts";
 import { indexOf, partitionId, tableOf } from "../../../../src/base/ids.ts";
-import { strangerTo } from "../../../../src/schema/access.ts";
+import { type AccessState, NO_USERS, strangerTo } from "../../../../src/schema/access.ts";
 import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import { tableDups, takesWrites } from "../../../../src/schema/dup_records.ts";
-import { LocalRoutes, OutageRoutes } from "../../../../src/schema/messages/outage_rpc.ts";
+import {
+  LocalRoutes,
+  OutageCatalog,
+  OutageRoutes,
+} from "../../../../src/schema/messages/outage_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { shardAddresses } from "../../../../src/schema/shard_address.ts";
 import { redisPolicyOf } from "../../../../src/schema/redis_policy.ts";
@@ -57,12 +61,24 @@ class OutageRouteService implements ShardService {
   readonly #nodes = new Map<string, NodeAddress>();
   readonly #cache = new Map<string, Cached>();
   #isActive = false;
+  #store = "";
+  #access: AccessState = NO_USERS;
 
   constructor(host: Host) {
     this.#host = host;
     host.server.handle(LocalRoutes, (query, call) => {
       if (this.#isInOutage) call.reply(this.#local(query));
       else call.fail(Err.INVALID_STATE, NO_OUTAGE);
+    });
+    host.server.handle(OutageCatalog, (_request, call) => {
+      if (!this.#isInOutage) return call.fail(Err.INVALID_STATE, NO_OUTAGE);
+      void this.#collect({ table: "", tableId: 0 }).then((responses) => {
+        const infos = responses.flatMap(({ tables }) => tables).sort((a, b) =>
+          a.revision - b.revision
+        );
+        const newest = new Map(infos.map((info) => [info.tableId, info]));
+        call.reply({ store: this.#store, tables: [...newest.values()], access: this.#access });
+      });
     });
     host.server.handle(OutageRoutes, (query, call) => {
       if (!this.#isInOutage) return call.fail(Err.INVALID_STATE, NO_OUTAGE);
@@ -82,8 +98,10 @@ class OutageRouteService implements ShardService {
   command(command: ShardCommand): void {
     if (command.kind === "outage") {
       this.#isActive = command.active;
+      this.#store = command.store;
       this.#cache.clear();
     }
+    if (command.kind === "access") this.#access = command.access;
     if (command.kind === "nodes") {
       for (const one of command.nodes) {
         this.#nodes.set(one.node, one);
@@ -99,9 +117,9 @@ class OutageRouteService implements ShardService {
     for (const { partition, core: { config }, isPrimary } of drivers.values()) {
       const info = tables.of(partition);
       const isMeant = tableId === 0 ? info?.name === table : info?.tableId === tableId;
-      if (!isMeant || info?.status !== "available" || config === undefined) continue;
-      infos.add(info);
-      replicas.push({ config, isServed: isPrimary });
+      if (info?.status !== "available" || config === undefined) continue;
+      if (isMeant || (isPrimary && tableId === 0 && table === "")) infos.add(info);
+      if (isMeant) replicas.push({ config, isServed: isPrimary });
     }
     return { tables: [...infos], replicas, version: OWN_VERSION };
   }
@@ -112,7 +130,7 @@ class OutageRouteService implements ShardService {
     const known = this.#cache.get(key);
     if (known !== undefined && clock.now().mono < known.expiresAt) return known.result;
     if (this.#cache.size >= CACHED_MAX) this.#cache.clear();
-    const entry: Cached = { result: this.#collect(query), expiresAt: Infinity };
+    const entry: Cached = { result: this.#collect(query).then(mergeRoutes), expiresAt: Infinity };
     this.#cache.set(key, entry);
     void entry.result.then((found) => {
       if (found?.isComplete !== true) entry.expiresAt = clock.now().mono + INCOMPLETE_MS;
@@ -120,13 +138,13 @@ class OutageRouteService implements ShardService {
     return entry.result;
   }
 
-  async #collect(query: Query): Promise<Collected | undefined> {
+  async #collect(query: Query): Promise<Local[]> {
     const responses = await Promise.all(
       [...this.#nodes.values()].flatMap(shardAddresses).map((address) =>
         this.#host.client.call(address, LocalRoutes, query, COLLECT_MS).catch(() => undefined)
       ),
     );
-    return mergeRoutes(responses.filter((response) => response !== undefined));
+    return responses.filter((response) => response !== undefined);
   }
 
   #response(found: Collected): ResponseOf<typeof OutageRoutes> {
