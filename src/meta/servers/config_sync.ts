@@ -46,10 +46,8 @@ export function onConfigSync(
   if (doubt !== undefined) {
     // What an old store says could make it serve what others have taken over: it hears nothing yet.
     hear(doubt, name, isNewer);
-    doubt.parked.set(`configSync ${name}`, {
-      token,
-      request: { name: "configSync", body: request },
-    });
+    const parked = { name: "configSync", body: request } as const;
+    doubt.parked.set(`configSync ${name}`, { token, request: parked });
     return;
   }
 
