@@ -34,6 +34,8 @@ const DROPPED_CHANGES_MIN = 5000;
 /** Rows per iteration of the event loop. A small write needs several iterations, and waits for one block of each load in each. */
 const BLOCK_ROWS = 400;
 const BLOCK_BYTES = 256 * 1024;
+/** A load stops at this size, so that its request can give up before large rows exhaust the memory. */
+const LOAD_BYTES_MAX = 32 * 1024 * 1024;
 /** Only one load of a thread at a time continues beyond this many rows, because each row takes several objects. */
 const LONG_LOAD_ROWS = 10_000;
 const longLoads = new Semaphore(1);
@@ -167,14 +169,18 @@ export class RowCache implements RowMemory {
     const iterator = this.#source.range({ gte: from, lt: to, reverse });
     const most = Math.max(count, aheadRows);
     const rows: Entry[] = [];
-    let [bytes, hasEnded] = [0, false];
+    let [bytes, total, hasEnded] = [0, 0, false];
     const needs = (end: number): boolean =>
-      !hasEnded && rows.length < end && (rows.length < count || bytes < aheadBytes);
+      !hasEnded && total <= LOAD_BYTES_MAX && rows.length < end &&
+      (rows.length < count || bytes < aheadBytes);
     const readUntil = async (end: number): Promise<void> => {
       while (needs(end)) {
         const block = await iterator.next(Math.min(end - rows.length, BLOCK_ROWS), BLOCK_BYTES);
         hasEnded = block.length === 0;
-        for (const row of copiesOf(block)) if (rows.push(row) >= count) bytes += bytesOf(row);
+        for (const row of copiesOf(block)) {
+          total += bytesOf(row);
+          if (rows.push(row) >= count) bytes += bytesOf(row);
+        }
       }
     };
     try {

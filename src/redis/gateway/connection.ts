@@ -38,6 +38,9 @@ const TOGETHER_MAX = 4096;
 const ANSWER_BYTES = 1024 * 1024;
 /** A streamed reply pauses while this many bytes are unsent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
+/** It counts as a reply of at most this size, which paces a burst of them. After a while it lets the next one start. */
+const STREAM_BYTES = 1024 * 1024;
+const STREAM_PACING_MS = 2000;
 
 /** What a connection needs of its listener. */
 export interface RedisListener extends ClientList {
@@ -217,16 +220,20 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   async #sendStreamed(reply: StreamedReply): Promise<void> {
-    // Like a blocked command, it may take long, and holds little memory.
-    this.#beforeBlocking();
+    const finish = (): boolean => replyMemory.finish(this.#reservation!, STREAM_BYTES, 0);
+    const pacing = setTimeout(finish, STREAM_PACING_MS);
+    let sent = 0;
     const pushes = this.#pushes = new OutBuffer();
     const failure = await streamReply(reply, this.client, this.#out, async () => {
+      sent += this.#out.end;
       this.#stream.flush();
       while (this.#isOpen && this.#stream.pendingBytes > UNSENT_BYTES_MAX) {
         await new Promise<void>((drained) => this.#drained = drained);
       }
       return this.#isOpen;
     });
+    clearTimeout(pacing);
+    this.#streamedBytes += Math.min(sent, STREAM_BYTES);
     this.#pushes = undefined;
     if (failure === undefined) return raw(this.#out, pushes.take());
     const fields = { peer: this.client.remote, reason: failure };

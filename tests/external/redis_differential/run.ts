@@ -22,6 +22,9 @@ export const PATHS: readonly string[] = [
   ...["separate", "embedded"].flatMap((gateway) => TABLES.map(({ name }) => `${gateway}-${name}`)),
   "cluster-slots",
   "separate-shared",
+  // This gateway runs every command on more than two members page by page.
+  "paged-several",
+  "paged-shared",
 ];
 
 /** No command may time out, and no server may be declared dead, because the machine is busy. */
@@ -56,10 +59,12 @@ export async function runDifferential(options: Options): Promise<string[]> {
   await using redis = await startRedis();
   let differences: string[] = [];
   await withCluster({ replicas: 2, settings: SETTINGS }, async (cluster) => {
-    await using gateway = new Front(cluster, [
+    const flags = [
       `--redis-tables=${SETTINGS["redis-tables"]}`,
       `--redis-timeout=${SETTINGS["redis-timeout"]}`,
-    ]);
+    ];
+    await using gateway = new Front(cluster, flags);
+    await using paged = new Front(cluster, [...flags, "--redis-paging-threshold=2"]);
     await Promise.all(TABLES.map(async ({ name, partitions, envs }) => {
       await cluster.probe.createTable(
         name,
@@ -69,7 +74,11 @@ export async function runDifferential(options: Options): Promise<string[]> {
       );
       await cluster.waitForTable(name, 1);
     }));
-    const addresses = { ...embeddedGateways(cluster), separate: (await gateway.start()).address };
+    const addresses = {
+      ...embeddedGateways(cluster),
+      separate: (await gateway.start()).address,
+      paged: (await paged.start()).address,
+    };
     const found = await Promise.all(options.paths.map(async (path) => {
       using run = new PathRun(path, options, addresses, redis.address);
       return await run.run();

@@ -266,3 +266,15 @@ Deno.test("A load reads ahead of small rows, but not of large ones", async () =>
     await engine.close();
   }
 });
+
+Deno.test("A load of many large rows stops early, and reports where it has stopped", async () => {
+  const value = new Uint8Array(4 << 20);
+  let read = 0;
+  const cache = cacheOver(() => ({ next: async () => [[rowKey("a", read++), value]], close() {} }));
+  const range = { from: rowKey("a", 0), to: rowKey("a", 200), reverse: false, count: 100 };
+  const { release } = await cache.load(range);
+  assert.equal(read, 8);
+  assert.deepEqual(cache.find(range).edge, successor(rowKey("a", 7)));
+  release();
+  evictRanges();
+});
