@@ -70,8 +70,10 @@ export class RowSpan {
    */
   merge(changes: ChangeCursor, replace: (row?: Entry, old?: Entry) => Entry | undefined): void {
     const { rows } = this;
-    const merged: Entry[] | undefined = changes.remaining < ONE_PASS_MIN ? undefined : [];
-    let copied = 0;
+    const merged = changes.remaining < ONE_PASS_MIN
+      ? undefined
+      : Array<Entry>(rows.length + changes.remaining);
+    let [copied, length] = [0, 0];
     for (; changes.key !== undefined; changes.next()) {
       const { key, value } = changes;
       const isNext = copied < rows.length && equalBytes(rows[copied]![0], key);
@@ -82,11 +84,14 @@ export class RowSpan {
         rows.splice(at, exists ? 1 : 0, ...(row === undefined ? [] : [row]));
         continue;
       }
-      while (copied < at) merged.push(rows[copied++]!);
+      while (copied < at) merged[length++] = rows[copied++]!;
       if (exists) copied++;
-      if (row !== undefined) merged.push(row);
+      if (row !== undefined) merged[length++] = row;
     }
-    if (merged !== undefined) this.rows = merged.concat(rows.slice(copied));
+    if (merged === undefined) return;
+    while (copied < rows.length) merged[length++] = rows[copied++]!;
+    merged.length = length;
+    this.rows = merged;
   }
 }
 

@@ -247,7 +247,7 @@ export class WriteBatch {
     array.set(key, keyAt);
     if (value === undefined) return;
     const valueAt = putVarint(array, keyAt + key.length, length);
-    array.set(header, valueAt);
+    for (let i = 0; i < header.length; i++) array[valueAt + i] = header[i]!;
     array.set(value, valueAt + header.length);
   }
 

@@ -8,14 +8,15 @@ import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_record
 import type { DupRole } from "../../src/schema/dup_records.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
 import {
-  encodeValue,
   EXPIRE_TS_MAX,
   expireTsOf,
   isExpired,
   nextSecondSince2016,
+  putValue,
   secondsSince2016,
   timestampUsOf,
   userDataOf,
+  VALUE_HEADER_BYTES,
 } from "../../src/schema/value_format.ts";
 import type { StructureRules } from "../../src/redis/evaluator/command.ts";
 import type { AbsentKeys } from "./absent_keys.ts";
@@ -64,6 +65,9 @@ export interface LiveRow {
  * timestamp that is further ahead than this comes from a wrong clock, and only orders the mutations.
  */
 const AHEAD_MS_MAX = 2 * CLOCK_TOLERANCE_MS;
+
+/** The batch copies it. Allocating one for each row took a tenth of the time of a large ZUNIONSTORE. */
+const header = new Uint8Array(VALUE_HEADER_BYTES);
 
 /** See the file comment. */
 export class WriteContext {
@@ -115,7 +119,8 @@ export class WriteContext {
     const versionUs = role === undefined
       ? this.timestampUs
       : this.state.versions.timeOf(key, false, role, this.versioned);
-    this.batch.put(key, userData, encodeValue(EMPTY, expiry, versionUs, role?.self));
+    putValue(header, 0, EMPTY, expiry, versionUs, role?.self);
+    this.batch.put(key, userData, header);
   }
 
   /** @param read See {@link Versions.remove} */
