@@ -15,6 +15,8 @@ const KEYS = 10_000;
 /** `redis-benchmark --cluster` multiplies its key range by the number of slots. */
 const KEYS_PER_SLOT = 1;
 const VALUE = "x".repeat(100);
+const QUEUE_ROWS = 5000;
+const MEMBERS = 20_000;
 const ROUND_SECONDS = 0.8;
 /** A warm-up runs in parts, and ends early after so long, which bounds a run on a slow machine. */
 const WARM_UP_PARTS = 5;
@@ -29,6 +31,8 @@ interface System {
   readonly address: string;
   get(key: string, options?: object): Promise<unknown>;
   set(key: string): Promise<unknown>;
+  /** Reads and deletes the first row of a queue, and appends another. */
+  pop(): Promise<unknown>;
   stop(): Promise<void>;
 }
 
@@ -61,6 +65,29 @@ function resp(command: string, isEmbedded: boolean, connections: number, pipelin
   };
 }
 
+/** Sends commands about the sorted sets `{z}a` and `{z}b`, which have half of their members in common. */
+function sorted(concurrency: number, commands: () => string[][]) {
+  return async (system: System, operations: number): Promise<void> => {
+    const client = await RespClient.connect(system.address);
+    for (
+      let first = Number(await client.command("ZCARD", "{z}a"));
+      first < MEMBERS;
+      first += 1000
+    ) {
+      for (const [key, from] of [["{z}a", first], ["{z}b", first + MEMBERS / 2]] as const) {
+        const members = Array.from({ length: 1000 }, (_, i) => [`${from + i}`, `m${from + i}`]);
+        await client.command("ZADD", key, ...members.flat());
+      }
+    }
+    const send = () => Promise.all(commands().map((words) => client.command(...words)));
+    await native(concurrency, send)(system, operations);
+    client.close();
+  };
+}
+
+let jobs = 1e9;
+const nextJob = (): string => String(jobs++);
+
 const load = (name: string, peer: Load["peer"], warmUp: number, run: Load["run"]): Load => {
   return { name, peer, warmUp, run };
 };
@@ -78,6 +105,15 @@ const LOADS: readonly Load[] = [
   load("GET -P 16, embedded", "single", 300_000, resp("get", true, 32, 16)),
   load("GET, separate", "single", 30_000, resp("get", false, 32, 1)),
   load("GET, embedded", "single", 30_000, resp("get", true, 32, 1)),
+  load("native queue pop", "single", 500, native(1, (to) => to.pop())),
+  load(
+    "ZPOPMIN and ZADD",
+    "single",
+    10_000,
+    sorted(32, () => [["ZPOPMIN", "{z}a"], ["ZADD", "{z}a", nextJob(), nextJob()]]),
+  ),
+  // It comes last, because the servers reclaim its replaced results in the background.
+  load("ZUNIONSTORE", "single", 5, sorted(1, () => [["ZUNIONSTORE", "{z}c", "2", "{z}a", "{z}b"]])),
 ];
 
 /** What has to be stopped at the end. */
@@ -98,12 +134,25 @@ async function startPegasus(name: string, root: string, dir: string): Promise<vo
     pids: servers.map(({ pid }) => pid),
     get: (key, options) => table.get(key, "", options),
     set: (key) => table.set(key, "", VALUE),
+    async pop() {
+      const { rows } = await table.multiGet("queue", { countMax: 1 });
+      await Promise.all([
+        table.del("queue", rows[0]!.sortKey),
+        table.set("queue", nextJob(), VALUE),
+      ]);
+    },
     async stop() {
       await cluster.close();
       await run(root, "onebox", "stop", "--dir", dir);
     },
   });
   await cluster.admin.createTable("rows");
+  await table.batchSet(
+    Array.from(
+      { length: QUEUE_ROWS },
+      () => ({ hashKey: "queue", sortKey: nextJob(), value: VALUE }),
+    ),
+  );
   // Builds without this setting have only concurrent pipelines. redis_pipelines.ts measures ordered ones.
   if (Deno.readTextFileSync(`${root}/src/schema/table_envs.ts`).includes('"redis.pipelines"')) {
     const line = "use redis; set_app_envs redis.pipelines concurrent";
@@ -129,6 +178,8 @@ async function startPeer(setup: Load["peer"]): Promise<System> {
       await Promise.all([own.command("SET", key, VALUE), own.command("WAIT", "2", "10000")]);
       idle.push(own);
     },
+    pop: () =>
+      Promise.all([shared.command("RPUSH", "queue", VALUE), shared.command("LPOP", "queue")]),
     stop() {
       for (const client of [shared, ...idle]) client.close();
       return stop();
