@@ -19,6 +19,7 @@ import {
 } from "./cluster_directory.ts";
 import { runCommand, UsageError } from "../../process/command_line.ts";
 import { hostFiles, META_PORT, settingsFile, storesFile } from "./host_bundle.ts";
+import { COLOCATE_ENV, QUEUE_PATTERNS } from "../../../src/schema/redis_colocation.ts";
 
 const COORDINATORS = 3;
 const BACKUP_DIRECTORY = "/mnt/pegasus-backup";
@@ -106,7 +107,8 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   const tables = flags.redis.split(",").filter((name) => name !== "");
   for (const table of tables) {
     console.log(
-      `For Redis clients, create the table: pegasus shell -e "create ${table} -e redis.types=all"`,
+      `For Redis clients, create the table: pegasus shell -e "create ${table} ` +
+        `-e redis.types=all,${COLOCATE_ENV}=${QUEUE_PATTERNS}"`,
     );
   }
   if (tables.length > 1) {
