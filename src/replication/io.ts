@@ -85,6 +85,8 @@ export interface WriteRequest<Op extends Operation = Operation> {
   readonly bytes: number;
   /** Set when a client's write is admitted. The server's own writes have none, and are never dropped. */
   times?: QueueTimes | undefined;
+  /** Also set at admission. Reserves memory for what the write has added to its batch, or returns false if there is none. */
+  reserve?: ((bytes: number) => boolean) | undefined;
 }
 
 /** When a write was queued and how long it may stay there, in monotonic ms. */
@@ -482,7 +484,7 @@ export interface Translation {
 }
 
 /** The state of the replica group, as far as it decides whether an operation may start. */
-export interface GroupView {
+export interface GroupView extends Pick<WriteRequest, "reserve"> {
   /** A backup cut or an ingestion waits until the translator is settled. */
   readonly isDraining: boolean;
   /** The disk of some member is full, so only writes that free space are admitted. */

@@ -39,10 +39,20 @@ export interface IncomingCall<A> {
   throttledMs?: number;
   /** For traces: what is asked for. Kept until the answer. */
   subject?: unknown;
+  /** Absent for calls that the server makes up itself. */
+  readonly reservation?: MemoryReservation;
   /** Answers. A second answer, or one after the connection closed, is ignored. */
   reply(response: A): void;
   /** Answers with an error code and a detail for people (for FORWARD_TO_OTHERS: the leader's address). */
   fail(code: number, detail?: string): void;
+}
+
+/** The memory that a request holds in the `requests` share, from its admission until its response or deadline. */
+export interface MemoryReservation {
+  /** Initially the size of the request. */
+  readonly bytes: number;
+  /** Changes the size, whether or not the share has room. */
+  resize(bytes: number): void;
 }
 
 /** Takes a request. A throw is logged and answered INTERNAL (unknown outcome). */

@@ -24,5 +24,6 @@ export function withReply<A>(
     readAt,
     trace,
     traceId,
+    reservation: call.reservation,
   } as IncomingCall<A>;
 }

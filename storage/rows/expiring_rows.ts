@@ -21,6 +21,8 @@ interface Dependency {
   readonly timestampUs: number;
 }
 
+const DEPENDENCY_BYTES = 96;
+
 /** When a stored row expires, in Unix ms; 0 = never. The head of a Redis key has a more precise time than its row. */
 export function expiryMsOf(key: Uint8Array, stored: Uint8Array): number {
   const expireTs = expireTsOf(stored);
@@ -59,6 +61,11 @@ export class ExpiringRows {
     const last = this.#observed.at(-1);
     if (last?.group === group && last.expiresAtMs <= expiresAtMs) return;
     this.#observed.push({ group, expiresAtMs, timestampUs });
+  }
+
+  /** The memory that {@link commit} retains until the write is applied. */
+  get observedBytes(): number {
+    return DEPENDENCY_BYTES * this.#observed.length;
   }
 
   /** The write has effects, and they are part of a mutation. */

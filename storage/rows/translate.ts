@@ -131,9 +131,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     const refusal = specOf(op).isUserWrite(op)
       ? sizeRefusal(bytes, this.effectBytesMax, group, translation.result?.length)
       : undefined;
-    if (refusal !== undefined) {
+    const heldBytes = bytes + (translation.result?.length ?? 0) + this.expiringRows.observedBytes;
+    if (refusal !== undefined || group?.reserve?.(heldBytes) === false) {
       this.versions.forgetState();
-      throw new StoreError(refusal);
+      throw new StoreError(refusal ?? Err.BUSY);
     }
     locks.keep(batch);
     if (batch.count > first) this.expiringRows.commit();

@@ -150,6 +150,13 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     filter: "silently",
   },
   {
+    name: "M741 a write batch reserves no memory",
+    file: "src/rpc/with_reply.ts",
+    edits: [["reservation: call.reservation,", ""]],
+    test: "tests/unit/roles/replica/requests/overload_test.ts",
+    filter: "size of its batch",
+  },
+  {
     name: "M523 a burst of reads ignores the partition that it waits for",
     file: "src/redis/gateway/connection.ts",
     edits: [["wasSmall, this);", "wasSmall);"]],

@@ -303,6 +303,7 @@ export class Admission {
     const reason = shedder.expired(deadline, now) ??
       shedder.write(tableOf(partition), bytes, { ownMs, sharedMs }, deadline, now);
     request.times = { queuedAt: now, startBy: shedder.startBy(deadline, now), deadline };
+    request.reserve = (batchBytes) => shedder.reserve(call.reservation, bytes, batchBytes);
     return shed(call, reason);
   }
 

@@ -4,6 +4,7 @@
 
 import type { MemoryAccount } from "../../../src/base/memory_budget.ts";
 import { shedCounts, type ShedReason } from "../../../src/base/shed_counts.ts";
+import type { MemoryReservation } from "../../../src/rpc/contract.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 
 /** The demand of a table is the sum over the current and the previous interval. */
@@ -84,6 +85,29 @@ export class LoadShedder {
   largeWrite(bytes: number, deadline: number, now: number): "wait" | Reason | undefined {
     if (this.#fitsEngines(bytes)) return undefined;
     return deadline - now > LAST_MS ? "wait" : count("request_memory");
+  }
+
+  /**
+   * Extends the reservation of an admitted write to the size of its batch, which commands such as COPY make far larger than the
+   * request. The write's own size does not count against it, so any write can run once the others have finished.
+   *
+   * @returns False if the write has to be refused.
+   */
+  reserve(
+    reservation: MemoryReservation | undefined,
+    requestBytes: number,
+    batchBytes: number,
+  ): boolean {
+    if (reservation === undefined || batchBytes <= requestBytes) return true;
+    const { usedBytes, limitBytes } = this.#accounts.requests;
+    const hasRoom = usedBytes - reservation.bytes <= limitBytes && this.#fitsEngines(batchBytes);
+    // Admission has decided on a batch of about the request's size, by rules that protect quiet tables.
+    if (!hasRoom && batchBytes > 2 * requestBytes + REQUEST_BYTES) {
+      count("request_memory");
+      return false;
+    }
+    reservation.resize(batchBytes);
+    return true;
   }
 
   #fitsEngines(bytes: number): boolean {

@@ -15,7 +15,7 @@ import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** See {@link GroupView}. */
 class Group implements GroupView {
-  constructor(readonly s: ReplicaState) {}
+  constructor(readonly s: ReplicaState, readonly reserve: WriteRequest["reserve"]) {}
 
   get isDraining(): boolean {
     return this.s.hold !== undefined || this.s.now < this.s.primary!.drainsUntil;
@@ -58,7 +58,7 @@ export function translated(
   pending: PendingWrites,
   batch: WriteBatch,
 ): Translation | undefined {
-  const group = new Group(s);
+  const group = new Group(s, request.reserve);
   const checked = s.translator.traits.precheck(request.op, group);
   if (typeof checked === "number") return void s.out.push(refusal(request, checked));
   if (checked !== undefined) return checked;

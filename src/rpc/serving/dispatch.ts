@@ -14,7 +14,7 @@ import { traceIdOf } from "../../observe/trace/trace_context.ts";
 import type { Judge, Principal } from "../../schema/access.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import { type AnyRpc, rankDenial, refusalOf } from "../../schema/messages/rpc.ts";
-import type { Handler, IncomingCall, RequestPriority } from "../contract.ts";
+import type { Handler, IncomingCall, MemoryReservation, RequestPriority } from "../contract.ts";
 import type { RpcContext } from "../options.ts";
 import { type Listed, RunningCalls } from "./running_calls.ts";
 
@@ -22,12 +22,8 @@ import { type Listed, RunningCalls } from "./running_calls.ts";
 const requests = threadMemory.accounts.requests;
 /** Heartbeats and other small requests are admitted for longer when memory is short. */
 const SMALL_BYTES = 4096;
-/**
- * One request of this size at a time is charged only this much. It may be larger than the whole share, and would otherwise get
- * all other requests refused while it runs.
- */
-const OVERSIZED_BYTES = 2 * 1024 * 1024;
-let oversized: object | undefined;
+/** A request reserves at most this part of the share. One that exceeded it alone would get all others refused. */
+const RESERVED_PART_MAX = 0.6;
 /** Smaller requests are not shed for backlog. A native client has too few outstanding to build one; a Thrift client can. */
 const BACKLOG_BYTES_MIN = 1024;
 /** A request may spend this part of its timeout in socket buffers. */
@@ -90,7 +86,8 @@ export interface Asker<T> {
 }
 
 /** A request between dispatch and answer. `peer` and `deadline` are what handlers read. */
-class DispatchedCall<T> implements IncomingCall<unknown>, Listed<DispatchedCall<T>> {
+class DispatchedCall<T>
+  implements IncomingCall<unknown>, MemoryReservation, Listed<DispatchedCall<T>> {
   previous: DispatchedCall<T> | undefined = undefined;
   next: DispatchedCall<T> | undefined = undefined;
   isListed = false;
@@ -100,7 +97,6 @@ class DispatchedCall<T> implements IncomingCall<unknown>, Listed<DispatchedCall<
   /** When it was read off the socket, and the observer's name for it; -1 = not observed. */
   startedAt = 0;
   tag = -1;
-  /** Bytes of the request: its handler may hold them until it answers. */
   bytes = 0;
   /** The request, if its end is to be kept and was not yet. */
   audited: unknown;
@@ -125,6 +121,14 @@ class DispatchedCall<T> implements IncomingCall<unknown>, Listed<DispatchedCall<
 
   get readAt(): number {
     return this.startedAt;
+  }
+
+  get reservation(): MemoryReservation {
+    return this;
+  }
+
+  resize(bytes: number): void {
+    this.#dispatch.resize(this, bytes);
   }
 
   get batch(): number {
@@ -231,6 +235,14 @@ export class Dispatch<T> {
     requests.usedBytes += bytes;
   }
 
+  /** See {@link MemoryReservation.resize}. A call that has ended reserves nothing. */
+  resize(call: DispatchedCall<T>, bytes: number): void {
+    if (!call.isListed) return;
+    const reserved = Math.min(bytes, Math.ceil(RESERVED_PART_MAX * requests.limitBytes));
+    this.#account(reserved - call.bytes);
+    call.bytes = reserved;
+  }
+
   #hasMemoryFor(bytes: number): boolean {
     const { inflightBytesMax } = this.#context.settings;
     if (inflightBytesMax > 0) return this.#server.runningBytes + bytes <= inflightBytesMax;
@@ -326,8 +338,7 @@ export class Dispatch<T> {
     if (this.#dispatched === undefined) return;
     this.#dispatched = undefined;
     this.#running.add(call);
-    call.bytes = bytes > OVERSIZED_BYTES && (oversized ??= call) === call ? OVERSIZED_BYTES : bytes;
-    this.#account(call.bytes);
+    this.resize(call, bytes);
     if (deadline < this.#earliest) this.#earliest = deadline;
   }
 
@@ -386,7 +397,6 @@ export class Dispatch<T> {
   #end(call: DispatchedCall<T>): boolean {
     if (!this.#running.delete(call)) return false;
     this.#account(-call.bytes);
-    if (oversized === call) oversized = undefined;
     return true;
   }
 

@@ -10,6 +10,7 @@ import { redisReaders, withRole } from "./forwarders.ts";
 import {
   CLIENTS,
   closedLoop,
+  cpuTicks,
   DEFAULT_SETTINGS,
   LARGE_BYTES,
   LARGE_ROWS,
@@ -92,20 +93,16 @@ async function underLoad({ cluster, client }: Place, work: string) {
 
 /** The open files and the CPU time of the replica server while no client sends anything. */
 async function idle({ cluster, client }: Place) {
-  const dir = `/proc/${cluster.pidOf("r1")}`;
-  const cpuTicks = () => {
-    const fields = Deno.readTextFileSync(`${dir}/stat`).split(") ")[1]!.split(" ");
-    return Number(fields[11]) + Number(fields[12]);
-  };
+  const pid = cluster.pidOf("r1");
   // Checkpoints and compactions follow the last write, so the quietest window counts.
   await client.admin.remoteCommand(cluster.addressOf("r1"), "checkpoint", []);
   let ticks = Infinity;
   for (let i = 0; i < IDLE_WINDOWS; i++) {
-    const before = cpuTicks();
+    const before = cpuTicks(pid);
     await pause(1000 * IDLE_SECONDS);
-    ticks = Math.min(ticks, cpuTicks() - before);
+    ticks = Math.min(ticks, cpuTicks(pid) - before);
   }
-  const files = [...Deno.readDirSync(`${dir}/fd`)].length;
+  const files = [...Deno.readDirSync(`/proc/${pid}/fd`)].length;
   return `${files} open files, ${(ticks / IDLE_SECONDS).toFixed(1)}% of a core`;
 }
 

@@ -1,5 +1,6 @@
 // Closed-loop and open-loop load whose results are counted by error code.
 
+import { existsSync } from "node:fs";
 import { errorName } from "../../../src/base/errors.ts";
 
 /** The production defaults of what test clusters shorten. */
@@ -89,4 +90,11 @@ for (let at = 0; at < POOL.length; at += 65536) {
 export function valueOf(index: number, bytes: number): Uint8Array {
   const at = (index * 100_003) % (POOL.length - bytes);
   return POOL.subarray(at, at + bytes);
+}
+
+/** The CPU time that a process has used, in hundredths of a second; NaN if it has exited. */
+export function cpuTicks(pid: number): number {
+  if (!existsSync(`/proc/${pid}`)) return NaN;
+  const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1]!.split(" ");
+  return Number(fields[11]) + Number(fields[12]);
 }

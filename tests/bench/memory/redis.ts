@@ -5,11 +5,14 @@ import { startRedis } from "../../../roles/tools/bench/peers/redis_servers.ts";
 import { withCluster } from "../../support/harness.ts";
 import { ControlGroup } from "./control_group.ts";
 import { withRole } from "./forwarders.ts";
-import { DEFAULT_SETTINGS } from "./load.ts";
+import { cpuTicks, DEFAULT_SETTINGS } from "./load.ts";
 import { OutcomeClient } from "./redis_client.ts";
 import { DATA, REDIS_LOADS } from "./redis_loads.ts";
 
 export const GATEWAYS = ["embedded", "separate", "redis"];
+
+/** Strings that are not stored in chunks are rewritten whole, which takes most memory. */
+const TABLE_SETTINGS = new Map([["redis.types", "all"], ["redis.encodings", "rows"]]);
 
 /** What is measured. */
 export interface RedisPlan {
@@ -64,7 +67,7 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
   const redis = { "redis-tables": "t", "redis-timeout": `${plan.timeoutSeconds}s` };
   const peer = plan.gateways.includes("redis") ? await startRedis("single") : undefined;
   if (peer !== undefined) console.log(peer.description);
-  const runAll = async (embedded: string, separate: string) => {
+  const runAll = async (embedded: string, separate: string, pid: number) => {
     const addresses = { embedded, separate, redis: peer?.addresses[0] };
     const written = new Set<string>();
     for (const name of plan.loads) {
@@ -77,8 +80,10 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
       written.add(reads ?? "");
       for (const gateway of plan.gateways) {
         takePeaks();
+        const ticks = cpuTicks(pid);
         const result = await measure(name, addresses[gateway], small);
-        const peaks = gateway === "redis" ? "" : `peaks ${takePeaks().join(", ")} MiB; `;
+        const cpu = `r1 used ${((cpuTicks(pid) - ticks) / 100).toFixed(1)} s of CPU`;
+        const peaks = gateway === "redis" ? "" : `peaks ${takePeaks().join(", ")} MiB; ${cpu}; `;
         console.log(`${name}, ${gateway}: ${peaks}${result}`);
         if (kills() > 0) return;
       }
@@ -90,12 +95,16 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
       settings: { ...DEFAULT_SETTINGS, ...redis, "redis-listen": "127.0.0.1:0" },
       through: (name) => groups.get(name)?.command ?? [],
     }, async (cluster) => {
-      await cluster.probe.createTable("t", 8, plan.replicas, new Map([["redis.types", "all"]]));
+      await cluster.probe.createTable("t", 8, plan.replicas, TABLE_SETTINGS);
       await cluster.waitForTable("t", plan.replicas);
       const flags = Object.entries(redis).map(([name, value]) => `--${name}=${value}`);
       const words = ["redis", `--meta=${cluster.metas}`, ...flags];
       const embedded = /Redis clients are served address=(\S+)/.exec(cluster.outputOf("r1"))![1]!;
-      await withRole(groups.get("gateway")!, words, (separate) => runAll(embedded, separate));
+      await withRole(
+        groups.get("gateway")!,
+        words,
+        (separate) => runAll(embedded, separate, cluster.pidOf("r1")),
+      );
     });
     return kills() === 0;
   } finally {

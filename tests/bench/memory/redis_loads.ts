@@ -19,6 +19,7 @@ const members = (name: string, i: number) => times(2000, (j) => `user:${name}${i
 /** The commands that write the data of the loads. */
 export const DATA = {
   strings: () => times(1000, (i) => command("SET", `m${i}`, valueOf(i, 100_000))),
+  value: () => [command("SET", "value", valueOf(0, 2 * MIB))],
   hash: () => times(5000, (i) => command("HSET", "hash", `f${i}`, valueOf(i, 1000))),
   sets: () => [
     ...times(45, (i) => command("SADD", "set", ...members("", i))),
@@ -114,6 +115,9 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
       ]);
     }),
   },
+  // The requests are tiny, and their write batches large.
+  growth: { run: each(24, (i) => command("SETRANGE", `grown${i}`, 15 * MIB, "v")) },
+  sets: { run: each(100, (i) => command("SET", `v${i}`, valueOf(i, MIB))) },
   multi: { run: transactions(100, 300) },
   "large-multi": { run: transactions(30, 1500) },
   "wide-multi": {
@@ -126,11 +130,15 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     reads: "strings",
     run: each(100, (i) => command("MGET", ...times(50, (j) => `m${(50 * i + j) % 1000}`))),
   },
+  gets: { reads: "value", run: each(200, () => command("GET", "value")) },
   "long-mget": {
     reads: "strings",
     run: each(10, () => command("MGET", ...times(1000, (j) => `m${j}`))),
   },
   scripts: { reads: "strings", run: clients(3, (client) => inSequence(client, SCRIPTS)) },
+  "long-scripts": {
+    run: each(60, (i) => command("EVAL_RO", "for i = 1, 1e7 do local t = { i .. '' } end", 1, i)),
+  },
   hgetall: { reads: "hash", run: each(50, () => command("HGETALL", "hash")) },
   smembers: { reads: "sets", run: each(10, () => command("SMEMBERS", "set")) },
   sunion: { reads: "sets", run: each(5, () => command("SUNION", "set:a", "set:b", "set:c")) },

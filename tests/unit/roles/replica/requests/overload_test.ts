@@ -6,6 +6,9 @@ import { Err } from "../../../../../src/base/errors.ts";
 import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
+import { smallBudget } from "../../../../support/small_budget.ts";
+import { TcpRpcServer } from "../../../../../src/rpc/rpc_server.ts";
+import { waitFor } from "../../../../support/wait.ts";
 import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
@@ -74,6 +77,38 @@ Deno.test("A large write waits while the engines are behind, and small ones pass
     await shard.settle(() => waiting.error !== undefined);
     assert.equal(waiting.error, Err.OK);
   }
+  await shard.close();
+});
+
+Deno.test("A write reserves the size of its batch, and is undone if there is no memory for that", async () => {
+  using _ = smallBudget();
+  const shard = await LeadShard.start();
+  await errorsOf(shard, WRITES);
+  const server = new TcpRpcServer({ identity: { cluster: "", node: "", role: "replica" } });
+  server.handle(Structure, shard.handlerOf(Structure));
+  const connection = await server.openOwn();
+  const script = "redis.call('set', KEYS[1], string.rep('v', 100000)) return 1";
+  const request = {
+    ...WRITES[1][1],
+    ...pipeline("eval", script, "1", "k"),
+    partition: shard.partition,
+  };
+  const { requests } = threadMemory.accounts;
+  requests.limitBytes = 250_000;
+  const errors = [];
+  for (let i = 0; i < 4; i++) {
+    connection.start(Structure, request, 600_000, (error) => errors[i] = error);
+  }
+  await waitFor("the requests to be admitted", () => requests.usedBytes > 0);
+  shard.endBatch();
+  const [{ core }] = shard.inbox.drivers.values();
+  assert.deepEqual([requests.usedBytes, core.heldBytes].map((n) => Math.floor(n / 100_000)), [
+    3,
+    3,
+  ]);
+  await shard.settle(() => errors[2] !== undefined);
+  assert.deepEqual([errors, requests.usedBytes], [[Err.OK, Err.OK, Err.OK, Err.BUSY], 0]);
+  await server.close(0);
   await shard.close();
 });
 
