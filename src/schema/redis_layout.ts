@@ -1,23 +1,27 @@
 // Which tables are Redis tables for the row tools, and how they store keys. docs/operate/redis-tables.md.
 
 import { colocationOf, type KeyPlacement } from "./redis_colocation.ts";
+import { tableFormats } from "./redis_formats.ts";
 
 /** The table settings that determine the rows of a Redis key. */
 export interface RedisLayout extends KeyPlacement {
   readonly hasCollections: boolean;
   readonly hasPlainExpiry: boolean;
+  /** Its settings allow the encodings that other protocols cannot read as plain rows. */
+  readonly isCompact?: boolean;
 }
 
 /** The layout of a table that has any `redis.*` setting; `undefined` for other tables. */
 export function redisLayoutOf(
   settings: Iterable<readonly [name: string, value: string]>,
 ): Required<RedisLayout> | undefined {
-  const envs = new Map([...settings].filter(([name]) => name.startsWith("redis.")));
-  if (envs.size === 0) return undefined;
+  const envs = new Map(settings);
+  if (![...envs.keys()].some((name) => name.startsWith("redis."))) return undefined;
   return {
     hasCollections: envs.get("redis.types") === "all",
     hasPlainExpiry: envs.get("redis.plain_expiry") === "true",
     isSlotted: envs.get("redis.slots") === "true",
+    isCompact: tableFormats(envs).mayReencode,
     colocation: colocationOf(envs),
   };
 }

@@ -53,6 +53,7 @@ async function settingsOfReplica(table: Table): Promise<Map<string, string> | un
   if (rules.hasCollections) settings.set("redis.types", "all");
   if (rules.hasPlainExpiry) settings.set("redis.plain_expiry", "true");
   if (rules.colocation) settings.set(COLOCATE_ENV, rules.colocation);
+  if (rules.formats?.mayReencode) settings.set("redis.encodings", "compact");
   if (rules.isSlotted) settings.set("redis.slots", "true");
   return settings;
 }

@@ -1,7 +1,7 @@
 // Replaces, deletes and repairs whole Redis keys in a live table. Invariant: clients never see a part of a new value, or a mix
 // of an old and a new one. docs/internals/redis-format.md, "Row tools".
 
-import { inParallel } from "../../../src/base/async.ts";
+import { inParallel, Semaphore } from "../../../src/base/async.ts";
 import { EMPTY, latin } from "../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../src/client/mod.ts";
 import { isStaging } from "../../../src/redis/evaluator/key_rows/head_row.ts";
@@ -54,6 +54,8 @@ export class KeyWriter {
   readonly #cluster: Cluster;
   readonly #table: Table;
   readonly #layout: RedisLayout;
+  /** A sparse bitmap of a few bytes may take 16 MiB as a plain string. */
+  readonly #flattening = new Semaphore(2);
 
   constructor(cluster: Cluster, table: Table, layout: RedisLayout) {
     this.#cluster = cluster;
@@ -66,12 +68,13 @@ export class KeyWriter {
     const { hasPlainExpiry } = this.#layout;
     const salt = crypto.getRandomValues(new BigUint64Array(1))[0]!;
     const ttl = options.removesTtls ? { asOfMs: this.#table.now(), shiftMs: Infinity } : undefined;
-    const jobs = keys.map((key) => {
+    const jobOf = (key: StoredKey): Job => {
       const hashKey = hashKeyIn(this.#layout, key.name);
       const keepsExisting = options.keepsExisting === true || isInternal(key.name);
       const rewriter = new KeyRewriter(key, { salt, ttl, hasPlainExpiry });
       return { key, hashKey, id: latin(hashKey), keepsExisting, rewriter };
-    });
+    };
+    const jobs = keys.map(jobOf);
     const latest = [...new Map(jobs.map((job) => [job.id, job])).values()];
     const isBlind = (job: Job): boolean => job.key.isSingleRow && !job.keepsExisting;
     const put = (some: readonly Job[]): Promise<void> =>
@@ -88,8 +91,12 @@ export class KeyWriter {
       // A table that is not served would otherwise cost one timeout for each round.
       if (failures > options.concurrency) return void outcomes.set(job.id, { error });
       try {
-        if (isBlind(job)) await put([job]);
-        else if (!await this.#replace(job)) outcomes.set(job.id, "existed");
+        const store = async (one: Job): Promise<void> => {
+          if (isBlind(one)) await put([one]);
+          else if (!await this.#replace(one)) outcomes.set(one.id, "existed");
+        };
+        if (!job.key.needsPlainEncoding(this.#layout)) await store(job);
+        else await this.#flattening.run(() => store(jobOf(this.#plainString(job.key))));
         failures = 0;
       } catch (cause) {
         if (!isInvalid(cause)) [failures, error] = [failures + 1, cause];
@@ -97,6 +104,15 @@ export class KeyWriter {
       }
     });
     return jobs.map(({ id }) => outcomes.get(id) ?? "written");
+  }
+
+  #plainString(key: StoredKey): StoredKey {
+    const plain = key.toPlainString(this.#layout);
+    if (plain !== undefined) return plain;
+    throw new StoreError(
+      Err.INVALID_DATA,
+      `A string of ${key.size} bytes needs a table with redis.encodings=compact`,
+    );
   }
 
   /** @returns False if an existing key was kept. */
@@ -228,6 +244,7 @@ export class KeyWriter {
 }
 
 interface Job {
+  readonly id: string;
   readonly key: StoredKey;
   readonly hashKey: Uint8Array;
   readonly keepsExisting: boolean;

@@ -539,8 +539,6 @@ export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array
 
 /** Whether it is the row of a group of consumers, which is written with all that they get and acknowledge. */
 export function isGroupRow(sortKey: Uint8Array): boolean {
-  // The root of a rank index changes without the head too.
-  if (isRankRoot(sortKey)) return true;
   return sortKey.length === MEMBER_HEAD_BYTES && sortKey[0] === MARK && sortKey[9] === KINDS.group;
 }
 

@@ -87,7 +87,13 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
     }),
     {
       defaultTtlSeconds: 60,
-      redis: { hasCollections: true, hasPlainExpiry: true, isSlotted: false },
+      redis: {
+        hasCollections: true,
+        hasPlainExpiry: true,
+        isSlotted: false,
+        isCompact: false,
+        colocation: undefined,
+      },
       guests: undefined,
       hasCollections: true,
       hasPlainExpiry: true,

@@ -54,9 +54,14 @@ export class RedisCheck {
     const { layout, nowMs } = this.#target;
     if (!key.existsAt(nowMs) && key.expiryProblem === undefined) return;
     const problem = key.repairableProblem ?? key.placementProblem(layout);
-    if (problem === undefined) return;
+    if (problem === undefined && !key.needsPlainEncoding(layout)) return;
     const name = JSON.stringify(fromUtf8(key.name.key.subarray(0, NAME_BYTES_SHOWN)));
     const colocate = layout.colocation ? ` --colocate '${layout.colocation}'` : "";
+    if (problem === undefined) {
+      throw new RunProblem(
+        `Redis key ${name} is a chunked string. Set redis.encodings=compact, or load the input files with import`,
+      );
+    }
     const remedy = key.repairableProblem === key.expiryProblem
       ? `Build the dataset with --redis ${layout.isSlotted ? "slots" : "tags"}${colocate}`
       : "Build the dataset from a complete export";

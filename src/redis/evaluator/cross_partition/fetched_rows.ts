@@ -35,6 +35,7 @@ import {
   generationOf,
   headExpiryMs,
   isGroupRow,
+  isRankRoot,
   memberKey,
   positionBytes,
   restOf,
@@ -107,7 +108,7 @@ export class FetchedKey {
   readonly hashKey: Uint8Array;
   /** When its head was written, microseconds, 0 = there is none; `undefined` = nothing was read. */
   version: number | undefined;
-  /** The same of rows that change without the head: those of groups of a stream, by their names. */
+  /** The same of rows that change without the head: stream groups and the root of a rank index, by their names. */
   readonly others: Map<string, { readonly sortKey: Uint8Array; readonly version: number }> =
     new Map();
   /** Stored values by sort key; `undefined` = the row does not exist. */
@@ -126,7 +127,7 @@ export class FetchedKey {
   /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
   versioned({ single }: WantedRows): readonly Uint8Array[] {
     const fresh = single.filter((sortKey) => {
-      return isGroupRow(sortKey) && !this.others.has(latin(sortKey));
+      return (isGroupRow(sortKey) || isRankRoot(sortKey)) && !this.others.has(latin(sortKey));
     });
     return [...[...this.others.values()].map(({ sortKey }) => sortKey), ...fresh];
   }

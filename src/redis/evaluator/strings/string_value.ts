@@ -80,7 +80,7 @@ export function putExpiry(key: StructureKey, head: Head, expireMs: number): void
  * Replaces a key with a string, in the encoding that suits partial access.
  *
  * @param segments No two of them may touch the same chunk.
- * @param wasChunked It comes from a chunked string, and so may exceed the limit of plain ones in any Redis table.
+ * @param wasChunked It comes from strings of this table, so it may be as long as they are even if the format gate is closed.
  */
 export function storeString(
   key: StructureKey,
@@ -108,7 +108,7 @@ function mayChunk({ scene }: StructureKey): boolean {
 }
 
 function checkLength(key: StructureKey, length: number, isChunked: boolean): void {
-  const hasChunks = mayChunk(key) || (isChunked && key.scene.rules.hasCollections);
+  const hasChunks = mayChunk(key) || isChunked;
   const most = hasChunks ? CHUNKED_BYTES_MAX : REDIS_VALUE_BYTES_MAX;
   if (length <= most) return;
   const advice = length > CHUNKED_BYTES_MAX ? "" : ": a longer one needs redis.encodings=compact";
@@ -251,6 +251,7 @@ export class StringValue {
     const edits = this.#edits;
     const kept = collect(this.segments()).filter(({ at }) => edits?.has(chunkAt(at)) !== true);
     const facts = { length: this.#length, expireMs: this.head?.expireMs ?? target.newExpiry() };
-    storeString(target, facts, [...kept, ...edits?.values() ?? []], this.#chunked !== undefined);
+    const wasChunked = this.#chunked !== undefined && target.scene === this.key.scene;
+    storeString(target, facts, [...kept, ...edits?.values() ?? []], wasChunked);
   }
 }
