@@ -106,13 +106,13 @@ test("splitting a leaf does not abort WATCH, but repeats a transaction that has 
   intercept(({ name }) =>
     name === "structure_read" || /config|route|session/.test(name) ? undefined : commit.promise
   );
-  const removal = first(...across(["zrem", "z", "0"]));
+  const removal = first(...across(["zremrangebyrank", "z", "0", "99"]));
   await sleep(200);
   await second(["zrank", "z", "2900"]);
   await sleep(200);
   assert.ok(await indexBytes() > before);
   assert.deepEqual(await second(["multi"], ["zcard", "z"], ["exec"]), [3000]);
   commit.resolve();
-  assert.deepEqual(await removal, [1, "OK"]);
+  assert.deepEqual(await removal, [100, "OK"]);
   assert.equal((await stored("z")).repairableProblem, undefined);
 });

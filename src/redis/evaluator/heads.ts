@@ -94,6 +94,8 @@ export interface CollectionHead extends Life {
   readonly fieldTtls?: FieldTtls;
   /** The ID of a sorted set's rank index (rank_index.ts). */
   readonly rankIndex?: bigint;
+  /** The latest changes of score rows, which the nodes of that index do not count yet (rank_nodes.ts). */
+  readonly uncounted?: Uint8Array;
 }
 
 /** A summary of the fields of a hash that have a TTL. Times are Unix ms. */
@@ -143,7 +145,7 @@ export function isPlainString(head: Head): head is StringHead {
 /** The head for a key whose index rows are left out or become orphans. The index is built again when it is needed. */
 export function withoutRankIndex<H extends Head>(head: H): H {
   if (!("rankIndex" in head)) return head;
-  const { rankIndex: _, ...rest } = head;
+  const { rankIndex: _id, uncounted: _changes, ...rest } = head;
   return rest as H;
 }
 
@@ -260,7 +262,7 @@ function encodeHash(head: CollectionHead, { count, firstMs, lastMs }: FieldTtls)
 }
 
 function decodeRanked(stored: Uint8Array): CollectionHead | string {
-  if (stored.length !== RANKED_HEAD_BYTES) {
+  if (stored.length < RANKED_HEAD_BYTES) {
     return "its first row has the wrong length for a sorted set";
   }
   return {
@@ -269,15 +271,18 @@ function decodeRanked(stored: Uint8Array): CollectionHead | string {
     generation: getBigU64BE(stored, 11),
     members: getU32BE(stored, 19),
     rankIndex: getBigU64BE(stored, 23),
+    uncounted: stored.subarray(RANKED_HEAD_BYTES),
   };
 }
 
 function encodeRanked(head: CollectionHead, rankIndex: bigint): Uint8Array {
-  const stored = marked(LETTERS.zset, RANKED_HEAD_BYTES, head.expireMs);
+  const { uncounted = EMPTY } = head;
+  const stored = marked(LETTERS.zset, RANKED_HEAD_BYTES + uncounted.length, head.expireMs);
   stored[2] = RANKED_VERSION;
   putBigU64BE(stored, 11, head.generation);
   putU32BE(stored, 19, head.members);
   putBigU64BE(stored, 23, rankIndex);
+  stored.set(uncounted, RANKED_HEAD_BYTES);
   return stored;
 }
 

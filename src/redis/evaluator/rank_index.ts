@@ -2,12 +2,16 @@
 // one leaf. Commands only adjust counts, and large leaves are split in the background, which is also how an index is built.
 // A position is the end of a score row's sort key, or a prefix of one. docs/internals/redis-format.md, "Rank index".
 
-import { EMPTY } from "../../base/bytes.ts";
+import { compareBytes, EMPTY } from "../../base/bytes.ts";
 import type { Scene } from "./command.ts";
-import { type CollectionHead, restOf } from "./heads.ts";
+import { type CollectionHead, restOf, withoutRankIndex } from "./heads.ts";
 import {
+  appendChanges,
   type Child,
+  type CountChange,
+  decodeChanges,
   encodeNode,
+  netChange,
   type NodePart,
   nodeRowName,
   RankNode,
@@ -42,11 +46,8 @@ export interface Leaf {
   readonly count: number;
 }
 
-/** A score row that was added or removed. */
-export interface CountChange {
-  readonly position: Uint8Array;
-  readonly delta: 1 | -1;
-}
+/** Stands for a leaf whose path is not loaded yet, so that the rows of the whole set are not loaded with it. */
+export const UNLOADED: Leaf = { from: EMPTY, to: EMPTY, rank: 0, count: 0 };
 
 /** A node on the path to a leaf, and the child by which the path continues. */
 interface PathStep {
@@ -93,16 +94,19 @@ export class RankIndex {
     const whole: Leaf = { from: EMPTY, to: undefined, rank: 0, count: this.#head.members };
     const path: PathStep[] = [];
     let leaf = whole;
+    let uncounted = decodeChanges(this.#head.uncounted);
     for (let id = this.exists ? ROOT : undefined; id !== undefined;) {
-      const node = this.#read(id, leaf.count, path.at(-1)?.node);
-      if (node === undefined) {
-        // If the node is only not loaded yet, the rows of the whole set must not be loaded with it.
-        if (this.#scene.lacksRows?.()) return { leaf: { ...whole, to: EMPTY, count: 0 }, path: [] };
+      const stored = this.#read(id, leaf.count - netChange(uncounted), path.at(-1)?.node);
+      if (stored === undefined) {
+        if (this.#scene.lacksRows?.()) return { leaf: UNLOADED, path: [] };
         this.requestSplit(leaf.from);
         return { leaf: whole, path: [] };
       }
+      const groups = stored.group(uncounted);
+      const node = stored.plus(groups);
       const child = choose(node, leaf.rank);
-      path.push({ id, node, child });
+      uncounted = groups.get(child) ?? [];
+      path.push({ id, node: stored, child });
       leaf = {
         from: child === 0 ? leaf.from : node.from(child),
         to: child === node.length - 1 ? leaf.to : node.from(child + 1),
@@ -114,24 +118,27 @@ export class RankIndex {
     return { leaf, path };
   }
 
-  /** Counts the changes of one command, which leaves so many members. @returns Whether the set has an index afterwards. */
-  update(changes: readonly CountChange[], members: number): boolean {
-    const isKept = this.exists && members > TREE_SHAPE.leafRows &&
-      this.#update({ id: ROOT, from: EMPTY, count: this.#head.members }, changes);
-    if (!isKept && members > Math.max(UNINDEXED_MAX, this.#head.members)) this.requestSplit(EMPTY);
-    return isKept;
+  /** Takes the changes of one command, which leaves so many members. @returns The head to store. */
+  update(changes: readonly CountChange[], members: number): CollectionHead {
+    const head = this.#head;
+    if (this.exists && members > TREE_SHAPE.leafRows) {
+      // The head is written anyway. Writing the nodes each time made a pipelined ZADD 36% to 84% slower.
+      const uncounted = appendChanges(head.uncounted ?? EMPTY, changes);
+      if (uncounted !== undefined) return { ...head, members, uncounted };
+      const all = decodeChanges(head.uncounted).concat(changes);
+      const root = { id: ROOT, from: EMPTY, count: members - netChange(all) };
+      if (this.#update(root, all)) return { ...head, members, uncounted: EMPTY };
+    }
+    const isLarge = members > Math.max(UNINDEXED_MAX, head.members);
+    if (isLarge && this.#scene.lacksRows?.() !== true) this.requestSplit(EMPTY);
+    return { ...withoutRankIndex(head), members };
   }
 
   /** @returns False if a node is unusable. The others are visited even so, so that missing rows are loaded together. */
   #update(own: Child, changes: readonly CountChange[], parent?: RankNode): boolean {
     const node = this.#read(own.id!, own.count, parent);
     if (node === undefined) return false;
-    const groups = new Map<number, CountChange[]>();
-    for (const change of changes) {
-      const child = node.childAt(change.position);
-      if (groups.get(child)?.push(change) === undefined) groups.set(child, [change]);
-    }
-    const counts = new Map<number, number>();
+    const groups = node.group(changes);
     let [isValid, losesChild] = [true, false];
     for (const [i, group] of groups) {
       const child = {
@@ -139,8 +146,7 @@ export class RankIndex {
         from: i === 0 ? own.from : node.from(i),
         count: node.count(i),
       };
-      const count = group.reduce((sum, { delta }) => sum + delta, child.count);
-      if (count !== child.count) counts.set(i, count);
+      const count = child.count + netChange(group);
       if (child.id !== undefined) isValid = this.#update(child, group, node) && isValid;
       else if (count > Math.max(child.count, 2 * TREE_SHAPE.leafRows)) {
         this.requestSplit(child.from);
@@ -148,14 +154,15 @@ export class RankIndex {
       isValid &&= count >= 0;
       losesChild ||= count === 0;
     }
-    if (!isValid || counts.size === 0) return isValid;
+    if (!isValid) return false;
+    const next = node.plus(groups);
     if (losesChild) {
-      const children = node.children().map((one, i) => ({
-        ...one,
-        count: counts.get(i) ?? one.count,
-      }));
-      this.#write(own.id!, node.height, children.filter(({ count }) => count > 0));
-    } else this.#put(own.id!, "counts", node.countsWith(counts));
+      this.#write(
+        own.id!,
+        node.height,
+        next.children().filter(({ count }) => count > 0),
+      );
+    } else if (next !== node) this.#put(own.id!, "counts", next.counts);
     return true;
   }
 
@@ -170,8 +177,9 @@ export class RankIndex {
     if (children.length < 2) return false;
     const remainder = children.at(-1)!;
     if (path.length === 0) {
-      this.#key.put({ ...this.#head, rankIndex: this.#id = this.#scene.nextGeneration() });
-    }
+      this.#id = this.#scene.nextGeneration();
+      this.#key.put({ ...withoutRankIndex(this.#head), rankIndex: this.#id });
+    } else children = this.#withoutUncounted(children, leaf.to);
     let height = path[0]?.node.height ?? 0;
     for (const { id, node, child } of path.reverse()) {
       children = node.children().toSpliced(
@@ -211,6 +219,21 @@ export class RankIndex {
     }
     return starts.map(({ from, rank }, i) => {
       return { from, id: undefined, count: (starts[i + 1]?.rank ?? count) - rank };
+    });
+  }
+
+  /** Consecutive leaves up to `end` with the counts that a node stores for them. */
+  #withoutUncounted(leaves: readonly Child[], end: Uint8Array | undefined): Child[] {
+    const changes = decodeChanges(this.#head.uncounted);
+    const before = (bound: Uint8Array | undefined): number =>
+      netChange(
+        changes.filter(({ position }) => bound === undefined || compareBytes(position, bound) < 0),
+      );
+    return leaves.map((leaf, i) => {
+      return {
+        ...leaf,
+        count: leaf.count - before(leaves[i + 1]?.from ?? end) + before(leaf.from),
+      };
     });
   }
 

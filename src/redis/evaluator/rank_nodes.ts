@@ -1,7 +1,8 @@
 // The rows of a rank index. Each node has two, so that an ordinary write does not rewrite its boundaries.
 // docs/internals/redis-format.md, "Rank index".
 
-import { compareBytes, EMPTY } from "../../base/bytes.ts";
+import { slab } from "../../base/byte_slab.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../base/integers.ts";
 
 export const ROOT = 0n;
@@ -18,6 +19,51 @@ export interface Child {
   /** `undefined` for a leaf. */
   readonly id: bigint | undefined;
   readonly count: number;
+}
+
+/** A score row that was added or removed. */
+export interface CountChange {
+  readonly position: Uint8Array;
+  readonly delta: 1 | -1;
+}
+
+/** The space for changes in a head. They must be fewer than the members of a new leaf, whose stored count excludes them. */
+const UNCOUNTED_BYTES_MAX = 512;
+
+/** Appends changes to those in a head; `undefined` if they do not fit. */
+export function appendChanges(
+  stored: Uint8Array,
+  changes: readonly CountChange[],
+): Uint8Array | undefined {
+  let length = stored.length;
+  for (const { position } of changes) {
+    if ((length += 2 + position.length) > UNCOUNTED_BYTES_MAX || position.length > 0xff) {
+      return undefined;
+    }
+  }
+  const result = slab.take(length);
+  result.set(stored);
+  let at = stored.length;
+  for (const { position, delta } of changes) {
+    result[at++] = delta > 0 ? 1 : 0;
+    result[at++] = position.length;
+    result.set(position, at);
+    at += position.length;
+  }
+  return result;
+}
+
+export function decodeChanges(stored: Uint8Array = EMPTY): CountChange[] {
+  const changes: CountChange[] = [];
+  for (let at = 0; at + 2 < stored.length;) {
+    const delta = stored[at] === 1 ? 1 : -1;
+    changes.push({ delta, position: stored.subarray(at + 2, at += 2 + stored[at + 1]!) });
+  }
+  return changes;
+}
+
+export function netChange(changes: readonly CountChange[]): number {
+  return changes.reduce((sum, { delta }) => sum + delta, 0);
 }
 
 /** The end of the sort key of a node's row. */
@@ -53,12 +99,12 @@ function entryBytesAt(height: number): number {
   return height === 0 ? 4 : 4 + ID_BYTES;
 }
 
-/** A stored node. It is searched in its encoded form, because every write to the set visits one on each level. */
+/** A stored node. It is searched in its encoded form, because a command needs few of its children. */
 export class RankNode {
   readonly height: number;
   readonly length: number;
   readonly #layout: Uint8Array;
-  readonly #counts: Uint8Array;
+  readonly counts: Uint8Array;
 
   /**
    * @param total The number of members that its parent, or the head, gives it.
@@ -83,7 +129,7 @@ export class RankNode {
     this.height = layout[0]!;
     this.length = layout[1]!;
     this.#layout = layout;
-    this.#counts = counts;
+    this.counts = counts;
   }
 
   #entry(i: number): number {
@@ -103,7 +149,7 @@ export class RankNode {
   }
 
   count(i: number): number {
-    return getU32BE(this.#counts, 4 * i);
+    return getU32BE(this.counts, 4 * i);
   }
 
   countBefore(i: number): number {
@@ -117,10 +163,30 @@ export class RankNode {
     let [low, high] = [0, this.length - 1];
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (compareBytes(this.from(middle), position) <= 0) low = middle;
+      if (this.#startsBy(middle, position)) low = middle;
       else high = middle - 1;
     }
     return low;
+  }
+
+  /** Whether a child starts at or before a position. Unlike {@link from}, it allocates nothing. */
+  #startsBy(i: number, position: Uint8Array): boolean {
+    const start = this.#end(i - 1);
+    for (let at = start, end = this.#end(i); at < end; at++) {
+      const order = this.#layout[at]! - (position[at - start] ?? -1);
+      if (order !== 0) return order < 0;
+    }
+    return true;
+  }
+
+  /** Changes by the child whose range has them. */
+  group(changes: readonly CountChange[]): Map<number, CountChange[]> {
+    const groups = new Map<number, CountChange[]>();
+    for (const change of changes) {
+      const child = this.childAt(change.position);
+      if (groups.get(child)?.push(change) === undefined) groups.set(child, [change]);
+    }
+    return groups;
   }
 
   /** The child that has the member of a rank within this node. */
@@ -137,10 +203,13 @@ export class RankNode {
     );
   }
 
-  /** Its counts row with new counts for some children. */
-  countsWith(changed: ReadonlyMap<number, number>): Uint8Array {
-    const counts = new Uint8Array(this.#counts);
-    for (const [i, count] of changed) putU32BE(counts, 4 * i, count);
-    return counts;
+  /** The node with grouped changes counted; the same object if they cancel each other. */
+  plus(groups: ReadonlyMap<number, readonly CountChange[]>): RankNode {
+    let counts: Uint8Array | undefined;
+    for (const [i, changes] of groups) {
+      const delta = netChange(changes);
+      if (delta !== 0) putU32BE(counts ??= slab.copy(this.counts), 4 * i, this.count(i) + delta);
+    }
+    return counts === undefined ? this : new RankNode(this.#layout, counts);
   }
 }

@@ -2,16 +2,18 @@
 // index, and asks for a leaf to be split if they are many.
 
 import { compareBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
+import { nextKey } from "../../schema/key_format.ts";
 import { type Row, ROWS_READ_MAX, TooManyRows } from "./command.ts";
 import { type CollectionHead, restOf, sortableScore } from "./heads.ts";
 import { expectRows, loaded, mapWork, memberCount, memberPages, type Work } from "./paging.ts";
-import { type Leaf, RankIndex } from "./rank_index.ts";
+import { type Leaf, RankIndex, UNLOADED } from "./rank_index.ts";
 import type { StructureKey } from "./structure_key.ts";
 
 /** Counting up to this many rows is no reason for an index, which every later write would have to maintain. */
 export const COUNTED_ROWS_MAX = 1024;
 
-const [LOWEST, HIGHEST] = [sortableScore(-Infinity), sortableScore(Infinity)];
+/** All positions lie between these. */
+const [LOWEST, END] = [sortableScore(-Infinity), nextKey(sortableScore(Infinity))];
 const SCORE_BYTES = 8;
 
 /** The ranks of one sorted set. */
@@ -29,23 +31,21 @@ export class Ranks {
   /** The number of members from one position up to another; `undefined` is the end of the set. */
   *count(from: Uint8Array, to: Uint8Array | undefined): Work<number> {
     if (to !== undefined && compareBytes(from, to) >= 0) return 0;
-    const { members } = this.#head;
     const index = this.#index;
     const [first, last] = yield* loaded(
       this.#key.scene,
       () =>
         [
           index.leafAt(from),
-          to === undefined ? index.leafOfRank(members - 1) : index.leafAt(to),
+          index.leafAt(to ?? END),
         ] as const,
     );
-    if (first.count === 0 || last.count === 0) return 0;
-    if (first.rank === last.rank) return yield* this.#countIn(first, from, to);
-    // Only one of the two paths has met an inconsistent node.
-    if (last.count === members) return yield* this.#countIn(last, from, to);
-    if (first.count === members) return yield* this.#countIn(first, from, to);
+    if (first === UNLOADED || last === UNLOADED) return 0;
+    // One leaf may have the whole range. That is also so if a path has met an inconsistent node.
+    if (compareBytes(last.from, from) <= 0) return yield* this.#countIn(last, from, to);
+    if (first.to === undefined) return yield* this.#countIn(first, from, to);
     const isFromStart = compareBytes(from, LOWEST) <= 0;
-    const isToEnd = to === undefined || compareBytes(to.subarray(0, SCORE_BYTES), HIGHEST) > 0;
+    const isToEnd = compareBytes(to ?? END, END) >= 0;
     return last.rank - first.rank - first.count +
       (isFromStart ? first.count : yield* this.#countIn(first, from, first.to)) +
       (isToEnd ? last.count : yield* this.#countIn(last, last.from, to));

@@ -1,8 +1,9 @@
 // Changes a sorted set, and keeps the two rows of each member, the rank index and the head in agreement.
 
 import { EMPTY } from "../../base/bytes.ts";
-import { type CollectionHead, scoreBytes, scoreIndex, withoutRankIndex } from "./heads.ts";
-import { type CountChange, RankIndex } from "./rank_index.ts";
+import { type CollectionHead, scoreBytes, scoreIndex } from "./heads.ts";
+import { RankIndex } from "./rank_index.ts";
+import type { CountChange } from "./rank_nodes.ts";
 import type { Scored } from "./sorted_ranges.ts";
 import type { StructureKey } from "./structure_key.ts";
 
@@ -44,8 +45,6 @@ export class SortedSetWriter {
 
   save(): void {
     if (!this.#isChanged) return;
-    const head = { ...this.#head, members: this.#members };
-    const index = new RankIndex(this.#key, this.#head);
-    this.#key.put(index.update(this.#changes, head.members) ? head : withoutRankIndex(head));
+    this.#key.put(new RankIndex(this.#key, this.#head).update(this.#changes, this.#members));
   }
 }

@@ -2,8 +2,8 @@
 
 import { EMPTY, latin } from "../../../base/bytes.ts";
 import type { Row } from "../command.ts";
-import { kindOf, restOf } from "../heads.ts";
-import { nodeRowName, RankNode, ROOT } from "../rank_nodes.ts";
+import { type CollectionHead, kindOf, restOf } from "../heads.ts";
+import { decodeChanges, netChange, nodeRowName, RankNode, ROOT } from "../rank_nodes.ts";
 
 interface CountedLeaf {
   /** One character per byte. */
@@ -14,22 +14,20 @@ interface CountedLeaf {
 
 /** Takes the rows of one sorted set in key order, in which the index precedes the score rows. */
 export class RankAudit {
-  readonly #index: bigint;
-  readonly #members: number;
+  readonly #head: CollectionHead;
   readonly #rows = new Map<string, Uint8Array>();
   #leaves: CountedLeaf[] | undefined;
   #current = 0;
 
-  constructor(index: bigint, members: number) {
-    this.#index = index;
-    this.#members = members;
+  constructor(head: CollectionHead) {
+    this.#head = head;
   }
 
   add({ sortKey, value }: Row): void {
     const kind = kindOf(sortKey);
     if (kind === "rank") this.#rows.set(latin(restOf(sortKey)), new Uint8Array(value));
     if (kind !== "score") return;
-    const leaves = this.#leaves ??= this.#leavesOf(ROOT, EMPTY, this.#members);
+    const leaves = this.#leaves ??= this.#allLeaves();
     const position = latin(restOf(sortKey));
     while (this.#current + 1 < leaves.length && leaves[this.#current + 1]!.from <= position) {
       this.#current++;
@@ -41,11 +39,21 @@ export class RankAudit {
     return this.#rows.size === 0 && this.#leaves?.every(({ missing }) => missing === 0) === true;
   }
 
+  #allLeaves(): CountedLeaf[] {
+    const changes = decodeChanges(this.#head.uncounted);
+    const leaves = this.#leavesOf(ROOT, EMPTY, this.#head.members - netChange(changes));
+    for (const { position, delta } of changes) {
+      const text = latin(position);
+      leaves.findLast(({ from }) => from <= text)!.missing += delta;
+    }
+    return leaves;
+  }
+
   /** Consumes the rows of a subtree. */
   #leavesOf(id: bigint, from: Uint8Array, count: number, parent?: RankNode): CountedLeaf[] {
     const node = RankNode.read(
       (part) => {
-        const name = latin(nodeRowName(this.#index, id, part));
+        const name = latin(nodeRowName(this.#head.rankIndex!, id, part));
         const value = this.#rows.get(name);
         this.#rows.delete(name);
         return value;

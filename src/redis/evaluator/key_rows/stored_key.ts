@@ -100,7 +100,7 @@ export class StoredKey {
     this.bytes = row.value.length;
     this.#audit = head === undefined || isPlainString(head) ? undefined : new Audit(head);
     if (head?.type === "zset" && head.rankIndex !== undefined) {
-      this.#rankAudit = new RankAudit(head.rankIndex, head.members);
+      this.#rankAudit = new RankAudit(head);
     }
     this.#keepsMembers = keepsMembers;
   }

@@ -23,12 +23,12 @@ const indexOf = (scene, name = "z") => scene.key(name).head().rankIndex;
 const indexRows = (scene) => scene.rowsOf("z").filter(({ sortKey }) => kindOf(sortKey) === "rank");
 
 /** One step that makes a tree of many levels from few members. */
-function splitFinely(scene, position, leafRows = 6) {
+function splitFinely(scene, position, leafRows = 32) {
   const key = scene.key("z");
   return new RankIndex(key, key.head()).split(position, {
     leafRows,
     childrenMax: 4,
-    stepLeaves: 19,
+    stepLeaves: 5,
   });
 }
 
@@ -68,6 +68,23 @@ Deno.test("With an index, every rank command reads a few leaves at most", () => 
     assert.ok(scene.cost.rows < 1100, `${scene.cost.rows} rows`);
   }
   assert.equal(scene.stored("z").repairableProblem, undefined);
+});
+
+Deno.test("Single writes rarely touch the nodes, and ranks include them even when they empty a leaf", () => {
+  const [scene, model] = indexed("uncounted changes");
+  const id = indexOf(scene);
+  check(scene, model.removeRanks(256, 255));
+  check(scene, model.removeRanks(0, 255));
+  check(scene, model.removeRanks(0, 2));
+  let rows = 0;
+  for (let i = 0; i < 100; i++) {
+    check(scene, model.read());
+    check(scene, model.add(1));
+    rows += scene.cost.rows;
+    splitFinely(scene, scoreIndex(model.members[10 * i].score, EMPTY));
+  }
+  assert.ok(rows < 800, `${rows} rows`);
+  assert.deepEqual([indexOf(scene), scene.stored("z").repairableProblem], [id, undefined]);
 });
 
 Deno.test("A set that is used as a queue gets no index, nor does any set while the format gate is closed", () => {
