@@ -51,6 +51,7 @@ import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 import { metaOrServers } from "./without_meta.ts";
 import type { ServedTable } from "../../src/client/routes/known_servers.ts";
+import { whenFree } from "./busy_keys.ts";
 
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 const PAGE = 1000;
@@ -199,7 +200,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
         return current === undefined || !isSameLayout(routes, current);
       },
       run: (calls, isPipeline) => {
-        let replies = this.rows.structurePart(calls, routes, isPipeline, this.mayLeave);
+        let replies = whenFree(() =>
+          this.rows.structurePart(calls, routes, isPipeline, this.mayLeave)
+        );
         if (!isPipeline) {
           replies = replies.then(async (all) =>
             all === NEEDS_TRANSACTION ? (await this.transact(calls))! : all
@@ -279,11 +282,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
     watched: readonly WatchedKey[] = [],
   ): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
-    const replies = await this.rows.structuresApart(calls, watched).catch((error) => {
-      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
-      if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
-      return this.#setAll(routes, calls);
-    });
+    const replies = await whenFree(() => this.rows.structuresApart(calls, watched)).catch(
+      (error) => {
+        const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+        if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
+        return this.#setAll(routes, calls);
+      },
+    );
     this.#wroteKeys(routes, calls.flatMap(keysOfCall));
     return replies;
   }
@@ -351,10 +356,10 @@ export class ClusterKeyspace implements Keyspace, Slots {
       const { rows: table } = (keyspace.base ?? keyspace) as ClusterKeyspace;
       return { table, database: keyspace.number ?? 0 };
     };
-    const placed = calls.map(({ keyspace, name, args, transfer, isFlush, databases }) => {
+    const placed = calls.map(({ keyspace, name, args, rowsMax, transfer, isFlush, databases }) => {
       const { table, database } = placeOf(keyspace);
       const call = {
-        ...callIn(database, { name, args }),
+        ...callIn(database, { name, args, rowsMax }),
         table,
         adds: isFlush ? (hashKey: Uint8Array) => keyIn(database, hashKey) : undefined,
         databases: databases &&
@@ -372,7 +377,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       const { table, database } = placeOf(keyspace);
       return { table, key: storedName(database, key), seen };
     });
-    const replies = await this.rows.structuresApart(placed, seen);
+    const replies = await whenFree(() => this.rows.structuresApart(placed, seen));
     this.#wroteKeys(routes, placed.filter(({ table }) => table === this.rows).flatMap(keysOfCall));
     return replies;
   }
@@ -384,13 +389,15 @@ export class ClusterKeyspace implements Keyspace, Slots {
     watched: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined> {
     const hashKey = hashKeyFor(key, routes);
-    const replies = await this.rows.structure(
-      hashKey,
-      calls,
-      watched,
-      undefined,
-      true,
-      this.mayLeave,
+    const replies = await whenFree(() =>
+      this.rows.structure(
+        hashKey,
+        calls,
+        watched,
+        undefined,
+        true,
+        this.mayLeave,
+      )
     );
     if (replies === NEEDS_TRANSACTION) return await this.transact(calls, watched);
     this.#wrote(partitionOf(routes, hashKey));

@@ -18,6 +18,7 @@ import { INVALID } from "./evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
 import type { RowSource } from "../../src/redis/evaluator/row_source.ts";
 import { rulesWith } from "../../src/redis/evaluator/command.ts";
+import { KeyBusy } from "../../src/redis/evaluator/marks.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
@@ -69,6 +70,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     };
   } catch (error) {
     if (error instanceof OtherPartition) return { error: Err.OK, result: encodeReply(NIL) };
+    if (error instanceof KeyBusy) return { error: Err.KEY_BUSY, result: undefined };
     if (!(error instanceof TooMuchWork)) throw error;
     return { error: Err.INVALID_DATA, result: undefined, isLong: true };
   }

@@ -242,11 +242,12 @@ const STORIES = {
     await tags.call("rpush", "l", "a".repeat(MIB), "b");
     const key = await readKey(table, utf8("l"), true);
     await tags.call("del", "l");
-    const [{ error }] = await racing(2, "rpush", "l", "c").write([key], { concurrency: 1 });
+    const creating = { concurrency: 1, keepsExisting: true };
+    const [{ error }] = await racing(2, "rpush", "l", "c").write([key], creating);
     assert.match(error.message, /Another client wrote/);
     assert.deepEqual(await tags.call("lrange", "l", 0, -1), ["c"]);
     await tags.call("del", "l");
-    await racing(2, "an unknown command, which aborts the copy").write([key], { concurrency: 1 });
+    await racing(2, "an unknown command, which aborts the copy").write([key], creating);
     assert.equal(await tags.call("exists", "l"), 0);
     assert.deepEqual(await racing(0).write([key], { concurrency: 1, keepsExisting: true }), [
       "written",
@@ -254,25 +255,42 @@ const STORIES = {
     assert.equal(await tags.call("lindex", "l", 1), "b");
   },
 
-  async "a large key is never absent while it is replaced, unless the server refuses the size"(
+  async "a large key keeps its old value until it is replaced, also if the tool stops"(
     { tags, client },
   ) {
     const table = client.table("tags");
     await tags.call("rpush", "l", "a".repeat(2 * MIB), Array(20_000).fill("b"));
     const key = await readKey(table, utf8("l"), true);
-    for (const [rowsMax, expected] of [[Infinity, [20_001]], [20_000, [0, 20_001]]]) {
-      await tags.call("rpush", "l", "later");
+    await tags.call("rpush", "l", "later");
+    const replace = async (afterBatch, routes = {}) => {
       const lengths = new Set();
       const writePart = async (name, part, timeoutMs) => {
-        if (part.changes.length > rowsMax) throw new StoreError(Err.INVALID_DATA, "Too large");
         const isDone = await client.writePart(name, part, timeoutMs);
         lengths.add(await tags.call("llen", "l"));
+        await afterBatch(part);
         return isDone;
       };
-      const writer = new KeyWriter({ writePart }, table, redisLayoutOf([["redis.types", "all"]]));
-      assert.deepEqual(await writer.write([key], { concurrency: 1 }), ["written"]);
-      assert.deepEqual([...lengths], expected);
-    }
+      const target = {
+        name: table.name,
+        timeoutMs: table.timeoutMs,
+        now: () => table.now(),
+        exist: (...row) => table.exist(...row),
+        loadRoutes: async () => ({ ...await table.loadRoutes(), ...routes }),
+      };
+      const writer = new KeyWriter({ writePart }, target, redisLayoutOf([["redis.types", "all"]]));
+      const [outcome] = await writer.write([key], { concurrency: 1 });
+      return [outcome === "written", ...lengths];
+    };
+    assert.deepEqual(await replace(() => Promise.reject(new StoreError(Err.CLOSED))), [
+      false,
+      20_002,
+    ]);
+    const endLease = ({ changes }) => table.del("l", changes.at(-1).sortKey);
+    assert.deepEqual(await replace(endLease), [false, 20_002]);
+    assert.deepEqual(await replace(() => {}), [true, 20_002, 20_001]);
+    // Without leases, one transaction replaces it.
+    await tags.call("rpush", "l", "later");
+    assert.deepEqual(await replace(() => {}, { clusterVersion: 2 }), [true, 20_001]);
   },
 };
 

@@ -27,6 +27,8 @@ export interface Endpoint {
 const CONNECT_MS = 10_000;
 /** A server that sends nothing for this long is taken for dead. DUMP of a very large key can take a minute. */
 const SILENCE_MS = 120_000;
+/** A gateway rewrites every row of a key that it renames. */
+const RENAME_MS = 3_600_000;
 /** An idle connection is replaced after this time, because the server's `timeout` may have closed it. */
 const IDLE_MS = 5000;
 
@@ -53,6 +55,7 @@ export class Socket implements Disposable {
   readonly #endpoint: Endpoint;
   readonly #conn: Transport;
   #isClosed = false;
+  #silenceMs: number = SILENCE_MS;
 
   private constructor(endpoint: Endpoint, conn: Transport) {
     this.#endpoint = endpoint;
@@ -74,7 +77,7 @@ export class Socket implements Disposable {
   }
 
   async #read(): Promise<Uint8Array> {
-    const bytes = await withTimeout(this.#conn.read(), SILENCE_MS).catch(messageOf);
+    const bytes = await withTimeout(this.#conn.read(), this.#silenceMs).catch(messageOf);
     if (bytes instanceof Uint8Array) return bytes;
     throw this.#lost(bytes === null ? "it was closed" : bytes ?? "timeout");
   }
@@ -101,6 +104,7 @@ export class Socket implements Disposable {
 
   /** Sends a pipeline. @param bulkMax See {@link RespReader.response}. */
   async ask(requests: readonly Request[], bulkMax?: number): Promise<Response[]> {
+    this.#silenceMs = requests[0]?.[0] === "RENAME" ? RENAME_MS : SILENCE_MS;
     const read = async (): Promise<Response[]> => {
       const responses: Response[] = [];
       while (responses.length < requests.length) {

@@ -15,6 +15,8 @@ const PIPELINE_BYTES = 1024 * 1024;
 const WORD_BYTES = 32;
 /** A key of this size is tracked, because replaying its commands costs less than copying it. */
 const TRACKED_BYTES_MIN = 2048;
+/** A collection of this size replaces an existing key by RENAME, so that readers never miss it. */
+const RENAMED_BYTES_MIN = 256 * 1024;
 /** How far the target's clock may be ahead. */
 const CLOCK_SKEW_MS = 1000;
 /** A shorter default TTL could end before PERSIST runs, so both commands form a transaction, which is slower than a pipeline. */
@@ -31,7 +33,7 @@ interface Job extends KeyName {
   /** See `Change`. */
   readonly keyExpireMs?: number | undefined;
   /** The first error. */
-  failure?: string;
+  failure?: string | undefined;
   isRetryable?: boolean;
   tracked?: TrackedKey | undefined;
 }
@@ -51,7 +53,27 @@ function withoutTtl(request: Request, key: Uint8Array, defaultTtlMs: number): Re
   return defaultTtlMs < PIPELINED_TTL_MS_MIN ? [["MULTI"], ...both, ["EXEC"]] : both;
 }
 
+/** Reads the first parts of a value. @returns All parts, and whether they are those of a large collection. */
+function peek(parts: KeyValue["parts"]): { parts: KeyValue["parts"]; isLarge: boolean } {
+  const rest = Iterator.from(parts);
+  const first = [];
+  let weight = 0;
+  while (weight < RENAMED_BYTES_MIN) {
+    const { done, value: part } = rest.next();
+    if (done) return { parts: first, isLarge: false };
+    first.push(part);
+    if (part.type === "unmovable" || part.type === "string") break;
+    weight += weightOf(part);
+  }
+  return {
+    parts: [first, rest].values().flatMap((some) => some),
+    isLarge: weight >= RENAMED_BYTES_MIN,
+  };
+}
+
 export class KeyWriter {
+  /** The databases that have refused to rename a large key, as those of earlier builds do. */
+  readonly #withoutRename = new Set<number>();
   readonly #target: Target;
   readonly #outcomes: Outcomes;
   readonly #report: Report;
@@ -70,8 +92,38 @@ export class KeyWriter {
   }
 
   /** Replaces a key. @param offset Of the command stream, when the value was read */
-  async copy({ db, key, expireMs, parts }: KeyValue, offset: number): Promise<void> {
+  async copy(value: KeyValue, offset: number): Promise<void> {
+    const { db, key } = value;
     const job: Job = { db, key };
+    const { parts, isLarge } = peek(value.parts);
+    const mayRename = isLarge && !this.#withoutRename.has(db);
+    const scratch = mayRename ? await this.#target.scratchFor(db, key) : undefined;
+    await this.#write(job, { ...value, key: scratch ?? key, parts }, offset);
+    if (scratch !== undefined) await this.#rename(job, scratch);
+    if (this.#complete.push(job) >= PIPELINE_COMMANDS) await this.flush();
+  }
+
+  async #rename(job: Job, scratch: Uint8Array): Promise<void> {
+    const { db, key } = job;
+    await this.flush();
+    if (job.failure === undefined) {
+      await this.#add(job, ["RENAME", scratch, key]);
+      await this.flush();
+      if (job.failure !== undefined && !job.isRetryable) {
+        if (await this.#target.must(db, ["EXISTS", scratch]) === 0) {
+          // The new value has expired.
+          job.failure = job.tracked = undefined;
+          await this.#add(job, ["DEL", key]);
+        } else {
+          this.#withoutRename.add(db);
+          job.isRetryable = true;
+        }
+      }
+    }
+    await this.#target.removeScratch();
+  }
+
+  async #write(job: Job, { db, key, expireMs, parts }: KeyValue, offset: number): Promise<void> {
     const defaultTtlMs = await this.#target.defaultTtlMs(db);
     let [weight, fieldExpireMs, type] = [0, Infinity, "none"];
     for (const part of parts) {
@@ -106,7 +158,6 @@ export class KeyWriter {
     if (weight >= TRACKED_BYTES_MIN) {
       job.tracked = { offset, keyExpireMs: expireMs || Infinity, fieldExpireMs };
     }
-    if (this.#complete.push(job) >= PIPELINE_COMMANDS) await this.flush();
   }
 
   /** Sends commands of the replication stream. See `Change`. */

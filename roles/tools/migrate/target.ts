@@ -1,7 +1,7 @@
 // The gateway that receives the data, and the migration's own two keys in it: a lock and a checkpoint.
 
 import { sleep } from "../../../src/base/async.ts";
-import { latin } from "../../../src/base/bytes.ts";
+import { latin, utf8 } from "../../../src/base/bytes.ts";
 import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
 import { type Endpoint, NoDatabase, Server } from "./connection.ts";
 import type { Report } from "./report.ts";
@@ -29,6 +29,8 @@ export interface Checkpoint {
   /** The slots and the role of the source. */
   readonly slots?: Scope["slots"];
   readonly isReplica?: boolean;
+  /** A key that may hold a part of a large value. */
+  readonly scratch?: { readonly db: number; readonly key: string } | undefined;
   /** Failures that concern no key, which a comparison would not find again: subjects and reasons. */
   readonly failures?: readonly (readonly [string, string])[];
 }
@@ -51,6 +53,8 @@ export class Target extends Server implements AsyncDisposable {
   #failure: unknown;
   /** The number of pipelines whose outcome is unknown. */
   #unanswered = 0;
+  /** Whether the last pipeline was one of them. */
+  #wasInterrupted = false;
 
   constructor(endpoint: Endpoint, scope: Scope, existing: ExistingKeys, report: Report) {
     super(endpoint);
@@ -60,7 +64,7 @@ export class Target extends Server implements AsyncDisposable {
     this.#report = report;
   }
 
-  #key(what: "lock" | "checkpoint" | "probe"): string {
+  #key(what: "lock" | "checkpoint" | "probe" | "scratch"): string {
     return `${OWN_PREFIX}${this.#scope.name}:${what}`;
   }
 
@@ -83,6 +87,7 @@ export class Target extends Server implements AsyncDisposable {
     this.#renewing = this.#renew().catch((error) => void (this.#failure = error));
     const stored = await this.must(0, ["GET", this.#key("checkpoint")]);
     this.checkpoint = stored === null ? undefined : JSON.parse(textOf(stored));
+    await this.removeScratch();
   }
 
   async #lock(condition: readonly string[]): Promise<boolean> {
@@ -107,9 +112,17 @@ export class Target extends Server implements AsyncDisposable {
 
   override async ask(...args: Parameters<Server["ask"]>): ReturnType<Server["ask"]> {
     if (this.#failure !== undefined) throw this.#failure;
+    if (this.#wasInterrupted) {
+      this.#wasInterrupted = false;
+      await this.removeScratch().catch((error) => {
+        this.#wasInterrupted = true;
+        throw error;
+      });
+    }
     this.#unanswered++;
     const responses = await super.ask(...args).catch((error) => {
       if (error instanceof NoDatabase) this.#unanswered--;
+      else this.#wasInterrupted = true;
       throw error;
     });
     this.#unanswered--;
@@ -132,6 +145,28 @@ export class Target extends Server implements AsyncDisposable {
     const ttl = await this.defaultTtlMs(0) < Infinity ? ["PXAT", keyExpiry(Infinity)] : [];
     await this.must(0, ["SET", this.#key("checkpoint"), JSON.stringify(checkpoint), ...ttl]);
     this.checkpoint = checkpoint;
+  }
+
+  /** A new key in which the replacement of a large key is built; `undefined` if there is nothing to replace. */
+  async scratchFor(db: number, replaced: Uint8Array): Promise<Uint8Array | undefined> {
+    try {
+      await this.claim(db);
+    } catch (error) {
+      if (error instanceof NoDatabase) return undefined;
+      throw error;
+    }
+    if (await this.must(db, ["EXISTS", replaced]) === 0) return undefined;
+    const key = `${this.#key("scratch")}:${crypto.randomUUID()}`;
+    await this.save({ ...this.checkpoint!, scratch: { db, key } });
+    return utf8(key);
+  }
+
+  /** This also stops a RENAME of the scratch key that is still running, so it must precede any other write. */
+  async removeScratch(): Promise<void> {
+    const scratch = this.checkpoint?.scratch;
+    if (scratch === undefined) return;
+    await this.must(scratch.db, ["DEL", scratch.key]);
+    this.checkpoint = { ...this.checkpoint!, scratch: undefined };
   }
 
   /** Removes the checkpoint, so that a later migration does not take the data for its own. */

@@ -8,6 +8,7 @@ import {
   type Scene,
   sceneOver,
   type StructureRules,
+  TooManyRows,
 } from "../../redis/evaluator/command.ts";
 import { evaluate, keysOfCall } from "../../redis/evaluator/command_table.ts";
 import type { FetchedRows } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
@@ -19,6 +20,7 @@ import type { TableState } from "../calls/call.ts";
 import type { TableKey } from "../transactions/steps.ts";
 import type { WatchedKey } from "./structures.ts";
 import type { KeyPlacement } from "../../schema/redis_colocation.ts";
+import { NEEDS_PAGING, withRowBudget } from "../../redis/evaluator/row_budget.ts";
 
 /** A command of a transaction. Without `table`, it uses the first table. */
 export interface TableCall<T = TableState> extends CommandCall {
@@ -123,6 +125,19 @@ export class TableSet {
       return evaluate(sceneOver(sceneOf(table), { mayPublish: true, database }), call);
     }
     if (transfer === undefined) return evaluate(sceneOf(table), call);
-    return orRefusal(() => transferKey(sceneOf(table), sceneOf(transfer.table), transfer));
+    const [here, there] = [sceneOf(table), sceneOf(transfer.table)];
+    const { rowsMax } = call;
+    return orRefusal(() => {
+      try {
+        return transferKey(
+          rowsMax === undefined ? here : withRowBudget(here, rowsMax),
+          there,
+          transfer,
+        );
+      } catch (error) {
+        if (error instanceof TooManyRows && rowsMax !== undefined) return NEEDS_PAGING;
+        throw error;
+      }
+    });
   }
 }

@@ -277,7 +277,7 @@ function storeSorted(operation: Operation): Command["evaluate"] {
 
 const LISTED = { ...PAGED, ...ALL_KEYS };
 const NUMBERED = { ...PAGED, keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
-const STORED = { findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
+const STORED = { ...PAGED, findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
 
 /** The keys behind their number, as far as there are any: what is wrong is said by the command. */
 function namesIn(args: Args, at: number): Args {
@@ -291,9 +291,9 @@ export const ALGEBRA_COMMANDS: readonly Command[] = [
   set("sunion", -2, "read", ofSets("union"), LISTED),
   set("sinter", -2, "read", ofSets("inter"), LISTED),
   set("sdiff", -2, "read", ofSets("diff"), LISTED),
-  set("sunionstore", -3, "write denyoom", storeSet("union"), ALL_KEYS),
-  set("sinterstore", -3, "write denyoom", storeSet("inter"), ALL_KEYS),
-  set("sdiffstore", -3, "write denyoom", storeSet("diff"), ALL_KEYS),
+  set("sunionstore", -3, "write denyoom", storeSet("union"), LISTED),
+  set("sinterstore", -3, "write denyoom", storeSet("inter"), LISTED),
+  set("sdiffstore", -3, "write denyoom", storeSet("diff"), LISTED),
   set("sintercard", -3, "read", countInter("sintercard", false), NUMBERED),
   zset("zunion", -3, "read", ofSorted("union"), NUMBERED),
   zset("zinter", -3, "read", ofSorted("inter"), NUMBERED),

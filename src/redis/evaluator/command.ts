@@ -265,6 +265,8 @@ export interface Command {
   readonly joining: Joining;
   /** Whether the gateway can run it page by page (paging.ts). */
   readonly isPaged?: boolean;
+  /** It is a step of another command, and records that command's keyspace events itself. */
+  readonly recordsOwnEvents?: boolean;
   /** Set if it runs the command of its name in a database without a table of its own (databases.ts). */
   readonly database?: number;
   /**

@@ -43,6 +43,8 @@ import { COMMON_TEXT_COMMANDS } from "./strings/common_text.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
 import { NEEDS_PAGING, withRowBudget } from "./row_budget.ts";
+import { DRAFT_COMMANDS } from "./large_writes/draft_commands.ts";
+import { editCommands } from "./large_writes/edit_commands.ts";
 
 export { reorganize } from "./reorganize.ts";
 
@@ -81,7 +83,12 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 );
 
 /** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
-const INTERNAL: readonly Command[] = [STORED_ROWS, RESTORE_ROWS];
+const INTERNAL: readonly Command[] = [
+  STORED_ROWS,
+  RESTORE_ROWS,
+  ...DRAFT_COMMANDS,
+  ...editCommands(SCRIPTABLE),
+];
 
 function named(name: string): Command | undefined {
   return COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
@@ -177,7 +184,8 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
   }
   try {
     const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
-      command.group !== "scripting" && command.database === undefined;
+      command.group !== "scripting" && command.database === undefined &&
+      command.recordsOwnEvents !== true;
     if (!isRecorded) return command.evaluate(scene, call.args);
     const run = (recording: Scene) => command.evaluate(recording, call.args);
     return withEvents(scene, run, (change) => eventsOf(command.name, call.args, change));

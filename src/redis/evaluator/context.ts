@@ -31,6 +31,7 @@ import { NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 import { HashKeyView, type RawRows } from "./key_view.ts";
 import type { RowSource } from "./row_source.ts";
+import { KeyBusy } from "./marks.ts";
 
 /** What each earlier change of the request adds to the cost of a key listing, or of a range that contains it. */
 const STEPS_PER_CHANGE = 3;
@@ -266,7 +267,8 @@ export class EvaluationContext implements Scene, RawRows {
       if (error instanceof TooMuchWork) {
         reply = index === 0 ? refusal(`ERR ${error.message}`) : undefined;
       } else if (
-        this.#misses === 0 && !(error instanceof KeyLocked || error instanceof OtherPartition)
+        this.#misses === 0 &&
+        !(error instanceof KeyLocked || error instanceof KeyBusy || error instanceof OtherPartition)
       ) throw error;
     }
     if (reply !== undefined && this.#misses === 0 && wantedListing(reply) === undefined) {

@@ -13,6 +13,7 @@ import {
 } from "./command.ts";
 import { countArg } from "./numbers.ts";
 import { array, bytes, NIL_ARRAY, type Reply } from "./reply.ts";
+import { PAGED } from "./paging.ts";
 
 /** Takes up to `count` elements; `undefined`: there is no such key. */
 type Take<End> = (scene: Scene, name: Uint8Array, end: End, count: number) => Reply | undefined;
@@ -24,6 +25,20 @@ function numberedKeys(args: Args): Args {
   return args.slice(1, 1 + count);
 }
 
+/** Parses the arguments of LMPOP or ZMPOP. @throws {Refusal} */
+export function multiPopOf<End extends string>(
+  args: Args,
+  ends: readonly End[],
+): { names: Args; end: End; count: number } {
+  const names = numberedKeys(args);
+  const [side, ...options] = args.slice(1 + names.length);
+  const end = ends.find((one) => one === wordOf(side));
+  if (end === undefined) throw new Refusal(SYNTAX_ERROR);
+  const number = onlyOption(options, "COUNT");
+  const count = number ? countArg(number, 1, "ERR count should be greater than 0") : 1;
+  return { names, end, count };
+}
+
 /** @param ends What the ends are called. */
 export function popsFirst<End extends string>(
   command: Declare,
@@ -32,17 +47,12 @@ export function popsFirst<End extends string>(
   take: Take<End>,
 ): Command {
   const evaluate = (scene: Scene, args: Args): Reply => {
-    const names = numberedKeys(args);
-    const [side, ...options] = args.slice(1 + names.length);
-    const end = ends.find((one) => one === wordOf(side));
-    if (end === undefined) throw new Refusal(SYNTAX_ERROR);
-    const number = onlyOption(options, "COUNT");
-    const count = number ? countArg(number, 1, "ERR count should be greater than 0") : 1;
+    const { names, end, count } = multiPopOf(args, ends);
     for (const name of names) {
       const taken = take(scene, name, end, count);
       if (taken !== undefined) return array([bytes(name), taken]);
     }
     return NIL_ARRAY;
   };
-  return command(name, -4, "write", evaluate, { keys: NO_KEYS, findKeys: numberedKeys });
+  return command(name, -4, "write", evaluate, { ...PAGED, keys: NO_KEYS, findKeys: numberedKeys });
 }

@@ -1,10 +1,9 @@
 // Commands on keys of any type: whether they are there, when they end.
 
-import { equalBytes, fromUtf8 } from "../../base/bytes.ts";
+import { EMPTY, equalBytes, fromUtf8 } from "../../base/bytes.ts";
 import {
   ALL_KEYS,
   type Args,
-  checkRows,
   type Command,
   commandsOf,
   Refusal,
@@ -15,12 +14,31 @@ import {
 } from "./command.ts";
 import { withEvents } from "./events/recorder.ts";
 import { CLOCKS, momentOf } from "./expiry.ts";
-import { type Head, isInline, isPlainString, restOf, withoutRankIndex } from "./heads.ts";
+import {
+  type GroupName,
+  type Head,
+  isInline,
+  isPlainString,
+  type MemberKind,
+  positionBytes,
+  restOf,
+  withoutRankIndex,
+} from "./heads.ts";
 import { int64Arg } from "./numbers.ts";
 import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
-import { copyGroups } from "./streams/groups.ts";
 import { putExpiry, StringValue } from "./strings/string_value.ts";
+import {
+  computedReply,
+  expectRows,
+  finish,
+  loaded,
+  mapWork,
+  memberPages,
+  PAGED,
+  type PagedRange,
+  type Work,
+} from "./paging.ts";
 
 export function removeKeys(scene: Scene, names: Args): Reply {
   let count = 0;
@@ -102,7 +120,7 @@ function persist(scene: Scene, [name]: readonly Uint8Array[]): Reply {
 
 /** Which rows members have. */
 const MEMBER_KINDS = {
-  string: [],
+  string: ["chunk"],
   hash: ["field"],
   set: ["member"],
   zset: ["member", "score"],
@@ -112,39 +130,66 @@ const MEMBER_KINDS = {
 
 function sizeOf(head: Head): number {
   if ("members" in head) return head.members;
-  if ("length" in head) return head.length;
+  if (head.type === "stream") return head.length;
   return head.type === "list" ? Number(head.next - head.first) : 0;
 }
 
-/** Writes a key anew under another name: the name is a part of every row. */
-function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey): void {
+/** Writes a key again under another name, which is a part of every row. */
+function* copyTo(from: StructureKey, head: Head, to: StructureKey): Work<void> {
   if (isPlainString(head)) return to.put(head);
-  if (head.type === "string") return new StringValue(from, head).saveAs(to);
-  checkRows(sizeOf(head));
-  const generation = scene.nextGeneration();
-  if (isInline(head)) return to.put({ ...head, generation });
-  const ttlKinds = "fieldTtls" in head ? ["expiry", "deadline"] as const : [];
-  for (const kind of [...MEMBER_KINDS[head.type], ...ttlKinds]) {
-    for (const { sortKey, value } of from.members(head.generation, kind)) {
-      to.putMember(generation, kind, restOf(sortKey), value);
-    }
+  if (head.type === "string" && from.scene.pager === undefined) {
+    return new StringValue(from, head).saveAs(to);
   }
-  const groups = head.type === "stream" ? { groups: copyGroups(scene, from, head, to) } : {};
-  to.put({ ...withoutRankIndex(head), generation, ...groups });
+  if (head.type === "string" && !to.scene.rules.hasCollections) throw new Refusal(NOT_ENABLED);
+  if (isInline(head)) return to.put({ ...head, generation: to.scene.nextGeneration() });
+  expectRows(from.scene, sizeOf(head));
+  const copyRows = function* (
+    old: bigint,
+    kinds: readonly MemberKind[],
+    range?: PagedRange,
+  ): Work<bigint> {
+    const generation = to.scene.nextGeneration();
+    for (const kind of kinds) {
+      for (const rows of memberPages(from.scene, from, old, kind, range)) {
+        for (const { sortKey, value } of rows) {
+          to.putMember(generation, kind, restOf(sortKey), value);
+        }
+        yield [];
+      }
+    }
+    return generation;
+  };
+  const ttlKinds = "fieldTtls" in head ? ["expiry", "deadline"] as const : [];
+  // A list may have trimmed elements that have not been swept yet.
+  const range = head.type === "list"
+    ? { from: positionBytes(head.first), to: positionBytes(head.next) }
+    : {};
+  const generation = yield* copyRows(
+    head.generation,
+    [...MEMBER_KINDS[head.type], ...ttlKinds],
+    range,
+  );
+  if (head.type !== "stream") return to.put({ ...withoutRankIndex(head), generation });
+  const groups: GroupName[] = [];
+  for (const { name, life } of head.groups) {
+    // A transaction checks the version of a group only if its row was read by itself.
+    yield* loaded(from.scene, () => from.getMember(life, "group", EMPTY));
+    groups.push({ name, life: yield* copyRows(life, ["group", "consumer", "pending", "owned"]) });
+  }
+  to.put({ ...head, generation, groups });
 }
 
 function rename(mayReplace: boolean): Command["evaluate"] {
   return (scene, [from, to]) => {
-    const source = new StructureKey(scene, from!);
-    const head = source.head();
-    if (head === undefined) throw new Refusal("ERR no such key");
-    const target = new StructureKey(scene, to!);
-    if (!mayReplace && target.head() !== undefined) return integer(0);
-    if (!equalBytes(from!, to!)) {
-      copyTo(scene, source, head, target);
-      source.remove();
-    }
-    return mayReplace ? OK : integer(1);
+    if (new StructureKey(scene, from!).head() === undefined) throw new Refusal("ERR no such key");
+    if (equalBytes(from!, to!)) return mayReplace ? OK : integer(0);
+    const work = transferWork(scene, scene, {
+      from: from!,
+      to: to!,
+      replaces: mayReplace,
+      removes: true,
+    });
+    return computedReply(scene, mapWork(work, (reply) => mayReplace ? OK : reply));
   };
 }
 
@@ -192,25 +237,31 @@ export function swapKey(first: Scene, second: Scene, name: Uint8Array): void {
       if (head === undefined) target.remove();
       else if (head.type !== "string" && !there.rules.hasCollections) {
         throw new Refusal(NOT_ENABLED);
-      } else copyTo(there, keys[i]!, head, target);
+      } else finish(copyTo(keys[i]!, head, target));
     }
     return OK;
   };
   withEvents(first, (a) => withEvents(second, (b) => swap([a, b]), () => []), () => []);
 }
 
-function transferRows(
+function transferRows(here: Scene, there: Scene, transfer: KeyTransfer): Reply {
+  return computedReply(here, transferWork(here, there, transfer));
+}
+
+function* transferWork(
   here: Scene,
   there: Scene,
   { from, to, replaces, removes }: KeyTransfer,
-): Reply {
+): Work<Reply> {
   const source = new StructureKey(here, from);
   const target = new StructureKey(there, to);
-  const head = source.head();
-  if (head === undefined || (!replaces && target.head() !== undefined)) return integer(0);
+  const head = yield* loaded(here, () => source.head());
+  if (
+    head === undefined || (!replaces && (yield* loaded(there, () => target.head())) !== undefined)
+  ) return integer(0);
   const needsCollections = head.type !== "string" && there !== here;
   if (needsCollections && !there.rules.hasCollections) throw new Refusal(NOT_ENABLED);
-  copyTo(there, source, head, target);
+  yield* copyTo(source, head, target);
   if (removes) source.remove();
   return integer(1);
 }
@@ -224,9 +275,9 @@ export const KEY_COMMANDS: readonly Command[] = [
   command("unlink", -2, "write fast", removeKeys, SUMMED),
   command("exists", -2, "read fast", exists, SUMMED),
   command("touch", -2, "read fast", exists, SUMMED),
-  command("rename", 3, "write", rename(true), TWO_KEYS),
-  command("renamenx", 3, "write fast", rename(false), TWO_KEYS),
-  command("copy", -3, "write denyoom", copy, TWO_KEYS),
+  command("rename", 3, "write", rename(true), { ...PAGED, ...TWO_KEYS }),
+  command("renamenx", 3, "write fast", rename(false), { ...PAGED, ...TWO_KEYS }),
+  command("copy", -3, "write denyoom", copy, { ...PAGED, ...TWO_KEYS }),
   command("type", 2, "read fast", type),
   command("expire", -3, "write fast", expire("expire", CLOCKS.EX!)),
   command("pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!)),

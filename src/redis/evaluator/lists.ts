@@ -43,7 +43,7 @@ const REMOVED_MAX = 1000;
 const FIRST_PAGE = 250;
 
 /** A list that is being read and changed. */
-class List {
+export class List {
   constructor(readonly key: StructureKey, public head: ListHead) {}
 
   get length(): number {
@@ -155,13 +155,13 @@ class List {
   }
 }
 
-function listOf(scene: Scene, name: Uint8Array): List | undefined {
+export function listOf(scene: Scene, name: Uint8Array): List | undefined {
   const key = new StructureKey(scene, name);
   const head = key.of("list");
   return head && new List(key, head);
 }
 
-function put(list: List, end: End, elements: Args): number {
+export function put(list: List, end: End, elements: Args): number {
   const { length } = list;
   if (end === "LEFT") {
     list.write(-elements.length, elements.toReversed());
@@ -199,7 +199,7 @@ function push(end: End, mayCreate: boolean): Command["evaluate"] {
 }
 
 /** Takes elements off an end, the outermost first. */
-function take(list: List, end: End, count: number): Uint8Array[] {
+export function take(list: List, end: End, count: number): Uint8Array[] {
   const { length } = list;
   const taken = Math.min(count, length);
   const elements = end === "LEFT"
@@ -350,12 +350,12 @@ export const LIST_COMMANDS: readonly Command[] = [
   command("rpush", -3, "write denyoom fast", push("RIGHT", true)),
   command("lpushx", -3, "write denyoom fast", push("LEFT", false)),
   command("rpushx", -3, "write denyoom fast", push("RIGHT", false)),
-  command("lpop", -2, "write fast", pop("LEFT")),
-  command("rpop", -2, "write fast", pop("RIGHT")),
+  command("lpop", -2, "write fast", pop("LEFT"), PAGED),
+  command("rpop", -2, "write fast", pop("RIGHT"), PAGED),
   command("lset", 4, "write denyoom", setAt),
   command("ltrim", 4, "write", trim),
-  command("lrem", 4, "write", remove),
-  command("linsert", 5, "write denyoom", insert),
+  command("lrem", 4, "write", remove, PAGED),
+  command("linsert", 5, "write denyoom", insert, PAGED),
   command("llen", 2, "read fast", (scene, [name]) => integer(listOf(scene, name!)?.length ?? 0)),
   command("lindex", 3, "read", getAt),
   command("lrange", 4, "read", getRange, PAGED),

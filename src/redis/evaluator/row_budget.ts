@@ -6,6 +6,9 @@ import { refusal, type Reply } from "./reply.ts";
 /** Rows that are only counted or compared cost this many times less than rows that are decoded. */
 export const SKIPPED_PER_ROW = 10;
 
+/** The budget for the member rows that a command writes. */
+const WRITTEN_BYTES_MAX = 4 * 1024 * 1024;
+
 const CODE = "NEEDSPAGING";
 
 /** The reply to a call that exceeds its `rowsMax`. The call had no effect. */
@@ -22,11 +25,23 @@ export function withRowBudget(scene: Scene, rowsMax: number): Scene {
     if ((left -= rows.length) < 0) throw new TooManyRows();
     return rows;
   };
+  let written = 0;
+  const write = (bytes: number): void => {
+    // One large element is no reason, because smaller steps would not help.
+    if (written > WRITTEN_BYTES_MAX) throw new TooManyRows();
+    written += bytes;
+  };
   const skippedMax = SKIPPED_PER_ROW * rowsMax;
-  const limited = (view: KeyView): KeyView => ({
+  const limited = (view: KeyView, keyBytes: number): KeyView => ({
     get: (sortKey) => view.get(sortKey),
-    put: (sortKey, value, expireTs) => view.put(sortKey, value, expireTs),
-    remove: (sortKey) => view.remove(sortKey),
+    put: (sortKey, value, expireTs) => {
+      if (sortKey.length > 0) write(keyBytes + sortKey.length + value.length);
+      view.put(sortKey, value, expireTs);
+    },
+    remove: (sortKey) => {
+      if (sortKey.length > 0) write(keyBytes + sortKey.length);
+      view.remove(sortKey);
+    },
     range: (from, to, reverse, count, having) =>
       spend(view.range(from, to, reverse, having ? count : Math.min(count, left + 1), having)),
     ranked: (from, to, reverse, count) => {
@@ -36,5 +51,8 @@ export function withRowBudget(scene: Scene, rowsMax: number): Scene {
       return { length: rows.length, slice: (start, end) => spend(rows.slice(start, end)) };
     },
   });
-  return sceneOver(scene, { rowsMax, view: (hashKey) => limited(scene.view(hashKey)) });
+  return sceneOver(scene, {
+    rowsMax,
+    view: (hashKey) => limited(scene.view(hashKey), hashKey.length),
+  });
 }

@@ -45,8 +45,12 @@ function add(scene: Scene, [name, ...members]: Args): Reply {
 
 function pop(scene: Scene, [name, count, ...rest]: Args): Reply {
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
-  const wanted = popCountArg(count);
-  const set = new Collection(scene, name!, "set");
+  const items = popMembers(scene, name!, popCountArg(count));
+  return count === undefined ? items[0] ?? NIL : setReply(items);
+}
+
+export function popMembers(scene: Scene, name: Uint8Array, wanted: number): readonly Reply[] {
+  const set = new Collection(scene, name, "set");
   const rows = drawDifferent(scene, set, wanted);
   const items = rows.map(memberReply);
   const { key, head } = set;
@@ -56,7 +60,7 @@ function pop(scene: Scene, [name, count, ...rest]: Args): Reply {
     for (const { sortKey } of rows) key.removeMember(head.generation, "member", restOf(sortKey));
     key.put({ ...head, members: head.members - rows.length });
   }
-  return count === undefined ? items[0] ?? NIL : setReply(items);
+  return items;
 }
 
 function move(scene: Scene, [from, to, member]: Args): Reply {
@@ -83,7 +87,7 @@ const command = commandsOf("set");
 export const SET_COMMANDS: readonly Command[] = [
   command("sadd", -3, "write denyoom fast", add),
   command("srem", -3, "write fast", removeMembers("set")),
-  command("spop", -2, "write fast", pop),
+  command("spop", -2, "write fast", pop, PAGED),
   command("smove", 4, "write fast", move, TWO_KEYS),
   command("srandmember", -2, "read", randomMembers("set"), PAGED),
   command("smembers", 2, "read", allMembers, PAGED),

@@ -194,6 +194,6 @@ function keysOfSort([name, ...args]: Args): Args {
 const command = commandsOf("generic");
 
 export const SORT_COMMANDS: readonly Command[] = [
-  command("sort", -2, "write denyoom", sort(true), { findKeys: keysOfSort }),
+  command("sort", -2, "write denyoom", sort(true), { ...PAGED, findKeys: keysOfSort }),
   command("sort_ro", -2, "read", sort(false), { ...PAGED, findKeys: ([name]) => [name!] }),
 ];

@@ -48,7 +48,7 @@ import {
   type SortedRange,
   type SortedSet,
 } from "./sorted_ranges.ts";
-import { storeResult } from "./store_result.ts";
+import { storePages } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
 import { computedReply, flatMapPages, listReply, mapPages, mapWork, PAGED } from "./paging.ts";
 import { Ranks } from "./ranks.ts";
@@ -64,7 +64,7 @@ export function scoreOfMember({ key, head }: SortedSet, member: Uint8Array): num
 }
 
 /** Removes members with the scores they have; the set ends with its last one. */
-function removeScored({ key, head }: SortedSet, members: readonly Scored[]): void {
+export function removeScored({ key, head }: SortedSet, members: readonly Scored[]): void {
   if (head === undefined) return;
   // All of them: the key ends with one row.
   if (members.length === head.members) return key.remove();
@@ -197,7 +197,7 @@ function remove(scene: Scene, [name, ...members]: Args): Reply {
 }
 
 const memberOf = ({ member }: Scored) => bytes(member);
-const pairOf = ({ member, score }: Scored) => [bytes(member), double(score)];
+export const pairOf = ({ member, score }: Scored): Reply[] => [bytes(member), double(score)];
 
 /** The answer to a range. */
 function scoredReply(members: readonly Scored[], withScores: boolean): Reply {
@@ -248,9 +248,7 @@ function readsRange(
 function storeRange(scene: Scene, [to, from, start, stop, ...rest]: Args): Reply {
   const options = rangeOptionsOf(rest, ["BYSCORE", "BYLEX", "REV", "LIMIT"]);
   const range = rangeOf(start!, stop!, options);
-  return integer(
-    storeResult(scene, to!, "zset", readRange(new Collection(scene, from!, "zset"), range)),
-  );
+  return storePages(scene, to!, "zset", rangePages(new Collection(scene, from!, "zset"), range));
 }
 
 type RangeParser = (min: Uint8Array, max: Uint8Array) => SortedRange;
@@ -346,13 +344,13 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   command("zadd", -4, "write denyoom fast", add),
   command("zincrby", 4, "write denyoom fast", incrementBy),
   command("zrem", -3, "write fast", remove),
-  command("zremrangebyrank", 4, "write", removesRange(byRank)),
-  command("zremrangebyscore", 4, "write", removesRange(byScore)),
-  command("zremrangebylex", 4, "write", removesRange(byLex)),
-  command("zpopmin", -2, "write fast", pops(false)),
-  command("zpopmax", -2, "write fast", pops(true)),
+  command("zremrangebyrank", 4, "write", removesRange(byRank), PAGED),
+  command("zremrangebyscore", 4, "write", removesRange(byScore), PAGED),
+  command("zremrangebylex", 4, "write", removesRange(byLex), PAGED),
+  command("zpopmin", -2, "write fast", pops(false), PAGED),
+  command("zpopmax", -2, "write fast", pops(true), PAGED),
   popsFirst(command, "zmpop", ["MIN", "MAX"], popFrom),
-  command("zrangestore", -5, "write denyoom", storeRange, TWO_KEYS),
+  command("zrangestore", -5, "write denyoom", storeRange, { ...PAGED, ...TWO_KEYS }),
   command("zrange", -4, "read", readsRange(ZRANGE), PAGED),
   command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true }), PAGED),
   command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" }), PAGED),

@@ -2,46 +2,46 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import type { Scene } from "./command.ts";
-import { type CollectionHead, scoreBytes, scoreIndex } from "./heads.ts";
+import { LIST_MIDDLE, positionBytes, scoreBytes, scoreIndex } from "./heads.ts";
+import { computedReply, type Pages, type Work } from "./paging.ts";
+import { integer, type Reply } from "./reply.ts";
 import type { Scored } from "./sorted_ranges.ts";
 import { StructureKey } from "./structure_key.ts";
-import { collect, type Pages } from "./paging.ts";
-import { integer, type Reply } from "./reply.ts";
-import { makeList } from "./lists.ts";
 
-/** Replaces a key with distinct members, or deletes it if there are none. @returns The number of members. */
-export function storeResult(
-  scene: Scene,
-  name: Uint8Array,
-  type: "set" | "zset",
-  members: Iterable<Scored>,
-): number {
-  const key = new StructureKey(scene, name);
-  key.remove();
-  const isSorted = type === "zset";
-  let head: CollectionHead | undefined;
-  let count = 0;
-  for (const { member, score } of members) {
-    const { generation } = head ??= key.collectionToFill(type);
-    count++;
-    key.putMember(generation, "member", member, isSorted ? scoreBytes(score) : EMPTY);
-    if (isSorted) key.putMember(generation, "score", scoreIndex(score, member), EMPTY);
-  }
-  if (head !== undefined) key.put({ ...head, members: count });
-  return count;
-}
+type ResultType = "set" | "zset" | "list";
 
-/** As {@link storeResult}, for pages. A list ignores the scores, and may repeat members. */
+/** Replaces a key, or deletes it if there are no members. Only those of a list may repeat. @returns Their number. */
 export function storePages(
   scene: Scene,
   name: Uint8Array,
-  type: "set" | "zset" | "list",
+  type: ResultType,
   pages: Pages<Scored>,
 ): Reply {
-  const members = collect(pages);
-  if (type !== "list") return integer(storeResult(scene, name, type, members));
-  const key = new StructureKey(scene, name);
-  key.remove();
-  if (members.length > 0) makeList(key, members.map(({ member }) => member));
-  return integer(members.length);
+  return computedReply(scene, store(new StructureKey(scene, name), type, pages));
+}
+
+/** The head is written last, because the key may be a source too. */
+function* store(key: StructureKey, type: ResultType, pages: Pages<Scored>): Work<Reply> {
+  let created: ReturnType<StructureKey["newGeneration"]> | undefined;
+  let members = 0;
+  for (const page of pages) {
+    for (const { member, score } of page) {
+      const { generation } = created ??= key.newGeneration();
+      if (type === "list") {
+        key.putMember(generation, "element", positionBytes(LIST_MIDDLE + BigInt(members)), member);
+      } else {key.putMember(
+          generation,
+          "member",
+          member,
+          type === "zset" ? scoreBytes(score) : EMPTY,
+        );}
+      if (type === "zset") key.putMember(generation, "score", scoreIndex(score, member), EMPTY);
+      members++;
+    }
+    yield [];
+  }
+  if (created === undefined) key.remove();
+  else if (type !== "list") key.put({ type, ...created, members });
+  else key.put({ type, ...created, first: LIST_MIDDLE, next: LIST_MIDDLE + BigInt(members) });
+  return integer(members);
 }

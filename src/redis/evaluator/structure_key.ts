@@ -129,21 +129,22 @@ export class StructureKey {
   /** The stream, or an empty one that is not stored yet. */
   streamToFill(): StreamHead {
     const empty = { length: 0, last: 0n, deleted: 0n, added: 0n, groups: [] };
-    return this.of("stream") ?? { type: "stream", ...this.#newLife(), ...empty };
+    return this.of("stream") ?? { type: "stream", ...this.newGeneration(), ...empty };
   }
 
   /** The collection, or an empty one that is not stored yet. */
   collectionToFill(type: CollectionType): CollectionHead {
-    return this.of(type) ?? { type, ...this.#newLife(), members: 0 };
+    return this.of(type) ?? { type, ...this.newGeneration(), members: 0 };
   }
 
   /** The list, or an empty one that is not stored yet. */
   listToFill(): ListHead {
     return this.of("list") ??
-      { type: "list", ...this.#newLife(), first: LIST_MIDDLE, next: LIST_MIDDLE };
+      { type: "list", ...this.newGeneration(), first: LIST_MIDDLE, next: LIST_MIDDLE };
   }
 
-  #newLife(): { readonly expireMs: number; readonly generation: bigint } {
+  /** The expiry time and the generation of a new collection. */
+  newGeneration(): { readonly expireMs: number; readonly generation: bigint } {
     if (!this.#scene.rules.hasCollections) throw new Refusal(NOT_ENABLED);
     return { expireMs: this.newExpiry(), generation: this.#scene.nextGeneration() };
   }

@@ -14,6 +14,9 @@ import type { Reply } from "../evaluator/reply.ts";
 import type { Client } from "./client.ts";
 import { partlyApplied } from "./errors.ts";
 import { mayList, runListing } from "./script_listings.ts";
+import { payloadPieces } from "../evaluator/dump/payload.ts";
+import { newWriteId, runDrafted } from "./execution/drafted.ts";
+import type { Keyspace } from "./host.ts";
 
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */
 const SMALL_PAYLOAD_BYTES = 16 * 1024;
@@ -32,17 +35,35 @@ export function soloRunOf(
   return undefined;
 }
 
-async function restore({ keyspace }: Client, args: Args): Promise<Reply> {
-  // As for transactions: the first bit keeps it apart from the generations that servers choose.
-  const generation = () => 2n ** 63n | crypto.getRandomValues(new BigUint64Array(1))[0]! >> 2n;
+async function restore({ keyspace, host: { rowsMax } }: Client, args: Args): Promise<Reply> {
+  const call = { name: "restore", args };
+  const reply = isLarge(args[2]!, rowsMax) ? await runDrafted(keyspace, call, rowsMax) : undefined;
+  return reply ?? await restoreInBatches(keyspace, args, rowsMax);
+}
+
+function isLarge(payload: Uint8Array, rowsMax: number): boolean {
+  let rows = 0;
+  for (const piece of payloadPieces(payload)) {
+    if (piece.type === "string") return false;
+    if ((rows += (piece.type === "stream" ? piece.entries : piece.items).length) > rowsMax) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/** For a value with few elements, or a table that cannot have drafts. */
+async function restoreInBatches(keyspace: Keyspace, args: Args, rowsMax: number): Promise<Reply> {
   const run = async (call: CommandCall) => (await keyspace.run(args[0]!, [call]))![0]!;
-  const [first, ...rest] = planRestore(args, generation);
+  const [first, ...rest] = planRestore(args, newWriteId);
   if (rest.length === 0) return await run(first!);
   // The first batch would remove an old value, so it is sent without REPLACE.
   const creating = first!.args.filter((arg, i) => i < 3 || wordOf(arg) !== "REPLACE");
   let reply = await run({ ...first!, args: creating });
   const replaces = reply.kind === "error" && creating.length < args.length;
   if (replaces) {
+    const drafted = await runDrafted(keyspace, { name: "restore", args }, rowsMax);
+    if (drafted !== undefined) return drafted;
     const whole = await run({ name: "restore", args }).catch((error) => {
       if (!(error instanceof StoreError) || error.code !== Err.INVALID_DATA) throw error;
     });

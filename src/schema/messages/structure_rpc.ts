@@ -73,6 +73,7 @@ const COUNTING: ReadonlySet<string> = new Set([
   ...["expire", "pexpire", "expireat", "pexpireat", "persist"],
   ...["hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "lpush", "rpush", "ltrim"],
   ...["xadd", "xdel", "xtrim", "pfadd"],
+  ...["edit xadd", "edit xtrim", "edit result"],
 ]);
 /** Options with which they answer with what was stored. */
 const TELLING = /^(get|incr)$/i;

@@ -82,3 +82,18 @@ Deno.test(
     assert.equal(await imported(copy, 0), "3");
   },
 );
+
+Deno.test("migrate: a large key that exists is replaced atomically", needs("redis"), async () => {
+  await using test = await setUp("redis");
+  const { redis, source, target, migrate } = test;
+  const elements = Array.from({ length: 12_000 }, (_, i) => String(i).padEnd(200, "."));
+  await source.all([["RPUSH", "large", ...elements], "EXPIRE large 9000", "SAVE"]);
+  await target.one("RPUSH", "large", "old");
+  let isOver = false;
+  const running = migrate(`${redis.dir}/dump.rdb`, "--merge").exit(0).finally(() => isOver = true);
+  const lengths = new Set(["1", "12000"]);
+  while (!isOver) lengths.add(await target.one("LLEN", "large"));
+  await running;
+  assert.deepEqual([...lengths], ["1", "12000"]);
+  await assertSameData(source, target, false);
+});

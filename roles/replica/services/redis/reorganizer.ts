@@ -5,16 +5,14 @@
 import { Semaphore } from "../../../../src/base/async.ts";
 import { EMPTY, latin } from "../../../../src/base/bytes.ts";
 import { type Clock, monoOf } from "../../../../src/base/clock.ts";
-import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { background } from "../../../../src/observe/background.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { restOf } from "../../../../src/redis/evaluator/heads.ts";
-import { decodeReply, NIL, OK, type Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { OK, type Reply } from "../../../../src/redis/evaluator/reply.ts";
 import type { LongEvaluations } from "../../../../src/runtime/long_evaluations.ts";
 import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
-import type { StructureOp } from "../../../../storage/rows/write_op.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
-import { MissingRows } from "../../requests/pending_request.ts";
+import { mayWrite, proposeCommand } from "./own_command.ts";
 
 /** A step may hold a string of 16 MiB. */
 const RUNNING_MAX = 2;
@@ -92,44 +90,12 @@ export class Reorganizer {
     hashKey: Uint8Array,
     position: Uint8Array,
   ): Promise<Reply> {
-    const missing = new MissingRows(this.#turns);
-    const op: StructureOp = {
-      kind: "structure",
-      keys: [encodeKey(hashKey, EMPTY)],
-      commands: [{ name: "reorganize", args: [hashKey, position] }],
-      watched: [],
-      mayPublish: false,
-      evaluate: this.#step,
-      isWriteCall: () => true,
-      want: missing.want,
-      mustFetch: missing.mustFetch,
-      draw: {},
-    };
-    try {
-      // This also lets the evaluation that made the request finish first.
-      await replica.engine?.fetch(op.keys);
-      while (mayWrite(replica)) {
-        try {
-          const replies = decodeReply((await replica.propose(op, REQUEST_BYTES)).result!);
-          return replies?.kind === "array" ? replies.items[0]! : NIL;
-        } catch (error) {
-          if (!(error instanceof StoreError) || error.code !== Err.TRY_AGAIN) throw error;
-        }
-        // A transaction has locked the key, so the next request may succeed.
-        if (missing.isEmpty) return OK;
-        if (replica.engine === undefined || await missing.load(replica.engine) !== undefined) break;
-      }
-      return NIL;
-    } finally {
-      missing.release();
-    }
+    const call = { name: "reorganize", args: [hashKey, position] };
+    // If a transaction has locked the key, the next request may succeed.
+    return await proposeCommand(replica, hashKey, call, this.#step, this.#turns) ?? OK;
   }
 }
 
 function nameOf({ partition }: Replica, hashKey: Uint8Array, position = EMPTY): string {
   return `${partition} ${latin(encodeKey(hashKey, position))}`;
-}
-
-function mayWrite({ isPrimary, guard }: Replica): boolean {
-  return isPrimary && guard.writesGoTo.length === 0 && guard.denies("write") === undefined;
 }

@@ -67,6 +67,8 @@ import type { RowRange } from "../../../../src/schema/row_span.ts";
 import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
 import { ReadView } from "../../../../src/schema/read_view.ts";
 import { NEEDS_PAGING } from "../../../../src/redis/evaluator/row_budget.ts";
+import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { EditRunner } from "./edit_runner.ts";
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -149,7 +151,11 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     withCommands(refusable(call), (commands) => {
       const problem = keysProblem(request) ?? readProblem(request, commands);
       if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-      desk.read(request, call, budgeted(commands.evaluate, request));
+      desk.read(
+        request,
+        call,
+        budgeted(desk.edits.resuming(request.partition, commands.evaluate), request),
+      );
     });
   server.handle(StructureRead, read);
   server.handle(StructureWait, (request, call) => {
@@ -213,6 +219,12 @@ function budgeted(
   };
 }
 
+function readFailure(error: unknown, logger: Logger): [code: number, detail: string | undefined] {
+  if (error instanceof KeyBusy) return [Err.KEY_BUSY, error.message];
+  if (error instanceof TooMuchWork) return [Err.INVALID_DATA, error.message];
+  return [Err.INVALID_STATE, reportReadFailure(logger, StructureRead.name, error)];
+}
+
 function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string | undefined {
   const { keys, commands } = request;
   const least = "isPipeline" in request && request.isPipeline ? commands.length : 1;
@@ -229,11 +241,13 @@ function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): stri
 class StructureDesk {
   readonly #host: StructureHost;
   readonly #ages: ShardAges;
+  readonly edits: EditRunner;
   #reorganizer: Reorganizer | undefined;
   #waiting = 0;
 
   constructor(host: StructureHost) {
     this.#host = host;
+    this.edits = new EditRunner(host.admission);
     this.#ages = new ShardAges(host.clock);
   }
 
@@ -312,8 +326,7 @@ class StructureDesk {
           missing.release();
           return call.reply({ replies: encodeReply(NIL), versions: [], agesUs: undefined });
         }
-        if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
-        pending.fail(Err.INVALID_STATE, reportReadFailure(logger, StructureRead.name, error));
+        pending.fail(...readFailure(error, logger));
       }
     }, missing);
   }
@@ -421,7 +434,7 @@ class StructureDesk {
       mayPublish: request.mayPublish,
       mayLeave: request.mayLeave,
       pipelined: this.#pipelined("write", request),
-      evaluate: budgeted(evaluate, request),
+      evaluate: budgeted(this.edits.resuming(request.partition, evaluate), request),
       isWriteCall,
       want: missing.want,
       mustFetch: missing.mustFetch,

@@ -46,6 +46,7 @@ import type { FoundRows, WantedRows } from "./stored_rows.ts";
 import { ReadView } from "../../../schema/read_view.ts";
 import { WriteBatch } from "../../../schema/write_batch.ts";
 import type { RowSource } from "../row_source.ts";
+import { isLeaseRow } from "../leases.ts";
 
 /** Of all rows that are read: they are held in memory. */
 const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
@@ -127,7 +128,8 @@ export class FetchedKey {
   /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
   versioned({ single }: WantedRows): readonly Uint8Array[] {
     const fresh = single.filter((sortKey) => {
-      return (isGroupRow(sortKey) || isRankRoot(sortKey)) && !this.others.has(latin(sortKey));
+      return (isGroupRow(sortKey) || isRankRoot(sortKey) || isLeaseRow(sortKey)) &&
+        !this.others.has(latin(sortKey));
     });
     return [...[...this.others.values()].map(({ sortKey }) => sortKey), ...fresh];
   }

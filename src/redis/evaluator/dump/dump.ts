@@ -26,12 +26,13 @@ import { intArg } from "../numbers.ts";
 import { bytes, NIL, OK, type Reply } from "../reply.ts";
 import { ofMemberRow } from "../sorted_ranges.ts";
 import { StructureKey } from "../structure_key.ts";
-import { type Content, decodePayload, encodePayload } from "./payload.ts";
+import { type Content, decodePayload, encodePayload, payloadPieces } from "./payload.ts";
 import type { StreamContent } from "./stream_payload.ts";
 import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
 import { Group } from "../streams/groups.ts";
 import { collect } from "../paging.ts";
 import { stringValue } from "../strings/string_value.ts";
+import { computedReply, type Work } from "../paging.ts";
 
 function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Content {
   switch (head.type) {
@@ -104,14 +105,20 @@ export function beginRestore(
 function restore(scene: Scene, [name, time, payload, ...options]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const expireMs = beginRestore(scene, key, time!, options);
-  const content = decodePayload(payload!);
-  key.remove();
-  if (content.type === "string") key.put({ ...content, expireMs });
-  else if (expireMs === 0 || expireMs > scene.nowMs) fill(scene, key, content, expireMs);
-  return OK;
+  const pieces = scene.pager === undefined ? [decodePayload(payload!)] : payloadPieces(payload!);
+  const store = function* (): Work<Reply> {
+    key.remove();
+    for (const content of pieces) {
+      if (content.type === "string") key.put({ ...content, expireMs });
+      else if (expireMs === 0 || expireMs > scene.nowMs) fill(scene, key, content, expireMs);
+      yield [];
+    }
+    return OK;
+  };
+  return computedReply(scene, store());
 }
 
-/** Makes a key that is not there a collection. */
+/** Adds content to a new collection. */
 export function fill(
   scene: Scene,
   key: StructureKey,
@@ -123,7 +130,7 @@ export function fill(
   if (content.type === "hash") return fillHash(scene, key, content, expireMs);
   const head = key.collectionToFill(content.type);
   const { generation } = head;
-  let members = 0;
+  let { members } = head;
   const put = (member: Uint8Array, value: Uint8Array) => {
     if (key.getMember(generation, "member", member) !== undefined) {
       throw new Refusal("ERR Bad data format");
@@ -170,14 +177,15 @@ function streamContentOf(scene: Scene, key: StructureKey, head: StreamHead): Str
   return { type: "stream", entries, last, deleted, added, groups };
 }
 
-/** Makes a key that does not exist a stream. */
+/** Adds entries and groups to a new stream. */
 function fillStream(
   scene: Scene,
   key: StructureKey,
   { entries, last, deleted, added, groups }: StreamContent,
   expireMs: number,
 ): void {
-  let head = { ...key.streamToFill(), length: entries.length, last, deleted, added, expireMs };
+  const before = key.streamToFill();
+  let head = { ...before, length: before.length + entries.length, last, deleted, added, expireMs };
   for (const { name, fields } of entries) {
     key.putMember(head.generation, "entry", entryNameBytes(name), encodeFields(fields));
   }

@@ -24,13 +24,13 @@ const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as 
 const HASH_WITH_TTLS = 24;
 
 /** What stands in front of the version and the checksum. @throws {Refusal} If that is another one */
-function bodyOf(payload: Uint8Array): DumpReader {
+function bodyOf(payload: Uint8Array, Reader = DumpReader): DumpReader {
   const end = payload.length - FOOTER_BYTES;
   const isWhole = end > 0 && payload.length >= FOOTER_BYTES &&
     new DataView(payload.buffer, payload.byteOffset).getBigUint64(end + 2, true) ===
       redisCrc64(payload.subarray(0, end + 2));
   if (!isWhole) throw new Refusal("ERR DUMP payload version or checksum are wrong");
-  return new DumpReader(payload.subarray(0, end));
+  return new Reader(payload.subarray(0, end));
 }
 
 /** @throws {Refusal} With the words of Redis, if it is none, or of a type that is not served */
@@ -40,6 +40,27 @@ export function decodePayload(payload: Uint8Array): Content {
   const content = joined(reader, readValue(reader, reader.byte(), version));
   if (reader.left > 0 || ("items" in content && content.items.length === 0)) reader.fail();
   return content;
+}
+
+class UnlimitedReader extends DumpReader {
+  override few(count: number): number {
+    return count;
+  }
+}
+
+/** As {@link decodePayload}, in pieces of bounded size and without a limit on the elements. Each piece extends the value. */
+export function* payloadPieces(payload: Uint8Array): Generator<Content, void> {
+  const reader = bodyOf(payload, UnlimitedReader);
+  let [entries, isEmpty] = [0, true];
+  for (const part of readValue(reader, reader.byte(), payload[payload.length - FOOTER_BYTES]!)) {
+    isEmpty &&= "items" in part && part.items.length === 0;
+    if (part.type === "entries") {
+      entries += part.entries.length;
+      yield { ...part, type: "stream", last: 0n, deleted: 0n, added: 0n, groups: [] };
+    } else if (part.type !== "stream") yield part;
+    else yield part.length === entries ? { ...part, entries: [] } : reader.fail();
+  }
+  if (reader.left > 0 || isEmpty) reader.fail();
 }
 
 /** All parts of a value as one. */

@@ -281,7 +281,7 @@ function radius(name: string): Command {
     return run(scene, key!, readOptions(search, args.slice(places + 2), allowed, name));
   };
   if (!mayStore) return command(name, -4 - places, "read", evaluate, PAGED);
-  return command(name, -4 - places, "write denyoom", evaluate, { findKeys: storingKeys });
+  return command(name, -4 - places, "write denyoom", evaluate, { ...PAGED, findKeys: storingKeys });
 }
 
 /** The key behind STORE or STOREDIST is one, too. */
@@ -305,6 +305,6 @@ export const GEO_COMMANDS: readonly Command[] = [
   command("geopos", -2, "read", positions(coordinates, NIL_ARRAY)),
   command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL)),
   command("geosearch", -7, "read", geoSearch, PAGED),
-  command("geosearchstore", -8, "write denyoom", geoSearchStore, TWO_KEYS),
+  command("geosearchstore", -8, "write denyoom", geoSearchStore, { ...PAGED, ...TWO_KEYS }),
   ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),
 ];

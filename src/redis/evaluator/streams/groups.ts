@@ -4,7 +4,7 @@
 
 import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../../base/integers.ts";
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../../base/bytes.ts";
-import { Refusal, type Scene } from "../command.ts";
+import { checkRows, Refusal, type Scene } from "../command.ts";
 import {
   behind,
   entryNameBytes,
@@ -19,8 +19,6 @@ import { NAME_MAX, rowName } from "./entries.ts";
 
 /** Rows name consumers, some of them twice. */
 const NAME_BYTES_MAX = 4096;
-/** Pending entries that go with their consumer: two rows each, all in one turn. */
-const DROPPED_MAX = 10_000;
 /** Entries that were read cannot be told from the names when some were deleted between them. */
 export const UNKNOWN = -1;
 
@@ -225,12 +223,7 @@ export class Group {
   dismiss(name: Uint8Array): number | undefined {
     const known = this.consumer(name);
     if (known === undefined) return undefined;
-    if (known.pending > DROPPED_MAX) {
-      throw new Refusal(
-        `ERR the consumer has ${known.pending} pending entries: claim or acknowledge them until it has ` +
-          `${DROPPED_MAX} at most`,
-      );
-    }
+    checkRows(known.pending);
     for (const id of this.owned(name, 0n, NAME_MAX, Infinity)) this.acknowledge(id);
     this.#changed.delete(toHex(name));
     this.key.removeMember(this.#life, "consumer", name);
@@ -294,24 +287,4 @@ export class Group {
     return this.key.members(this.#life, "owned", range)
       .map(({ sortKey }) => entryNameFrom(restOf(sortKey).subarray(owner.length)));
   }
-}
-
-/** Writes the groups of a stream anew for a copy under another name. */
-export function copyGroups(
-  scene: Scene,
-  from: StructureKey,
-  { groups }: StreamHead,
-  to: StructureKey,
-): readonly GroupName[] {
-  return groups.map(({ name, life }) => {
-    const copy = { name, life: scene.nextGeneration() };
-    // Read by itself it is known to be as it was, with all that its consumers have, when the copy is stored.
-    from.getMember(life, "group", EMPTY);
-    for (const kind of ["group", "consumer", "pending", "owned"] as const) {
-      for (const { sortKey, value } of from.members(life, kind)) {
-        to.putMember(copy.life, kind, restOf(sortKey), value);
-      }
-    }
-    return copy;
-  });
 }

@@ -22,6 +22,7 @@ import { endOfRange, entryReply, NAME_MAX, nameArg, nameText, rowName } from "./
 import { type Consumer, Group, UNKNOWN } from "./groups.ts";
 import { lagOf } from "./reads.ts";
 import { between } from "./streams.ts";
+import { PAGED } from "../paging.ts";
 
 /** Entries that XINFO STREAM key FULL shows without COUNT. */
 const SHOWN = 10;
@@ -275,6 +276,6 @@ const SECOND = { keys: NO_KEYS, findKeys: ([, name]: Args) => name ? [name] : []
 const command = commandsOf("stream");
 
 export const STREAM_INFO: readonly Command[] = [
-  command("xgroup", -2, "write", xgroup, SECOND),
+  command("xgroup", -2, "write", xgroup, { ...PAGED, ...SECOND }),
   command("xinfo", -2, "read", xinfo, SECOND),
 ];

@@ -53,27 +53,41 @@ export function trimReferenced(
   most: number,
   limit = NAME_MAX,
 ): StreamHead {
-  const groups = Group.all(scene, key, head);
+  let [removed, examined] = [0, 0];
+  for (let from: bigint | undefined = 0n; from !== undefined;) {
+    checkRows(examined);
+    const count = Math.max(most - removed, examined);
+    const page = trimPage(scene, key, head, policy, { from, limit, count, most: most - removed });
+    [from, removed, examined] = [page.next, removed + page.removed, examined + count];
+  }
+  return { ...head, length: head.length - removed };
+}
+
+/** Examines `count` entries from an ID on, and removes `most` of them at most. The caller updates the head. */
+export function trimPage(
+  scene: Scene,
+  key: StructureKey,
+  head: StreamHead,
+  policy: ReferencePolicy,
+  page: { from: bigint; limit: bigint | undefined; count: number; most: number },
+): { readonly removed: number; readonly next: bigint | undefined } {
+  const { from, count, most } = page;
+  let { limit = NAME_MAX } = page;
+  const groups = policy === "KEEPREF" ? [] : Group.all(scene, key, head);
   // Entries that a group has not read yet are referenced, so they need not be examined.
   for (const { state } of policy === "ACKED" ? groups : []) {
     if (state.last < limit) limit = state.last + 1n;
   }
-  const to = entryNameBytes(limit);
-  let [from, removed, examined] = [0n, 0, 0];
-  while (removed < most) {
-    const count = Math.max(most - removed, examined);
-    const rows = key.members(head.generation, "entry", { from: entryNameBytes(from), to, count });
-    checkRows(examined += rows.length);
-    for (const id of rows.map(rowName)) {
-      if (removed === most || !release(groups, id, policy)) continue;
-      key.removeMember(head.generation, "entry", entryNameBytes(id));
-      removed++;
-    }
-    if (rows.length < count) break;
-    from = rowName(rows.at(-1)!) + 1n;
+  const range = { from: entryNameBytes(from), to: entryNameBytes(limit), count };
+  const ids = key.members(head.generation, "entry", range).map(rowName);
+  let removed = 0;
+  for (const id of ids) {
+    if (removed === most || !release(groups, id, policy)) continue;
+    key.removeMember(head.generation, "entry", entryNameBytes(id));
+    removed++;
   }
   for (const group of groups) group.save();
-  return { ...head, length: head.length - removed };
+  return { removed, next: removed === most || ids.length < count ? undefined : ids.at(-1)! + 1n };
 }
 
 /** @throws {Refusal} */

@@ -31,6 +31,7 @@ import {
   newName,
   rowName,
 } from "./entries.ts";
+import { PAGED } from "../paging.ts";
 
 /** A stream that loses fewer entries keeps its life, and one that would keep more, or more bytes. */
 const REWRITTEN_MIN = 1000;
@@ -50,6 +51,16 @@ interface Cut {
   readonly isExact: boolean;
   /** Entries at most; `undefined`: it was not said. */
   readonly most: number | undefined;
+}
+
+/** The arguments of XTRIM. */
+interface Trim extends Cut {
+  readonly policy: ReferencePolicy;
+}
+
+/** Whether a trim may examine more entries than an approximate one does by default. */
+export function isUnbounded({ isExact, most = 0, policy }: Trim): boolean {
+  return isExact || most > LOOSE_MAX || policy === "ACKED";
 }
 
 /** @returns The cut, and how many arguments it has; `undefined`: there is none. */
@@ -144,8 +155,7 @@ function cut(
   scene: Scene,
   key: StructureKey,
   head: StreamHead,
-  { by, limit, isExact, most }: Cut,
-  policy: ReferencePolicy = "KEEPREF",
+  { by, limit, isExact, most, policy }: Trim,
 ): StreamHead {
   const { generation, length } = head;
   const excess = by === "MAXLEN" ? Math.max(0, length - Number(limit)) : length;
@@ -206,7 +216,8 @@ function loosely(
   return oldestNodes(scene, key, head, count, limit ?? NAME_MAX + 1n);
 }
 
-function add(scene: Scene, [name, ...args]: Args): Reply {
+/** Parses the arguments of XADD after the key. `entry` has the ID and the fields. @throws {Refusal} */
+export function additionOf(args: Args): { makes: boolean; trim: Trim | undefined; entry: Args } {
   let [at, makes] = [0, true];
   let cutting: Cut | undefined;
   let policy: ReferencePolicy | undefined;
@@ -226,7 +237,12 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
     } else if (policy === undefined && (policy = policyOf(args[at])) !== undefined) at++;
     else break;
   }
-  const [id, ...fields] = args.slice(at);
+  const trim = cutting && { ...cutting, policy: policy ?? "KEEPREF" };
+  return { makes, trim, entry: args.slice(at) };
+}
+
+function add(scene: Scene, [name, ...args]: Args): Reply {
+  const { makes, trim, entry: [id, ...fields] } = additionOf(args);
   if (id === undefined || fields.length === 0 || fields.length % 2 !== 0) {
     throw new Refusal(arityError("xadd"));
   }
@@ -236,21 +252,27 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
   const last = newName(id, scene.nowMs, head.last);
   key.putMember(head.generation, "entry", entryNameBytes(last), encodeFields(fields));
   const longer = { ...head, last, length: head.length + 1, added: head.added + 1n };
-  key.put(cutting === undefined ? longer : cut(scene, key, longer, cutting, policy));
+  key.put(trim === undefined ? longer : cut(scene, key, longer, trim));
   return bytes(nameText(last));
 }
 
-function trim(scene: Scene, [name, ...args]: Args): Reply {
+/** Parses the arguments of XTRIM after the key. @throws {Refusal} */
+export function trimOf(args: Args): Trim {
   const first = policyOf(args[0]);
   const found = cutOf(first === undefined ? args : args.slice(1));
   const policy = first ?? (found && policyOf(args[found[1]]));
   if (found === undefined || found[1] + (policy === undefined ? 0 : 1) !== args.length) {
     throw new Refusal(SYNTAX_ERROR);
   }
+  return { ...found[0], policy: policy ?? "KEEPREF" };
+}
+
+function trim(scene: Scene, [name, ...args]: Args): Reply {
+  const asked = trimOf(args);
   const key = new StructureKey(scene, name!);
   const head = key.of("stream");
   if (head === undefined) return integer(0);
-  const shorter = cut(scene, key, head, found[0], policy);
+  const shorter = cut(scene, key, head, asked);
   if (shorter.length < head.length) key.put(shorter);
   return integer(head.length - shorter.length);
 }
@@ -341,10 +363,10 @@ function length(scene: Scene, [name]: Args): Reply {
 const command = commandsOf("stream");
 
 export const STREAM_COMMANDS: readonly Command[] = [
-  command("xadd", -5, "write denyoom fast", add),
+  command("xadd", -5, "write denyoom fast", add, PAGED),
   command("xdel", -3, "write fast", remove),
   command("xsetid", -3, "write denyoom fast", setLast),
-  command("xtrim", -4, "write", trim),
+  command("xtrim", -4, "write", trim, PAGED),
   command("xlen", 2, "read fast", length),
   command("xrange", -4, "read", range(false)),
   command("xrevrange", -4, "read", range(true)),

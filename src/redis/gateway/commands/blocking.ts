@@ -14,6 +14,7 @@ import type { Keyspace } from "../host.ts";
 import type { AtOnce, OwnCommand } from "./own_command.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";
 import { runAtomically } from "../execution/transaction.ts";
+import { runSingle } from "../execution/large.ts";
 
 /** A client that has left, and a server that has not told of a key, are noticed after so long, ms. */
 export const LOOK_MS = 1500;
@@ -87,13 +88,13 @@ async function takeBlindly(
   wanted: Wanted,
   waiter: Waiter,
 ): Promise<Reply | undefined> {
-  const { keyspace, host: { arrivals } } = client;
+  const { keyspace, host: { arrivals, rowsMax } } = client;
   const isFirst = wanted.keys.every((_, place) => arrivals.isFirst(waiter, place));
   if (!isFirst || client.isLeaving || !areColocated(wanted.keys, placementOf(keyspace))) {
     return undefined;
   }
   const { shape, ...call } = wanted.take(wanted.keys);
-  const reply = await runAtomically(keyspace, wanted.keys[0]!, call);
+  const reply = await runAtomically(keyspace, wanted.keys[0]!, { ...call, rowsMax });
   return reply.kind === "error" || isNothing(reply) ? undefined : shape?.(reply) ?? reply;
 }
 
@@ -154,22 +155,26 @@ async function takeFirst(
     return size.kind === "integer" && size.value !== 0;
   };
   const from = areOne ? open : open.slice(0, open.findIndex(isFull) + 1);
-  return await takeFrom(keyspace, wanted, from).catch((error) => {
+  return await takeFrom(client, wanted, from).catch((error) => {
     if (areOne || from.length === 1 || !(error instanceof StoreError)) throw error;
     if (error.code === Err.CONFLICT) return undefined;
     if (error.code !== Err.OPERATION_DISABLED && error.code !== Err.DISK_INSUFFICIENT) throw error;
     // No transaction is possible, and a full disk must not keep a queue from being drained.
-    return takeFrom(keyspace, wanted, from.slice(-1));
+    return takeFrom(client, wanted, from.slice(-1));
   });
 }
 
 async function takeFrom(
-  keyspace: Keyspace,
+  { keyspace, host }: Client,
   wanted: Wanted,
   keys: Args,
 ): Promise<Reply | undefined> {
   const { shape, ...call } = wanted.take(keys);
-  const reply = await runAtomically(keyspace, keys[0]!, call);
+  // A streamed reply cannot be reshaped, but the commands that need that take only one element.
+  const reply =
+    await (shape === undefined
+      ? runSingle(keyspace, call, host.rowsMax)
+      : runAtomically(keyspace, keys[0]!, call));
   if (reply.kind === "error") return reply;
   // Another client was quicker: all keys are looked at again.
   return isNothing(reply) ? undefined : shape?.(reply) ?? reply;

@@ -39,7 +39,8 @@ import {
   ownCommandsOf,
   wordOf,
 } from "./own_command.ts";
-import { trySnapshot } from "../execution/large.ts";
+import { runTransfer } from "../execution/large.ts";
+import { trySnapshot } from "../execution/snapshot.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { DeferredReply, flatMapPages } from "../../evaluator/paging.ts";
 import { keyIn } from "../kept/hidden_keys.ts";
@@ -216,7 +217,7 @@ function transferring(
       if ("kind" in call) return call;
       const { keyspace } = client;
       try {
-        return (await keyspace.transactAcross([{ ...call, keyspace }]))![0]!;
+        return await runTransfer({ ...call, keyspace }, client.host.rowsMax);
       } catch (error) {
         return transactionFailure(error, true);
       }

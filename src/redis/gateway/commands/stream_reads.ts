@@ -11,15 +11,14 @@ import { NIL_ARRAY, refusal, type Reply, replyBytesOf } from "../../evaluator/re
 import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
-import { areColocated, isTooLarge, placementOf } from "../execution/plan.ts";
-import { runAtomically, transactionFailure } from "../execution/transaction.ts";
+import { areColocated, placementOf } from "../execution/plan.ts";
+import { transactionFailure } from "../execution/transaction.ts";
 import type { Keyspace } from "../host.ts";
 import { replyMemory } from "../reply_memory.ts";
 import { LOOK_MS, whileBlocked } from "./blocking.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
 import { fieldOf } from "../messages.ts";
-import { runLarge } from "../execution/large.ts";
-import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
+import { runSingle } from "../execution/large.ts";
 
 /** Earlier servers do not look at what was seen, and say at once that something is there: they are asked so often, ms. */
 const PAUSE_MS = 50;
@@ -57,15 +56,8 @@ function callFor({ count, keys, places, group }: Reading, some: readonly number[
 async function readAll({ keyspace, host: { rowsMax } }: Client, reading: Reading): Promise<Reply> {
   const { keys, group } = reading;
   const { name, args } = callFor(reading, [...keys.keys()]);
-  const command = COMMANDS.get(name)!;
   try {
-    const reply = await runAtomically(keyspace, keys[0]!, { name, args, rowsMax }).catch(
-      (error) => {
-        if (isTooLarge(command, error)) return NEEDS_PAGING;
-        throw error;
-      },
-    );
-    return needsPaging(reply) ? await runLarge(keyspace, { command, args }, rowsMax) : reply;
+    return await runSingle(keyspace, { name, args }, rowsMax);
   } catch (error) {
     if (areColocated(keys, placementOf(keyspace))) throw error;
     return transactionFailure(error, group !== undefined);

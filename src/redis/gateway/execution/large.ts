@@ -1,29 +1,25 @@
 // The executor of commands that exceed their row budget. Invariant: a read takes effect when its snapshot is open, so the later
 // commands of its connection may run before its reply has been sent. docs/internals/redis-gateway.md.
 
-import { Err, StoreError } from "../../../base/errors.ts";
-import { evaluate, keysOf } from "../../evaluator/command_table.ts";
+import { COMMANDS, evaluate, keysOf } from "../../evaluator/command_table.ts";
 import type { Reply } from "../../evaluator/reply.ts";
-import type { Keyspace, SnapshotRows } from "../host.ts";
+import type { DatabaseCall, Keyspace } from "../host.ts";
 import { hasDeferred } from "../paged_writer.ts";
 import { StreamedReply } from "../streamed_reply.ts";
-import { mayComputeKeys, type PendingCommand } from "./plan.ts";
-import { Snapshot } from "./snapshot.ts";
-import { runAtomically } from "./transaction.ts";
-
-/** As {@link Keyspace.snapshot}. @returns `undefined` if a server is of a build without snapshots. */
-export async function trySnapshot(
-  keyspace: Keyspace,
-  keys: readonly Uint8Array[],
-  withOthers: boolean,
-): Promise<SnapshotRows | undefined> {
-  try {
-    return await keyspace.snapshot?.(keys, withOthers);
-  } catch (error) {
-    if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
-    throw error;
-  }
-}
+import {
+  areColocated,
+  isTooLarge,
+  mayComputeKeys,
+  type PendingCommand,
+  placementOf,
+} from "./plan.ts";
+import { Snapshot, trySnapshot } from "./snapshot.ts";
+import { runAtomically, transactionFailure } from "./transaction.ts";
+import type { Command, CommandCall } from "../../evaluator/command.ts";
+import { canEdit } from "../../evaluator/large_writes/edit_commands.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
+import { runDrafted, transferDrafted } from "./drafted.ts";
+import { runEdited } from "./edited.ts";
 
 /** @returns Possibly a {@link StreamedReply}. @throws {StoreError | Refusal} */
 export async function runLarge(
@@ -33,11 +29,24 @@ export async function runLarge(
 ): Promise<Reply> {
   const call = { name: command.name, args };
   const keys = keysOf(command, args);
-  const rows = command.access === "read" && pageRows !== undefined
-    ? await trySnapshot(keyspace, keys, mayComputeKeys(command, args))
-    : undefined;
-  if (rows === undefined) return await runAtomically(keyspace, keys[0]!, call);
-  const snapshot = new Snapshot(keyspace, rows, pageRows!);
+  const runWhole = (): Promise<Reply> =>
+    runAtomically(keyspace, keys[0]!, call).catch((error) => {
+      if (areColocated(keys, placementOf(keyspace))) throw error;
+      return transactionFailure(error, command.access === "write");
+    });
+  if (pageRows === undefined) return await runWhole();
+  if (canEdit(command.name)) return await runEdited(keyspace, call) ?? await runWhole();
+  const readsOthers = mayComputeKeys(command, args);
+  // With one key, SORT and GEORADIUS store nothing.
+  if (command.access === "write" && keys.length > 1) {
+    // A draft cannot check the keys that patterns name, so a transaction is preferred as long as they fit into one.
+    const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;
+    if (whole.kind !== "error") return whole;
+    return await runDrafted(keyspace, call, pageRows) ?? await runWhole();
+  }
+  const rows = await trySnapshot(keyspace, keys, readsOthers);
+  if (rows === undefined) return await runWhole();
+  const snapshot = new Snapshot(keyspace, rows, pageRows);
   let reply: Reply | undefined;
   try {
     reply = await snapshot.read((scene) => evaluate(scene, call));
@@ -45,4 +54,37 @@ export async function runLarge(
   } finally {
     if (!(reply instanceof StreamedReply)) snapshot.close();
   }
+}
+
+/** Reports every limit that a command exceeds as {@link NEEDS_PAGING}. */
+function orPaging(command: Command, reply: Promise<Reply>): Promise<Reply> {
+  return reply.catch((error) => {
+    if (isTooLarge(command, error)) return NEEDS_PAGING;
+    throw error;
+  });
+}
+
+/** Executes one command of any size outside a pipeline. @throws {StoreError | Refusal} */
+export async function runSingle(
+  keyspace: Keyspace,
+  { name, args }: CommandCall,
+  rowsMax: number,
+): Promise<Reply> {
+  const command = COMMANDS.get(name)!;
+  const reply = await orPaging(
+    command,
+    runAtomically(keyspace, keysOf(command, args)[0]!, { name, args, rowsMax }),
+  );
+  return needsPaging(reply) ? await runLarge(keyspace, { command, args }, rowsMax) : reply;
+}
+
+/** The same for MOVE, and for COPY to another database. */
+export async function runTransfer(call: DatabaseCall, rowsMax: number): Promise<Reply> {
+  const { keyspace, name, transfer } = call;
+  const run = async (rowsMax?: number): Promise<Reply> =>
+    (await keyspace.transactAcross([{ ...call, rowsMax }]))![0]!;
+  const reply = await orPaging(COMMANDS.get(name)!, run(rowsMax));
+  return needsPaging(reply)
+    ? await transferDrafted(keyspace, transfer!, rowsMax) ?? await run()
+    : reply;
 }

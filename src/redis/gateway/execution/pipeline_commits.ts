@@ -11,6 +11,7 @@ import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { GroupCommit, type GroupReplies } from "./group_commit.ts";
 import type { PendingCommand, Target } from "./plan.ts";
+import { KeyBusy } from "../../evaluator/marks.ts";
 
 /** After a failure, no transaction is tried for a multiple of the time that it has wasted. */
 const PAUSE_FACTOR_MIN = 2;
@@ -59,7 +60,7 @@ const commitsOf = memoize((keyspace: Keyspace) => new PipelineCommits(keyspace))
 
 function hadNoEffect(error: unknown): boolean {
   if (error instanceof StoreError) return error.outcome === "not done";
-  return error instanceof Refusal || error instanceof ListingsNeeded;
+  return error instanceof Refusal || error instanceof ListingsNeeded || error instanceof KeyBusy;
 }
 
 /** @returns Whether the commands have their replies. Otherwise nothing was done. */

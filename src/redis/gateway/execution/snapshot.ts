@@ -9,9 +9,24 @@ import { SnapshotPager } from "../../evaluator/snapshot_scene.ts";
 import type { Keyspace, SnapshotRows } from "../host.ts";
 import type { PageSource } from "../streamed_reply.ts";
 import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { Err, StoreError } from "../../../base/errors.ts";
 
 /** The open snapshots of this thread whose commands sort. They divide the memory that a script may use. */
 const sorting = new Set<Snapshot>();
+
+/** As {@link Keyspace.snapshot}. @returns `undefined` if a server is of a build without snapshots. */
+export async function trySnapshot(
+  keyspace: Keyspace,
+  keys: readonly Uint8Array[],
+  withOthers: boolean,
+): Promise<SnapshotRows | undefined> {
+  try {
+    return await keyspace.snapshot?.(keys, withOthers);
+  } catch (error) {
+    if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
+    throw error;
+  }
+}
 
 /** It must be closed. */
 export class Snapshot implements PageSource {

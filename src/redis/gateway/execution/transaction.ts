@@ -7,7 +7,7 @@ import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import type { RedisPolicy } from "../../../schema/redis_policy.ts";
 import { type CommandCall, Refusal } from "../../evaluator/command.ts";
-import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
+import { keysOf, keysOfCall } from "../../evaluator/command_table.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
@@ -50,7 +50,7 @@ export async function runAtomically(
   key: Uint8Array,
   call: CommandCall,
 ): Promise<Reply> {
-  const keys = keysOf(COMMANDS.get(call.name)!, call.args);
+  const keys = keysOfCall(call);
   const isColocated = areColocated(keys, placementOf(keyspace));
   return (await (isColocated ? keyspace.run(key, [call]) : keyspace.transact([call])))![0]!;
 }

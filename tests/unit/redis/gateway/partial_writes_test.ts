@@ -20,7 +20,10 @@ async function replace(talk, before) {
     await before(calls[0].name);
     return await keyspace.run(key, calls);
   };
-  return await soloRunOf(COMMANDS.get("restore"), args)({ keyspace: { run: watched } })
+  return await soloRunOf(COMMANDS.get("restore"), args)({
+    keyspace: { run: watched },
+    host: talk.client.host,
+  })
     .catch((error) => failureReply(error, true));
 }
 
@@ -34,7 +37,7 @@ Deno.test("A large RESTORE with REPLACE keeps the old value until the new one is
   }
 });
 
-Deno.test("A RESTORE beyond one write has an unknown outcome once it has removed the old value", async () => {
+Deno.test("Without drafts, a RESTORE beyond one write has an unknown outcome once it has removed the old value", async () => {
   for (const [failing, prefix, length] of [[3, /^TRYAGAIN/, ":1"], [4, /^UNKNOWN/, ":0"]]) {
     const talk = new Talk(new MapHost());
     await talk.say("RPUSH k old");

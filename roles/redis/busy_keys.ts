@@ -1,0 +1,29 @@
+// Makes commands wait for a large write on one of their keys, as they would in Redis. docs/internals/redis-large-writes.md.
+
+import { sleep } from "../../src/base/async.ts";
+import { backoffMs } from "../../src/base/clock.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { KeyBusy } from "../../src/redis/evaluator/marks.ts";
+
+const WAIT_MS_MAX = 600_000;
+const PAUSE_MS = { first: 5, most: 200 } as const;
+
+function isBusy(error: unknown): error is Error {
+  return error instanceof KeyBusy || (error instanceof StoreError && error.code === Err.KEY_BUSY);
+}
+
+/** Repeats a request while it has no effect because a key is busy. @throws {StoreError} KEY_BUSY after ten minutes */
+export function whenFree<T>(request: () => Promise<T>): Promise<T> {
+  return request().catch(async (error: unknown) => {
+    for (let pauses = 0, deadline = performance.now() + WAIT_MS_MAX; isBusy(error); pauses++) {
+      if (performance.now() >= deadline) throw new StoreError(Err.KEY_BUSY);
+      await sleep(backoffMs(pauses, PAUSE_MS.first, PAUSE_MS.most));
+      try {
+        return await request();
+      } catch (next) {
+        error = next;
+      }
+    }
+    throw error;
+  });
+}

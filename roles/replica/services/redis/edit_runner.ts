@@ -1,0 +1,73 @@
+// Proposes the steps of unfinished edits on a primary. It keeps no state that matters: if it stops for any reason, the next
+// command on the key starts it again. docs/internals/redis-large-writes.md, "Edits".
+
+import { Semaphore } from "../../../../src/base/async.ts";
+import { latin, utf8 } from "../../../../src/base/bytes.ts";
+import { background } from "../../../../src/observe/background.ts";
+import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
+import { splitName, storedName } from "../../../../src/redis/evaluator/databases.ts";
+import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
+import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
+import type { Admission } from "../../requests/admission.ts";
+import { proposeCommand } from "./own_command.ts";
+
+/** The number of elements per step starts low, because their size is unknown, and doubles while steps stay below the bytes. */
+const STEP = { first: 16, elementsMax: 1000, bytes: 512 * 1024 } as const;
+/** Steps of different keys that are in flight in one shard. */
+const CONCURRENT_STEPS = 4;
+
+/** See the file comment. One per shard. */
+export class EditRunner {
+  readonly #admission: Admission;
+  /** By partition and key. */
+  readonly #running = new Set<string>();
+  readonly #slots = new Semaphore(CONCURRENT_STEPS);
+
+  constructor(admission: Admission) {
+    this.#admission = admission;
+  }
+
+  /** Wraps an evaluator so that every edit which makes a command wait is continued (E2). */
+  resuming(partition: number, evaluate: Evaluate): Evaluate {
+    return (scene, call) => {
+      try {
+        return evaluate(scene, call);
+      } catch (error) {
+        if (error instanceof KeyBusy && error.editedKey !== undefined) {
+          const key = storedName(splitName(call.name)?.database ?? 0, error.editedKey);
+          this.#start(partition, key.slice(), evaluate);
+        }
+        throw error;
+      }
+    };
+  }
+
+  #start(partition: number, key: Uint8Array, evaluate: Evaluate): void {
+    const name = `${partition} ${latin(key)}`;
+    const replica = this.#admission.driverOf(partition);
+    if (replica === undefined || this.#running.has(name)) return;
+    this.#running.add(name);
+    void background("redis_edit", () => this.#run(replica, key, evaluate), [
+      isWriteFailure,
+      () => !replica.isPrimary,
+    ])
+      .finally(() => this.#running.delete(name));
+  }
+
+  async #run(replica: Replica, key: Uint8Array, evaluate: Evaluate): Promise<void> {
+    const hashKey = hashKeyFor(key, replica.guard.envs);
+    for (let size: number = STEP.first;;) {
+      const call = { name: "edit step", args: [key, utf8(String(size))] };
+      const reply = await this.#slots.run(() =>
+        proposeCommand(replica, hashKey, call, evaluate, this.#admission.longEvaluations)
+      );
+      if (reply?.kind === "integer") {
+        const fitting = Math.ceil(size * STEP.bytes / Math.max(1, Number(reply.value)));
+        size = Math.min(2 * size, fitting, STEP.elementsMax);
+      } else if (reply?.kind !== "error") return;
+      else if (size > 1) size = Math.ceil(size / 4);
+      else throw new Error(`A large Redis command cannot be finished: ${reply.text}`);
+    }
+  }
+}

@@ -1,0 +1,202 @@
+// The internal commands that commit an edit, continue it, and return its result.
+// docs/internals/redis-large-writes.md, "Edits".
+
+import { EMPTY, utf8 } from "../../../base/bytes.ts";
+import { getBigU64BE } from "../../../base/integers.ts";
+import { decode, encode } from "../../../schema/codec/codec.ts";
+import {
+  bytes as bytesField,
+  list,
+  type Of,
+  str,
+  struct,
+  u32,
+} from "../../../schema/codec/field.ts";
+import {
+  type Args,
+  type Command,
+  type CommandCall,
+  commandsOf,
+  type KeyView,
+  type Scene,
+  sceneOver,
+  type StoredRow,
+} from "../command.ts";
+import { withEvents } from "../events/recorder.ts";
+import { hashKeyFor, memberKey, positionBytes, rowExpiryOf } from "../heads.ts";
+import { type Mark, markOf, refuseEdited, withMark } from "../marks.ts";
+import { intArg } from "../numbers.ts";
+import { array, bytes, decodeReply, encodeReply, integer, NIL, OK, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { EDIT_STARTS } from "./edit_starts.ts";
+import { EDIT_STEPS, NO_PROGRESS, storedProgress } from "./edit_steps.ts";
+import { storedHead } from "../key_rows/head_row.ts";
+
+const RESULT_TTL_MS = 3_600_000;
+
+const storedEdit = struct({
+  /** A key of {@link EDIT_STEPS}. */
+  name: str,
+  /** The arguments after the key. */
+  args: list(bytesField, 100),
+  progress: storedProgress,
+  /** The result pages that have been written. */
+  pages: u32,
+});
+type StoredEdit = Of<typeof storedEdit>;
+
+function resultKey(id: bigint, page: number): Uint8Array {
+  return memberKey(id, "control", positionBytes(BigInt(page)));
+}
+
+/** The rows of a key as a step sees them, with a plain head that stays in memory. */
+class EditedView implements KeyView {
+  /** The size of the member rows that were read. */
+  bytes = 0;
+
+  constructor(readonly rows: KeyView, public head: StoredRow | undefined) {}
+
+  get(sortKey: Uint8Array): StoredRow | undefined {
+    if (sortKey.length === 0) return this.head;
+    const row = this.rows.get(sortKey);
+    this.bytes += row?.value.length ?? 0;
+    return row;
+  }
+
+  range(...range: Parameters<KeyView["range"]>): ReturnType<KeyView["range"]> {
+    const rows = this.rows.range(...range);
+    for (const row of rows) {
+      this.bytes += (row.sortKeyBytes ?? row.sortKey.length) + row.value.length;
+    }
+    return rows;
+  }
+
+  put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void {
+    if (sortKey.length === 0) this.head = { value, expireTs };
+    else this.rows.put(sortKey, value, expireTs);
+  }
+
+  remove(sortKey: Uint8Array): void {
+    if (sortKey.length === 0) this.head = undefined;
+    else this.rows.remove(sortKey);
+  }
+}
+
+/** Takes one step, and stores its progress (E3) or its result (E5). @returns The bytes that it has read, or nil after the last step. */
+function advance(
+  scene: Scene,
+  key: Uint8Array,
+  { id, timeMs, plain }: Omit<Mark, "edit"> & { readonly plain: Uint8Array },
+  edit: StoredEdit,
+  size: number,
+): Reply {
+  const hashKey = hashKeyFor(key, scene.rules);
+  const rows = scene.view(hashKey);
+  const expireTs = rowExpiryOf(storedHead({ value: plain, expireTs: 0 })!.expireMs);
+  const view = new EditedView(rows, { value: plain, expireTs });
+  const { items = [], result } = EDIT_STEPS[edit.name]!({
+    scene: sceneOver(scene, { nowMs: timeMs, view: () => view }),
+    key,
+    args: edit.args,
+    progress: edit.progress,
+    size,
+  });
+  const store = (page: number, items: readonly Reply[]): void =>
+    rows.put(
+      resultKey(id, page),
+      encodeReply(array(items)),
+      rowExpiryOf(scene.nowMs + RESULT_TTL_MS),
+    );
+  const pages = edit.pages + Math.sign(items.length);
+  if (items.length > 0) store(pages, items);
+  const { head } = view;
+  if (result === undefined) {
+    rows.put(
+      EMPTY,
+      withMark(head!.value, { id, timeMs, edit: encode(storedEdit, { ...edit, pages }) }),
+      0,
+    );
+    return integer(view.bytes);
+  }
+  store(0, [integer(result), integer(pages)]);
+  withEvents(scene, (recording) => {
+    if (head === undefined) recording.view(hashKey).remove(EMPTY);
+    else recording.view(hashKey).put(EMPTY, head.value, head.expireTs);
+    return OK;
+  }, () => result > 0 ? [edit.name, ...head === undefined ? ["del"] : []] : []);
+  return NIL;
+}
+
+function step(scene: Scene, [key, size]: Args): Reply {
+  const row = scene.view(hashKeyFor(key!, scene.rules)).get(EMPTY);
+  const mark = row && markOf(row.value);
+  if (!mark?.edit.length) return NIL;
+  const edit = decode(storedEdit, mark.edit, "an edit");
+  return advance(scene, key!, mark, edit, intArg(size!));
+}
+
+/** @returns A page of the result, or nil if the key was replaced before the edit had finished. */
+function readResult(scene: Scene, key: Uint8Array, id: Uint8Array, page: number): Reply {
+  const view = scene.view(hashKeyFor(key, scene.rules));
+  const row = view.get(resultKey(getBigU64BE(id, 0), page));
+  if (row !== undefined) return decodeReply(row.value) ?? NIL;
+  refuseEdited(view.get(EMPTY)?.value ?? EMPTY, key);
+  return NIL;
+}
+
+/** The parts of the command table that edits need. */
+interface CommandTable {
+  evaluate(scene: Scene, call: CommandCall): Reply;
+  keysOf(call: CommandCall): Args;
+}
+
+/** Commits an edit. @returns The key that is being edited and the reply of the command, each of which may be nil. */
+function begin(table: CommandTable, name: string, scene: Scene, [id, ...args]: Args): Reply {
+  const run = (args: Args): Reply => table.evaluate(scene, { name, args });
+  const start = scene.rules.formats?.mayExtend ? EDIT_STARTS[name]!(scene, args, run) : undefined;
+  const reply = start === undefined ? run(args) : start.reply ?? NIL;
+  if (reply.kind === "error") return reply;
+  if (start === undefined) return array([NIL, reply]);
+  const { key } = start;
+  const edited = new StructureKey(scene, key);
+  // This waits for a hold, or removes one that has expired.
+  edited.put(edited.head()!);
+  const plain = scene.view(hashKeyFor(key, scene.rules)).get(EMPTY)!.value;
+  const edit = { name: start.name, args: [...start.args], progress: { ...NO_PROGRESS }, pages: 0 };
+  // A first step checks the arguments while the command can still be refused.
+  advance(scene, key, { id: getBigU64BE(id!, 0), timeMs: scene.nowMs, plain }, edit, 1);
+  return array([bytes(key), reply]);
+}
+
+export function editCommands(table: CommandTable): readonly Command[] {
+  const command = commandsOf("generic");
+  return [
+    command("edit step", 3, "write", step),
+    // It counts as a write so that a user who may only write can learn the result of XTRIM.
+    command("edit result", 3, "write", (scene, [key, id]) => readResult(scene, key!, id!, 0)),
+    command("edit page", 4, "read", (scene, [key, id, page]) => {
+      return readResult(scene, key!, id!, intArg(page!));
+    }),
+    ...Object.keys(EDIT_STARTS).map((name) =>
+      command(`edit ${name}`, -3, "write", (scene, args) => begin(table, name, scene, args), {
+        findKeys: ([, ...args]) => table.keysOf({ name, args }),
+      })
+    ),
+  ].map((one) => ({ ...one, recordsOwnEvents: true }));
+}
+
+export function canEdit(name: string): boolean {
+  return Object.hasOwn(EDIT_STARTS, name);
+}
+
+/** The call that commits a command as an edit. */
+export function beginCall({ name, args }: CommandCall, id: bigint): CommandCall {
+  return { name: `edit ${name}`, args: [positionBytes(id), ...args] };
+}
+
+/** Page 0 has the count of the command and the number of further pages. */
+export function resultCall(key: Uint8Array, id: bigint, page: number): CommandCall {
+  const args = [key, positionBytes(id)];
+  if (page === 0) return { name: "edit result", args };
+  return { name: "edit page", args: [...args, utf8(String(page))] };
+}

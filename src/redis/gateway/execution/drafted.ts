@@ -1,0 +1,293 @@
+// Runs a command that replaces a large key: it evaluates the command over a snapshot, stores the new rows as a draft, and commits
+// the heads in one transaction. docs/internals/redis-large-writes.md, "Drafts".
+
+import { sleep } from "../../../base/async.ts";
+import { latin } from "../../../base/bytes.ts";
+import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
+import { type Args, type CommandCall, Refusal, type Scene } from "../../evaluator/command.ts";
+import { DraftKey, draftScene } from "../../evaluator/large_writes/draft.ts";
+import { draftCall, DraftConflict } from "../../evaluator/large_writes/draft_commands.ts";
+import { largeWriteId } from "../../evaluator/leases.ts";
+import { KeyBusy } from "../../evaluator/marks.ts";
+import { DeferredReply } from "../../evaluator/paging.ts";
+import type { Reply } from "../../evaluator/reply.ts";
+import type { DatabaseCall, DatabaseWatch, Keyspace } from "../host.ts";
+import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
+import { eventsOf } from "../../evaluator/events/command_events.ts";
+import { storedHead } from "../../evaluator/key_rows/head_row.ts";
+import { transferKey } from "../../evaluator/keys.ts";
+import { mayComputeKeys } from "./plan.ts";
+import { Snapshot, trySnapshot } from "./snapshot.ts";
+
+const ATTEMPTS_MAX = 6;
+const RETRY_MS = 100;
+/** How often holds and leases are renewed, and other sources are checked. */
+const RENEW_MS = 1000;
+
+/** A command that writes only heads and rows of new generations. */
+interface DraftedCommand {
+  /** Its keys, by database. */
+  readonly places: readonly { readonly keyspace: Keyspace; readonly keys: Args }[];
+  /** Whether it reads keys that it does not name. The commit does not check those. */
+  readonly readsOthers: boolean;
+  readonly pageRows: number;
+  /** @param scenes One for each place. */
+  evaluate(scenes: readonly Scene[]): Reply;
+  /** The keyspace events of a key that it has changed. */
+  events(key: DraftKey): readonly string[];
+}
+
+export function newWriteId(): bigint {
+  return largeWriteId(crypto.getRandomValues(new BigUint64Array(1))[0]!);
+}
+
+/** Whether a request has failed for a reason that may pass. */
+export function isTransient(error: unknown): error is StoreError {
+  return error instanceof StoreError && adviceOf(error.code) !== "never" &&
+    error.code !== Err.DISK_INSUFFICIENT && error.code !== Err.WRONG_CLUSTER;
+}
+
+/** @returns `undefined` if a table cannot have drafts. Nothing was done then. @throws {StoreError | Refusal} */
+export function runDrafted(
+  keyspace: Keyspace,
+  { name, args }: CommandCall,
+  pageRows: number,
+): Promise<Reply | undefined> {
+  const command = COMMANDS.get(name)!;
+  return runAttempts({
+    places: [{ keyspace, keys: keysOf(command, args) }],
+    readsOthers: mayComputeKeys(command, args),
+    pageRows,
+    evaluate: ([scene]) => command.evaluate(scene!, args),
+    events({ name: key, head }) {
+      const after = head ? storedHead(head) : undefined;
+      return eventsOf(name, args, {
+        key,
+        before: undefined,
+        after,
+        hasNewConsumer: false,
+        hasNewFieldTtl: false,
+      });
+    },
+  });
+}
+
+/** The same for MOVE, and for COPY to another database. */
+export function transferDrafted(
+  keyspace: Keyspace,
+  transfer: NonNullable<DatabaseCall["transfer"]>,
+  pageRows: number,
+): Promise<Reply | undefined> {
+  return runAttempts({
+    places: [{ keyspace, keys: [transfer.from] }, {
+      keyspace: transfer.keyspace,
+      keys: [transfer.to],
+    }],
+    readsOthers: false,
+    pageRows,
+    evaluate: ([here, there]) => transferKey(here!, there!, transfer),
+    events: ({ head }) => [head === null ? "move_from" : transfer.removes ? "move_to" : "copy_to"],
+  });
+}
+
+async function runAttempts(command: DraftedCommand): Promise<Reply | undefined> {
+  if (command.places[0]!.keyspace.snapshot === undefined) return undefined;
+  let toHold: readonly boolean[] = [];
+  for (let attempts = 1;; attempts++) {
+    const attempt = new Attempt(command);
+    try {
+      return await attempt.run(toHold);
+    } catch (error) {
+      if (error instanceof DraftConflict) toHold = attempt.sources;
+      else if (!(error instanceof KeyBusy)) {
+        if (!isTransient(error) || (attempt.isCommitting && error.outcome !== "not done")) {
+          throw error;
+        }
+      }
+      if (attempts === ATTEMPTS_MAX) {
+        const cause = (error as Error).message || "its keys keep changing";
+        throw new Refusal(`TRYAGAIN the command was not executed: ${cause}`);
+      }
+    } finally {
+      await attempt.release();
+    }
+    await sleep((attempts - 1) * RETRY_MS);
+  }
+}
+
+/** A key of one attempt. */
+interface Participant {
+  readonly keyspace: Keyspace;
+  readonly draft: DraftKey;
+  /** Its version before the snapshot, which matters unless it is held. */
+  seen: Uint8Array | undefined;
+  isHeld: boolean;
+}
+
+function isOne(reply: Reply | undefined): boolean {
+  if (reply?.kind === "error") throw new Refusal(reply.text);
+  return reply?.kind === "integer" && reply.value === 1;
+}
+
+class Attempt {
+  isCommitting = false;
+  readonly #id = newWriteId();
+  readonly #command: DraftedCommand;
+  readonly #keys: readonly Participant[];
+  #isCommitted = false;
+  #renewedAt = performance.now();
+  /** One batch is stored while the next one is computed. */
+  #storing: Promise<void> | undefined;
+
+  constructor(command: DraftedCommand) {
+    this.#command = command;
+    this.#keys = command.places.flatMap(({ keyspace, keys }) =>
+      Array.from(new Map(keys.map((key) => [latin(key), key])).values(), (key) => {
+        return { keyspace, draft: new DraftKey(key, this.#id), seen: undefined, isHeld: false };
+      })
+    );
+  }
+
+  /** For each key, whether the command has read it. */
+  get sources(): boolean[] {
+    return this.#keys.map(({ draft }) => draft.isSource);
+  }
+
+  /** @param toHold The {@link sources} of an attempt that had a conflict. */
+  async run(toHold: readonly boolean[]): Promise<Reply | undefined> {
+    await this.#hold(this.#keys.filter((_, i) => toHold[i]));
+    await Promise.all(this.#keys.map(async (one) => one.seen = await versionOf(one)));
+    const reply = await this.#evaluate(toHold.length > 0);
+    if (reply === undefined || reply.kind === "error") return reply;
+    await this.#store(true);
+    await this.#storing;
+    await this.#commit();
+    return reply;
+  }
+
+  async #hold(keys: readonly Participant[]): Promise<void> {
+    if (keys.length === 0) return;
+    try {
+      const replies = await this.#transact(keys.map((one) => this.#call("hold", one)));
+      keys.forEach((one, i) => one.isHeld = isOne(replies![i]));
+    } catch (error) {
+      // The source of COPY may be in a table that cannot be written.
+      const code = error instanceof StoreError ? error.code : Err.OK;
+      if (code !== Err.ACL_DENY && code !== Err.WRONG_CLUSTER) throw error;
+    }
+  }
+
+  async #evaluate(hasHolds: boolean): Promise<Reply | undefined> {
+    const { places, pageRows, readsOthers } = this.#command;
+    const snapshots: Snapshot[] = [];
+    try {
+      for (const { keyspace, keys } of places) {
+        const rows = await trySnapshot(keyspace, keys, readsOthers);
+        if (rows === undefined) return undefined;
+        snapshots.push(new Snapshot(keyspace, rows, pageRows));
+      }
+      if (!snapshots.every(({ scene }) => scene.rules.formats?.mayExtend)) return undefined;
+      const scenes = snapshots.map(({ scene }, i) => {
+        const own = this.#keys.filter(({ keyspace }) => keyspace === places[i]!.keyspace);
+        return draftScene(scene, own.map(({ draft }) => draft));
+      });
+      let reply = await snapshots[0]!.read(() => this.#command.evaluate(scenes));
+      while (reply instanceof DeferredReply && reply.content.kind === "computed") {
+        const step: IteratorResult<unknown, Reply> = reply.content.work.next();
+        if (step.done === true) reply = step.value;
+        if (!hasHolds && this.#keys.some(({ draft }) => draft.hasGroups)) throw new DraftConflict();
+        for (const snapshot of snapshots) await snapshot.load();
+        await this.#store(false);
+        if (performance.now() - this.#renewedAt >= RENEW_MS) await this.#renew();
+      }
+      return reply;
+    } finally {
+      for (const snapshot of snapshots) snapshot.close();
+    }
+  }
+
+  async #store(isComplete: boolean): Promise<void> {
+    for (const one of this.#keys) {
+      for (let batch; (batch = one.draft.takeBatch(isComplete)) !== undefined;) {
+        await this.#storing;
+        this.#storing = this.#require(
+          this.#call("rows", one, one.draft.batches - 1, batch, Number(one.draft.looksUpMembers)),
+        );
+        // The failure is thrown where the promise is awaited.
+        this.#storing.catch(() => {});
+      }
+    }
+  }
+
+  /** It also detects a conflict early, which only saves work. */
+  async #renew(): Promise<void> {
+    await this.#storing;
+    await Promise.all(this.#keys.map(async (one) => {
+      const { draft, isHeld, seen } = one;
+      if (draft.batches > 0) await this.#require(this.#call("rows", one, draft.batches));
+      if (isHeld) await this.#require(this.#call("renew", one));
+      else if (draft.isSource && String(await versionOf(one)) !== String(seen)) {
+        throw new DraftConflict();
+      }
+    }));
+    this.#renewedAt = performance.now();
+  }
+
+  async #commit(): Promise<void> {
+    const calls: DatabaseCall[] = [];
+    const watched: DatabaseWatch[] = [];
+    for (const one of this.#keys) {
+      const { keyspace, draft, isHeld, seen } = one;
+      if (draft.isSource && !isHeld) watched.push({ keyspace, key: draft.name, seen });
+      if (claimsOf(one) > 0) calls.push(this.#call("settle", one, claimsOf(one)));
+      if (draft.head === undefined) continue;
+      const row = draft.head === null ? [] : [draft.head.value, draft.head.expireTs];
+      calls.push(this.#call("publish", one, this.#command.events(draft).join(" "), ...row));
+    }
+    this.isCommitting = true;
+    if (await this.#transact(calls, watched) === undefined) throw new DraftConflict();
+    this.#isCommitted = true;
+  }
+
+  /** Ends the holds and the lease of an attempt that may have failed. If this fails too, they expire. */
+  async release(): Promise<void> {
+    if (this.#isCommitted) return;
+    await Promise.allSettled([this.#storing]);
+    await Promise.allSettled(
+      this.#keys.filter(claimsOf).map((one) =>
+        one.keyspace.run(one.draft.name, [this.#call("release", one)])
+      ),
+    );
+  }
+
+  #call(
+    step: Parameters<typeof draftCall>[0],
+    { keyspace, draft }: Participant,
+    ...args: readonly (Uint8Array | string | number)[]
+  ): DatabaseCall {
+    return { ...draftCall(step, draft.name, this.#id, ...args), keyspace };
+  }
+
+  async #require({ keyspace, name, args }: DatabaseCall): Promise<void> {
+    if (!isOne((await keyspace.run(args[0]!, [{ name, args }]))![0])) throw new DraftConflict();
+  }
+
+  #transact(
+    ...request: Parameters<Keyspace["transactAcross"]>
+  ): ReturnType<Keyspace["transactAcross"]> {
+    return this.#keys[0]!.keyspace.transactAcross(...request);
+  }
+}
+
+/** The number of holds and leases that an attempt has on a key. */
+function claimsOf({ isHeld, draft }: Participant): number {
+  return Number(isHeld) + Number(draft.batches > 0);
+}
+
+/** The version of a key, after any edit of it has finished. */
+async function versionOf(
+  { keyspace, draft: { name } }: Participant,
+): Promise<Uint8Array | undefined> {
+  await keyspace.run(name, [{ name: "exists", args: [name] }]);
+  return (await keyspace.watch(name, true)).seen;
+}

@@ -1,0 +1,78 @@
+// Runs a command that changes many elements in place: it commits the command as an edit, and waits for the result of the steps that
+// the primary takes. docs/internals/redis-large-writes.md, "Edits".
+
+import { sleep } from "../../../base/async.ts";
+import { Err, StoreError } from "../../../base/errors.ts";
+import { type CommandCall, Refusal } from "../../evaluator/command.ts";
+import { keysOfCall } from "../../evaluator/command_table.ts";
+import { beginCall, resultCall } from "../../evaluator/large_writes/edit_commands.ts";
+import { DeferredReply, type ListKind, type Pages } from "../../evaluator/paging.ts";
+import { array, type Reply } from "../../evaluator/reply.ts";
+import { partlyApplied } from "../errors.ts";
+import type { Keyspace } from "../host.ts";
+import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
+import { isTransient, newWriteId } from "./drafted.ts";
+import { runAtomically } from "./transaction.ts";
+
+/** The result is durable, so it is worth several timeouts. */
+const RESULT_ATTEMPTS = 10;
+const RETRY_MS = 100;
+
+/** The type of the list with which each pop replies. */
+const POPS: Readonly<Record<string, ListKind>> = {
+  lpop: "array",
+  rpop: "array",
+  lmpop: "array",
+  spop: "set",
+  zpopmin: "pairs",
+  zpopmax: "pairs",
+  zmpop: "array",
+};
+
+/** @returns `undefined` if the edit was refused, for example by a server of an earlier build. @throws {StoreError | Refusal} */
+export async function runEdited(keyspace: Keyspace, call: CommandCall): Promise<Reply | undefined> {
+  const id = newWriteId();
+  const begun = await runAtomically(keyspace, keysOfCall(call)[0]!, beginCall(call, id));
+  if (begun.kind !== "array") return undefined;
+  const [key, reply] = begun.items as [Reply, Reply];
+  if (key.kind !== "bytes") return reply;
+  const read = (page: number): Promise<readonly Reply[]> =>
+    readResult(keyspace, resultCall(key.value, id, page));
+  const [count, pages] = await read(0) as Extract<Reply, { kind: "integer" }>[];
+  const kind = POPS[call.name];
+  if (kind === undefined) return reply.kind === "nil" ? count! : reply;
+  const items = async function* (): AsyncGenerator<readonly Reply[]> {
+    for (let page = 1; page <= pages!.value; page++) {
+      const found = await read(page);
+      yield call.name === "zmpop" ? paired(found) : found;
+    }
+  };
+  const source = new AwaitedPages(() => {});
+  const list = new DeferredReply({
+    kind,
+    pages: (): Pages<Reply> => source.of(items()),
+    length: Number(count!.value) * (kind === "pairs" ? 2 : 1),
+  });
+  return new StreamedReply(call.name.endsWith("mpop") ? array([key, list]) : list, source);
+}
+
+function paired(items: readonly Reply[]): Reply[] {
+  return Array.from({ length: items.length / 2 }, (_, i) => array(items.slice(2 * i, 2 * i + 2)));
+}
+
+/** The edit has been committed, so every failure is reported as an unknown outcome. */
+async function readResult(keyspace: Keyspace, call: CommandCall): Promise<readonly Reply[]> {
+  for (let attempts = 1;; attempts++) {
+    try {
+      const [reply] = (await keyspace.run(call.args[0]!, [call]))!;
+      if (reply?.kind === "array") return reply.items;
+      throw new Refusal("the key was replaced before the reply was complete");
+    } catch (error) {
+      const isRunning = error instanceof StoreError && error.code === Err.KEY_BUSY;
+      if (!(isRunning || isTransient(error)) || attempts === RESULT_ATTEMPTS) {
+        throw partlyApplied(error);
+      }
+    }
+    await sleep(RETRY_MS);
+  }
+}

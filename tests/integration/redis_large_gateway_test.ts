@@ -1,0 +1,121 @@
+// Large writes through a real gateway and LevelDB, with a paging threshold of 4 rows.
+
+import assert from "node:assert/strict";
+import { concatBytes, latin, utf8 } from "../../src/base/bytes.ts";
+import { redisCrc64 } from "../../src/base/crc.ts";
+import { lengthBytes } from "../../src/redis/evaluator/dump/dump_writer.ts";
+import { Client } from "../external/redis_migration/support.ts";
+import { waitFor } from "../support/wait.ts";
+import { Gateway } from "../unit/roles/redis/gateway.ts";
+
+const names = (count: number) => Array.from({ length: count }, (_, i) => `m${100 + i}`);
+const members = (reply: string) => reply.match(/m\d+/g) ?? [];
+
+function setPayload(all: string[]): Uint8Array {
+  const items = all.flatMap((one) => [lengthBytes(one.length), utf8(one)]);
+  const body = concatBytes([
+    Uint8Array.of(2),
+    lengthBytes(all.length),
+    ...items,
+    Uint8Array.of(8, 0),
+  ]);
+  return concatBytes([body, new Uint8Array(BigUint64Array.of(redisCrc64(body)).buffer)]);
+}
+
+const STORIES = {
+  async "move keys between tables and databases, with their TTL"(
+    { gateway, client, fill, wasLarge },
+  ) {
+    await fill("moved");
+    await client.say("EXPIREAT moved 4000000000");
+    const [second, shared] = [await gateway.connect("admin", 1), await gateway.connect("admin", 5)];
+    assert.equal(await client.say("MOVE moved 1"), ":1");
+    assert.equal(await second.say("COPY moved copy DB 5"), ":1");
+    assert.equal(await second.say("COPY moved copy DB 5"), ":0");
+    assert.equal(await shared.say("RENAMENX copy back"), ":1");
+    assert.deepEqual(members(await shared.say("LPOP back 50")), names(50));
+    assert.equal(await shared.say("MOVE back 0"), ":1");
+    assert.deepEqual(members(await client.say("LRANGE back 0 -1")), names(60).slice(50));
+    assert.equal(await client.say("EXPIRETIME back"), ":4000000000");
+    assert.equal(await client.say("EXISTS moved"), ":0");
+    assert.ok(await wasLarge("back"));
+  },
+
+  async "wake blocked clients, which may pop any number of elements"({ client, other }) {
+    await client.say(`ZADD jobs ${names(60).map((name) => `1 ${name}`).join(" ")}`);
+    const popping = other.say("BZMPOP 0 1 queue MIN COUNT 55");
+    await waitFor(
+      "the client to block",
+      async () => /blocked_clients:1/.test(await client.say("INFO clients")),
+    );
+    assert.equal(await client.say("RENAME jobs queue"), "+OK");
+    assert.deepEqual(members(await popping), names(55));
+  },
+
+  async "need the same permissions as small ones"({ gateway, client, wasLarge }) {
+    for (let i = 1; i < 30; i++) await client.say(`XADD log ${i} f v`);
+    const [reader, writer] = [
+      await gateway.createUser("viewer", ["read"]),
+      await gateway.createUser("producer", ["write"]),
+    ];
+    for (const line of ["XTRIM log MAXLEN 3", "RENAME log other"]) {
+      assert.match(await reader.say(line), /^-NOPERM/);
+    }
+    assert.match(await writer.say("COPY log other"), /^-NOPERM/);
+    assert.equal(await writer.say("XTRIM log MAXLEN 3"), ":26");
+    assert.ok(await wasLarge("log"));
+  },
+
+  async "RESTORE keeps the old value if it fails, and the sweeper removes what is left"(
+    { gateway, client, fill, rowsOf },
+  ) {
+    using binary = await Client.open(gateway.address);
+    await binary.one("AUTH", "admin", "admin password");
+    const restore = (all) =>
+      binary.one("RESTORE", "restored", 0, latin(setPayload(all)), "REPLACE").catch(String);
+    const all = names(1100).map((name) => name.padEnd(300, "."));
+    await fill("restored", "SADD");
+    assert.match(String(await restore([...all, all[0]])), /Bad data format/);
+    assert.equal(await client.say("SCARD restored"), ":60");
+    await waitFor("the draft to be swept", async () => (await rowsOf("restored")).length === 61);
+    assert.equal(await restore(all), "OK");
+    await fill("small", "SADD");
+    assert.equal(await client.say("SUNIONSTORE restored small"), ":60");
+    await waitFor(
+      "the old values to be swept",
+      async () => (await rowsOf("restored")).length === 61,
+    );
+  },
+
+  async "invalidate cached keys, and report each event once"({ gateway, client, other, fill }) {
+    await fill("from", "SADD");
+    const tracking = await gateway.connect();
+    for (const line of ["HELLO 3", "CLIENT TRACKING ON", "SCARD from"]) await tracking.say(line);
+    assert.equal(await client.say("CONFIG SET notify-keyspace-events KA"), "+OK");
+    await other.say("SUBSCRIBE __keyspace@0__:to");
+    for (
+      const line of ["RENAME from to", "SINTERSTORE to to", "SPOP to 30", "SPOP to 40", "SET to 1"]
+    ) {
+      await client.say(line);
+    }
+    for (const event of ["rename_to", "sinterstore", "spop", "spop", "del", "set"]) {
+      assert.match(await other.hear(), new RegExp(`\\b${event}\\b`));
+    }
+    assert.match(await tracking.hear(), /invalidate.*from/s);
+  },
+};
+
+Deno.test("large writes", async (t) => {
+  await using gateway = await Gateway.start({ redisPagingThreshold: 4 });
+  const [client, other] = [await gateway.connect(), await gateway.connect()];
+  const fill = (key: string, command = "RPUSH") =>
+    client.say(`${command} ${key} ${names(60).join(" ")}`);
+  const rowsOf = (key: string) => Array.fromAsync(gateway.cluster.table("first").scan(key));
+  /** A draft has a random generation whose last bytes are 0, and an edit leaves result rows. */
+  const wasLarge = async (key: string) =>
+    (await rowsOf(key)).some(({ sortKey }) => sortKey[1] >= 0x80 && sortKey[7] + sortKey[8] === 0);
+
+  for (const [name, story] of Object.entries(STORIES)) {
+    await t.step(name, () => story({ gateway, client, other, fill, rowsOf, wasLarge }));
+  }
+});

@@ -1,0 +1,221 @@
+// Large Redis writes under the simulator, with a fault at a random request of their gateway. docs/internals/redis-large-writes.md.
+
+import assert from "node:assert/strict";
+import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
+import { DRAFTS, EDITS, ROWS_MAX, Trial } from "../sim/redis/large_writes.ts";
+import { SimCluster } from "../sim/together/cluster.ts";
+import { STORE } from "../sim/together/sides.ts";
+import { openProgram } from "../sim/together/users.ts";
+import { seeded } from "../support/seed.ts";
+import { rounds } from "../support/soak.ts";
+import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
+
+const ALL = [...DRAFTS, ...EDITS];
+const NEVER = new Promise(() => {});
+
+async function until(isDone) {
+  while (!await isDone()) await sleep(50);
+}
+
+const isCommand = (name) => ({ body }) => body.commands?.[0]?.name === name;
+/** The first request after the rows of a draft, or after the commit of an edit. */
+function isHalfway() {
+  let hasRows = false;
+  return (request) =>
+    hasRows || ((hasRows = isCommand("draft rows")(request)), isCommand("edit result")(request));
+}
+
+class World {
+  #gateways = 0;
+
+  constructor(readonly cluster, readonly admin, readonly draw) {
+    this.client = this.connect();
+  }
+
+  /** A client of a new gateway. From the first request that `isDue` on, its requests wait for `fault`. */
+  connect({ table = "t", cluster = this.cluster, isDue = () => false, fault } = {}) {
+    const name = `gateway${++this.#gateways}:1`;
+    const { network } = cluster.env;
+    const send = network.send.bind(network);
+    let waiting;
+    network.send = (from, to, envelope) => {
+      if (from === name && waiting === undefined && isDue(envelope)) waiting = fault(to);
+      if (from !== name || waiting === undefined) send(from, to, envelope);
+      else void waiting.then(() => send(from, to, envelope));
+    };
+    return new FrontClient({
+      ...frontOf(openProgram(cluster.env, name, 5000), table),
+      rowsMax: ROWS_MAX,
+    });
+  }
+
+  /** Matches a random request of a large command. */
+  anyRequest(command) {
+    let left = 2 + this.draw.below(EDITS.includes(command) ? 3 : 24);
+    return ({ rpc }) => /^(structure|transaction)/.test(rpc.name) && --left === 0;
+  }
+
+  async trial(command) {
+    const trial = new Trial(command, this.draw);
+    await trial.fill(this.connect());
+    return trial;
+  }
+
+  /** Runs commands concurrently, each with its own keys, gateway and writer. @returns Which have succeeded. */
+  async run(commands, optionsOf = () => ({}), hasWrites = true) {
+    const trials = await Promise.all(commands.map((command) => this.trial(command)));
+    const running = trials.map((trial, i) => trial.runLarge(this.connect(optionsOf(commands[i]))));
+    await Promise.all(
+      trials.map((trial, i) => trial.beside(this.connect(), running[i], hasWrites)),
+    );
+    await until(() => this.cluster.unserved === undefined);
+    for (const trial of trials) await trial.check(this.client);
+    return await Promise.all(running);
+  }
+
+  /** Starts commands whose gateways die halfway. */
+  abandon(commands) {
+    return Promise.all(commands.map(async (command) => {
+      const trial = await this.trial(command);
+      await new Promise((halfway) => {
+        void trial.runLarge(this.connect({ isDue: isHalfway(), fault: () => (halfway(), NEVER) }));
+      });
+      return trial;
+    }));
+  }
+}
+
+function test(title, body) {
+  Deno.test(`Large writes: ${title}`, async () => {
+    for (let round = 0; round < rounds(1); round++) {
+      await withSimulatedCluster(async ({ cluster, other: { admin } }) => {
+        const options = { partitionCount: 4, replicaCount: 3, timeoutMs: 60_000 };
+        await admin.createTable("t", { ...options, envs: { "redis.types": "all" } });
+        await sleep(3000);
+        await body(new World(cluster, admin, seeded(`${title} ${round}`)));
+      });
+    }
+  });
+}
+
+test("they succeed on keys that are written all the time", async (world) => {
+  assert.deepEqual(await world.run(ALL), ALL.map(() => true));
+});
+
+test("the sweeper spares a draft", async (world) => {
+  const fault = () => (world.cluster.sweep("t"), sleep(300));
+  assert.ok((await world.run(DRAFTS, () => ({ isDue: isHalfway(), fault }), false)).every(Boolean));
+});
+
+test("a gateway crash", async (world) => {
+  await world.run(ALL, (command) => ({ isDue: world.anyRequest(command), fault: () => NEVER }));
+});
+
+test("failovers", async (world) => {
+  for (const command of [DRAFTS, EDITS, DRAFTS, EDITS].map((some) => world.draw.pick(some))) {
+    const crash = async (address) => {
+      const machine = world.cluster.machines.find(({ id }) => id === address);
+      await sleep(10 * world.draw.float());
+      machine.crash("process");
+      await sleep(500);
+      machine.start();
+    };
+    const fault = (address) => Promise.resolve(void crash(address));
+    await world.run([command], () => ({ isDue: world.anyRequest(command), fault }));
+    await sleep(8000);
+  }
+});
+
+test("a split", async (world) => {
+  const abandoned = await world.abandon(EDITS);
+  let splitting;
+  const fault = () =>
+    splitting ??= world.admin.splitTable("t", "start", 8).then(() =>
+      until(() => world.cluster.tables.find(({ name }) => name === "t").partitionCount === 8)
+    );
+  await world.run(DRAFTS, () => ({ isDue: isHalfway(), fault }));
+  for (const trial of abandoned) await trial.check(world.client);
+});
+
+test("a backup has no half command", async (world) => {
+  const { backups, restores } = world.admin;
+  const trials = await world.abandon(ALL);
+  const backup = await backups.start({ store: STORE });
+  await until(async () => (await backups.status(backup)).info.state === "done");
+  const { restore } = await restores.start({ store: STORE, table: "t", target: "restored" });
+  await until(async () => (await restores.status(restore)).info.state !== "working");
+  const client = world.connect({ table: "restored" });
+  for (const trial of trials) await trial.check(client);
+});
+
+test("a follower cluster has no half command, and finishes edits after a switchover", async (world) => {
+  const east = new SimCluster(2, "east", world.cluster.env);
+  try {
+    const { admin } = openProgram(east.env, "east-admin:1", 60_000);
+    for (const [{ regions }, own] of [[world.admin, world.cluster], [admin, east]]) {
+      for (const one of [world.cluster, east]) {
+        await regions.add(one.name, one.id, one === own ? [] : one.record.metas, one === own);
+      }
+    }
+    await world.admin.regions.share("t", "east", { remoteReplicas: 2 });
+    await sleep(15_000);
+    const finished = await world.trial(DRAFTS[0]);
+    assert.ok(await finished.runLarge(world.client));
+    const trials = await world.abandon(ALL);
+    await world.admin.regions.switchTo("t", "east", false);
+    await until(() => east.mastersOf("t")?.[0] === 2 && east.unserved === undefined);
+    const client = world.connect({ cluster: east });
+    for (const trial of [finished, ...trials]) await trial.check(client);
+  } finally {
+    for (const { process } of east.machines) process?.die();
+  }
+});
+
+test("a stalled gateway loses its holds and its lease", async (world) => {
+  for (const [command, hasWrites] of [[DRAFTS[0], false], [DRAFTS[2], true]]) {
+    const trial = await world.trial(command);
+    const host = {
+      ...frontOf(openProgram(world.cluster.env, `stalled-${hasWrites}:1`, 5000), "t"),
+      rowsMax: ROWS_MAX,
+    };
+    const keyspace = host.anyone.database(0);
+    const transact = keyspace.transactAcross.bind(keyspace);
+    let stalls = 0;
+    keyspace.transactAcross = async (calls, watched) => {
+      if (calls.some(({ name }) => name === "draft publish") && stalls++ === 0) {
+        await sleep(hasWrites ? 11_000 : 62_000);
+        world.cluster.sweep("t");
+        await trial.beside(world.client, sleep(300), hasWrites);
+      }
+      return await transact(calls, watched);
+    };
+    assert.ok(await trial.runLarge(new FrontClient(host)));
+    await trial.check(world.client);
+    assert.ok(stalls > 0);
+  }
+});
+
+test("WATCH sees the keys that change, and a source that expires is not renamed", async (world) => {
+  const { client } = world;
+  const members = Array.from({ length: 50 }, (_, i) => String(i));
+  await client.say("sadd", "s", ...members);
+  for (
+    const [line, key, isChanged] of [["copy s c", "s", false], ["copy s d", "d", true], [
+      "spop c 40",
+      "c",
+      true,
+    ]]
+  ) {
+    await client.say("watch", key);
+    assert.equal((await world.connect().say(...line.split(" "))).outcome, "ok");
+    assert.equal(
+      (await client.pipeline([["multi"], ["set", "x", "1"], ["exec"]]))[2] === null,
+      isChanged,
+      line,
+    );
+  }
+  await client.say("pexpire", "s", "700");
+  const slow = world.connect({ isDue: isHalfway(), fault: () => sleep(900) });
+  assert.deepEqual((await slow.say("rename", "s", "d")).words, ["-ERR no such key"]);
+  assert.deepEqual(await client.pipeline([["scard", "d"]]), [50]);
+});

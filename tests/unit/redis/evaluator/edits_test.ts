@@ -1,0 +1,107 @@
+// A command that runs as an edit, in steps of any size, has the reply and the effect of the same command as one write.
+
+import assert from "node:assert/strict";
+import { EMPTY, fromHex, utf8 } from "../../../../src/base/bytes.ts";
+import { StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
+import {
+  beginCall,
+  resultCall,
+} from "../../../../src/redis/evaluator/large_writes/edit_commands.ts";
+import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { seeded } from "../../../support/seed.ts";
+import { rounds } from "../../../support/soak.ts";
+import { MapScene } from "./map_scene.ts";
+
+const [KEY, ID] = [utf8("k"), 2n ** 63n];
+
+function callOf(line: string) {
+  const [name, ...args] = line.split(" ");
+  return { name: name.replace("_", " "), args: args.map(utf8) };
+}
+
+function sceneWith(lines: string[]): MapScene {
+  const scene = new MapScene();
+  scene.rules = { ...scene.rules, formats: ALL_FORMATS };
+  for (const line of [...lines, "expire k 100"]) {
+    assert.notEqual(scene.run(callOf(line)).kind, "error");
+  }
+  return scene;
+}
+
+/** What the row tools find wrong with the key. */
+function problemOf(scene: MapScene) {
+  const rows = scene.rows.get("6b");
+  const key = StoredKey.of({ hashKey: KEY, sortKey: EMPTY, ...rows.get("") });
+  for (const [sortKey, row] of rows) key.add({ sortKey: fromHex(sortKey), ...row });
+  return key.problem ?? key.expiryProblem;
+}
+
+/** @returns The items of a pop, or the reply of another command. */
+function edit(scene: MapScene, line: string, nextSize: () => number) {
+  const begun = scene.run(beginCall(callOf(line), ID));
+  if (begun.kind === "error") return begun;
+  const [key, reply] = begun.items;
+  if (key.kind === "nil") return reply;
+  while (scene.run(callOf(`edit_step k ${nextSize()}`)).kind !== "nil") {
+    assert.throws(() => scene.run(callOf("exists k")), KeyBusy);
+    assert.throws(() => scene.run(resultCall(KEY, ID, 0)), KeyBusy);
+    assert.equal(problemOf(scene), undefined);
+  }
+  const [count, pages] = scene.run(resultCall(KEY, ID, 0)).items;
+  if (!line.includes("pop")) return reply.kind === "nil" ? count : reply;
+  return Array.from({ length: pages.value }, (_, i) => scene.run(resultCall(KEY, ID, i + 1)).items)
+    .flat();
+}
+
+Deno.test("edits: random commands agree with their ordinary evaluation", () => {
+  const draw = seeded("edits");
+  const some = (map) => Array.from({ length: 1 + draw.below(24) }, (_, i) => map(i + 1));
+  const [n, signed] = [() => draw.below(26), () => draw.below(50) - 25];
+  const letter = () => draw.pick([..."aabcdefgh"]);
+  const trim = () =>
+    `${draw.pick(["maxlen", "minid"])} ${n()} ${draw.pick(["keepref", "delref", "acked"])}`;
+  const cases = [
+    () => [[`zadd k ${some((i) => `${n()} m${i}`).join(" ")}`], [
+      `zremrangebyrank k ${signed()} ${signed()}`,
+      `zremrangebyscore k (${signed()} ${n()}`,
+      `zremrangebylex k ${draw.pick(["-", "+", "(m12", "bad"])} [m${n()}`,
+      `zpop${draw.pick(["min", "max"])} k ${n()}`,
+    ]],
+    () => [[`rpush k ${some(letter).join(" ")}`], [
+      `lrem k ${draw.below(7) - 3} ${letter()}`,
+      `linsert k ${draw.pick(["before", "after"])} ${letter()} new`,
+      `${draw.pick(["l", "r"])}pop k ${n()}`,
+    ]],
+    () => [[
+      ...some((i) => `xadd k ${i} f v`),
+      "xgroup create k g 0",
+      `xreadgroup group g c count ${n()} streams k >`,
+      `xack k g ${some(n).join(" ")}`,
+    ], [
+      `xtrim k ${trim()}`,
+      `xadd k nomkstream ${trim()} ${20 + n()} f v`,
+      "xgroup delconsumer k g c",
+    ]],
+  ];
+  for (let round = 0; round < rounds(300); round++) {
+    const [setup, lines] = draw.pick(cases)();
+    const [line, plain, stepped] = [draw.pick(lines), sceneWith(setup), sceneWith(setup)];
+    const expected = plain.run(callOf(line));
+    assert.deepEqual(
+      edit(stepped, line, () => 1 + draw.below(4)),
+      expected.items ?? expected,
+      line,
+    );
+    for (const read of ["dump k", "pttl k"].map(callOf)) {
+      assert.deepEqual(stepped.run(read), plain.run(read), `${setup}: ${line}`);
+    }
+  }
+});
+
+Deno.test("edits: a key whose TTL passes during the steps expires after the last one", () => {
+  const scene = sceneWith(["sadd k a b c d e f"]);
+  const popped = edit(scene, "spop k 5", () => (scene.nowMs += 60_000, 1));
+  assert.equal(new Set(popped.map(({ value }) => value[0])).size, 5);
+  assert.equal(scene.run(callOf("exists k")).value, 0);
+});
