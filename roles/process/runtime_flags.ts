@@ -10,7 +10,7 @@ import { EVERY } from "../../src/config/group.ts";
  *   that sets would run at two thirds of their throughput until that code is compiled again.
  * - No pretenuring. After a burst, V8 would allocate some objects of every request in the old generation from then on. Those keep
  *   the rest of their request alive until a full collection, which costs a pipelined GET up to a quarter of its CPU time.
- * - The function `gc`, which a server near its memory limit calls before it copies a large value.
+ * - The function `gc`, which a server calls near its memory limit.
  */
 export const V8_FLAGS =
   "--max-semi-space-size=8,--no-memory-reducer,--no-allocation-site-pretenuring,--expose-gc";

@@ -6,7 +6,7 @@
 export const BLOCK_BYTES = 64 * 1024;
 /** Free ones kept: 4 MiB, what the rows of one database may take while they wait. */
 const FREE_MAX = 64;
-/** Larger ones have a power of two; above this they have the requested size, and are freed when they are given back. */
+/** Larger ones have a power of two; above this they have the requested size, and are not reused. */
 const LARGE_BYTES_MAX = 2 * 1024 * 1024;
 /** Free larger ones kept, all together. */
 const LARGE_KEPT_BYTES = 4 * 1024 * 1024;
@@ -43,18 +43,12 @@ export class BlockPool {
     }
     // Also if it is not kept: a second return of the same block changes nothing.
     if (!this.#lent.delete(block.buffer) || size !== block.buffer.byteLength) return;
-    if (size > LARGE_BYTES_MAX) return free(block);
-    if (this.#largeBytes + size > LARGE_KEPT_BYTES) return;
+    if (size > LARGE_BYTES_MAX || this.#largeBytes + size > LARGE_KEPT_BYTES) return;
     this.#largeBytes += size;
     const kept = this.#large.get(size);
     if (kept === undefined) this.#large.set(size, [block]);
     else kept.push(block);
   }
-}
-
-/** Frees a block without waiting for the garbage collector. Node.js 20 lacks the method. */
-function free({ buffer }: Uint8Array): void {
-  (buffer as { transfer?(length: number): unknown }).transfer?.(0);
 }
 
 /** The blocks of this thread. */

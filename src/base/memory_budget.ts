@@ -64,12 +64,11 @@ const FIXED: ReadonlySet<string> = new Set<Consumer>([
   "key_tables",
 ]);
 
-const TRAFFIC_BYTES = 4 * MIB;
+/** The allocations between two checks of the memory pressure, each of which costs more than a row lookup. */
+const CHECK_BYTES = 2 * MIB;
 
 /** The heap memory of a row or a reply item, besides its bytes: an object and two views. */
 export const ROW_OBJECT_BYTES = 256;
-/** Fewer rows or reply items than this are not accounted for as objects. */
-export const MANY_ROWS = 2000;
 
 /** The share of one consumer in one thread. */
 export class MemoryAccount {
@@ -125,18 +124,14 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** The subdivisions of the accounts `scripts`, `caches` and `key_tables`. */
   readonly caches: CacheShares;
-  /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
-  onTraffic: (bytes: number) => void = () => {};
-  /** Called with the memory that is taken for a message, a log record or rows, and with the growth of the heap. */
-  onAllocation: (bytes: number, kind?: "buffer" | "objects") => void = () => {};
-  /** Called with the size of short-lived copies that are made in a loop, where no timer can notice them. */
-  onCopy: (bytes: number) => void = () => {};
+  /** Compares the memory of the process with its limit. A server sets it. */
+  checkPressure: () => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;
   #hasGateway = false;
   #scale = 1;
-  #trafficBytes = 0;
+  #uncheckedBytes = 0;
 
   constructor(plan: MemoryPlan = DEFAULT_PLAN) {
     const entries = Object.keys({ ...STORAGE_PARTS, ...GATEWAY_PARTS }).map((
@@ -176,19 +171,11 @@ export class MemoryBudget {
     this.configure(this.#plan);
   }
 
-  /** The thread has received or sent so many bytes. A timer alone would notice a burst too late. */
-  transferred(bytes: number): void {
-    this.onAllocation(bytes);
-    this.#trafficBytes += bytes;
-    if (this.#trafficBytes < TRAFFIC_BYTES) return;
-    const all = this.#trafficBytes;
-    this.#trafficBytes = 0;
-    this.onTraffic(all);
-  }
-
-  /** A command is about to create objects for this many rows. */
-  willHandleRows(count: number): void {
-    if (count >= MANY_ROWS) this.onAllocation(count * ROW_OBJECT_BYTES, "objects");
+  /** Reports buffers that will soon be garbage. A timer alone would notice a burst of them too late. */
+  allocated(bytes: number): void {
+    if ((this.#uncheckedBytes += bytes) < CHECK_BYTES) return;
+    this.#uncheckedBytes = 0;
+    this.checkPressure();
   }
 
   configure(plan: MemoryPlan): void {

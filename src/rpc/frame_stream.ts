@@ -170,7 +170,7 @@ export class FrameStream implements WireEvents, Sender {
     if (this.#writingBytes === 0) this.#progressAt = now ?? timers.now();
     this.#writingBytes += bytes.length;
     this.#account();
-    threadMemory.transferred(bytes.length);
+    threadMemory.allocated(bytes.length);
     this.#owner.onSent?.(bytes.length);
     const isTimed = ++this.#writes % TIMED_WRITES === 0;
     const startedAt = isTimed ? timers.now() : 0;
@@ -217,7 +217,7 @@ export class FrameStream implements WireEvents, Sender {
   onData(chunk: Uint8Array): void {
     if (this.isClosed) return;
     this.readAt = this.now = this.#context.timers.now();
-    threadMemory.transferred(chunk.length);
+    threadMemory.allocated(chunk.length);
     this.#partialBytes += chunk.length;
     this.#owner.onRead();
     this.#parser.push(chunk);

@@ -39,8 +39,6 @@ const LOAD_BYTES_MAX = 32 * 1024 * 1024;
 /** Only one load of a thread at a time continues beyond this many rows, because each row takes several objects. */
 const LONG_LOAD_ROWS = 10_000;
 const longLoads = new Semaphore(1);
-/** The assumed length of a long load that asks for a whole collection. */
-const EXPECTED_ROWS_MAX = 50_000;
 /** A larger span is not moved to the ring when it is evicted. */
 const PACKED_BYTES_MAX = 16 * 1024;
 /** The length prefix of each byte string in a packed span. */
@@ -186,10 +184,7 @@ export class RowCache implements RowMemory {
     try {
       await readUntil(Math.min(most, LONG_LOAD_ROWS));
       if (needs(most)) {
-        await longLoads.run(() => {
-          threadMemory.willHandleRows(Math.min(most, EXPECTED_ROWS_MAX));
-          return readUntil(most);
-        });
+        await longLoads.run(() => readUntil(most));
       }
     } finally {
       await iterator.close();

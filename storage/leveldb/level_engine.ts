@@ -268,7 +268,7 @@ class LevelEngine implements ClosableDatabase {
   async #fetchRows(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     const options = { fillCache: this.#fillsCache };
     const rows = await this.#native("Cannot fetch rows", () => this.#db.getMany(keys, options));
-    for (const row of rows) threadMemory.onAllocation(row?.length ?? 0);
+    for (const row of rows) threadMemory.allocated(row?.length ?? 0);
     const largest = Math.max(...rows.map((row) => row?.length ?? 0));
     this.#fetchedRowBytes = Math.max(largest, Math.floor(0.75 * this.#fetchedRowBytes));
     if (largest > this.#cachedRowBytesMax) this.#fillsCache = false;
@@ -279,7 +279,7 @@ class LevelEngine implements ClosableDatabase {
     const stored = this.#fillsCache ? this.#db.getSync(key) : this.#db.getSync(key, UNCACHED);
     if (stored === undefined) return undefined;
     if (stored.length > this.#cachedRowBytesMax) this.#fillsCache = false;
-    threadMemory.onAllocation(stored.length);
+    threadMemory.allocated(stored.length);
     return stored;
   }
 
@@ -558,7 +558,7 @@ class LevelIterator implements EngineIterator {
         }
         if (part.length === 0) break;
         // A scan without values discards them, which produces garbage without any network traffic.
-        threadMemory.onAllocation(bytes - before);
+        threadMemory.allocated(bytes - before);
         this.#heldBytes = bytes - before + wanted * ROOM_BYTES;
         entries = entries.length === 0 ? part : [...entries, ...part];
       }

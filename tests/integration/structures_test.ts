@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
-import { MemoryBudget } from "../../src/base/memory_budget.ts";
 import {
   encodeKey,
   partitionIndexOf,
@@ -29,7 +28,6 @@ import { MemoryEngine } from "../sim/memory_engine.ts";
 import { MapScene } from "../unit/redis/evaluator/map_scene.ts";
 import { randomCommand } from "../unit/redis/evaluator/random_commands.ts";
 import { respOf, wordsOf } from "../unit/redis/evaluator/resp.ts";
-import { copyCheck } from "../../roles/server/memory_pressure.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
 import type { TraceSettings } from "../../roles/replica/link/shard_link.ts";
 import { LeadShard, NO_TRACES, WRITE_HEAD } from "../unit/roles/replica/shard_fixture.ts";
@@ -450,26 +448,16 @@ Deno.test("structures: a read whose deadline passes while it waits to load rows 
   await shard.close();
 });
 
-Deno.test("structures: copies of a rewritten value are collected during the evaluation if memory is short", async () => {
+Deno.test("structures: the memory pressure is checked while one evaluation rewrites a large value", async () => {
   const shard = await start();
-  const budget = new MemoryBudget({ limitBytes: 512 * 2 ** 20, threads: 1, kind: "storage" });
-  const collectionsAt = async (mebibytes) => {
-    let collections = 0;
-    threadMemory.onCopy = copyCheck(budget, {
-      residentBytes: () => mebibytes * 2 ** 20,
-      collectYoungGarbage: () => collections++,
-    });
-    await write(
-      shard,
-      ...Array.from({ length: 20 }, (_, i) => `setbit b${mebibytes} ${8e6 - i} 1`),
-    );
-    return collections;
-  };
-  const before = threadMemory.onCopy;
+  const before = threadMemory.checkPressure;
+  let checks = 0;
+  threadMemory.checkPressure = () => checks++;
   try {
-    assert.deepEqual([await collectionsAt(150), await collectionsAt(350)], [0, 4]);
+    await write(shard, ...Array.from({ length: 20 }, (_, i) => `setbit b ${8e6 - i} 1`));
+    assert(checks >= 6, `${checks} checks`);
   } finally {
-    threadMemory.onCopy = before;
+    threadMemory.checkPressure = before;
     await shard.close();
   }
 });

@@ -159,7 +159,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M523 a burst of reads ignores the partition that it waits for",
     file: "src/redis/gateway/connection.ts",
-    edits: [["wasSmall, this);", "wasSmall);"]],
+    edits: [["wordsOf(some), this);", "wordsOf(some));"]],
     test: "tests/unit/redis/gateway/memory_test.ts",
     filter: "behind a slow reply",
   },

@@ -126,7 +126,7 @@ export class Admission {
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
     this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
-    this.longEvaluations = host.longEvaluations ?? new LongEvaluations(host.clock);
+    this.longEvaluations = host.longEvaluations ?? new LongEvaluations();
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 

@@ -13,7 +13,7 @@ import { SendBudget } from "./send_budget.ts";
 import type { Session } from "./session.ts";
 import type { OperationSteps } from "./tracing.ts";
 import type { Sleeper } from "./wakeups.ts";
-import { type LaneMember, LARGE_WRITE_BYTES, WriteLane } from "./write_lane.ts";
+import { type LaneMember, WriteLane } from "./write_lane.ts";
 import { type OrderedWrite, WriteOrder } from "./write_order.ts";
 import type { WaveMember } from "./write_waves.ts";
 
@@ -85,7 +85,6 @@ export class TableState {
   readonly readBudget = new SendBudget();
   readonly writeBudget = new SendBudget();
   readonly #lanes = new Map<NodeId, WriteLane<AnyCall>>();
-  readonly #largeLanes = new Map<NodeId, WriteLane<AnyCall>>();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
 
@@ -94,10 +93,9 @@ export class TableState {
     this.resolver = resolver;
   }
 
-  laneTo(address: NodeId, writeBytes: number): WriteLane<AnyCall> {
-    const lanes = writeBytes < LARGE_WRITE_BYTES ? this.#lanes : this.#largeLanes;
-    let lane = lanes.get(address);
-    if (lane === undefined) lanes.set(address, lane = new WriteLane());
+  laneTo(address: NodeId): WriteLane<AnyCall> {
+    let lane = this.#lanes.get(address);
+    if (lane === undefined) this.#lanes.set(address, lane = new WriteLane());
     return lane;
   }
 

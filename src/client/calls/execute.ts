@@ -232,7 +232,7 @@ export class Executor {
     // Steps of transactions do not wait, because others may be waiting for their locks.
     if (call.lane !== undefined || !call.isOrdered) return true;
     call.laneBytes ||= (call.spec.bytes?.(call.request) ?? 0) + WRITE_OVERHEAD_BYTES;
-    const lane = call.table.laneTo(call.address, call.laneBytes);
+    const lane = call.table.laneTo(call.address);
     if (lane.enter(call, now)) return true;
     call.error = Err.BUSY;
     call.detail = OVERLOADED;

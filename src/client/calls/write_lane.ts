@@ -8,9 +8,6 @@ import type { Sleeper } from "./wakeups.ts";
 const WINDOW_MS = 500;
 const WINDOW_BYTES_MIN = 512 * 1024;
 
-/** One such write can fill a window. They have a lane of their own, so that smaller writes do not queue behind them. */
-export const LARGE_WRITE_BYTES: number = WINDOW_BYTES_MIN;
-
 /** A write that may hold a place in a lane. The fields belong to {@link WriteLane}. */
 export interface LaneMember extends Sleeper {
   /** The lane in whose window it has a place. */

@@ -409,7 +409,7 @@ export class EvaluationContext implements Scene, RawRows {
     if (value !== undefined && value.length >= REWRITE_BYTES_MIN) {
       (this.#longValues ??= []).push(key);
       // The command and the source each copy the value, and a transaction may rewrite it hundreds of times.
-      this.memory.budget?.onCopy(2 * value.length);
+      this.memory.budget?.allocated(value.length);
     }
     this.#countChange(key.length + (value?.length ?? 0));
     if (value === undefined) return this.#source.remove(key);

@@ -4,7 +4,6 @@ import { slab } from "../../base/byte_slab.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { encodeKey } from "../../schema/key_format.ts";
 import { userDataOf, VALUE_HEADER_BYTES } from "../../schema/value_format.ts";
-import type { EvaluationMemory } from "./evaluation_memory.ts";
 import {
   BYTES_PER_STEP,
   checkRows,
@@ -22,7 +21,6 @@ const CACHED_ROWS_PER_STEP = 32;
 
 /** The rows of an evaluation by raw key. `sortKey` is always the sort key within `key`, or within the lower bound of `range`. */
 export interface RawRows {
-  readonly memory: EvaluationMemory;
   readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined;
   /** @param value `undefined` removes the row. */
   writeRow(
@@ -126,7 +124,6 @@ export class HashKeyView implements KeyView {
   }
 
   #rowsOf(found: readonly Entry[]): readonly Row[] {
-    this.#context.memory.budget?.willHandleRows(found.length);
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
       bytes += stored.length - VALUE_HEADER_BYTES;

@@ -77,8 +77,6 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   #reservation: Reservation | undefined;
   /** The first of the commands that run, or wait for that memory. */
   #first: Said | undefined;
-  /** The first command of the last group, if the replies to that group were small. */
-  #smallCommand: string | undefined;
   /** Since when output has been waiting for the client, in monotonic ms. */
   #stalledSince: number | undefined;
   #hasSent = false;
@@ -207,7 +205,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
 
   /** A blocked command must not keep the memory for a reply. */
   #beforeBlocking(): void {
-    replyMemory.finish(this.#reservation!, this.#out.end, 0);
+    replyMemory.finish(this.#reservation!, this.#out.end);
     this.#stream.flush();
   }
 
@@ -220,7 +218,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   async #sendStreamed(reply: StreamedReply): Promise<void> {
-    const finish = (): boolean => replyMemory.finish(this.#reservation!, STREAM_BYTES, 0);
+    const finish = (): void => replyMemory.finish(this.#reservation!, STREAM_BYTES);
     const pacing = setTimeout(finish, STREAM_PACING_MS);
     let sent = 0;
     const pushes = this.#pushes = new OutBuffer();
@@ -246,12 +244,12 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   async #gather(read: () => Promise<Reply>): Promise<Reply> {
-    const reservation = await replyMemory.reserve(BLOCKED_READ, 1, false);
+    const reservation = await replyMemory.reserve(BLOCKED_READ, 1);
     let reply: Reply | undefined;
     try {
       return reply = await read();
     } finally {
-      replyMemory.finish(reservation, reply === undefined ? 0 : replyBytesOf(reply), 0);
+      replyMemory.finish(reservation, reply === undefined ? 0 : replyBytesOf(reply));
     }
   }
 
@@ -270,7 +268,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
 
   /** Grows by the memory of each reply while a group of commands runs. */
   get #replyBytes(): number {
-    return this.#streamedBytes + this.#out.end + this.#conversation.itemBytes;
+    return this.#streamedBytes + this.#out.end;
   }
 
   async #run(): Promise<void> {
@@ -282,11 +280,8 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
       while (this.#isOpen && this.#waiting.length > 0) {
         const some = this.#next();
         const name = nameOf(this.#first = some[0]!);
-        const wasSmall = name === this.#smallCommand;
-        const reserving = replyMemory.reserve(name, wordsOf(some), wasSmall, this);
-        const hasWaited = reserving instanceof Promise;
-        this.#reservation = hasWaited ? await reserving : reserving;
-        const admittedAt = hasWaited ? timers.now() : startedAt;
+        const reserving = replyMemory.reserve(name, wordsOf(some), this);
+        this.#reservation = reserving instanceof Promise ? await reserving : reserving;
         const before = this.#replyBytes;
         this.#executingBytes = this.#transactionBytes;
         const work = this.#conversation.perform(some);
@@ -297,8 +292,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
         const bytes = this.#replyBytes - before;
-        const isSmall = replyMemory.finish(this.#reservation, bytes, endedAt - admittedAt);
-        this.#smallCommand = isSmall ? name : undefined;
+        replyMemory.finish(this.#reservation, bytes);
         if (!this.#isOpen) break;
         this.#adapt(some.length, bytes);
         this.#stream.flush(endedAt);
@@ -310,7 +304,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
       }
     } catch (error) {
       this.#listener.context.log("error", "A command failed", { peer: this.client.remote, error });
-      if (this.#reservation !== undefined) replyMemory.finish(this.#reservation, 0, 0);
+      if (this.#reservation !== undefined) replyMemory.finish(this.#reservation, 0);
       this.drop();
     }
     this.#isRunning = false;

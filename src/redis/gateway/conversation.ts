@@ -3,7 +3,6 @@
 // none; one that cannot be done is refused and never done in part or with an option left out.
 
 import { fromUtf8 } from "../../base/bytes.ts";
-import { MANY_ROWS, ROW_OBJECT_BYTES } from "../../base/memory_budget.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import { type Command, fitsArity } from "../evaluator/command.ts";
 import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/command_table.ts";
@@ -14,7 +13,6 @@ import { denial } from "./commands/users.ts";
 import type { Client, QueuedCommand } from "./client.ts";
 import type { CommandCount } from "./counts.ts";
 import { ARGUMENT_COST, COMMAND_BYTES_MAX } from "./command_parser.ts";
-import { threadMemory } from "../../runtime/thread_memory.ts";
 import { redirection } from "./commands/cluster.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { keysIn } from "./execution/plan.ts";
@@ -102,8 +100,6 @@ async function answerInExec(
 
 /** See the file comment. */
 export class Conversation {
-  /** The heap memory of the items of all long replies that were written. */
-  itemBytes = 0;
   readonly #client: Client;
   readonly #out: OutBuffer;
   readonly #flush: () => void;
@@ -487,10 +483,6 @@ export class Conversation {
         return this.#stream(answer).then(() => this.#writeComplete());
       }
       if (answer.kind === "error") counts.failed(answer.text);
-      else if (answer.kind !== "bytes" && "items" in answer && answer.items.length >= MANY_ROWS) {
-        this.itemBytes += answer.items.length * ROW_OBJECT_BYTES;
-        threadMemory.willHandleRows(answer.items.length);
-      }
       writeReply(this.#out, answer, version);
       answers[this.#written++] = undefined;
     }

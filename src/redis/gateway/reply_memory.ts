@@ -15,7 +15,6 @@ const MIB = 1024 * 1024;
 const SMALL_BYTES = 16 * 1024;
 /** A burst starts with as many commands as the share has room for at this size. */
 const BURST_BYTES = 4 * MIB;
-const COMPUTING_BURST_BYTES = 16 * MIB;
 /** A burst whose commands do not complete, as during a failover, doubles at this interval. */
 const BURST_STEP_MS = 500;
 /**
@@ -23,24 +22,14 @@ const BURST_STEP_MS = 500;
  * it is large, they would all time out behind it. If the partition has failed, they could not complete either.
  */
 const HELD_STEPS = 6;
-/** A reply exists as a response frame, as decoded items and as output. */
-const COPIES = 3;
 /** An estimate rises at once, and falls by this part of its error with each reply. */
 const DECAY = 1 / 8;
-/** A pause follows a command that filled the share and took this long. A small write needs several iterations and a log sync. */
-const SLOW_MS = 50;
-const PAUSE_MS = 25;
-
-/** Commands that may read far more than they return. Their duration is the only sign of how much. */
-const COMPUTING = /^(keys|sort|[sz](union|inter|diff)|bitop|pfmerge|georadius|geosearch)/;
-const COMPUTING_BYTES_PER_MS = 64 * 1024;
 
 /** The name under which the reads of blocked clients are estimated. */
 export const BLOCKED_READ = "blocked read";
 
 /** The recent cost of one command. */
 class CommandCost {
-  readonly isComputing: boolean;
   /** Per word of the request, because both a pipeline and an MGET return more as they grow. */
   bytesPerWord: number | undefined;
   /** The groups that have started, or wait for memory. */
@@ -51,8 +40,7 @@ class CommandCost {
   readonly burst: Map<Reservation, () => void> = new Map();
 
   constructor(name: string) {
-    this.isComputing = COMPUTING.test(name);
-    const reads = this.isComputing || name === BLOCKED_READ ||
+    const reads = name === BLOCKED_READ ||
       COMMANDS.get(name)?.access === "read";
     this.window = reads ? 0 : Infinity;
   }
@@ -109,40 +97,34 @@ class ReplyMemory {
    * Reserves memory for the replies to a group of commands. Pass the result to {@link finish}.
    *
    * @param name The name of the first command, from a bounded set of names.
-   * @param wasSmall This connection's last reply to that command was small, whatever other clients get.
    */
   reserve(
     name: string,
     words: number,
-    wasSmall: boolean,
     requester?: Requester,
   ): Reservation | Promise<Reservation> {
     let cost = this.#costs.get(name);
     if (cost === undefined) this.#costs.set(name, cost = new CommandCost(name));
     const reservation = new Reservation(cost, words, requester);
-    // The larger window lets a client with small replies pass the burst of other clients.
-    if (cost.running.size < (wasSmall ? 2 : 1) * this.#windowOf(cost)) {
-      return this.#admit(reservation, wasSmall);
+    if (cost.running.size < this.#windowOf(cost)) {
+      return this.#admit(reservation);
     }
     return new Promise((resolve) =>
-      cost.burst.set(reservation, () => resolve(this.#admit(reservation, wasSmall)))
+      cost.burst.set(reservation, () => resolve(this.#admit(reservation)))
     );
   }
 
   #windowOf(cost: CommandCost): number {
-    const bytes = cost.isComputing ? COMPUTING_BURST_BYTES : BURST_BYTES;
-    return cost.window + Math.ceil(this.#replies.limitBytes / bytes);
+    return cost.window + Math.ceil(this.#replies.limitBytes / BURST_BYTES);
   }
 
-  #admit(reservation: Reservation, wasSmall: boolean): Reservation | Promise<Reservation> {
+  #admit(reservation: Reservation): Reservation | Promise<Reservation> {
     reservation.cost.running.add(reservation);
     const take = (): Reservation => {
       this.#take(reservation.bytes = this.#estimate(reservation));
       return reservation;
     };
-    const isExempt = this.#estimate(reservation) <= SMALL_BYTES ||
-      (wasSmall && !this.#replies.isOverrun && !this.#output.isOverrun);
-    if (isExempt || this.#isFree) return take();
+    if (this.#estimate(reservation) <= SMALL_BYTES || this.#isFree) return take();
     return new Promise((resolve) => this.#waiting.add(() => resolve(take())));
   }
 
@@ -179,27 +161,20 @@ class ReplyMemory {
     this.#steppedAt = now;
     for (const cost of this.#costs.values()) {
       if (cost.burst.size === 0) cost.window = Math.max(cost.running.size, cost.window * 0.8);
-      else if (!cost.isComputing) this.#doubleBurst(cost);
+      else this.#doubleBurst(cost);
       this.#continueBurst(cost);
     }
   }
 
-  /**
-   * Records the cost of the commands, and releases their reservation. Only the first call has an effect.
-   *
-   * @returns Whether the replies were small.
-   */
-  finish(reservation: Reservation, replyBytes: number, elapsedMs: number): boolean {
+  /** Records the cost of the commands, and releases their reservation. Only the first call has an effect. */
+  finish(reservation: Reservation, bytes: number): void {
     const { cost, words } = reservation;
-    const computed = cost.isComputing ? COMPUTING_BYTES_PER_MS * elapsedMs : 0;
-    const bytes = Math.max(0, COPIES * replyBytes, computed);
     if (cost.running.delete(reservation)) {
-      cost.record(bytes / words);
-      this.#giveBack(reservation.bytes, elapsedMs);
+      cost.record(Math.max(0, bytes) / words);
+      this.#giveBack(reservation.bytes);
       if (cost.burst.size > 0) cost.window++;
       this.#continueBurst(cost);
     }
-    return bytes <= SMALL_BYTES;
   }
 
   /** Waits until output of a known size may be written. The caller writes it in the same iteration of the event loop. */
@@ -238,15 +213,13 @@ class ReplyMemory {
   }
 
   /** A large reservation lasts until the event loop has polled, so that the other clients are served in between. */
-  #giveBack(bytes: number, elapsedMs = 0): void {
+  #giveBack(bytes: number): void {
     if (bytes <= SMALL_BYTES) return void (this.#replies.usedBytes -= bytes);
-    const release = (): void => {
+    setImmediate(() => {
       this.#replies.usedBytes -= bytes;
       this.#largeCount--;
       this.wake();
-    };
-    const isPaced = bytes >= this.#replies.limitBytes && elapsedMs >= SLOW_MS;
-    setImmediate(isPaced ? () => setTimeout(release, PAUSE_MS) : release);
+    });
   }
 }
 

@@ -59,11 +59,3 @@ Deno.test("grown() keeps the used bytes and gives a large array back", () => {
   assert.deepEqual(larger.slice(0, 4), small);
   assert.equal(blocks.take(300_000).buffer, large.buffer);
 });
-
-Deno.test("BlockPool frees a block of several megabytes at once, but not an array that another one owns", () => {
-  const pool = new BlockPool();
-  const [own, foreign] = [pool.take(3_000_000), new Uint8Array(3_000_000)];
-  pool.give(foreign);
-  pool.give(own);
-  assert.deepEqual([own.length, foreign.length], [0, 3_000_000]);
-});

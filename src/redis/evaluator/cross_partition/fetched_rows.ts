@@ -151,7 +151,7 @@ export class FetchedKey {
   }
 
   /** @returns How many bytes it has more. */
-  take({ single, ranges }: WantedRows, found: FoundRows, memory: EvaluationMemory): number {
+  take({ single, ranges }: WantedRows, found: FoundRows): number {
     let bytes = 0;
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
@@ -159,7 +159,6 @@ export class FetchedKey {
       bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
-      memory.budget?.willHandleRows(found.ranges[i]!.length);
       const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
@@ -275,7 +274,7 @@ export class FetchedRows {
 
   /** @throws {BeyondTransaction} */
   take(key: FetchedKey, wanted: WantedRows, found: FoundRows): void {
-    this.#bytes += key.take(wanted, found, this.memory);
+    this.#bytes += key.take(wanted, found);
     if (this.#bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
   }
 }

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { ROW_OBJECT_BYTES } from "../../../../src/base/memory_budget.ts";
 import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
 import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
@@ -15,7 +14,7 @@ import { waitFor } from "../../../support/wait.ts";
 import { ManualTimers } from "../../rpc/fixture.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { RawClient } from "./raw_client.ts";
-import { sleep, withTimeout } from "../../../../src/base/async.ts";
+import { sleep } from "../../../../src/base/async.ts";
 import { inVirtualTime } from "../../../support/virtual_time.ts";
 
 const KIB = 1024;
@@ -210,33 +209,6 @@ Deno.test("large replies are gathered a few at a time, and small ones do not wai
     gate.resolve();
     for (const reply of await Promise.all(read)) assert.ok(reply.length > 50 * KIB);
     assert.ok(reads.most <= 10, `${reads.most} reads ran at the same time`);
-  }));
-
-Deno.test("a pause separates slow commands whose replies fill the share", () =>
-  withSmallShares(() =>
-    inVirtualTime(async () => {
-      const reserve = () => replyMemory.reserve("slow", 1, false);
-      replyMemory.finish(await reserve(), SHARE_BYTES, 100);
-      const [first, second] = [await reserve(), reserve()];
-      replyMemory.finish(first, SHARE_BYTES, 100);
-      assert.equal(await withTimeout(second, 20), undefined);
-      replyMemory.finish(await second, 0, 0);
-    })
-  ));
-
-Deno.test("many small members count with the memory of their objects", () =>
-  withSmallShares(async ({ host, connect }) => {
-    replies.limitBytes = 1024 * KIB;
-    const [writer, ...readers] = await connect(11);
-    await writer!.say(`SADD set ${Array.from({ length: 3000 }, (_, i) => i).join(" ")}`);
-    const announced: number[] = [];
-    const before = threadMemory.onAllocation;
-    threadMemory.onAllocation = (bytes) => void announced.push(bytes);
-    await writer!.say("SMEMBERS set").finally(() => threadMemory.onAllocation = before);
-    assert.deepEqual(announced, [3000 * ROW_OBJECT_BYTES]);
-    const reads = delay(host, "smembers");
-    await Promise.all(readers.map((one) => one.say("SMEMBERS set")));
-    assert.equal(reads.most, 1);
   }));
 
 Deno.test("clients that block on one stream share a request, and each gets the entry", () =>

@@ -28,16 +28,16 @@ Deno.test("LevelEngine reports the memory of the rows that it reads, so that the
   const [key, size] = [new Uint8Array([1]), 2 ** 20];
   await engine.write(WriteBatch.from([{ key, value: new Uint8Array(size) }]));
   const iterator = engine.range({ gte: key, lte: key });
-  const before = threadMemory.onAllocation;
+  const before = threadMemory.allocated;
   try {
     for (const read of [() => engine.get(key), () => iterator.next(1), () => engine.fetch([key])]) {
       let reported = 0;
-      threadMemory.onAllocation = (bytes) => reported += bytes;
+      threadMemory.allocated = (bytes) => reported += bytes;
       await read();
       assert.ok(reported >= size, `${read} reported ${reported} bytes`);
     }
   } finally {
-    threadMemory.onAllocation = before;
+    threadMemory.allocated = before;
     await iterator.close();
     await engine.close();
     Deno.removeSync(dir, { recursive: true });
