@@ -224,7 +224,12 @@ async function measurePegasus(): Promise<void> {
   const through = (name) => groups[names.indexOf(name)]?.command ?? [];
   try {
     await withCluster({ replicas, settings: DEFAULT_SETTINGS, through }, async (cluster) => {
-      await cluster.probe.createTable("t", 8, replicas, new Map([["redis.types", "all"]]));
+      await cluster.probe.createTable(
+        "t",
+        8,
+        replicas,
+        new Map([["redis.types", "all"], ["redis.encodings", "compact"]]),
+      );
       await cluster.waitForTable("t", replicas);
       const title = `Pegasus: ${N} members, ${replicas} replicas, ${flags.memory} MiB per process`;
       const words = ["redis", `--meta=${cluster.metas}`, "--redis-tables=t"];

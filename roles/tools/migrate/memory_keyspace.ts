@@ -29,6 +29,7 @@ import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
 import { stringValue } from "../../../src/redis/evaluator/strings/string_value.ts";
+import { collect } from "../../../src/redis/evaluator/paging.ts";
 
 /** Not a Redis command: it marks a key as one that cannot be moved, with the reason as its second argument. */
 export const UNMOVABLE = "UNMOVABLE";
@@ -225,7 +226,7 @@ function* partsOf(scene: Scene, name: Uint8Array, head: Head): Generator<Part> {
   const groups = Group.all(scene, key, head).map((group) => ({
     ...group.state,
     name: group.name,
-    consumers: group.consumers(),
+    consumers: collect(group.consumerPages()),
     pending: group.pending(0n, NAME_MAX, Infinity),
   }));
   yield { ...head, groups, hadProducers: false };

@@ -351,6 +351,7 @@ function rowAt(rows: RankedRows, rank: number): Row {
 
 /** Most members that are drawn with repetitions: each is a part of the answer. */
 const REPEATED_MAX = 100_000;
+const PAGED_REPEATED_MAX = 100_000_000;
 
 /** @param count Negative if members may repeat. */
 function draw(scene: Scene, from: Collection, count: number): readonly Row[] {
@@ -401,7 +402,7 @@ export function randomMembers(
     }
     const from = new Collection(scene, name!, type);
     const wanted = count === undefined ? 1 : intArg(count);
-    if (wanted < -Number.MAX_SAFE_INTEGER / 2) throw new Refusal("ERR value is out of range");
+    if (wanted < -PAGED_REPEATED_MAX) throw new Refusal("ERR value is out of range");
     const seed = scene.pager && String(scene.chance());
     const rows = (): Pages<Row> =>
       seed === undefined ? [draw(scene, from, wanted)] : drawPages(scene, from, wanted, seed);

@@ -205,15 +205,23 @@ export function listReply(
   length?: number,
 ): Reply {
   if (scene.pager === undefined) return { kind, items: collect(pages()) };
-  // Concurrent masters leave heads whose counts differ from their rows.
-  const isExact = scene.rules.formats?.mayExtend === true;
-  return new DeferredReply({ kind, pages, length: isExact ? length : undefined });
+  return new DeferredReply({ kind, pages, length: trustedLength(scene, length) });
+}
+
+/** A length that comes from a head, unless concurrent masters may have left a head that differs from its rows. */
+export function trustedLength({ rules }: Scene, length: number | undefined): number | undefined {
+  return rules.formats?.mayExtend === true ? length : undefined;
 }
 
 /** A string of `length` bytes. */
 export function bulkReply(scene: Scene, length: number, pages: Pages<Uint8Array>): Reply {
   if (scene.pager === undefined) return bytes(concatBytes(collect(pages)));
   return new DeferredReply({ kind: "bulk", pages: () => pages, length });
+}
+
+export function unsizedBulkReply(scene: Scene, pages: () => Pages<Uint8Array>): Reply {
+  if (scene.pager === undefined) return bytes(concatBytes(collect(pages())));
+  return new DeferredReply({ kind: "bulk", pages, length: undefined });
 }
 
 export function computedReply(scene: Scene, work: Work<Reply>): Reply {

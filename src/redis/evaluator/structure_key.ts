@@ -5,7 +5,6 @@ import { concatBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
   BYTES_PER_STEP,
-  checkRows,
   type KeyView,
   type RankedRows,
   Refusal,
@@ -285,12 +284,6 @@ export class StructureKey {
       : memberKey(generation, kind, rest);
     this.#last = { generation, kind, rest, key };
     return key;
-  }
-
-  /** All members. @throws {Refusal} Before any is read, if they are more than a command goes over */
-  allMembers({ generation, members }: CollectionHead, kind: MemberKind): readonly Row[] {
-    checkRows(members);
-    return this.members(generation, kind);
   }
 
   /**

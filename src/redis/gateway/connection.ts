@@ -39,7 +39,7 @@ const ANSWER_BYTES = 1024 * 1024;
 /** A streamed reply pauses while this many bytes are unsent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
 /** It counts as a reply of at most this size, which paces a burst of them. After a while it lets the next one start. */
-const STREAM_BYTES = 1024 * 1024;
+const STREAM_BYTES = 3 * 1024 * 1024;
 const STREAM_PACING_MS = 2000;
 
 /** What a connection needs of its listener. */

@@ -3,7 +3,6 @@
 import { EMPTY } from "../../../base/bytes.ts";
 import {
   type Args,
-  checkRows,
   type Command,
   commandsOf,
   Refusal,
@@ -11,56 +10,26 @@ import {
   SYNTAX_ERROR,
   wordOf,
 } from "../command.ts";
-import {
-  entryNameBytes,
-  type Head,
-  restOf,
-  scoreBytes,
-  scoreIndex,
-  type StreamHead,
-} from "../heads.ts";
-import { elementPages, makeList } from "../lists.ts";
+import { entryNameBytes, scoreBytes, scoreIndex } from "../heads.ts";
+import { makeList } from "../lists.ts";
 import { HashWriter } from "../hash_writer.ts";
-import { Collection } from "../members.ts";
 import { intArg } from "../numbers.ts";
-import { bytes, NIL, OK, type Reply } from "../reply.ts";
-import { ofMemberRow } from "../sorted_ranges.ts";
+import { NIL, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
-import { type Content, decodePayload, encodePayload, payloadPieces } from "./payload.ts";
+import { type Content, decodePayload, payloadPieces } from "./payload.ts";
 import type { StreamContent } from "./stream_payload.ts";
-import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
+import { encodeFields } from "../streams/entries.ts";
 import { Group } from "../streams/groups.ts";
-import { collect } from "../paging.ts";
-import { stringValue } from "../strings/string_value.ts";
+import { PAGED, unsizedBulkReply } from "../paging.ts";
 import { computedReply, type Work } from "../paging.ts";
-
-function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Content {
-  switch (head.type) {
-    case "string":
-      return { type: "string", value: stringValue(key, head)! };
-    case "hash": {
-      const hash = new Collection(scene, name, "hash");
-      const rows = collect(hash.pages());
-      const items = rows.flatMap((row) => [restOf(row.sortKey), row.value]);
-      return { type: "hash", items, ...head.fieldTtls && { expiries: hash.expiries(rows) } };
-    }
-    case "set": {
-      const rows = key.allMembers(head, "member");
-      return { type: "set", items: rows.map(({ sortKey }) => restOf(sortKey)) };
-    }
-    case "zset":
-      return { type: "zset", items: key.allMembers(head, "member").map(ofMemberRow) };
-    case "list":
-      return { type: "list", items: collect(elementPages(scene, key, head)) };
-    case "stream":
-      return streamContentOf(scene, key, head);
-  }
-}
+import { payloadPages } from "./dump_pages.ts";
 
 function dump(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.head();
-  return head === undefined ? NIL : bytes(encodePayload(contentOf(scene, name!, key, head)));
+  return head === undefined
+    ? NIL
+    : unsizedBulkReply(scene, () => payloadPages(scene, name!, key, head));
 }
 
 function boundedArg(arg: Uint8Array, max: number, problem: string): number {
@@ -162,21 +131,6 @@ function fillHash(
   hash.save(expireMs);
 }
 
-function streamContentOf(scene: Scene, key: StructureKey, head: StreamHead): StreamContent {
-  checkRows(head.length);
-  const entries = key.members(head.generation, "entry")
-    .map((row) => ({ name: rowName(row), fields: decodeFields(row.value) }));
-  const groups = Group.all(scene, key, head).map((group) => ({
-    name: group.name,
-    last: group.state.last,
-    read: group.state.read,
-    consumers: group.consumers(),
-    pending: group.pending(0n, NAME_MAX, Infinity),
-  }));
-  const { last, deleted, added } = head;
-  return { type: "stream", entries, last, deleted, added, groups };
-}
-
 /** Adds entries and groups to a new stream. */
 function fillStream(
   scene: Scene,
@@ -204,6 +158,6 @@ function fillStream(
 const command = commandsOf("generic");
 
 export const DUMP_COMMANDS: readonly Command[] = [
-  command("dump", 2, "read", dump),
+  command("dump", 2, "read", dump, PAGED),
   command("restore", -4, "write denyoom", restore),
 ];

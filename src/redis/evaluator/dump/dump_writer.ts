@@ -1,6 +1,7 @@
 // Writes the parts of Redis's dump format: lengths, strings and listpacks.
 
 import { concatBytes } from "../../../base/bytes.ts";
+import { scoreBytes } from "../heads.ts";
 
 export function lengthBytes(value: number | bigint): Uint8Array {
   const length = Number(value);
@@ -23,6 +24,11 @@ export function int64Bytes(value: number | bigint): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigInt64(0, BigInt(value), true);
   return bytes;
+}
+
+/** A little-endian double. */
+export function doubleBytes(value: number): Uint8Array {
+  return scoreBytes(value).toReversed();
 }
 
 /** The encoding byte of a listpack item, followed by a little-endian integer of `size` bytes. */

@@ -7,21 +7,14 @@ import { redisCrc64 } from "../../../base/crc.ts";
 import { Refusal } from "../command.ts";
 import { DumpReader } from "./dump_reader.ts";
 import { int64Bytes, lengthBytes } from "./dump_writer.ts";
-import { type StreamContent, streamParts } from "./stream_payload.ts";
+import type { StreamContent } from "./stream_payload.ts";
 import { type PlainPart, readValue, type ValuePart } from "./value_parts.ts";
 
 /** A key's value without its end. */
 export type Content = StreamContent | PlainPart;
 
-const VERSION = 8;
-/** Streams are written as Redis 7.0 does it. */
-const STREAM_VERSION = 10;
-const FIELD_TTL_VERSION = 12;
+export const VERSION = 8;
 export const FOOTER_BYTES = 10;
-
-/** The byte in front of a value, for those that are written. */
-const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
-const HASH_WITH_TTLS = 24;
 
 /** What stands in front of the version and the checksum. @throws {Refusal} If that is another one */
 function bodyOf(payload: Uint8Array, Reader = DumpReader): DumpReader {
@@ -86,41 +79,6 @@ function joined(reader: DumpReader, parts: Iterable<ValuePart>): Content {
   } as Content;
 }
 
-/** A hash with field TTLs: the earliest expiry time, and before each field its distance from that plus 1, or 0 for none. */
-function encodeHash(items: readonly Uint8Array[], expiries: readonly number[]): Uint8Array {
-  const first = expiries.reduce((first, ms) => Math.min(first, ms || first), Infinity);
-  const fields = expiries.flatMap((ms, i) => [
-    lengthBytes(ms === 0 ? 0 : ms - first + 1),
-    ...items.slice(2 * i, 2 * i + 2).flatMap((text) => [lengthBytes(text.length), text]),
-  ]);
-  const head = [Uint8Array.of(HASH_WITH_TTLS), int64Bytes(first), lengthBytes(expiries.length)];
-  return closed(head.concat(fields), FIELD_TTL_VERSION);
-}
-
-export function encodePayload(content: Content): Uint8Array {
-  if (content.type === "hash" && content.expiries?.some((ms) => ms !== 0)) {
-    return encodeHash(content.items, content.expiries);
-  }
-  const parts: Uint8Array[] = [Uint8Array.of(WRITTEN[content.type])];
-  if (content.type === "stream") return closed(parts.concat(streamParts(content)), STREAM_VERSION);
-  const push = (text: Uint8Array) => void parts.push(lengthBytes(text.length), text);
-  if (content.type === "string") push(content.value);
-  else {
-    const { type, items } = content;
-    parts.push(lengthBytes(type === "hash" ? items.length / 2 : items.length));
-    if (type !== "zset") { for (const item of items) push(item); }
-    else {
-      for (const { member, score } of items) {
-        push(member);
-        const number = new DataView(new ArrayBuffer(8));
-        number.setFloat64(0, score, true);
-        parts.push(new Uint8Array(number.buffer));
-      }
-    }
-  }
-  return closed(parts);
-}
-
 /** In front of the text of a library of functions. */
 const LIBRARY = 0xf5;
 
@@ -138,7 +96,7 @@ export function decodeLibraries(payload: Uint8Array): Uint8Array[] {
 }
 
 /** With the version and the checksum. */
-function closed(parts: readonly Uint8Array[], version = VERSION): Uint8Array {
-  const body = concatBytes([...parts, Uint8Array.of(version, 0)]);
+function closed(parts: readonly Uint8Array[]): Uint8Array {
+  const body = concatBytes([...parts, Uint8Array.of(VERSION, 0)]);
   return concatBytes([body, int64Bytes(redisCrc64(body))]);
 }

@@ -7,7 +7,7 @@ import { nameOf } from "../streams/entries.ts";
 import { type Consumer, type Delivery, UNKNOWN } from "../streams/groups.ts";
 import type { PackedEntry } from "../streams/nodes.ts";
 import type { DumpReader } from "./dump_reader.ts";
-import { int64Bytes, lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
+import { lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
 import { readListpack } from "./packed_lists.ts";
 
 export interface GroupContent {
@@ -52,7 +52,6 @@ export const STREAM_VERSIONS: ReadonlyMap<number, number> = new Map([[15, 1], [1
 /** The flags of an entry. */
 const DELETED = 1;
 const SAME_FIELDS = 2;
-const NODE_ENTRIES = 100;
 
 function readId(reader: DumpReader): bigint {
   return nameOf(reader.bigCount(), reader.bigCount());
@@ -179,11 +178,11 @@ export function* readStream(
   yield { type: "stream", length, last, deleted, added, groups, hadProducers };
 }
 
-function idBytes(id: bigint): Uint8Array {
+export function idBytes(id: bigint): Uint8Array {
   return concatBytes([lengthBytes(id >> 64n), lengthBytes(BigInt.asUintN(64, id))]);
 }
 
-function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
+export function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
   const namesOf = ({ fields }: PackedEntry) => fields.filter((_, i) => i % 2 === 0);
   const { name: base } = entries[0]!;
   const names = namesOf(entries[0]!);
@@ -198,37 +197,4 @@ function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
   });
   const listpack = listpackBytes([entries.length, 0, names.length, ...names, 0, ...items]);
   return [stringBytes(entryNameBytes(base)), stringBytes(listpack)];
-}
-
-function groupParts({ name, last, read, consumers, pending }: GroupContent): Uint8Array[] {
-  // The client loads this file on Node.js 20, which has no Map.groupBy.
-  const owned = new Map(consumers.map(({ name }) => [latin(name), [] as Uint8Array[]]));
-  for (const [id, { consumer }] of pending) owned.get(latin(consumer))?.push(entryNameBytes(id));
-  return [
-    ...[stringBytes(name), idBytes(last), lengthBytes(BigInt.asUintN(64, BigInt(read)))],
-    lengthBytes(pending.length),
-    ...pending.flatMap(([id, { atMs, times }]) => {
-      return [entryNameBytes(id), int64Bytes(atMs), lengthBytes(times)];
-    }),
-    lengthBytes(consumers.length),
-    ...consumers.flatMap(({ name, seenMs }) => {
-      const ids = owned.get(latin(name))!;
-      return [stringBytes(name), int64Bytes(seenMs), lengthBytes(ids.length), ...ids];
-    }),
-  ];
-}
-
-/** A stream in version 2 of the format, without the type byte. */
-export function streamParts(
-  { entries, last, deleted, added, groups }: StreamContent,
-): Uint8Array[] {
-  const nodes = Array.from(
-    { length: Math.ceil(entries.length / NODE_ENTRIES) },
-    (_, i) => entries.slice(i * NODE_ENTRIES, (i + 1) * NODE_ENTRIES),
-  );
-  return [
-    ...[lengthBytes(nodes.length), ...nodes.flatMap(nodeParts), lengthBytes(entries.length)],
-    ...[idBytes(last), idBytes(entries[0]?.name ?? 0n), idBytes(deleted), lengthBytes(added)],
-    ...[lengthBytes(groups.length), ...groups.flatMap(groupParts)],
-  ];
 }

@@ -16,6 +16,7 @@ import {
 } from "../heads.ts";
 import { StructureKey } from "../structure_key.ts";
 import { NAME_MAX, rowName } from "./entries.ts";
+import { collect, joinPages, mapPages, memberPages, type Pages } from "../paging.ts";
 
 /** Rows name consumers, some of them twice. */
 const NAME_BYTES_MAX = 4096;
@@ -29,6 +30,8 @@ export interface Delivery {
   readonly atMs: number;
   readonly times: number;
 }
+
+export type PendingEntry = readonly [id: bigint, delivery: Delivery];
 
 export interface Consumer {
   readonly name: Uint8Array;
@@ -118,7 +121,7 @@ export class Group {
   readonly name: Uint8Array;
   state: State;
   readonly #life: bigint;
-  readonly #nowMs: number;
+  readonly #scene: Scene;
   /** What is in its row. */
   #stored: State | undefined;
   /** Consumers that were changed. */
@@ -129,7 +132,7 @@ export class Group {
     this.head = head;
     this.name = name;
     this.#life = life;
-    this.#nowMs = scene.nowMs;
+    this.#scene = scene;
     const stored = key.getMember(life, "group", EMPTY);
     this.#stored = stored && decodeState(stored);
     this.state = this.#stored ?? NEW;
@@ -187,7 +190,7 @@ export class Group {
 
   /** A consumer that asks now; it is made if there is none. @param isActive It gets or claims something */
   see(name: Uint8Array, isActive: boolean): void {
-    const nowMs = this.#nowMs;
+    const { nowMs } = this.#scene;
     let known = this.consumer(name);
     if (known === undefined) {
       checkName(name);
@@ -214,9 +217,11 @@ export class Group {
   }
 
   /** By their names. */
-  consumers(): readonly Consumer[] {
-    return this.key.members(this.#life, "consumer")
-      .map(({ sortKey, value }) => decodeConsumer(restOf(sortKey), value));
+  consumerPages(): Pages<Consumer> {
+    return mapPages(
+      memberPages(this.#scene, this.key, this.#life, "consumer"),
+      ({ sortKey, value }) => decodeConsumer(restOf(sortKey), value),
+    );
   }
 
   /** Removes a consumer with everything that it has. @returns How much that was; `undefined`: there is none. @throws {Refusal} */
@@ -265,26 +270,39 @@ export class Group {
   }
 
   /** Pending entries between two names, both included. */
-  pending(
-    from: bigint,
-    to: bigint,
-    count: number,
-    reverse = false,
-  ): readonly (readonly [id: bigint, delivery: Delivery])[] {
+  pendingPages(from = 0n, to = NAME_MAX, count = Infinity, reverse = false): Pages<PendingEntry> {
     const range = { from: entryNameBytes(from), to: behind(entryNameBytes(to)), count, reverse };
-    return this.key.members(this.#life, "pending", range)
-      .map((row) => [rowName(row), decodeDelivery(row.value)]);
+    return mapPages(
+      memberPages(this.#scene, this.key, this.#life, "pending", range),
+      (row) => [rowName(row), decodeDelivery(row.value)],
+    );
+  }
+
+  /** The same for a bounded count. */
+  pending(from: bigint, to: bigint, count: number, reverse = false): readonly PendingEntry[] {
+    return collect(this.pendingPages(from, to, count, reverse));
   }
 
   /** Those of one consumer. */
-  owned(consumer: Uint8Array, from: bigint, to: bigint, count: number): readonly bigint[] {
+  ownedPages(consumer: Uint8Array, from = 0n, to = NAME_MAX, count = Infinity): Pages<bigint> {
     const owner = ownerOf(consumer);
     const range = {
       from: concatBytes([owner, entryNameBytes(from)]),
       to: behind(concatBytes([owner, entryNameBytes(to)])),
       count,
     };
-    return this.key.members(this.#life, "owned", range)
-      .map(({ sortKey }) => entryNameFrom(restOf(sortKey).subarray(owner.length)));
+    return mapPages(
+      memberPages(this.#scene, this.key, this.#life, "owned", range),
+      ({ sortKey }) => entryNameFrom(restOf(sortKey).subarray(owner.length)),
+    );
+  }
+
+  /** The same for a bounded count. */
+  owned(consumer: Uint8Array, from: bigint, to: bigint, count: number): readonly bigint[] {
+    return collect(this.ownedPages(consumer, from, to, count));
+  }
+
+  withDeliveries(ids: Pages<bigint>): Pages<PendingEntry> {
+    return joinPages(this.#scene, ids, (page) => page.map((id) => [id, this.delivery(id)!]));
   }
 }

@@ -19,10 +19,10 @@ import { intArg } from "../numbers.ts";
 import { array, bytes, integer, mapReply, NIL, OK, type Reply, textReply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { endOfRange, entryReply, NAME_MAX, nameArg, nameText, rowName } from "./entries.ts";
-import { type Consumer, Group, UNKNOWN } from "./groups.ts";
+import { type Consumer, type Delivery, Group, UNKNOWN } from "./groups.ts";
 import { lagOf } from "./reads.ts";
-import { between } from "./streams.ts";
-import { PAGED } from "../paging.ts";
+import { endEntry, entriesReply } from "./streams.ts";
+import { listReply, mapPages, PAGED } from "../paging.ts";
 
 /** Entries that XINFO STREAM key FULL shows without COUNT. */
 const SHOWN = 10;
@@ -166,31 +166,35 @@ function progressOf(group: Group): Record<string, Reply> {
 const timeOf = ({ activeMs }: Consumer) => integer(activeMs === 0 ? -1 : activeMs);
 
 /** A group with its consumers and what is pending, so many entries of each. */
-function wholeGroup(group: Group, shown: number): Reply {
+function wholeGroup(scene: Scene, group: Group, shown: number): Reply {
   const { pending } = group.state;
-  const times = (id: bigint) => {
-    const { atMs, times } = group.delivery(id)!;
-    return [integer(atMs), integer(times)];
-  };
-  const entries = group.pending(0n, NAME_MAX, shown)
-    .map(([id, { consumer }]) => array([bytes(nameText(id)), bytes(consumer), ...times(id)]));
-  const consumers = group.consumers().map((one) => {
-    const owned = group.owned(one.name, 0n, NAME_MAX, shown)
-      .map((id) => array([bytes(nameText(id)), ...times(id)]));
-    return mapReply({
-      name: bytes(one.name),
-      "seen-time": integer(one.seenMs),
-      "active-time": timeOf(one),
-      "pel-count": integer(one.pending),
-      pending: array(owned),
+  const times = ({ atMs, times }: Delivery): Reply[] => [integer(atMs), integer(times)];
+  const entries = () =>
+    mapPages(
+      group.pendingPages(0n, NAME_MAX, shown),
+      ([id, one]) => array([bytes(nameText(id)), bytes(one.consumer), ...times(one)]),
+    );
+  const consumers = () =>
+    mapPages(group.consumerPages(), (one) => {
+      const owned = () =>
+        mapPages(
+          group.withDeliveries(group.ownedPages(one.name, 0n, NAME_MAX, shown)),
+          ([id, delivery]) => array([bytes(nameText(id)), ...times(delivery)]),
+        );
+      return mapReply({
+        name: bytes(one.name),
+        "seen-time": integer(one.seenMs),
+        "active-time": timeOf(one),
+        "pel-count": integer(one.pending),
+        pending: listReply(scene, "array", owned),
+      });
     });
-  });
   return mapReply({
     name: bytes(group.name),
     ...progressOf(group),
     "pel-count": integer(pending),
-    pending: array(entries),
-    consumers: array(consumers),
+    pending: listReply(scene, "array", entries),
+    consumers: listReply(scene, "array", consumers),
   });
 }
 
@@ -201,9 +205,9 @@ function aboutStream(scene: Scene, [name, ...rest]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.of("stream");
   if (head === undefined) throw new Refusal(NOTHING);
-  const [first] = between(key, head, 0n, NAME_MAX, 1);
-  const [last] = between(key, head, 0n, NAME_MAX, 1, true);
-  const groups = () => Group.all(scene, key, head).map((group) => wholeGroup(group, shown!));
+  const first = endEntry(key, head);
+  const last = endEntry(key, head, true);
+  const groups = () => Group.all(scene, key, head).map((group) => wholeGroup(scene, group, shown!));
   return mapReply({
     length: integer(head.length),
     // Of the tree that a Redis has in place of rows, if its nodes are full.
@@ -220,7 +224,7 @@ function aboutStream(scene: Scene, [name, ...rest]: Args): Reply {
         "last-entry": last === undefined ? NIL : entryReply(last),
       }
       : {
-        entries: array(between(key, head, 0n, NAME_MAX, shown).map(entryReply)),
+        entries: entriesReply(scene, key, head, 0n, NAME_MAX, shown),
         groups: array(groups()),
       },
   });
@@ -244,16 +248,15 @@ function aboutGroups(scene: Scene, [name]: Args): Reply {
 
 function aboutConsumers(scene: Scene, [stream, name]: Args): Reply {
   const { nowMs } = scene;
-  return array(
-    need(scene, stream!, name!, NOTHING).consumers().map((one) =>
+  const group = need(scene, stream!, name!, NOTHING);
+  return listReply(scene, "array", () =>
+    mapPages(group.consumerPages(), (one) =>
       mapReply({
         name: bytes(one.name),
         pending: integer(one.pending),
         idle: integer(nowMs - one.seenMs),
         inactive: integer(one.activeMs === 0 ? -1 : nowMs - one.activeMs),
-      })
-    ),
-  );
+      })));
 }
 
 const xgroup = bySubcommand("xgroup", {
@@ -277,5 +280,5 @@ const command = commandsOf("stream");
 
 export const STREAM_INFO: readonly Command[] = [
   command("xgroup", -2, "write", xgroup, { ...PAGED, ...SECOND }),
-  command("xinfo", -2, "read", xinfo, SECOND),
+  command("xinfo", -2, "read", xinfo, { ...PAGED, ...SECOND }),
 ];

@@ -3,7 +3,6 @@
 import { fromUtf8 } from "../../../base/bytes.ts";
 import {
   type Args,
-  checkRows,
   type Command,
   commandsOf,
   Refusal,
@@ -15,7 +14,8 @@ import { entryNameBytes } from "../heads.ts";
 import { countArg, intArg } from "../numbers.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, type Reply, textReply } from "../reply.ts";
 import { endOfRange, NAME_MAX, nameArg, namedReply, nameText } from "./entries.ts";
-import { type Delivery, Group } from "./groups.ts";
+import { type Delivery, Group, type PendingEntry } from "./groups.ts";
+import { expectRows, flatMapPages, listReply, PAGED, type Pages, slicePages } from "../paging.ts";
 
 /** Entries that one command claims. */
 const CLAIMED_MAX = 10_000;
@@ -27,8 +27,8 @@ const TOO_FEW = "ERR COUNT must be > 0";
 /** For each that is wanted so many are looked at, and so many at most. */
 const ATTEMPTS = 10;
 const LOOKED_MAX = 2 * CLAIMED_MAX;
-/** Entries of one list; the next one begins behind them. */
-const LISTED_MAX = 10_000;
+/** With IDLE, pending entries are examined in batches of this size. */
+const IDLE_BATCH = 5000;
 
 function need(scene: Scene, stream: Uint8Array, name: Uint8Array): Group {
   const group = Group.find(scene, stream, name);
@@ -47,43 +47,54 @@ function acknowledge(scene: Scene, [stream, name, ...ids]: Args): Reply {
 }
 
 /** XPENDING without a range. */
-function summary(group: Group): Reply {
+function summary(scene: Scene, group: Group): Reply {
   const { pending } = group.state;
   if (pending === 0) return array([integer(0), NIL, NIL, NIL_ARRAY]);
   const ends = [false, true].map((reverse) => group.pending(0n, NAME_MAX, 1, reverse)[0]![0]);
-  const consumers = group.consumers().filter((one) => one.pending > 0)
-    .map((one) => array([bytes(one.name), textReply(String(one.pending))]));
-  return array([integer(pending), ...ends.map((id) => bytes(nameText(id))), array(consumers)]);
+  const consumers = listReply(
+    scene,
+    "array",
+    () =>
+      flatMapPages(
+        group.consumerPages(),
+        ({ name, pending }) =>
+          pending > 0 ? [array([bytes(name), textReply(String(pending))])] : [],
+      ),
+  );
+  return array([integer(pending), ...ends.map((id) => bytes(nameText(id))), consumers]);
 }
 
 function listPending(scene: Scene, [stream, name, ...args]: Args): Reply {
-  if (args.length === 0) return summary(need(scene, stream!, name!));
+  if (args.length === 0) return summary(scene, need(scene, stream!, name!));
   if (args.length < 3 || args.length > 6) throw new Refusal(SYNTAX_ERROR);
   const isIdle = wordOf(args[0]) === "IDLE";
   const idleMs = isIdle ? intArg(args[1]!) : 0;
   const [start, end, number, consumer] = isIdle ? args.slice(2) : args;
   if (number === undefined) throw new Refusal(SYNTAX_ERROR);
-  const count = Math.min(LISTED_MAX, Math.max(0, intArg(number)));
+  const count = Math.max(0, intArg(number));
   const [from, to] = [endOfRange(start!, true), endOfRange(end!, false)];
   const group = need(scene, stream!, name!);
-  const found: Reply[] = [];
-  // Some are left out, and then more are read.
-  const page = idleMs > 0 ? LISTED_MAX : count;
-  let looked = 0;
-  for (let next = from; found.length < count && next <= to;) {
-    const entries = consumer === undefined
-      ? group.pending(next, to, page)
-      : group.owned(consumer, next, to, page).map((id) => [id, group.delivery(id)!] as const);
-    for (const [id, { consumer, atMs, times }] of entries) {
-      const idle = scene.nowMs - atMs;
-      if (idle < idleMs || found.length === count) continue;
-      found.push(array([bytes(nameText(id)), bytes(consumer), integer(idle), integer(times)]));
+  const batch = idleMs > 0 ? IDLE_BATCH : count;
+  function* entries(): Pages<PendingEntry> {
+    for (let next = from, looked = 0, end = 0; looked === end && next <= to; end += batch) {
+      expectRows(scene, looked);
+      const pages = consumer === undefined
+        ? group.pendingPages(next, to, batch)
+        : group.withDeliveries(group.ownedPages(consumer, next, to, batch));
+      for (const page of pages) {
+        looked += page.length;
+        if (page.length > 0) next = page.at(-1)![0] + 1n;
+        yield page;
+      }
     }
-    if (entries.length < page) break;
-    checkRows(looked += entries.length);
-    next = entries.at(-1)![0] + 1n;
   }
-  return array(found);
+  const shown = ([id, { consumer, atMs, times }]: PendingEntry): Reply[] => {
+    const idle = scene.nowMs - atMs;
+    return idle < idleMs
+      ? []
+      : [array([bytes(nameText(id)), bytes(consumer), integer(idle), integer(times)])];
+  };
+  return listReply(scene, "array", () => slicePages(flatMapPages(entries(), shown), 0, count));
 }
 
 /** How entries are claimed. */
@@ -216,7 +227,7 @@ const command = commandsOf("stream");
 
 export const PENDING_COMMANDS: readonly Command[] = [
   command("xack", -4, "write fast", acknowledge),
-  command("xpending", -3, "read", listPending),
+  command("xpending", -3, "read", listPending, PAGED),
   command("xclaim", -6, "write fast", claim),
   command("xautoclaim", -6, "write fast", claimNext),
 ];

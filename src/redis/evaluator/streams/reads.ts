@@ -13,11 +13,12 @@ import {
 } from "../command.ts";
 import { entryNameBytes, type StreamHead } from "../heads.ts";
 import { intArg } from "../numbers.ts";
-import { array, bytes, NIL_ARRAY, type Reply } from "../reply.ts";
+import { array, bytes, isNothing, NIL_ARRAY, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { entryReply, NAME_MAX, nameArg, namedReply, rowName } from "./entries.ts";
 import { Group, UNKNOWN } from "./groups.ts";
-import { between } from "./streams.ts";
+import { endEntry, entriesReply, entryPages } from "./streams.ts";
+import { collect, PAGED } from "../paging.ts";
 
 /** Entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
 const GIVEN_MAX = 10_000;
@@ -114,15 +115,18 @@ function read(scene: Scene, args: Args): Reply {
     const key = new StructureKey(scene, name);
     const head = key.of("stream");
     if (head === undefined || after >= head.last) return [];
-    const rows = between(key, head, after + 1n, NAME_MAX, count);
-    return rows.length === 0 ? [] : [bytes(name), array(rows.map(entryReply))];
+    const entries = entriesReply(scene, key, head, after + 1n, NAME_MAX, count);
+    const isEmpty = scene.pager === undefined
+      ? isNothing(entries)
+      : collect(entryPages(scene, key, head, after + 1n, NAME_MAX, 1)).length === 0;
+    return isEmpty ? [] : [bytes(name), entries];
   });
   return items.length === 0 ? NIL_ARRAY : { kind: "entries", items };
 }
 
 /** The name of the oldest entry; 0 = there is none. */
 function firstOf(key: StructureKey, head: StreamHead): bigint {
-  const [row] = between(key, head, 0n, NAME_MAX, 1);
+  const row = endEntry(key, head);
   return row === undefined ? 0n : rowName(row);
 }
 
@@ -245,6 +249,6 @@ function placesOf(isGrouped: boolean): Pick<Command, "keys" | "findKeys"> {
 const command = commandsOf("stream");
 
 export const STREAM_READS: readonly Command[] = [
-  command("xread", -4, "read", read, placesOf(false)),
+  command("xread", -4, "read", read, { ...PAGED, ...placesOf(false) }),
   command("xreadgroup", -7, "write", readAsGroup, placesOf(true)),
 ];

@@ -31,7 +31,7 @@ import {
   newName,
   rowName,
 } from "./entries.ts";
-import { PAGED } from "../paging.ts";
+import { expectRows, listReply, mapPages, memberPages, PAGED, type Pages } from "../paging.ts";
 
 /** A stream that loses fewer entries keeps its life, and one that would keep more, or more bytes. */
 const REWRITTEN_MIN = 1000;
@@ -295,18 +295,40 @@ function remove(scene: Scene, [name, ...ids]: Args): Reply {
 }
 
 /** Entries between two names, both included. */
-export function between(
+export function entryPages(
+  scene: Scene,
   key: StructureKey,
   { generation, length }: StreamHead,
   from: bigint,
   to: bigint,
   count = Infinity,
   reverse = false,
-): readonly Row[] {
+): Pages<Row> {
   if (from > to) return [];
-  if (from === 0n && to === NAME_MAX) checkRows(Math.min(count, length));
-  const end = to === NAME_MAX ? {} : { to: entryNameBytes(to + 1n) };
-  return key.members(generation, "entry", { from: entryNameBytes(from), ...end, count, reverse });
+  if (from <= 1n && to === NAME_MAX) expectRows(scene, Math.min(count, length));
+  const end = to === NAME_MAX ? undefined : entryNameBytes(to + 1n);
+  return memberPages(scene, key, generation, "entry", {
+    from: entryNameBytes(from),
+    to: end,
+    count,
+    reverse,
+  });
+}
+
+/** The same as a reply. */
+export function entriesReply(...args: Parameters<typeof entryPages>): Reply {
+  const [scene, , { length }, from, to, count = Infinity] = args;
+  const known = from <= 1n && to === NAME_MAX ? Math.min(count, length) : undefined;
+  return listReply(scene, "array", () => mapPages(entryPages(...args), entryReply), known);
+}
+
+/** The oldest entry, or the newest one. */
+export function endEntry(
+  key: StructureKey,
+  { generation }: StreamHead,
+  reverse = false,
+): Row | undefined {
+  return key.members(generation, "entry", { count: 1, reverse })[0];
 }
 
 function range(reverse: boolean): Command["evaluate"] {
@@ -318,8 +340,9 @@ function range(reverse: boolean): Command["evaluate"] {
     const key = new StructureKey(scene, name!);
     const head = key.of("stream");
     if (wanted === 0 && head !== undefined) return NIL_ARRAY;
-    const rows = head === undefined ? [] : between(key, head, start, end, wanted, reverse);
-    return array(rows.map(entryReply));
+    return head === undefined
+      ? array([])
+      : entriesReply(scene, key, head, start, end, wanted, reverse);
   };
 }
 
@@ -343,7 +366,7 @@ function setLast(scene: Scene, [name, id, ...args]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.of("stream");
   if (head === undefined) throw new Refusal("ERR no such key");
-  const [top] = between(key, head, 0n, NAME_MAX, 1, true);
+  const top = endEntry(key, head, true);
   if (top !== undefined && last < rowName(top)) {
     throw new Refusal("ERR The ID specified in XSETID is smaller than the target stream top item");
   }
@@ -368,6 +391,6 @@ export const STREAM_COMMANDS: readonly Command[] = [
   command("xsetid", -3, "write denyoom fast", setLast),
   command("xtrim", -4, "write", trim, PAGED),
   command("xlen", 2, "read fast", length),
-  command("xrange", -4, "read", range(false)),
-  command("xrevrange", -4, "read", range(true)),
+  command("xrange", -4, "read", range(false), PAGED),
+  command("xrevrange", -4, "read", range(true), PAGED),
 ];

@@ -175,10 +175,11 @@ export class StringValue {
   reply(from: number, to: number): Reply {
     const { scene } = this.key;
     if (scene.pager === undefined) return bytes(this.read(from, to));
-    return bulkReply(scene, to - from, this.#bytePages(from, to));
+    return bulkReply(scene, to - from, this.bytePages(from, to));
   }
 
-  *#bytePages(from: number, to: number): Pages<Uint8Array> {
+  /** Stored bytes, including the zeros between chunks. */
+  *bytePages(from: number, to: number): Pages<Uint8Array> {
     let at = from;
     function* zerosUpTo(end: number): Pages<Uint8Array> {
       for (; at < end; at += PAGE_BYTES) yield [new Uint8Array(Math.min(PAGE_BYTES, end - at))];

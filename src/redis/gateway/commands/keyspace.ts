@@ -28,7 +28,7 @@ import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
-import type { FoundKey, Keyspace, SnapshotRows } from "../host.ts";
+import type { FoundKey, Keyspace } from "../host.ts";
 import { ListingMemory } from "../listing_memory.ts";
 import { databasesOf, tablesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
@@ -44,7 +44,6 @@ import { trySnapshot } from "../execution/snapshot.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { DeferredReply, flatMapPages } from "../../evaluator/paging.ts";
 import { keyIn } from "../kept/hidden_keys.ts";
-import { Semaphore, withTimeout } from "../../../base/async.ts";
 
 /** The most names that KEYS returns in a script or transaction. */
 const KEYS_MAX = 100_000;
@@ -116,34 +115,17 @@ export async function keys(
   return { kind: "array", items };
 }
 
-/** Each KEYS needs a snapshot of every partition, so they take turns. A slow client keeps its turn only for a while. */
-const turns = new Semaphore(2);
-const TURN_MS_MAX = 5000;
-
-/** @returns The function that ends the turn. */
-function takeTurn(): Promise<() => void> {
-  return new Promise((granted) =>
-    void turns.run(() => withTimeout(new Promise<void>((end) => granted(end)), TURN_MS_MAX))
-  );
-}
-
 /** KEYS without a limit. RESP sends the number of keys first, so many keys are listed twice, from snapshots. */
 async function streamKeys(client: Client, args: Args): Promise<Reply> {
   const { keyspace } = client;
   const matches = globOf(args[0]!);
-  const endTurn = await takeTurn();
-  let snapshot: SnapshotRows | undefined;
-  try {
-    snapshot = await trySnapshot(keyspace, [], true);
-  } finally {
-    if (snapshot === undefined) endTurn();
-  }
+  const snapshot = await trySnapshot(keyspace, [], true);
   if (snapshot === undefined) return await keys(client, args);
   const matching = (hashKey: Uint8Array): Reply[] => {
     const key = keyIn(keyspace.number ?? 0, hashKey);
     return key !== undefined && matches(key) ? [bytes(key)] : [];
   };
-  const source = new AwaitedPages(() => (endTurn(), snapshot.close()));
+  const source = new AwaitedPages(() => snapshot.close());
   const pages = () => flatMapPages(source.of(snapshot.heads()), matching);
   return new StreamedReply(new DeferredReply({ kind: "array", pages, length: undefined }), source);
 }

@@ -37,11 +37,11 @@ export async function runLarge(
   if (pageRows === undefined) return await runWhole();
   if (canEdit(command.name)) return await runEdited(keyspace, call) ?? await runWhole();
   const readsOthers = mayComputeKeys(command, args);
+  // Only a transaction validates the keys that patterns name, so it is preferred as long as they fit into one.
+  const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;
+  if (whole.kind !== "error") return whole;
   // With one key, SORT and GEORADIUS store nothing.
   if (command.access === "write" && keys.length > 1) {
-    // A draft cannot check the keys that patterns name, so a transaction is preferred as long as they fit into one.
-    const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;
-    if (whole.kind !== "error") return whole;
     return await runDrafted(keyspace, call, pageRows) ?? await runWhole();
   }
   const rows = await trySnapshot(keyspace, keys, readsOthers);

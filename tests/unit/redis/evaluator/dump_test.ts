@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { concatBytes, fromHex, utf8 } from "../../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../../src/base/crc.ts";
 import { planRestore } from "../../../../src/redis/evaluator/dump/staged_restore.ts";
-import { encodePayload } from "../../../../src/redis/evaluator/dump/payload.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
 import { MapScene } from "./map_scene.ts";
 import { wordsOf } from "./resp.ts";
@@ -136,7 +135,9 @@ Deno.test("dump: a small payload that becomes millions of elements is refused", 
 
 Deno.test("dump: a value restored in batches is invisible until the last one, and yields to another writer", () => {
   const items = Array.from({ length: 8 }, (_, i) => new Uint8Array(500_000).fill(i));
-  const args = [utf8("k"), utf8("5000"), encodePayload({ type: "list", items })];
+  const source = new Keys();
+  source.scene.run({ name: "rpush", args: [utf8("k"), ...items] });
+  const args = [utf8("k"), utf8("5000"), source.say("dump k").value];
   const calls = planRestore(args, () => 2n ** 63n);
   assert.ok(calls.length > 2);
   const keys = new Keys();

@@ -112,3 +112,18 @@ Deno.test("paging: content that differs from its announced length never complete
   assert.equal(resp((scene) => listReply(scene, "array", pages, 2)), "*2\r\n:1\r\n");
   assert.equal(resp((scene) => bulkReply(scene, 2, [[utf8("a")]])), "$2\r\na");
 });
+
+Deno.test("paging: a hash whose expired fields exceed the row budget shows its live field", () => {
+  const scene = sceneWith(
+    true,
+    "hset h a 1 b 1 c 1 d 1 e 1 f 1",
+    "hpexpire h 5 fields 5 a b c d e",
+    "hexpire h 99 fields 1 f",
+  );
+  scene.nowMs += 10;
+  assert.equal(latin(plainResp(scene.run(callOf("hkeys h")))), "*1\r\n$1\r\nf\r\n");
+  for (const call of ["hgetall h", "hlen h", "hrandfield h", "dump h"].map(callOf)) {
+    assert.ok(needsPaging(scene.run({ ...call, rowsMax: 3 })), call.name);
+    assert.deepEqual(pagedResp(scene, call), plainResp(scene.run(call)), call.name);
+  }
+});

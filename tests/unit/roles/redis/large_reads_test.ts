@@ -86,9 +86,17 @@ Deno.test("large reads", async (t) => {
     await third.say(`MSET ${names(60).map((name, i) => `${name} ${-i}`).join(" ")}`);
     assert.deepEqual(members(await third.say("SORT list BY *")), names(60).reverse());
     assert.deepEqual(members(await third.say("SORT list BY none DESC")), names(60).reverse());
+    // These are more lookups than a transaction may make.
+    const sorted = await third.say(`SORT list BY * GET # ${"GET none ".repeat(501)}`);
+    assert.deepEqual(members(sorted), names(60).reverse());
     assert.match(await third.say("SORT list"), /^-ERR One or more scores/);
     assert.deepEqual(members(await third.say("KEYS *")).sort(), names(60));
     assert.equal(await client.say("KEYS m*"), "*0");
+  });
+
+  await step("include streams, also with BLOCK", async () => {
+    for (const name of names(12)) await other.say(`XADD stream * f ${name}`);
+    assert.deepEqual(members(await client.say("XREAD BLOCK 0 STREAMS stream 0")), names(12));
   });
 
   await interruptions({ gateway, snapshots, client, other, fill, step });

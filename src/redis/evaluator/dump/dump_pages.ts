@@ -1,0 +1,167 @@
+// Writes the payload of DUMP page by page, in the formats that payload.ts describes.
+
+import { concatBytes } from "../../../base/bytes.ts";
+import { redisCrc64 } from "../../../base/crc.ts";
+import type { Row, Scene } from "../command.ts";
+import { entryNameBytes, type Head, restOf, scoreOf, type StreamHead } from "../heads.ts";
+import { elementPages } from "../lists.ts";
+import { Collection } from "../members.ts";
+import {
+  collect,
+  countOf,
+  flatMapPages,
+  joinPages,
+  loaded,
+  mapPages,
+  type Pages,
+  trustedLength,
+} from "../paging.ts";
+import { decodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
+import { Group } from "../streams/groups.ts";
+import { entryPages } from "../streams/streams.ts";
+import type { StructureKey } from "../structure_key.ts";
+import { doubleBytes, int64Bytes, lengthBytes, stringBytes } from "./dump_writer.ts";
+import { VERSION } from "./payload.ts";
+import { idBytes, nodeParts } from "./stream_payload.ts";
+import { StringValue, stringValue } from "../strings/string_value.ts";
+
+const STREAM_VERSION = 10;
+const FIELD_TTL_VERSION = 12;
+/** The byte in front of a value. */
+const TYPES = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
+const HASH_WITH_TTLS = 24;
+const NODE_ENTRIES = 100;
+const NODE_BYTES = 1024 * 1024;
+
+type Parts = Pages<Uint8Array>;
+
+/** The complete payload, with its version and checksum. */
+export function* payloadPages(
+  scene: Scene,
+  name: Uint8Array,
+  key: StructureKey,
+  head: Head,
+): Parts {
+  let checksum = 0n;
+  for (const parts of bodyPages(scene, name, key, head)) {
+    const page = concatBytes(parts);
+    checksum = redisCrc64(page, checksum);
+    yield [page];
+  }
+  yield [int64Bytes(checksum)];
+}
+
+function textParts(text: Uint8Array): Uint8Array[] {
+  return [lengthBytes(text.length), text];
+}
+
+/** Writes the number of some items. @param size Their number according to the head. @returns The items. */
+function* counted<T>(
+  scene: Scene,
+  pages: () => Pages<T>,
+  size?: number,
+): Generator<readonly Uint8Array[], Pages<T>, undefined> {
+  const all = scene.pager === undefined ? collect(pages()) : undefined;
+  yield [lengthBytes(all?.length ?? trustedLength(scene, size) ?? (yield* countOf(pages())))];
+  return all === undefined ? pages() : [all];
+}
+
+function* bodyPages(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Parts {
+  if (head.type !== "string" && head.type !== "list" && head.type !== "stream") {
+    return yield* collectionPages(
+      scene,
+      yield* loaded(scene, () => new Collection(scene, name, head.type)),
+    );
+  }
+  yield [Uint8Array.of(TYPES[head.type])];
+  if (head.type === "stream") yield* streamPages(scene, key, head);
+  else if (head.type === "list") {
+    const size = Number(head.next - head.first);
+    yield* flatMapPages(
+      yield* counted(scene, () => elementPages(scene, key, head), size),
+      textParts,
+    );
+  } else {
+    const string = new StringValue(key, head);
+    yield [lengthBytes(string.length)];
+    yield* scene.pager === undefined
+      ? [[stringValue(key, head)!]]
+      : string.bytePages(0, string.length);
+  }
+  yield [Uint8Array.of(head.type === "stream" ? STREAM_VERSION : VERSION, 0)];
+}
+
+function* collectionPages(scene: Scene, all: Collection): Parts {
+  const { type, members, fieldTtls } = all.head!;
+  let firstMs = Infinity;
+  for (
+    const times of fieldTtls ? joinPages(scene, all.pages(), (rows) => all.expiries(rows)) : []
+  ) {
+    for (const ms of times) firstMs = Math.min(firstMs, ms || firstMs);
+    yield [];
+  }
+  const hasTtls = firstMs !== Infinity;
+  yield hasTtls
+    ? [Uint8Array.of(HASH_WITH_TTLS), int64Bytes(firstMs)]
+    : [Uint8Array.of(TYPES[type])];
+  const partsOf = ({ sortKey, value }: Row): Uint8Array[] => {
+    const parts = textParts(restOf(sortKey));
+    if (type === "hash") parts.push(...textParts(value));
+    else if (type === "zset") parts.push(doubleBytes(scoreOf(value)));
+    return parts;
+  };
+  // Each field has the distance of its expiry time from the earliest one plus 1, or 0 for none.
+  const withTtls = (rows: readonly Row[]): Uint8Array[] =>
+    all.expiries(rows).flatMap((
+      ms,
+      i,
+    ) => [lengthBytes(ms && ms - firstMs + 1), ...partsOf(rows[i]!)]);
+  const rows = yield* counted(scene, () => all.pages(), fieldTtls ? undefined : members);
+  yield* hasTtls ? joinPages(scene, rows, withTtls) : flatMapPages(rows, partsOf);
+  yield [Uint8Array.of(hasTtls ? FIELD_TTL_VERSION : VERSION, 0)];
+}
+
+function* nodesOf(rows: Pages<Row>): Pages<readonly Row[]> {
+  let [node, bytes] = [[] as Row[], 0];
+  yield* flatMapPages(rows, (row) => {
+    bytes += row.value.length;
+    if (node.push(row) < NODE_ENTRIES && bytes < NODE_BYTES) return [];
+    const full = node;
+    [node, bytes] = [[], 0];
+    return [full];
+  });
+  if (node.length > 0) yield [node];
+}
+
+/** Version 2 of the stream format. */
+function* streamPages(scene: Scene, key: StructureKey, head: StreamHead): Parts {
+  let [length, first] = [0, 0n];
+  const nodes = yield* counted(scene, () => nodesOf(entryPages(scene, key, head, 0n, NAME_MAX)));
+  yield* flatMapPages(nodes, (rows) => {
+    length += rows.length;
+    first ||= rowName(rows[0]!);
+    return nodeParts(rows.map((row) => ({ name: rowName(row), fields: decodeFields(row.value) })));
+  });
+  yield [
+    lengthBytes(length),
+    ...[head.last, first, head.deleted].map(idBytes),
+    lengthBytes(head.added),
+    lengthBytes(head.groups.length),
+  ];
+  for (const group of yield* loaded(scene, () => Group.all(scene, key, head))) {
+    const { last, read } = group.state;
+    yield [stringBytes(group.name), idBytes(last), lengthBytes(BigInt.asUintN(64, BigInt(read)))];
+    const pending = yield* counted(scene, () => group.pendingPages());
+    yield* flatMapPages(
+      pending,
+      ([id, { atMs, times }]) => [entryNameBytes(id), int64Bytes(atMs), lengthBytes(times)],
+    );
+    for (const consumers of yield* counted(scene, () => group.consumerPages())) {
+      yield [];
+      for (const { name, seenMs } of consumers) {
+        yield [stringBytes(name), int64Bytes(seenMs)];
+        yield* mapPages(yield* counted(scene, () => group.ownedPages(name)), entryNameBytes);
+      }
+    }
+  }
+}
