@@ -166,8 +166,8 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M524 the copies of a rewritten value are not reported",
     file: "src/redis/evaluator/context.ts",
-    edits: [["this.memory.budget?.onCopy(2 * value.length);", ""]],
+    edits: [["this.memory.budget?.allocated(value.length);", ""]],
     test: "tests/integration/structures_test.ts",
-    filter: "rewritten value",
+    filter: "memory pressure",
   },
 ];

@@ -59,7 +59,7 @@ export class PendingRequest {
   readonly retry: () => void;
   /** It has been charged to the table's rate limits. */
   isCharged = false;
-  /** It is a large write that has let smaller requests go first. */
+  /** It is a write that has waited for a read hold. */
   hasYielded = false;
   /** It has waited for the locks that it found on arrival. Only scans use this. */
   hasWaitedForLocks = false;

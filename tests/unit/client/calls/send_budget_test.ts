@@ -71,19 +71,3 @@ virtualTest(
     await Promise.all([other.close(), cluster.close()]);
   },
 );
-
-virtualTest("A small write overtakes large writes, unless it has the same hash key", async () => {
-  const fake = new FakeCluster();
-  fake.addTable("t", 1);
-  const cluster = new Cluster(fake, { meta: ["m1:1"], timeoutMs: 60_000 });
-  const table = cluster.table("t");
-  await table.set("h", "s", "v");
-  const done = [];
-  const write = (key, bytes) =>
-    table.set(key, "s", new Uint8Array(bytes)).then(() => done.push(`${key}:${bytes}`));
-  const large = ["a", "b", "c"].map((key) => write(key, 1_000_000));
-  await Promise.all([...large, write("c", 1), write("d", 1)]);
-  assert.ok(done.indexOf("d:1") < done.indexOf("b:1000000"), done.join());
-  assert.equal((await table.get("c", "s")).length, 1);
-  await cluster.close();
-});
