@@ -1,11 +1,11 @@
-// Decides which stored formats a Redis key may adopt. Every format is always readable, and a key that has one keeps it when the
-// decision changes, except in a multi-master table. docs/internals/redis-format.md, "Format gate".
+// Decides which stored formats a Redis key may adopt. Every format is always readable, whatever the decision.
+// docs/internals/redis-format.md, "Format gate".
 
 import { Version } from "./cluster_version.ts";
 import { bool, type Of, struct } from "./codec/field.ts";
 import { tableDups } from "./dup_records.ts";
 
-/** The table setting that allows encodings which change the rows that other protocols read. */
+/** The table setting that allows all formats (`compact`), only additional rows (`rows`, the default), or none (`basic`). */
 export const ENCODINGS_ENV = "redis.encodings";
 
 export const keyFormats = struct({
@@ -32,6 +32,7 @@ export function tableFormats(envs: ReadonlyMap<string, string>): KeyFormats {
   if (role !== undefined && Math.max(role.masters.length, role.next?.length ?? 0) > 1) {
     return MULTI_MASTER_FORMATS;
   }
+  if (envs.get(ENCODINGS_ENV) === "basic") return BASIC_FORMATS;
   for (const { version = Version.UNKNOWN } of dups.values()) {
     if (version < Version.REDIS_FORMATS) return BASIC_FORMATS;
   }

@@ -1,14 +1,14 @@
 // Which tables are Redis tables for the row tools, and how they store keys. docs/operate/redis-tables.md.
 
 import { colocationOf, type KeyPlacement } from "./redis_colocation.ts";
-import { tableFormats } from "./redis_formats.ts";
+import { type KeyFormats, tableFormats } from "./redis_formats.ts";
 
 /** The table settings that determine the rows of a Redis key. */
 export interface RedisLayout extends KeyPlacement {
   readonly hasCollections: boolean;
   readonly hasPlainExpiry: boolean;
-  /** Its settings allow the encodings that other protocols cannot read as plain rows. */
-  readonly isCompact?: boolean;
+  /** What its settings allow; only the basic encodings if absent. */
+  readonly formats?: KeyFormats;
 }
 
 /** The layout of a table that has any `redis.*` setting; `undefined` for other tables. */
@@ -21,7 +21,7 @@ export function redisLayoutOf(
     hasCollections: envs.get("redis.types") === "all",
     hasPlainExpiry: envs.get("redis.plain_expiry") === "true",
     isSlotted: envs.get("redis.slots") === "true",
-    isCompact: tableFormats(envs).mayReencode,
+    formats: tableFormats(envs),
     colocation: colocationOf(envs),
   };
 }

@@ -90,7 +90,7 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   "manual_compact.periodic.target_level": LEVEL,
   "manual_compact.periodic.bottommost_level_compaction": BOTTOMMOST,
   [COLOCATE_ENV]: COLOCATE_SYNTAX,
-  [ENCODINGS_ENV]: { pattern: /^(compact|rows)$/, expected: "compact or rows" },
+  [ENCODINGS_ENV]: { pattern: /^(compact|rows|basic)$/, expected: "compact, rows or basic" },
   [KEYSPACE_EVENTS_ENV]: {
     pattern: /^[KEAg$lshzxetdn]{1,32}$/,
     expected: "flags of keyspace notifications, such as Ex or KEA",

@@ -34,6 +34,7 @@ import {
 } from "./locks.ts";
 import type { WriteContext } from "./write_context.ts";
 import { ByteSlab } from "../../src/base/byte_slab.ts";
+import { withInlineFields } from "./redis/inline_commits.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
@@ -196,7 +197,7 @@ function plansOf(
 ): KeyChanges[] | Translation {
   const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
-    const plan = planOf(part, rows);
+    const plan = planOf(withInlineFields(part, rows), rows);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);
   }

@@ -13,6 +13,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
 import { withProxy } from "../support/proxy.ts";
+import { INLINE_BYTES_MAX } from "../../src/redis/evaluator/inline_fields.ts";
 
 const MIB = 1024 * 1024;
 const count = (snapshot) => Object.keys(snapshot).length;
@@ -24,6 +25,9 @@ const FILTERS = [
   ["-x '{' --database 3", ({ key, db }) => key.includes("{") && db === 3],
   ["-h exact -x 'user:{t}hash'", ({ key }) => key === "user:{t}hash"],
 ];
+
+/** A hash with this value has a row for each field. */
+const BEYOND_INLINE = "w".repeat(INLINE_BYTES_MAX);
 
 const STORIES = {
   async "copy_data replaces whole keys, also later states of the same keys"(
@@ -153,7 +157,7 @@ const STORIES = {
   async "commands refuse to change a part of a key, and keep function libraries"(
     { tags, slots, shell, client },
   ) {
-    await tags.call("hset", "h", "field", "v", "other", "w");
+    await tags.call("hset", "h", "field", "v", "other", BEYOND_INLINE);
     await tags.call("set", "{s}", "v", "ex", 9000);
     await client.table("tags").set("h", "native", "v");
     const before = await tags.snapshot();
@@ -195,7 +199,7 @@ const STORIES = {
     const rowsOf = (name) => Array.fromAsync(client.table(name).fullScan({ returnExpireTs: true }));
     await tags.scramble(random);
     await tags.call("zadd", "scores", 1, "ada", 2, "bob");
-    await tags.call("hset", "user", "name", "ada");
+    await tags.call("hset", "user", "name", BEYOND_INLINE);
     await slots.call("sadd", "misplaced", "m");
     const old = await rowsOf("tags");
     await tags.scramble(random);

@@ -65,9 +65,14 @@ const STORIES = {
       (await shell(table, `bulk_load start ${table} here/${words} --wait`, status)).text;
     await tags.call("flushall");
     await tags.scramble(random);
-    await shell("tags", `export ${dir}/rows.jsonl; create empty -p 2 -r 1 -e redis.types=all`);
+    await shell(
+      "tags",
+      `export ${dir}/rows.jsonl; create empty -p 2 -r 1 -e redis.types=all,redis.colocate=user:`,
+    );
     await make("plain");
-    await load("empty", "plain");
+    assert.match(await load("empty", "plain", 1), /--redis tags --colocate 'user:'/);
+    await make("colocated", "--redis", "tags", "--colocate", "user:");
+    await load("empty", "colocated");
     assert.match(await load("tags", "plain", 1), /has Redis collections.*--replace/);
     assert.match(await load("slots", "plain --replace", 1), /--redis slots/);
 

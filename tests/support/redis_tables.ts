@@ -100,7 +100,7 @@ class Port {
   }
 }
 
-/** Runs a story with the tables "tags" and "slots". The second has `redis.slots` and a default TTL. */
+/** Runs a story with the tables "tags" and "slots". The first has `redis.colocate`, and the second `redis.slots` and a default TTL. */
 export async function withRedisTables(story) {
   const { dir, settings } = makeStore();
   await withCluster(
@@ -136,7 +136,7 @@ export async function withRedisTables(story) {
         );
         return stack.use(new Port(name, (await front.start()).address));
       };
-      const tags = await open("tags", 2, {});
+      const tags = await open("tags", 2, { "redis.colocate": "user:h,user:z" });
       const slots = await open("slots", 4, { "redis.slots": "true", default_ttl: "90000" });
       await story({ tags, slots, shell, client, dir, metas: cluster.metas });
     },

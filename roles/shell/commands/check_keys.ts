@@ -10,6 +10,7 @@ import { KeyWriter } from "../redis/key_writer.ts";
 import { namedUnits } from "./key_selection.ts";
 import { KEY_FLAGS, notRedis } from "./scan_flags.ts";
 import { layoutOf } from "../redis/key_reader.ts";
+import { encodingProblem } from "../../../src/redis/evaluator/key_rows/encodings.ts";
 
 export const CHECK_KEYS_COMMAND: Command = {
   name: "check_redis_keys",
@@ -21,6 +22,7 @@ export const CHECK_KEYS_COMMAND: Command = {
     "Compares the size, indexes, field TTLs and consumer groups of every key with its elements.",
     "--repair keeps the elements and derives the rest from them again. It is safe while clients",
     "use the table. The exit status is 1 if an inconsistent key remains.",
+    "It also finds and converts keys in an encoding that the table no longer allows.",
     'See docs/operate/redis-tables.md, "Checking and repairing".',
   ],
   examples: ["check_redis_keys", "check_redis_keys -h prefix -x cart: --repair"],
@@ -35,7 +37,8 @@ export const CHECK_KEYS_COMMAND: Command = {
   flags: [...KEY_FLAGS, option("--repair", "bool", "Repair the inconsistent keys")],
   needsTable: true,
   async run(context, args) {
-    await context.table.loadRoutes();
+    // A follower stores whatever encodings its master writes.
+    const isMaster = (await context.table.loadRoutes()).writesGoTo.length === 0;
     const layout = await layoutOf(context.cluster, context.tableName);
     if (layout === undefined) throw notRedis(context, "check_redis_keys");
     const { cluster, table, signal } = context;
@@ -48,9 +51,12 @@ export const CHECK_KEYS_COMMAND: Command = {
           if (!(key instanceof StoredKey) || signal.aborted) continue;
           if (!key.existsAt(table.now()) && key.expiryProblem === undefined) continue;
           if (!isInternal(key.name)) keys++;
-          const problem = key.repairableProblem ?? key.placementProblem(layout);
+          const inconsistency = key.repairableProblem ?? key.placementProblem(layout);
+          const problem = inconsistency ?? (isMaster ? encodingProblem(key, layout) : undefined);
           if (problem === undefined) continue;
-          const obstacle = await writer?.repair(key.hashKey);
+          const obstacle = inconsistency === undefined
+            ? await writer?.convert(key.hashKey)
+            : await writer?.repair(key.hashKey);
           const repaired = writer !== undefined && obstacle === undefined;
           if (repaired) repairs++;
           const text = obstacle === undefined

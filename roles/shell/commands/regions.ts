@@ -14,6 +14,7 @@ import { COMPARE_DUP, DUP, namedDup } from "./compare_dup.ts";
 import { checkReverseTarget } from "./migration.ts";
 import { readAddresses } from "../connections.ts";
 import { matchesName, TABLE } from "./common.ts";
+import { layoutOf } from "../redis/key_reader.ts";
 
 /** For so long another cluster is asked whether it ships, ms. */
 const ASK_MS = 5000;
@@ -107,6 +108,7 @@ const addDup: Command = {
     if (args.text("thrift") === "both") {
       await checkReverseTarget(context, cluster, wished.remoteTable || table);
     }
+    const hadNewFormats = await allowsNewFormats(context, table);
     const { dup, isOld, users, ...there } = await context.admin.regions.share(table, cluster, {
       ...wished,
       peer: args.has("peer"),
@@ -124,9 +126,21 @@ const addDup: Command = {
       ...sizeText(wished, there, remote, cluster),
       ...usersText(users, remote, cluster),
     ];
+    if (hadNewFormats && await allowsNewFormats(context, table) === false) {
+      context.warn(
+        `This duplication needs the basic encodings of Redis keys. Before clients use ${cluster}, ` +
+          `convert the existing keys: use ${table}; check_redis_keys --repair`,
+      );
+    }
     context.answer({ dup_id: dup, users }, [text, ...hints].join("\n"));
   },
 };
+
+/** `undefined` unless the table is known to have Redis collections. */
+async function allowsNewFormats({ cluster }: Context, table: string): Promise<boolean | undefined> {
+  const layout = await layoutOf(cluster, table).catch(() => undefined);
+  return layout?.hasCollections ? layout.formats?.mayExtend : undefined;
+}
 
 /** With several masters: where the cluster has to be added as well. */
 async function othersText(context: Context, table: string, added: string): Promise<string[]> {

@@ -25,6 +25,12 @@ import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { readKey } from "./key_reader.ts";
 import { LEASE_MS } from "../../../src/redis/evaluator/leases.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
+import { CONVERT_KEY } from "../../../src/redis/evaluator/basic_encodings.ts";
+import { keyFrom } from "../../../src/redis/evaluator/heads.ts";
+import {
+  needsBasicEncoding,
+  toBasicEncoding,
+} from "../../../src/redis/evaluator/key_rows/encodings.ts";
 
 type Check = TransactionPart["checks"][number];
 
@@ -95,8 +101,9 @@ export class KeyWriter {
           if (isBlind(one)) await put([one]);
           else if (!await this.#replace(one)) outcomes.set(one.id, "existed");
         };
-        if (!job.key.needsPlainEncoding(this.#layout)) await store(job);
-        else await this.#flattening.run(() => store(jobOf(this.#plainString(job.key))));
+        if (!needsBasicEncoding(job.key, this.#layout)) await store(job);
+        else if (job.key.type === "hash") await store(jobOf(this.#basic(job.key)));
+        else await this.#flattening.run(() => store(jobOf(this.#basic(job.key))));
         failures = 0;
       } catch (cause) {
         if (!isInvalid(cause)) [failures, error] = [failures + 1, cause];
@@ -106,8 +113,8 @@ export class KeyWriter {
     return jobs.map(({ id }) => outcomes.get(id) ?? "written");
   }
 
-  #plainString(key: StoredKey): StoredKey {
-    const plain = key.toPlainString(this.#layout);
+  #basic(key: StoredKey): StoredKey {
+    const plain = toBasicEncoding(key, this.#layout);
     if (plain !== undefined) return plain;
     throw new StoreError(
       Err.INVALID_DATA,
@@ -217,6 +224,13 @@ export class KeyWriter {
         if (!await this.#commit(hashKey, guards, changes)) break;
       }
     }
+  }
+
+  /** Stores a key of this table in the basic encoding. @returns Why that failed, as a clause. */
+  async convert(hashKey: Uint8Array): Promise<string | undefined> {
+    const call = { name: CONVERT_KEY.name, args: [keyFrom(hashKey)] };
+    const [reply] = (await this.#table.structure(hashKey, [call]))!;
+    return reply?.kind === "error" ? reply.text.replace(/^ERR /, "") : undefined;
   }
 
   /** Moves a misplaced key to where Redis clients look for it. */

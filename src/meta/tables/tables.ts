@@ -34,6 +34,7 @@ import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
 import { COLOCATE_ENV, colocationOf } from "../../schema/redis_colocation.ts";
 import { Version } from "../../schema/cluster_version.ts";
+import { ENCODINGS_ENV } from "../../schema/redis_formats.ts";
 
 /** Members a partition may have. */
 const REPLICA_COUNT_MAX = 5;
@@ -76,24 +77,25 @@ function slotsProblem(count: number, envs: ReadonlyMap<string, string>): string 
     "is one range of slots";
 }
 
-function hasRedisFormats({ detector }: Reign): boolean {
-  return (detector.reportedVersion ?? Version.UNKNOWN) >= Version.REDIS_FORMATS;
-}
-
 /** Why a table cannot place keys by prefix; `undefined` if it can, or does not. */
 function colocationProblem(reign: Reign, envs: ReadonlyMap<string, string>): string | undefined {
   if (colocationOf(envs) === undefined) return undefined;
   if (isSlotted(envs)) {
     return `${COLOCATE_ENV} cannot be combined with ${SLOTS_ENV}, because cluster clients place keys by their hash tags`;
   }
-  return hasRedisFormats(reign)
+  return (reign.detector.reportedVersion ?? Version.UNKNOWN) >= Version.REDIS_FORMATS
     ? undefined
     : `Not every replica server has reported support for ${COLOCATE_ENV}: finish the upgrade, or try again`;
 }
 
 /** The copy of another cluster's table keeps the defaults of its source. */
 function withDefaults(envs: ReadonlyMap<string, string>): Map<string, string> {
-  return envs.has(ROLE_ENV) ? new Map(envs) : new Map(envs).set(PIPELINES_DEFAULT_ENV, "ordered");
+  const all = new Map(envs);
+  if (envs.has(ROLE_ENV)) return all;
+  if (envs.get("redis.types") === "all" && !envs.has(ENCODINGS_ENV)) {
+    all.set(ENCODINGS_ENV, "compact");
+  }
+  return all.set(PIPELINES_DEFAULT_ENV, "ordered");
 }
 
 /** Makes a table. */

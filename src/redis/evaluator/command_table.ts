@@ -3,6 +3,7 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { ALGEBRA_COMMANDS } from "./algebra.ts";
+import { CONVERT_KEY } from "./basic_encodings.ts";
 import { STORED_ROWS } from "./cross_partition/stored_rows.ts";
 import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
@@ -85,6 +86,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 /** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
 const INTERNAL: readonly Command[] = [
   STORED_ROWS,
+  CONVERT_KEY,
   RESTORE_ROWS,
   ...DRAFT_COMMANDS,
   ...editCommands(SCRIPTABLE),

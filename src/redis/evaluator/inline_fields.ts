@@ -1,5 +1,5 @@
 // The fields of a small hash, packed into its head in the order of their names. Each has a u16 name length, a u16 value length,
-// the name and the value. docs/internals/redis-format.md.
+// the name and the value. docs/internals/redis-format.md, "Inline hashes".
 
 import { slab } from "../../base/byte_slab.ts";
 import { putU32BE } from "../../base/integers.ts";

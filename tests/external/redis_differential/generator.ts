@@ -10,6 +10,7 @@ import {
   TEMPLATES,
   VALUES,
 } from "./grammar.ts";
+import { INLINE_BYTES_MAX, INLINE_FIELDS_MAX } from "../../../src/redis/evaluator/inline_fields.ts";
 
 export interface Command {
   readonly words: readonly string[];
@@ -101,6 +102,7 @@ export class Generator {
   }
 
   #ordinary(): Batch[] {
+    if (this.#steps % LARGE_EVERY === 0) return this.#aroundInlineLimits();
     const kind = this.#random.below(100);
     if (kind < 20) return [{ client: 0, commands: this.#commands(1) }];
     if (kind < 50) return [{ client: 0, commands: this.#commands(12) }];
@@ -140,6 +142,32 @@ export class Generator {
       [command("rename", first, second), command("copy", second, first)],
       this.#multi([...add(third, 0, 1), ...additions.flatMap((i) => add(first, size + i, 1))]),
     ].map((commands) => ({ client: 0, commands }));
+  }
+
+  /** Takes a hash to each limit of the inline encoding, beyond it and back, and then empties it, so that it starts inline again. */
+  #aroundInlineLimits(): Batch[] {
+    const [key, copy] = this.#group.hash as [string, string];
+    this.#used.add(key).add(copy);
+    const names = Array.from({ length: INLINE_FIELDS_MAX }, (_, i) => numberedMember(i));
+    const fillings = [names.flatMap((name) => [name, "1"]), ["", "x".repeat(INLINE_BYTES_MAX - 4)]];
+    return fillings.map((pairs) => {
+      const commands = [
+        command("del", key),
+        command("hset", key, ...pairs),
+        command("hincrby", key, "beyond", "1"),
+        command("hdel", key, "beyond"),
+        command("hdel", key, "", ...names),
+        command("hset", key, ...pairs),
+      ].flatMap((
+        one,
+      ) => [
+        one,
+        command("copy", key, copy, "replace"),
+        command("hgetall", copy),
+        command("hlen", key),
+      ]);
+      return { client: 0, commands: this.#random.chance(0.5) ? commands : this.#multi(commands) };
+    });
   }
 
   #multi(inner: readonly Command[]): Command[] {

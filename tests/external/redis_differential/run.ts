@@ -14,7 +14,7 @@ import { GROUPS, type KeyType } from "./grammar.ts";
 const TABLES = [
   { name: "slots", partitions: 4, envs: [["redis.slots", "true"]] },
   { name: "one", partitions: 1, envs: [] },
-  { name: "several", partitions: 5, envs: [] },
+  { name: "several", partitions: 5, envs: [["redis.colocate", "embedded-*:"]] },
 ] as const;
 
 /** "GATEWAY-TABLE". A cluster client follows MOVED to the embedded gateway that leads a slot. */

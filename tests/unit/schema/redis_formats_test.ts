@@ -28,6 +28,7 @@ Deno.test("format gate: it needs version 3 here and in every follower cluster", 
 Deno.test("format gate: other encodings need both table settings", () => {
   const extending = { ...ALL_FORMATS, mayReencode: false };
   assert.deepEqual(formats({ "redis.encodings": "rows" }), extending);
+  assert.deepEqual(formats({ "redis.encodings": "basic" }), BASIC_FORMATS);
   assert.deepEqual(formats({ "redis.types": "strings" }), extending);
   assert.deepEqual(tableFormats(new Map([["redis.types", "all"]])), extending);
 });

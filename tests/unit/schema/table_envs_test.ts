@@ -91,7 +91,7 @@ Deno.test("parseTableEnvs reads every variable a replica acts on", () => {
         hasCollections: true,
         hasPlainExpiry: true,
         isSlotted: false,
-        isCompact: false,
+        formats: { mayExtend: true, mayReencode: false, isMultiMaster: false },
         colocation: undefined,
       },
       guests: undefined,

@@ -10,6 +10,7 @@ import { decodeKey } from "../../../../src/schema/key_format.ts";
 import type { RedisLayout } from "../../../../src/schema/redis_layout.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
 import { RunProblem } from "../../../../storage/leveldb/table_run.ts";
+import { needsBasicEncoding } from "../../../../src/redis/evaluator/key_rows/encodings.ts";
 
 /** The Redis table that a part is for. */
 export interface RedisTarget {
@@ -54,12 +55,12 @@ export class RedisCheck {
     const { layout, nowMs } = this.#target;
     if (!key.existsAt(nowMs) && key.expiryProblem === undefined) return;
     const problem = key.repairableProblem ?? key.placementProblem(layout);
-    if (problem === undefined && !key.needsPlainEncoding(layout)) return;
+    if (problem === undefined && !needsBasicEncoding(key, layout)) return;
     const name = JSON.stringify(fromUtf8(key.name.key.subarray(0, NAME_BYTES_SHOWN)));
     const colocate = layout.colocation ? ` --colocate '${layout.colocation}'` : "";
     if (problem === undefined) {
       throw new RunProblem(
-        `Redis key ${name} is a chunked string. Set redis.encodings=compact, or load the input files with import`,
+        `Redis key ${name} has a compact encoding. Set redis.encodings=compact, or load the input files with import`,
       );
     }
     const remedy = key.repairableProblem === key.expiryProblem

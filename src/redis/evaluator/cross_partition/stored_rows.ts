@@ -29,14 +29,18 @@ import {
 import { headExpiryMs, ignoresColocation, keyFrom } from "../heads.ts";
 import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../marks.ts";
+import { OWN_VERSION, Version } from "../../../schema/cluster_version.ts";
+import { basicView } from "../basic_encodings.ts";
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({
   single: list(bytes, ROWS_READ_MAX),
   /** `from` inclusive, `to` exclusive. */
   ranges: list(struct({ from: bytes, to: bytes, isReverse: bool, count: u32 }), ROWS_READ_MAX),
+  /** The version of the client. */
+  version: withDefault(u32, Version.UNKNOWN),
 });
-export type WantedRows = Of<typeof wantedRows>;
+export type WantedRows = Omit<Of<typeof wantedRows>, "version">;
 
 const foundRows = messageField({
   /** Unix ms, as the server's clock has it. */
@@ -59,8 +63,8 @@ export type FoundRows = Omit<Of<typeof foundRows>, "rules" | "keyspaceEvents" | 
 };
 
 function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
-  const { single, ranges } = decode(wantedRows, wanted!, "wanted rows");
-  const view = scene.view(hashKey!);
+  const { single, ranges, version } = decode(wantedRows, wanted!, "wanted rows");
+  const view = version < Version.REDIS_FORMATS ? basicView(scene, hashKey!) : scene.view(hashKey!);
   const { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation } = scene.rules;
   if (ignoresColocation(hashKey!, scene.rules)) {
     throw new Refusal(
@@ -94,7 +98,10 @@ export const STORED_ROWS: Command = commandsOf("generic")("stored rows", 3, "rea
 
 /** Asks for rows of a hash key. */
 export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): CommandCall {
-  return { name: STORED_ROWS.name, args: [hashKey, encode(wantedRows, wanted)] };
+  return {
+    name: STORED_ROWS.name,
+    args: [hashKey, encode(wantedRows, { ...wanted, version: OWN_VERSION })],
+  };
 }
 
 /** What the server answers. Its byte strings may be views. */

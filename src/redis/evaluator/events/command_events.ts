@@ -64,6 +64,8 @@ function ownEvents(name: string, args: Args, change: KeyChange): readonly string
       return [after === undefined ? "rename_from" : "rename_to"];
     case "restore rows":
       return ["restore"];
+    case "convert key":
+      return [];
     case "lmove":
       return moveEvents(args, key, `${letterOf(args[2])}pop`, `${letterOf(args[3])}push`);
     case "rpoplpush":

@@ -143,22 +143,6 @@ export class StoredKey {
     return (this.head !== undefined && isPlainString(this.head));
   }
 
-  /** Whether a table must not take its rows as they are, because other protocols expect a string in one row there. */
-  needsPlainEncoding(layout: RedisLayout): boolean {
-    return this.type === "string" && !this.isSingleRow && layout.isCompact !== true;
-  }
-
-  /** A string whose members were kept, as one row; `undefined` if it is too long for that. */
-  toPlainString({ hasPlainExpiry }: RedisLayout): StoredKey | undefined {
-    const { hashKey, name, row, expireMs, stringValue: value } = this;
-    return value &&
-      new StoredKey(
-        hashKey,
-        name,
-        headRow({ type: "string", expireMs, value }, row, hasPlainExpiry),
-      );
-  }
-
   /** Whether Redis clients see the key. */
   existsAt(nowMs: number): boolean {
     return this.head === undefined || !hasExpired(this.head, nowMs);

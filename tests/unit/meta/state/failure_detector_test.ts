@@ -256,3 +256,14 @@ Deno.test("The cluster version is that of the oldest known server, dead or alive
   detector.forget("b");
   assert.equal(detector.clusterVersion, OWN_VERSION);
 });
+
+Deno.test("The version for stored formats waits for live servers, but not for those that never reported", () => {
+  const detector = new FailureDetector(META_DEFAULTS, 0);
+  detector.expect("silent", 0);
+  detector.beacon({ ...beacon("a", 1), version: OWN_VERSION }, 0);
+  assert.equal(detector.reportedVersion, undefined);
+  runTo(detector, 0, 200_000);
+  assert.equal(detector.reportedVersion, OWN_VERSION);
+  detector.beacon({ ...beacon("silent", 1), version: 2 }, 200_000);
+  assert.equal(detector.reportedVersion, 2);
+});

@@ -35,6 +35,11 @@ import { randomWrites, REDIS_TYPES } from "../../../support/redis_writes.ts";
 import { seeded } from "../../../support/seed.ts";
 import { MapScene } from "./map_scene.ts";
 import { randomCommand } from "./random_commands.ts";
+import {
+  encodingProblem,
+  toBasicEncoding,
+} from "../../../../src/redis/evaluator/key_rows/encodings.ts";
+import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
 
 const LAYOUT = redisLayoutOf([["redis.types", "all"]]);
 const bytes = (text) => new Uint8Array(Buffer.from(String(text), "latin1"));
@@ -77,6 +82,7 @@ function forKeys(name, check) {
   const random = seeded(name);
   for (let i = 0; i < 180; i++) {
     const scene = new MapScene();
+    if (i % 12 >= 6) scene.rules = { ...scene.rules, formats: ALL_FORMATS };
     const change = () => {
       for (const words of randomWrites(random, REDIS_TYPES[i % 6], scene.nowMs)) {
         run(scene, ...words);
@@ -232,5 +238,20 @@ Deno.test("A staging head stays invisible, whatever expiry a tool gives its row"
   for (const head of [row, withExpiry(row, 0, true), headFromFile(row, scene.nowMs, 0)]) {
     assert.ok(isStaging(head.value) && hasMemberRows(head.value));
     assert.equal(numbers(run(apply(scene, [{ ...row, ...head }]), "exists", "$")), 0);
+  }
+});
+
+Deno.test("A key is converted for a table without compact encodings", () => {
+  for (const words of [["hset", "$", "a", 1, "b", 2], ["setbit", "$", 200_000, 1]]) {
+    const scene = new MapScene();
+    scene.rules = { ...scene.rules, formats: ALL_FORMATS };
+    run(scene, ...words);
+    run(scene, "expire", "$", 100);
+    const [key] = keysOf(scene);
+    assert.equal(encodingProblem(key, { formats: ALL_FORMATS }), undefined);
+    assert.match(encodingProblem(key, LAYOUT), /encoding/);
+    const copy = apply(new MapScene(), rewritten(toBasicEncoding(key, LAYOUT), { salt: 5n }));
+    assert.equal(encodingProblem(keysOf(copy)[0], LAYOUT), undefined);
+    assert.deepEqual(dump(copy), dump(scene));
   }
 });

@@ -1,0 +1,33 @@
+// Keys in an encoding that a table does not allow. docs/internals/redis-format.md, "Format gate".
+
+import type { RedisLayout } from "../../../schema/redis_layout.ts";
+import { inlineRows, isInline, isPlainString } from "../heads.ts";
+import { headRow } from "./head_row.ts";
+import { StoredKey } from "./stored_key.ts";
+
+/** Whether a table must not take a key's rows as they are, because other protocols expect the basic encoding there. */
+export function needsBasicEncoding({ head }: StoredKey, { formats }: RedisLayout): boolean {
+  if (head === undefined || formats?.mayReencode) return false;
+  return head.type === "string" ? !isPlainString(head) : isInline(head);
+}
+
+/** Why a key of a table needs to be converted, as a clause; `undefined` if it does not. */
+export function encodingProblem(key: StoredKey, layout: RedisLayout): string | undefined {
+  const hasIndex = key.head?.type === "zset" && key.head.rankIndex !== undefined;
+  const isAllowed = hasIndex ? layout.formats?.mayExtend : !needsBasicEncoding(key, layout);
+  return isAllowed ? undefined : "it has an encoding that the table no longer allows";
+}
+
+/** Converts an inline hash, or a chunked string whose members were kept; `undefined` if the string is too long for one row. */
+export function toBasicEncoding(key: StoredKey, layout: RedisLayout): StoredKey | undefined {
+  const { hashKey, head, name, row, expireMs, stringValue: value } = key;
+  if (value !== undefined) {
+    const plain = headRow({ type: "string", expireMs, value }, row, layout.hasPlainExpiry);
+    return new StoredKey(hashKey, name, plain);
+  }
+  if (head === undefined || !isInline(head)) return undefined;
+  const { inline: _, ...inRows } = head;
+  const expanded = new StoredKey(hashKey, name, headRow(inRows, row));
+  for (const field of inlineRows(head)) expanded.add({ ...field, expireTs: 0 });
+  return expanded;
+}

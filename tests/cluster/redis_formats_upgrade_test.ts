@@ -1,0 +1,153 @@
+// The Redis formats of cluster version 3 beside the last release without them: its data, servers, gateways and clusters.
+
+import assert from "node:assert/strict";
+import { Redis } from "ioredis";
+import { runShell } from "../../roles/shell/main_shell.ts";
+import { openCluster } from "../../src/client/mod.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { Front } from "../support/redis_front.ts";
+import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
+import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
+
+const COLOCATED = "-e redis.types=all,redis.colocate=rq:";
+const MEMBERS = Array.from({ length: 12_000 }, (_, i) => [i, `m${i}`]).flat();
+
+/** A meta server and a replica server. */
+async function startCluster(stack, dir, name, program) {
+  const [meta, replica] = ["meta", "replica"].map((role) =>
+    new Server(role, `${name}-${role}`, dir)
+  );
+  stack.defer(() => Promise.all([meta.kill(), replica.kill()]));
+  const restart = async (program, ...servers) => {
+    for (const server of servers) {
+      await server.stop();
+      await server.start(program, [
+        "--lease=20s",
+        "--grace=22s",
+        ...server === meta ? [] : [`--meta=${meta.address}`],
+      ]);
+    }
+  };
+  await restart(program, meta, replica);
+  const client = stack.use(openCluster({ meta: [meta.address], timeoutMs: 60_000 }));
+  await waitFor("a server", async () => (await client.admin.listNodes()).length > 0);
+  const shell = async (line, expected = 0) => {
+    const { io, printed } = memoryIo();
+    const status = await runShell([`--meta=${meta.address}`, "--timeout=60000", "-e", line], {
+      io,
+    });
+    assert.equal(status, expected, `${line}: ${printed.out}${printed.err}`);
+    return printed.out + printed.err;
+  };
+  const connect = async (program) => {
+    const flags = ["--redis-tables=t,queues", "--redis-timeout=60s"];
+    const main = program === ROOT ? undefined : `${program}/roles/main.ts`;
+    const gateway = stack.use(new Front({ metas: [meta.address] }, flags, {}, main));
+    return stack.adopt(new Redis((await gateway.start()).address), (redis) => redis.disconnect());
+  };
+  const isBasic = async (key) => {
+    const head = await client.table("t").get(key, "");
+    return head[0] !== 0xff || head[2] === 0;
+  };
+  /** Creates the hash "probe", and returns whether it is inline. */
+  const inlines = async (redis) => {
+    await redis.multi().del("probe").hset("probe", "f", 1).exec();
+    return !await isBasic("probe");
+  };
+  return { meta, replica, restart, shell, connect, isBasic, inlines };
+}
+
+function story(title, body) {
+  Deno.test(title, needs("git", releasesMissing), () =>
+    withPrevious(async (dir, old) => {
+      await using stack = new globalThis.AsyncDisposableStack();
+      await body((name, program) => startCluster(stack, dir, name, program), old);
+    }, RELEASES[4]));
+}
+
+story(
+  "New Redis formats wait for the upgrade, serve an old gateway, and can be rolled back",
+  async (start, old) => {
+    const { meta, replica, restart, shell, connect, isBasic, inlines } = await start("one", old);
+    await shell("create t -p 4 -r 1 -e redis.types=all");
+    const [earlier, redis] = await Promise.all([connect(old), connect(ROOT)]);
+    await earlier.hset("old", "a", 1);
+    await earlier.zadd("scores", MEMBERS);
+    await restart(ROOT, meta);
+    assert.equal(await inlines(redis), false);
+    assert.match(await shell(`create queues -r 1 ${COLOCATED}`, 1), /finish the upgrade/);
+    await restart(ROOT, replica);
+    const index = () =>
+      waitFor(
+        "a rank index",
+        async () => await redis.zrank("scores", "m6000") === 6000 && !await isBasic("scores"),
+      );
+    await index();
+    assert.equal(await inlines(redis), false, "an existing table keeps its encodings");
+    await shell("use t; set_app_envs redis.encodings compact");
+    await waitFor("inline hashes", () => inlines(redis));
+
+    await redis.multi().hset("small", "a", 1, "b", 2, "c", 3).hset("old", "b", 2).setbit(
+      "bits",
+      800_000,
+      1,
+    ).exec();
+    const areBasic = () => Promise.all(["small", "bits", "scores", "old"].map(isBasic));
+    assert.deepEqual(await areBasic(), [false, false, false, true]);
+    const replies = await earlier.multi().hvals("small").hdel("small", "a").hincrby("small", "b", 5)
+      .bitcount("bits").zadd("scores", 1e6, "last").exec();
+    assert.deepEqual(replies, [["1", "2", "3"], 1, 7, 1, 1].map((reply) => [null, reply]));
+    assert.deepEqual(await redis.hgetall("small"), { b: "7", c: "3" });
+    await index();
+
+    await shell(`create queues -p 4 -r 1 ${COLOCATED}`);
+    await Promise.all([earlier.select(1), redis.select(1)]);
+    await redis.set("rq:a", 1);
+    await assert.rejects(earlier.get("rq:a"), /redis.colocate/);
+    await assert.rejects(earlier.mset("rq:a", 2, "rq:b", 2));
+    assert.deepEqual(await redis.keys("*"), ["rq:a"]);
+    await Promise.all([earlier.select(0), redis.select(0)]);
+
+    await redis.hset("fresh", "f", 1);
+    await shell("use t; set_app_envs redis.encodings basic");
+    await waitFor("the setting", async () => !await inlines(redis));
+    assert.match(await shell("use t; check_redis_keys --repair"), /3 repaired/);
+    await restart(old, replica, meta);
+    assert.deepEqual(
+      await Promise.all([
+        earlier.hgetall("fresh"),
+        earlier.bitpos("bits", 1),
+        earlier.zrank("scores", "last"),
+      ]),
+      [{ f: "1" }, 800_000, 12_000],
+    );
+  },
+);
+
+story(
+  "A follower cluster of an earlier build turns new Redis formats off until its upgrade",
+  async (start, old) => {
+    const [west, east] = [await start("west", ROOT), await start("east", old)];
+    await west.shell("create t -p 1 -r 1 -e redis.types=all");
+    const [redis, follower] = await Promise.all([west.connect(ROOT), east.connect(ROOT)]);
+    await waitFor("inline hashes", () => west.inlines(redis));
+    await redis.hset("h", "f", 1);
+    await west.shell(`add_cluster west 1 --self; add_cluster east 2 -m ${east.meta.address}`);
+    assert.match(await west.shell("add_dup t east --wait"), /check_redis_keys --repair/);
+    assert.equal(await west.inlines(redis), false);
+    await west.shell("use t; check_redis_keys --repair");
+    await waitFor("the converted hash", () => east.isBasic("h"));
+    assert.deepEqual(await follower.hgetall("h"), { f: "1" });
+    await east.restart(ROOT, east.meta, east.replica);
+    await waitFor("inline hashes again", () => west.inlines(redis));
+    await waitFor("the inline hash", async () => !await east.isBasic("probe"));
+    assert.equal(await follower.hget("probe", "f"), "1");
+  },
+);
