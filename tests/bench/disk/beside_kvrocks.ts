@@ -96,12 +96,7 @@ async function compare(
   { limits, stopsFile }: Place,
   tell: Tell,
 ): Promise<void> {
-  const kvrocks = await startKvrocks("single", undefined, plan.memoryMebibytes);
-  let peer: RedisTarget | undefined;
-  try {
-    for (const pid of kvrocks.pids) limits.take(pid);
-    const layout = { ...plan, rowsPerHashKey: 1 };
-    peer = await RedisTarget.open(kvrocks.addresses, { replicas: 0, isShared: true }, layout);
+  await withKvrocks(plan, limits, async (peer) => {
     const stores = [own, peer] as const;
     for (const store of stores) await fill(store, recordsOf(plan), tell);
     if (parts.includes("lines")) await measureLines(READS, stores, plan, stopsFile, tell);
@@ -109,6 +104,22 @@ async function compare(
       for (const store of stores) await measureWrites(store, plan, tell);
     }
     if (parts.includes("lines")) await measureLines(WRITES, stores, plan, stopsFile, tell);
+  });
+}
+
+/** Runs `use` with an empty Kvrocks under the plan's memory limit. */
+export async function withKvrocks(
+  plan: DiskPlan,
+  limits: MemoryLimits,
+  use: (peer: RedisTarget) => Promise<void>,
+): Promise<void> {
+  const kvrocks = await startKvrocks("single", undefined, plan.memoryMebibytes);
+  let peer: RedisTarget | undefined;
+  try {
+    for (const pid of kvrocks.pids) limits.take(pid);
+    const layout = { ...plan, rowsPerHashKey: 1 };
+    peer = await RedisTarget.open(kvrocks.addresses, { replicas: 0, isShared: true }, layout);
+    await use(peer);
   } finally {
     await peer?.close();
     await kvrocks.stop();

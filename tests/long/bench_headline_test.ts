@@ -1,0 +1,28 @@
+// The headline benchmark produces each of its tables, with a hundredth of its work.
+
+import assert from "node:assert/strict";
+import { needs } from "../support/requirements.ts";
+
+const MAIN = new URL("../bench/headline/main.ts", import.meta.url).pathname;
+const SPREADS = String.raw`( [\d,.]+ \([\d,.]+–[\d,.]+\) \|){3}`;
+const root = () => Deno.uid() === 0 ? undefined : "a memory limit needs root";
+
+for (
+  const [table, row, ...requirements] of [
+    ["memory", "YCSB B", "redis", "etcd"],
+    ["applications", "bullmq", "redis"],
+    ["disk", "set, 32 outstanding", "kvrocks", root],
+  ]
+) {
+  Deno.test(
+    `the headline table "${table}" has medians and ranges`,
+    needs(...requirements),
+    async () => {
+      const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+        args: ["run", "-A", MAIN, `--only=${table}`, "--scale=0.01", "--rounds=1"],
+      }).output();
+      assert.ok(success, new TextDecoder().decode(stderr));
+      assert.match(new TextDecoder().decode(stdout), new RegExp(`^\\| ${row} .*${SPREADS}`, "m"));
+    },
+  );
+}
