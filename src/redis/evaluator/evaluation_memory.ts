@@ -28,9 +28,12 @@ export class EvaluationMemory {
   readonly scriptCursors: RecentMap<string, Uint8Array>;
   /**
    * By generation, the number of entries in a stream's oldest node, and the number that had been added to the stream when they were
-   * counted. An approximate trim of fewer entries reads nothing.
+   * counted. An approximate trim of fewer entries reads nothing, and one of exactly a full node decodes nothing.
    */
-  readonly streamNodes: RecentMap<bigint, { readonly size: number; readonly added: bigint }>;
+  readonly streamNodes: RecentMap<
+    bigint,
+    { readonly size: number; readonly added: bigint; readonly isFull: boolean }
+  >;
   #eventNumber = 0;
 
   constructor(readonly budget?: MemoryBudget) {

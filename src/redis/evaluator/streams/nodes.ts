@@ -1,6 +1,8 @@
 // How a Redis packs the entries of a stream: `~` cuts off whole nodes, and programs count on how many entries that leaves. Nodes are
 // not stored here; where they end follows from the entries, from the oldest one on.
 
+import { equalBytes } from "../../../base/bytes.ts";
+
 /** `stream-node-max-entries` and `stream-node-max-bytes` of a Redis. */
 const ENTRIES_MAX = 100;
 const BYTES_MAX = 4096;
@@ -42,7 +44,7 @@ export class StreamNode {
   entries = 0;
   #bytes = NODE_BYTES;
   #first: PackedEntry | undefined;
-  #names = "";
+  #names: readonly Uint8Array[] = [];
 
   /** @returns False: the node is full, and the entry is the first one of the next. */
   add(entry: PackedEntry): boolean {
@@ -51,14 +53,14 @@ export class StreamNode {
     const isFull = this.entries >= ENTRIES_MAX || this.#bytes + length >= BYTES_MAX;
     if (this.entries > 0 && isFull) return false;
     const names = fields.filter((_, i) => i % 2 === 0);
-    const shown = names.map((one) => String.fromCharCode(...one)).join("\0");
     if (this.#first === undefined) {
       this.#first = entry;
-      this.#names = shown;
+      this.#names = names;
       // Entries, deleted ones, fields, their names, and the end.
       this.#bytes += 6 + numberBytes(names.length) + sizeOf(names);
     }
-    const isSame = shown === this.#names;
+    const isSame = names.length === this.#names.length &&
+      names.every((one, i) => equalBytes(one, this.#names[i]!));
     const ms = Number((name >> 64n) - (this.#first.name >> 64n));
     const number = Number(BigInt.asUintN(64, name) - BigInt.asUintN(64, this.#first.name));
     const parts = isSame ? fields.length / 2 : fields.length + 1;

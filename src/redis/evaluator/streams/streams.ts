@@ -108,7 +108,9 @@ function oldestNodes(
       const entry = { name: rowName(row), fields: decodeFields(row.value) };
       if (!node.add(entry)) {
         const mayGo = rows.length <= most && rowName(rows.at(-1)!) < limit;
-        if (!mayGo && whole === 0) streamNodes.set(generation, { size: rows.length, added }, 0);
+        if (!mayGo && whole === 0) {
+          streamNodes.set(generation, { size: rows.length, added, isFull: true }, 0);
+        }
         if (mayGo) whole = rows.length;
         if (!mayGo || bytes >= CUT_BYTES) return rows.slice(0, whole);
         node = new StreamNode();
@@ -119,7 +121,7 @@ function oldestNodes(
     }
     if (more.length < page) {
       // The newest node may still fill.
-      if (whole === 0) streamNodes.set(generation, { size: rows.length, added }, 0);
+      if (whole === 0) streamNodes.set(generation, { size: rows.length, added, isFull: false }, 0);
       return rows.slice(0, whole);
     }
     from = rowName(rows.at(-1)!) + 1n;
@@ -208,12 +210,14 @@ function loosely(
 ): readonly Row[] {
   const known = scene.memory.streamNodes.get(head.generation);
   // What was found out later is of another stream.
-  const size = known === undefined || known.added > head.added ? 1 : known.size;
+  const { size = 1, isFull = false } = known === undefined || known.added > head.added ? {} : known;
   const isShort = count < size ||
     (limit !== undefined && oldest(key, head, size, limit).length < size);
   if (isShort) return [];
+  // A capped stream grows by one entry at a time, so it exceeds its cap by exactly the node that was measured.
+  const node = isFull && count === size ? oldest(key, head, size, limit) : undefined;
   scene.memory.streamNodes.delete(head.generation);
-  return oldestNodes(scene, key, head, count, limit ?? NAME_MAX + 1n);
+  return node ?? oldestNodes(scene, key, head, count, limit ?? NAME_MAX + 1n);
 }
 
 /** Parses the arguments of XADD after the key. `entry` has the ID and the fields. @throws {Refusal} */

@@ -108,3 +108,18 @@ Deno.test("streams: of one that loses nearly all of its entries only those that 
   assert.match(run("xadd s 7-0 f v"), /equal or smaller/);
   assert.match(run("xinfo stream s"), /entries-added :1100 /);
 });
+
+Deno.test("streams: a capped stream drops a measured node without reading the next one", () => {
+  const scene = new CountingScene();
+  const add = () => {
+    scene.bytes = 0;
+    return scene.run({
+      name: "xadd",
+      args: ["capped", "maxlen", "~", "200", "*", "f", "v"].map(utf8),
+    });
+  };
+  scene.memory.streamNodes.delete(1n);
+  for (let i = 0; i < 300; i++) add();
+  assert.equal(scene.bytes, 100 * 10);
+  assert.equal(Number(scene.run({ name: "xlen", args: [utf8("capped")] }).value), 200);
+});
