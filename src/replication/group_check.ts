@@ -70,7 +70,7 @@ export function answerCheck(s: ReplicaState, to: NodeId, signature: number): voi
       lastPrepared: s.list.lastPrepared,
       learned: s.learner?.phase === "learned",
       diskFull: s.diskFull,
-      takesDeletes: s.diskTakesDeletes,
+      ...s.diskReserve,
       cutReady: s.cut?.isReady === true ? s.cut.name : 0,
       cutProblem: s.cut?.problem ?? "",
       partReady: s.part,

@@ -198,6 +198,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
     readonly full: boolean;
     /** Although it is full, it has space for writes that free space. @default false */
     readonly takesDeletes?: boolean;
+    /** That space is kept for deletes, so TTL changes are refused. @default false */
+    readonly refusesTtls?: boolean;
   }
   /** An operator wants what is applied now to survive power loss soon: the next checkpoint is due. */
   | { readonly kind: "checkpointDue" }
@@ -502,7 +504,7 @@ export interface OpTraits<Op extends Operation = Operation> {
   /** Whether it belongs to partition `index` of `count`. Queued writes are checked again after a split. */
   belongsTo(op: Op, index: number, count: number): boolean;
   /** Whether it is accepted on a full disk that still takes deletes. */
-  freesSpace(op: Op): boolean;
+  freesSpace(op: Op, refusesTtls: boolean): boolean;
   /** An outcome that replaces the translation, an error that refuses the write as not done, or `undefined` to proceed. */
   precheck(op: Op, group: GroupView): Translation | ErrorCode | undefined;
 }

@@ -407,7 +407,7 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
     case "release":
       return onCut(s, event);
     case "disk":
-      return onDisk(s, event.full, event.takesDeletes === true);
+      return onDisk(s, event.full, event);
     case "checkpointDue":
       if (s.applied > s.durable || s.applying !== 0) s.checkpointAt = -Infinity;
       return maybeCheckpoint(s);
@@ -616,7 +616,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     checkpointAt: now.mono,
     checkpointPhase: checkpointPhase(partition, options.self),
     diskFull: false,
-    diskTakesDeletes: false,
+    diskReserve: { takesDeletes: false, refusesTtls: false },
     timestampUs: recovered.appliedUs ?? 0,
     appliedUs: recovered.appliedUs ?? 0,
     appends: [],

@@ -123,7 +123,7 @@ export interface PrimaryState {
   /** It leaves the group as well. */
   leaves: boolean;
   /** Members whose disks have no room for writes. */
-  readonly fullMembers: Map<NodeId, { readonly takesDeletes: boolean }>;
+  readonly fullMembers: Map<NodeId, DiskReserve>;
   /** Members whose addresses refuse connections. */
   readonly refused: Set<NodeId>;
   /** The split that is under way (split.ts). */
@@ -363,8 +363,8 @@ export interface ReplicaState {
   readonly checkpointPhase: number;
   /** No room for writes on the own disk. */
   diskFull: boolean;
-  /** Its disk is full, but still has space for writes that free space. */
-  diskTakesDeletes: boolean;
+  /** Applies while its disk is full. */
+  diskReserve: DiskReserve;
   /** Newest timestamp seen in any mutation, microseconds. */
   timestampUs: number;
   /** Timestamp of the mutation `applied`, which names it whatever ballot carries it; 0 = not known. */
@@ -478,4 +478,10 @@ export function reachesMeta({ connected, outage }: ReplicaState): boolean {
 export function isFollower(s: ReplicaState): boolean {
   return s.status === "secondary" ||
     (s.status === "learner" && (s.learner?.phase === "catching" || s.learner?.phase === "learned"));
+}
+
+/** What a full disk still accepts. */
+export interface DiskReserve {
+  readonly takesDeletes: boolean;
+  readonly refusesTtls: boolean;
 }

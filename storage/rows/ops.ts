@@ -17,7 +17,7 @@ import {
 import * as fingerprints from "./fingerprint.ts";
 import type { TransactionPart } from "../../src/schema/messages/transaction_records.ts";
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
-import { onlyRemoves } from "../../src/redis/evaluator/removing_commands.ts";
+import { SpaceNeed, spaceNeedOf } from "../../src/redis/evaluator/removing_commands.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
@@ -39,7 +39,7 @@ export interface OpSpec<Op> {
   /** Whether it changes what users see on its own authority. A follower cluster refuses such writes. */
   readonly isUserWrite: (op: Op) => boolean;
   /** Whether a full disk still accepts it: it stores no new data, or deletes depend on it. */
-  readonly freesSpace: (op: Op) => boolean;
+  readonly freesSpace: (op: Op, refusesTtls: boolean) => boolean;
   /** Identifies a retry within a session. Stored in logs, so it must never change. */
   readonly fingerprint: (op: Op) => number;
   /** Appends its physical puts and deletes to the context. */
@@ -104,7 +104,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: oneKey,
     creates: none,
     isUserWrite: always,
-    freesSpace: always,
+    freesSpace: (_, refusesTtls) => !refusesTtls,
     fingerprint: (op) => fingerprints.withNumber(fingerprints.withBytes(7, op.key), op.expireTs),
     evaluate: evaluateExpire,
   },
@@ -136,7 +136,11 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld || !isBlindWrite(op) ? op.keys : NO_KEYS,
     creates: none,
     isUserWrite: always,
-    freesSpace: (op) => op.commands.every((call) => onlyRemoves(call) || !op.isWriteCall(call)),
+    freesSpace: (op, refusesTtls) =>
+      op.commands.every((call) =>
+        spaceNeedOf(call) <= (refusesTtls ? SpaceNeed.DELETE : SpaceNeed.TTL) ||
+        !op.isWriteCall(call)
+      ),
     fingerprint: fingerprints.ofStructure,
     evaluate: evaluateStructure,
   },
@@ -244,7 +248,7 @@ export const WRITE_TRAITS: OpTraits<WriteOp> = {
   opensSession: (op) => op.kind === "openSession",
   fingerprint: fingerprintOf,
   belongsTo: ownsWrite,
-  freesSpace: (op) => specOf(op).freesSpace(op),
+  freesSpace: (op, refusesTtls) => specOf(op).freesSpace(op, refusesTtls),
   precheck: (op, group) => op.kind === "transaction" ? precheckStep(op.step, group) : undefined,
 };
 

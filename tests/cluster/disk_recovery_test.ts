@@ -2,6 +2,7 @@
 // small file systems. docs/operate/disk-space.md, "A disk is full".
 
 import assert from "node:assert/strict";
+import { statfsSync } from "node:fs";
 import { Redis } from "ioredis";
 import { inParallel } from "../../src/base/async.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
@@ -28,6 +29,22 @@ const NO_LOG_TO_FREE = {
 /** As in a cluster whose other servers are nearly full too. */
 const STAYS_A_MEMBER = { ...NO_LOG_TO_FREE, "degraded-servers": "report" };
 const randomValue = () => crypto.getRandomValues(new Uint8Array(60_000));
+
+/** Leaves a third of the space at which writes resume, and waits until TTL changes are refused. */
+async function refuseTtls(disk, redis) {
+  await waitFor("refused TTL changes", () => {
+    const { bsize, bavail } = statfsSync(disk.path);
+    Deno.writeFileSync(
+      `${disk.path}/more`,
+      new Uint8Array(Math.max(0, bsize * bavail - 10 * MIB)),
+      { append: true },
+    );
+    return redis.expire("{k}small", 900).then(
+      () => false,
+      (error) => /^MISCONF/.test(error.message),
+    );
+  });
+}
 
 /** Whether a write is refused for lack of space. */
 function isRefused(table: Table): Promise<boolean> {
@@ -135,6 +152,13 @@ Deno.test(
           await replies(redis.pipeline().expire("{k}large", 0).ltrim("{k}list", 1, 1)),
           [1, "OK"],
         );
+
+        // Small TTL changes stop while there is still space for deletes.
+        await refuseTtls(disk, redis);
+        assert.deepEqual(await replies(redis.pipeline().expire("{k}small", 800).del("{k}small")), [
+          "MISCONF",
+          1,
+        ]);
       } finally {
         redis.disconnect();
       }

@@ -17,9 +17,14 @@ const REMOVING_COMMANDS: ReadonlySet<string> = new Set([
   ...["edit step", "edit result", "draft release"],
 ]);
 
-/** Whether a command, in any database, only removes data or changes its TTL. */
-export function onlyRemoves({ name }: Pick<CommandCall, "name">): boolean {
-  return REMOVING_COMMANDS.has(plainName(name));
+/** A disk that fills up refuses the writes with the highest need first. */
+export const SpaceNeed = { DELETE: 0, TTL: 1, STORE: 2 } as const;
+
+/** The {@link SpaceNeed} of a write command in any database. */
+export function spaceNeedOf({ name }: Pick<CommandCall, "name">): number {
+  const plain = plainName(name);
+  if (!REMOVING_COMMANDS.has(plain)) return SpaceNeed.STORE;
+  return plain.includes("expire") ? SpaceNeed.TTL : SpaceNeed.DELETE;
 }
 
 /** For elements that a command moves, and for its reply, which is logged for retries. */

@@ -125,6 +125,8 @@ export const GroupCheckReply = defineMessage({
     version: withDefault(u53, 0),
     /** With `diskFull`: there is still space for writes that free space. Older servers never say so. */
     takesDeletes: withDefault(bool, false),
+    /** With `takesDeletes`: the remaining space is kept for deletes, so TTL changes are refused. */
+    refusesTtls: withDefault(bool, false),
   },
 });
 

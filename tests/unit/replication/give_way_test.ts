@@ -85,6 +85,23 @@ Deno.test("ReplicaCore takes deletes while every full disk has space for them", 
   }
 });
 
+Deno.test("ReplicaCore refuses TTL changes while any member keeps its space for deletes", () => {
+  for (const name of ["A", "B"]) {
+    const [group, key] = [formed(), new Uint8Array([107])];
+    for (const refusesTtls of [false, true]) {
+      group.step(name, { kind: "disk", full: true, takesDeletes: true, refusesTtls });
+      group.run();
+    }
+    group.write("A", "ttl", { kind: "expire", key, expireTs: 1 });
+    group.write("A", "del", { kind: "remove", keys: [key], returnCount: false });
+    group.run();
+    assert.deepEqual(["ttl", "del"].map((token) => group.reply(token)?.error), [
+      Err.DISK_INSUFFICIENT,
+      Err.OK,
+    ]);
+  }
+});
+
 Deno.test("ReplicaCore refuses what is queued when its disk gets full", () => {
   const group = formed();
   group.put("A", "w1", "k", "v");

@@ -45,6 +45,8 @@ const RESUME_BYTES_MIN = 16 * 1024 * 1024;
 const SCARCE = 3;
 /** Below this part of the space at which writes resume, deletes are refused too. */
 const EXHAUSTED = 1 / 4;
+/** Below this part, TTL changes are refused, because they free nothing. A released ballast is larger. */
+const LOW = 3 / 8;
 /** A ballast is as large as the bound, up to this size, which is enough for any automatic compaction. */
 const BALLAST_BYTES_MAX = 160 * 1024 * 1024;
 /** It is created only on a disk with less than this multiple of its size free, because writing it takes time. */
@@ -87,6 +89,8 @@ interface Place {
   isScarce: boolean;
   /** It has almost no free space, whatever `stopBytes` is and whether or not a write was refused. */
   isAlmostOut: boolean;
+  /** Only deletes may use the remaining space. */
+  isLow: boolean;
   /** Not even deletes fit. */
   isExhausted: boolean;
   /** At the last look, less what was reserved since. */
@@ -126,6 +130,7 @@ export class DiskRoom {
       full: false,
       isScarce: false,
       isAlmostOut: false,
+      isLow: false,
       isExhausted: false,
       freeBytes: Infinity,
       fullAt: -Infinity,
@@ -145,6 +150,11 @@ export class DiskRoom {
   /** Whether a replica in this directory can take no writes: its own disk is full, or that of the log. */
   isFull(tag: string): boolean {
     return this.#log.full || this.#dirs.get(tag)?.full === true;
+  }
+
+  /** Whether it cannot take TTL changes. */
+  isLow(tag: string): boolean {
+    return this.#log.isLow || this.#dirs.get(tag)?.isLow === true;
   }
 
   /** Whether it cannot take deletes either. */
@@ -207,7 +217,7 @@ export class DiskRoom {
     place.refusedAt = this.#options.clock.now().mono;
     place.reason = String(error);
     place.freeBytes = 0;
-    this.#set(place, true, true);
+    this.#set(place, true, 0);
   }
 
   /** Looks at the disks, now and then. @returns Whether something has changed since it was last asked. */
@@ -244,7 +254,7 @@ export class DiskRoom {
     if (now - place.refusedAt < REFUSED_MS) return;
     place.freeBytes = totalBytes === 0 ? Infinity : freeBytes;
     // Nothing is known: a write will tell.
-    if (totalBytes === 0) return this.#set(place, false, false);
+    if (totalBytes === 0) return this.#set(place, false, 1);
     const { stopBytes, largestReplicaBytes } = this.#options;
     const bound = boundOf(stopBytes, totalBytes);
     const resume = Math.max(bound * RESUME, Math.min(RESUME_BYTES_MIN, totalBytes / 20));
@@ -254,7 +264,7 @@ export class DiskRoom {
     place.reason = "the disk is nearly full";
     place.isScarce = spareBytes - forCompaction < SCARCE * bound;
     const full = spareBytes - forCompaction < (place.full ? resume : bound);
-    this.#set(place, full, full && freeBytes < EXHAUSTED * resume);
+    this.#set(place, full, freeBytes / resume);
   }
 
   #adjustBallast(place: Place, { ballastBytes, freeBytes }: Look, now: number): void {
@@ -278,8 +288,11 @@ export class DiskRoom {
     return [...this.#dirs.values(), this.#log].filter((place) => place.full);
   }
 
-  #set(place: Place, full: boolean, isExhausted: boolean): void {
-    if (place.full === full && place.isExhausted === isExhausted) return;
+  /** @param part The free space, relative to that at which writes resume. */
+  #set(place: Place, full: boolean, part: number): void {
+    const [isLow, isExhausted] = [full && part < LOW, full && part < EXHAUSTED];
+    if (place.full === full && place.isLow === isLow && place.isExhausted === isExhausted) return;
+    place.isLow = isLow;
     place.full = full;
     place.isExhausted = isExhausted;
     this.#isNews = true;
@@ -374,7 +387,12 @@ export class RoomTeller {
   #tell(driver: RoomListener): void {
     const tag = this.#host.locate(driver.partition);
     const full = this.#room!.isFull(tag);
-    driver.deliver({ kind: "disk", full, takesDeletes: full && !this.#room!.isExhausted(tag) });
+    driver.deliver({
+      kind: "disk",
+      full,
+      takesDeletes: full && !this.#room!.isExhausted(tag),
+      refusesTtls: this.#room!.isLow(tag),
+    });
   }
 }
 

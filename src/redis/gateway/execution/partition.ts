@@ -6,7 +6,7 @@
 import { Semaphore } from "../../../base/async.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
 import type { Command } from "../../evaluator/command.ts";
-import { onlyRemoves } from "../../evaluator/removing_commands.ts";
+import { SpaceNeed, spaceNeedOf } from "../../evaluator/removing_commands.ts";
 import { refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts } from "../host.ts";
@@ -261,11 +261,16 @@ export class PartitionBatch {
       }
       // A read need not fail with a write that certainly had no effect.
       const keepsReads = isWrite && code !== Err.OK && adviceOf(code) !== "unknownOutcome";
-      // A full disk accepts deletes only in a request without other writes.
-      const keepsRemovals = code === Err.DISK_INSUFFICIENT &&
-        (isShared || commands.some((one) => one.command.access === "write" && !onlyRemoves(one)));
+      // A full disk may accept the writes that need less space in a request without the others.
+      const refusedNeed = code !== Err.DISK_INSUFFICIENT
+        ? SpaceNeed.DELETE
+        : isShared
+        ? SpaceNeed.STORE
+        : Math.max(
+          ...commands.filter(({ command }) => command.access === "write").map(spaceNeedOf),
+        );
       for (const one of commands) {
-        if (keepsRemovals && onlyRemoves(one)) continue;
+        if (spaceNeedOf(one) < refusedNeed) continue;
         const writes = one.command.access === "write";
         if (writes || !keepsReads) one.answer(failureReply(error, writes));
       }

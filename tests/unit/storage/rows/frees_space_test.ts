@@ -32,7 +32,7 @@ Deno.test("A full disk accepts a composite write only if every part of it remove
     ]
   ) {
     assert.deepEqual(
-      [accepted, refused].map(WRITE_TRAITS.freesSpace),
+      [accepted, refused].map((op) => WRITE_TRAITS.freesSpace(op, false)),
       [true, false],
       accepted.kind,
     );
