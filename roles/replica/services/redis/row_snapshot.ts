@@ -31,6 +31,8 @@ export class RowSnapshot {
   readonly #forward: EngineIterator;
   readonly #backward: EngineIterator;
   readonly #nowMs: number;
+  /** The iterators that have read since the last {@link releaseBlocks}. */
+  readonly #positioned = new Set<EngineIterator>();
   /** Reads take turns, because a retry may arrive while the first attempt still uses an iterator. */
   #tail: Promise<unknown> = Promise.resolve();
 
@@ -50,6 +52,21 @@ export class RowSnapshot {
     return page;
   }
 
+  /**
+   * Moves the iterators out of their range. At a position, each holds one block of every level and the last rows that it has read,
+   * which take tens of megabytes if neighboring keys have large values. The next page has to read those blocks again.
+   */
+  async releaseBlocks(): Promise<void> {
+    await (this.#tail = this.#tail.then(async () => {
+      for (const iterator of this.#positioned) {
+        this.#positioned.delete(iterator);
+        iterator.seek(META_KEY_PREFIX);
+        await iterator.next(1);
+      }
+      // The next read reports a failure of the engine.
+    }).catch(() => {}));
+  }
+
   async close(): Promise<void> {
     await this.#tail;
     // They fail only if the engine has closed them already.
@@ -63,6 +80,7 @@ export class RowSnapshot {
 
   async #range({ from, to, reverse, count, headsOnly }: Range): Promise<Page> {
     const iterator = reverse ? this.#backward : this.#forward;
+    this.#positioned.add(iterator);
     iterator.seek(reverse ? to : from);
     // A reverse seek includes the row at the exclusive bound.
     const block = await iterator.next(Math.min(count, PAGE_ROWS_MAX), PAGE_BYTES);
@@ -91,6 +109,7 @@ export class RowSnapshot {
   /** Reads blocks of rows, which grow while they contain enough of the keys to save seeks. */
   async #lookUp(keys: readonly Uint8Array[]): Promise<Page> {
     const values = new BytesPacker();
+    this.#positioned.add(this.#forward);
     for (let i = 0, size = 1; i < keys.length && values.end < PAGE_BYTES;) {
       const start = i;
       this.#forward.seek(keys[i]!);

@@ -12,6 +12,7 @@ import {
   SnapshotRead,
 } from "../../../../src/schema/messages/snapshot_rpc.ts";
 import { refusable } from "../../requests/admission.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { reportReadFailure } from "../../requests/read_failure.ts";
 import { RowSnapshot } from "./row_snapshot.ts";
 import { indexOf } from "../../../../src/base/ids.ts";
@@ -21,7 +22,6 @@ import type { Metrics } from "../../../../src/observe/metrics.ts";
 
 /** For each partition, because snapshots of different times keep different memtables in memory. */
 const SNAPSHOTS_MAX = 32;
-const CONCURRENT_PAGES = 2;
 const ALL = { startKey: EMPTY, stopKey: EMPTY };
 const GONE = { rows: undefined, next: undefined };
 
@@ -42,7 +42,8 @@ export function startSnapshots(host: SnapshotHost): ShardService {
 class Snapshots implements ShardService {
   readonly #host: SnapshotHost;
   readonly #open = new Map<string, Leased>();
-  readonly #pages = new Semaphore(CONCURRENT_PAGES);
+  /** One page is read at a time, because the memory that it takes is known only afterwards. */
+  readonly #pages = new Semaphore(1);
 
   constructor(host: SnapshotHost) {
     this.#host = host;
@@ -59,6 +60,16 @@ class Snapshots implements ShardService {
     for (const [id, { usedAt }] of this.#open) {
       if (this.#host.clock.now().mono - usedAt > SNAPSHOT_LEASE_MS) this.#release(id);
     }
+  }
+
+  async #readPage(
+    request: RequestOf<typeof SnapshotRead>,
+  ): Promise<ResponseOf<typeof SnapshotRead>> {
+    threadMemory.checkPressure();
+    if (threadMemory.scale < 1) {
+      for (const [id, { rows }] of this.#open) if (id !== request.id) await rows.releaseBlocks();
+    }
+    return await this.#open.get(request.id)?.rows.read(request) ?? GONE;
   }
 
   #release(id: string): void {
@@ -109,7 +120,7 @@ class Snapshots implements ShardService {
       const snapshot = this.#open.get(id);
       if (snapshot?.partition !== partition) return call.reply(GONE);
       snapshot.usedAt = now.mono;
-      this.#pages.run(async () => this.#open.has(id) ? await snapshot.rows.read(request) : GONE)
+      this.#pages.run(() => this.#readPage(request))
         .then((page) => {
           guard.readBytes.charge(page.rows?.length ?? 0);
           call.reply(page);

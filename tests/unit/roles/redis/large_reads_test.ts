@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { RowSnapshot } from "../../../../roles/replica/services/redis/row_snapshot.ts";
 import { waitFor } from "../../../support/wait.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { Gateway } from "./gateway.ts";
 
 const names = (count: number, from = 0) =>
@@ -131,3 +132,28 @@ async function interruptions({ gateway, snapshots, client, other, fill, step }) 
     await assert.rejects(client.say("LRANGE long 0 -1"));
   });
 }
+
+Deno.test("large reads release their blocks under memory pressure, and continue in both directions", async () => {
+  await using gateway = await Gateway.start({ redisPagingThreshold: 4 });
+  const [client, other] = [await gateway.connect(), await gateway.connect()];
+  await client.say(`ZADD z ${names(90).map((name, i) => `${i} ${name}`).join(" ")}`);
+  for (const key of "abcd") await client.say(`SADD ${key} ${names(30).join(" ")}`);
+  const { releaseBlocks } = RowSnapshot.prototype;
+  let releases = 0;
+  RowSnapshot.prototype.releaseBlocks = function () {
+    return releases++, releaseBlocks.call(this);
+  };
+  threadMemory.rescale(0.4);
+  try {
+    const replies = await Promise.all([
+      client.say("ZRANGE z 0 -1"),
+      other.say("ZRANGE z 0 -1 REV"),
+    ]);
+    assert.deepEqual(replies.map(members), [names(90), names(90).reverse()]);
+    assert.deepEqual(members(await client.say("SUNION a b c d")), names(30));
+    assert.ok(releases > 0);
+  } finally {
+    threadMemory.rescale(1);
+    RowSnapshot.prototype.releaseBlocks = releaseBlocks;
+  }
+});
