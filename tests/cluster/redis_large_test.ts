@@ -133,7 +133,7 @@ async function largeValues(redis) {
     assert.equal(await redis.rename("restored", "sorted"), "OK");
   }
   assert.ok(value.equals((await redis.zpopminBuffer("sorted"))[0]));
-  await assert.rejects(redis.append("string", "x"), /exceeds maximum allowed size/);
+  await assert.rejects(redis.setrange("string", 512 * MIB, "x"), /exceeds maximum allowed size/);
   await assert.rejects(redis.hset("hash", "f", Buffer.alloc(17 * MIB)), /exceeds the size limit/);
   await assert.rejects(redis.set("other", Buffer.alloc(25 * MIB)), /exceeds the size limit/);
   assert.equal(await redis.exists("other", "hash"), 0);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readKey } from "../../roles/shell/redis/key_reader.ts";
 import { utf8 } from "../../src/base/bytes.ts";
+import { KEYSPACE_EVENTS_ENV } from "../../src/schema/table_envs.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { SortedSetModel, StringModel } from "../support/redis_large_keys.ts";
 import { seeded } from "../support/seed.ts";
@@ -115,4 +116,20 @@ test("splitting a leaf does not abort WATCH, but repeats a transaction that has 
   commit.resolve();
   assert.deepEqual(await removal, [100, "OK"]);
   assert.equal((await stored("z")).repairableProblem, undefined);
+});
+
+test("a conversion is no keyspace event, and a write to chunks is its own", async ({ other, first, stored }) => {
+  await first(["set", "s", "a".repeat(300_000)]);
+  await other.admin.updateEnvs("t", { set: { [KEYSPACE_EVENTS_ENV]: "AK" } });
+  await sleep(5000);
+  const events = [];
+  const listener = new FrontClient(frontOf(other, "t"), (event) => events.push(event));
+  await listener.say("subscribe", "__keyspace@0__:s");
+  await first(["getbit", "s", "1"]);
+  await sleep(1000);
+  assert.equal((await stored("s")).isSingleRow, false);
+  for (const line of ["append s b", "expire s 900", "set s c"]) await first(line.split(" "));
+  await sleep(3000);
+  assert.deepEqual(events, ["append", "expire", "set"]);
+  await listener.say("unsubscribe");
 });

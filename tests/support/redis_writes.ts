@@ -17,7 +17,12 @@ export function randomWrites(
   const id = () => `1-${random.below(8)}`;
   const choices = {
     string:
-      () => [["set", "$", name() + number()], ["set", "$", "\xffh\x00"], ["append", "$", name()]],
+      () => [["set", "$", name() + number()], ["set", "$", "\xffh\x00"], ["append", "$", name()], [
+        "setbit",
+        "$",
+        random.below(400_000),
+        1,
+      ]],
     hash: () => [
       ["hset", "$", name(), number(), name(), name()],
       ["hdel", "$", name()],

@@ -27,7 +27,7 @@ import {
 import { int64Arg } from "./numbers.ts";
 import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
-import { putExpiry, StringValue } from "./strings/string_value.ts";
+import { putExpiry, StringValue, stringValue } from "./strings/string_value.ts";
 import {
   computedReply,
   expectRows,
@@ -140,7 +140,10 @@ function* copyTo(from: StructureKey, head: Head, to: StructureKey): Work<void> {
   if (head.type === "string" && from.scene.pager === undefined) {
     return new StringValue(from, head).saveAs(to);
   }
-  if (head.type === "string" && !to.scene.rules.hasCollections) throw new Refusal(NOT_ENABLED);
+  if (head.type === "string" && to.scene !== from.scene && !to.scene.rules.formats?.mayReencode) {
+    to.checkLength(head.length);
+    return to.putString((yield* loaded(from.scene, () => stringValue(from, head)))!, head.expireMs);
+  }
   if (isInline(head)) return to.put({ ...head, generation: to.scene.nextGeneration() });
   expectRows(from.scene, sizeOf(head));
   const copyRows = function* (

@@ -9,6 +9,8 @@ import { differenceOf, show } from "./comparison.ts";
 import { Connection } from "./connection.ts";
 import { type Batch, type Command, Generator, type Step } from "./generator.ts";
 import { GROUPS, type KeyType } from "./grammar.ts";
+import { Prng } from "../../../src/base/prng.ts";
+import { SortedSetModel, StringModel } from "../../support/redis_large_keys.ts";
 
 /** In the order of their database numbers. Cluster clients use the first. */
 const TABLES = [
@@ -26,6 +28,9 @@ export const PATHS: readonly string[] = [
   "paged-several",
   "paged-shared",
 ];
+
+/** These also get the large keys that change their encoding, which take a few seconds on each path. */
+const THRESHOLD_PATHS = ["separate-several", "cluster-slots"];
 
 /** No command may time out, and no server may be declared dead, because the machine is busy. */
 const SETTINGS = {
@@ -177,12 +182,36 @@ class PathRun implements Disposable {
       if (isAllDue || step.isLarge) await this.#compareContents(isAllDue ? undefined : step.keys);
       if (this.#step % 100 === 0) log(`${this.path}: step ${this.#step} of ${steps}`);
     }
+    if (THRESHOLD_PATHS.includes(this.path)) await this.#crossThresholds();
     if (this.#gateway !== "cluster") {
       const commands = [{ words: ["keys", `${this.path}:*`] }];
       await this.#compare({ batches: [{ client: 0, commands }], keys: [] });
     }
     log(`${this.path}: ${this.#replies} replies, ${this.#differences.length} differences`);
     return this.#differences;
+  }
+
+  /** Gives a sorted set a rank index and a string chunks, and takes them away again. */
+  async #crossThresholds(): Promise<void> {
+    const { seed, steps, differencesMax } = this.options;
+    const random = new Prng(`${seed}/${this.path}/thresholds`);
+    const models = [
+      new SortedSetModel(`${this.path}:ranked`, random, random.pick([1, 3000])),
+      new StringModel(`${this.path}:chunked`, random),
+    ];
+    for (const model of models) {
+      for (const { words } of model.steps(Math.min(steps, 400))) {
+        if (this.#differences.length >= differencesMax) return;
+        const inner = [{ words }];
+        if (this.#gateway !== "cluster") {
+          inner.push({ words: ["incr", `${model.key}${random.below(4)}`] });
+        }
+        const commands = random.chance(0.7)
+          ? [{ words }]
+          : [{ words: ["multi"] }, ...inner, { words: ["exec"], inner }];
+        await this.#compare({ batches: [{ client: 0, commands }], keys: [model.key] });
+      }
+    }
   }
 
   async #compareContents(only?: readonly string[]): Promise<void> {

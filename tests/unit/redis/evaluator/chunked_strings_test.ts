@@ -9,6 +9,10 @@ import {
   BASIC_FORMATS,
   MULTI_MASTER_FORMATS,
 } from "../../../../src/schema/redis_formats.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { encodeValue } from "../../../../src/schema/value_format.ts";
+import { redisLayoutOf } from "../../../../src/schema/redis_layout.ts";
+import { RedisCheck } from "../../../../roles/replica/services/bulk_load/redis_check.ts";
 import { StringModel } from "../../../support/redis_large_keys.ts";
 import { seeded } from "../../../support/seed.ts";
 import { rounds } from "../../../support/soak.ts";
@@ -181,4 +185,19 @@ Deno.test("The row tools rewrite a chunked string, and find and repair a lost ch
   assert.match(scene.stored("s").problem, /recorded as 2, but its chunks have 1/);
   scene.apply("s", repairSteps(scene.stored("s"), scene.nowMs).flat());
   assert.deepEqual([scene.call("bitcount", "s"), scene.call("strlen", "s")], [1, 125_001]);
+});
+
+Deno.test("A bulk load accepts a chunked string only for a table with compact encodings", () => {
+  const scene = new LargeScene();
+  scene.call("setbit", "s", 1e6, 1);
+  const load = (encodings) => {
+    const layout = redisLayoutOf([["redis.types", "all"], ["redis.encodings", encodings]]);
+    const check = new RedisCheck({ layout, isMerged: false, nowMs: scene.nowMs });
+    for (const { hashKey, sortKey, value } of scene.rowsOf("s")) {
+      check.add(encodeKey(hashKey, sortKey), encodeValue(value, 0, 1));
+    }
+    check.end();
+  };
+  load("compact");
+  assert.throws(() => load("rows"), /redis.encodings=compact/);
 });

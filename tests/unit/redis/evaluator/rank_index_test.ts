@@ -6,12 +6,18 @@ import {
   isLeftOver,
   isRankRoot,
   kindOf,
+  memberKey,
   scoreIndex,
 } from "../../../../src/redis/evaluator/heads.ts";
 import { repairSteps } from "../../../../src/redis/evaluator/key_rows/repair.ts";
 import { KeyRewriter } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
 import { RankIndex } from "../../../../src/redis/evaluator/rank_index.ts";
 import { BASIC_FORMATS, MULTI_MASTER_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { encodeValue } from "../../../../src/schema/value_format.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { OK } from "../../../../src/redis/evaluator/reply.ts";
+import { withinReserve } from "../../../../storage/rows/full_disk.ts";
 import { SortedSetModel } from "../../../support/redis_large_keys.ts";
 import { seeded } from "../../../support/seed.ts";
 import { rounds } from "../../../support/soak.ts";
@@ -172,4 +178,15 @@ Deno.test("Copies and exports leave the index out, and a restore keeps it", () =
     assert.equal(scene.stored(name).repairableProblem, undefined);
     assert.equal(scene.rowsOf(name).length, name === "restore" ? 3003 : 3001);
   }
+});
+
+Deno.test("On a full disk, the index rows that a removal writes do not count against its limit", () => {
+  const replyAfter = (kind) => {
+    const batch = new WriteBatch();
+    const key = encodeKey(utf8("z"), memberKey(1n, kind, utf8("node")));
+    const evaluate = () => (batch.put(key, encodeValue(new Uint8Array(100_000), 0, 1)), OK);
+    return withinReserve(evaluate, batch)(new LargeScene(), { name: "zrem", args: [] }).text;
+  };
+  assert.equal(replyAfter("rank"), "OK");
+  assert.match(replyAfter("member"), /^MISCONF/);
 });

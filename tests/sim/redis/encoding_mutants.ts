@@ -1,0 +1,30 @@
+// Planted bugs in rank indexes and chunked strings; see ../mutants.ts.
+
+import type { Mutant } from "../mutant.ts";
+
+const EVALUATOR = "src/redis/evaluator";
+const SIMULATED = "tests/integration/redis_reorganization_test.ts";
+
+export const ENCODING_MUTANTS: readonly Mutant[] = [
+  {
+    name: "M781 a transaction overwrites the counts of a leaf that was split meanwhile",
+    file: `${EVALUATOR}/cross_partition/fetched_rows.ts`,
+    test: SIMULATED,
+    filter: "WATCH",
+    edits: [["isRankRoot(sortKey)", "false"]],
+  },
+  {
+    name: "M782 a split counts the changes in the head twice",
+    file: `${EVALUATOR}/rank_index.ts`,
+    test: "tests/unit/redis/evaluator/rank_index_test.ts",
+    filter: "Single writes",
+    edits: [["this.#withoutUncounted(children, leaf.to)", "[...children]"]],
+  },
+  {
+    name: "M783 concurrent masters change chunks in place",
+    file: `${EVALUATOR}/strings/string_value.ts`,
+    test: "tests/unit/redis/evaluator/chunked_strings_test.ts",
+    filter: "several masters",
+    edits: [["key.scene.rules.formats?.isMultiMaster === true", "false"]],
+  },
+];
