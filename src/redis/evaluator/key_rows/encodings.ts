@@ -2,6 +2,7 @@
 
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
 import { inlineRows, isInline, isPlainString } from "../heads.ts";
+import { markOf } from "../marks.ts";
 import { headRow } from "./head_row.ts";
 import { StoredKey } from "./stored_key.ts";
 
@@ -14,7 +15,9 @@ export function needsBasicEncoding({ head }: StoredKey, { formats }: RedisLayout
 /** Why a key of a table needs to be converted, as a clause; `undefined` if it does not. */
 export function encodingProblem(key: StoredKey, layout: RedisLayout): string | undefined {
   const hasIndex = key.head?.type === "zset" && key.head.rankIndex !== undefined;
-  const isAllowed = hasIndex ? layout.formats?.mayExtend : !needsBasicEncoding(key, layout);
+  // An interrupted large write leaves its mark until the key is written again.
+  const isExtended = hasIndex || markOf(key.row.value) !== undefined;
+  const isAllowed = (!isExtended || layout.formats?.mayExtend) && !needsBasicEncoding(key, layout);
   return isAllowed ? undefined : "it has an encoding that the table no longer allows";
 }
 

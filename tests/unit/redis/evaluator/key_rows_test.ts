@@ -40,6 +40,7 @@ import {
   toBasicEncoding,
 } from "../../../../src/redis/evaluator/key_rows/encodings.ts";
 import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { withMark } from "../../../../src/redis/evaluator/marks.ts";
 
 const LAYOUT = redisLayoutOf([["redis.types", "all"]]);
 const bytes = (text) => new Uint8Array(Buffer.from(String(text), "latin1"));
@@ -254,4 +255,15 @@ Deno.test("A key is converted for a table without compact encodings", () => {
     assert.equal(encodingProblem(keysOf(copy)[0], LAYOUT), undefined);
     assert.deepEqual(dump(copy), dump(scene));
   }
+});
+
+Deno.test("An abandoned hold is found and removed before a rollback", () => {
+  const scene = new MapScene();
+  run(scene, "sadd", "$", "a");
+  const { value } = keysOf(scene)[0].row;
+  scene.view(KEY).put(EMPTY, withMark(value, { id: 1n, timeMs: 1, edit: EMPTY }), 0);
+  assert.equal(encodingProblem(keysOf(scene)[0], LAYOUT), undefined);
+  assert.match(encodingProblem(keysOf(scene)[0], DEFAULT_LAYOUT), /encoding/);
+  run(scene, "convert key", "$");
+  assert.deepEqual(keysOf(scene)[0].row.value, value);
 });
