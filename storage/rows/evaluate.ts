@@ -12,23 +12,13 @@ import {
 } from "../../src/schema/messages/client_rpc.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
 import { takesWrites } from "../../src/schema/dup_records.ts";
-import { decodeKey, encodeKey, isUserKey } from "../../src/schema/key_format.ts";
+import { isUserKey } from "../../src/schema/key_format.ts";
 import { rulePass } from "../../src/schema/rule_pass.ts";
-import {
-  EXPIRE_TS_MAX,
-  expireTsOf,
-  isExpired,
-  timestampUsOf,
-  userDataOf,
-} from "../../src/schema/value_format.ts";
-import { decodeHead, isPlainString } from "../../src/redis/evaluator/heads.ts";
+import { EXPIRE_TS_MAX, isExpired, timestampUsOf } from "../../src/schema/value_format.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
-import type { LiveRow, WriteContext } from "./write_context.ts";
-import { withExpiry } from "../../src/redis/evaluator/key_rows/head_row.ts";
-import { headName } from "../../src/redis/evaluator/key_rows/names.ts";
+import type { WriteContext } from "./write_context.ts";
 import { FULL_DISK_TTL_BYTES_MAX } from "../../src/schema/messages/write_size.ts";
-import { isGarbage } from "../../src/redis/evaluator/leases.ts";
 
 export const DONE: Translation = { error: Err.OK, result: undefined };
 export const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
@@ -71,7 +61,7 @@ export function evaluateExpire(
   const row = context.live(key);
   const result = encode(expireResult, { exists: row !== undefined });
   if (row === undefined) return { error: Err.OK, result };
-  if (hasRedisHeader(key, row)) return INVALID;
+  if (context.state.layout.hasOwnExpiry(key, row)) return INVALID;
   if (row.expireTs === expireTs) return { error: Err.OK, result };
   if (context.isDiskFull && row.userData.length > FULL_DISK_TTL_BYTES_MAX) {
     return { error: Err.DISK_INSUFFICIENT, result: undefined };
@@ -114,20 +104,11 @@ export function evaluateSweep(op: OpOf<"sweep">, context: WriteContext): Transla
     if (stored === undefined) return false;
     // Where others may send an older version, an ended row is `forget`'s, and an unended one is deleted by the cluster that writes.
     if (isExpired(stored, now)) return role === undefined;
-    return (role === undefined || takesWrites(role)) && isOrphan(key, now, context);
+    return (role === undefined || takesWrites(role)) &&
+      context.state.layout.isOrphan(key, now, context);
   });
   for (const key of gone) context.remove(key);
   return { error: Err.OK, result: encode(multiRemoveResult, { count: gone.length }) };
-}
-
-/** Whether a row is a member of a structure that has ended. */
-function isOrphan(key: Uint8Array, now: number, context: WriteContext): boolean {
-  if (!context.state.envs.hasCollections) return false;
-  const { hashKey, sortKey } = decodeKey(key)!;
-  return hashKey.length > 0 && isGarbage(sortKey, (other) => {
-    const stored = context.stored(encodeKey(hashKey, other));
-    return stored === undefined || isExpired(stored, now) ? undefined : userDataOf(stored);
-  });
 }
 
 /** Answers with the pass as it is now. */
@@ -143,10 +124,7 @@ export function evaluateAmend({ rows, pass }: OpOf<"amend">, context: WriteConte
       context.remove(key, stored);
       removed++;
     } else {
-      const old = { value: userDataOf(stored), expireTs: expireTsOf(stored) };
-      const row = headName(decodeKey(key)!) === undefined
-        ? { value: old.value, expireTs }
-        : withExpiry(old, expireTs, context.state.envs.redis !== undefined);
+      const row = context.state.layout.withExpiry(key, stored, expireTs, context);
       context.put(key, row.value, row.expireTs);
       changed++;
     }
@@ -155,13 +133,6 @@ export function evaluateAmend({ rows, pass }: OpOf<"amend">, context: WriteConte
   const value = encode(rulePass, { ...pass, beganUs, removed, changed });
   context.batch.put(RULES_KEY, value);
   return { error: Err.OK, result: value };
-}
-
-/** Whether a row is a Redis key that repeats its expiry inside its value, where `expire` would leave it unchanged. */
-function hasRedisHeader(key: Uint8Array, { userData, expireTs }: LiveRow): boolean {
-  if (decodeKey(key)!.sortKey.length > 0) return false;
-  const head = decodeHead(userData, expireTs);
-  return typeof head !== "string" && (!isPlainString(head) || head.value !== userData);
 }
 
 function isPut(row: PutRow): boolean {

@@ -2,14 +2,8 @@
 // applied. If a row that the write saw alive expires in between, a read would report the row as gone, and the write could then
 // bring it back. Such a read waits until the mutation is applied. docs/internals/transactions.md, "Expiry".
 
-import { hashOfGroup, isHeadKey } from "../../src/schema/key_format.ts";
-import {
-  EPOCH_2016_SECONDS,
-  expireTsOf,
-  isExpired,
-  userDataOf,
-} from "../../src/schema/value_format.ts";
-import { headExpiryMs } from "../../src/redis/evaluator/heads.ts";
+import { hashOfGroup } from "../../src/schema/key_format.ts";
+import { expireTsOf, isExpired } from "../../src/schema/value_format.ts";
 
 /** A live row with a TTL that a write depends on. */
 interface Dependency {
@@ -23,15 +17,6 @@ interface Dependency {
 
 const DEPENDENCY_BYTES = 96;
 
-/** When a stored row expires, in Unix ms; 0 = never. The head of a Redis key has a more precise time than its row. */
-export function expiryMsOf(key: Uint8Array, stored: Uint8Array): number {
-  const expireTs = expireTsOf(stored);
-  if (expireTs === 0) return 0;
-  return isHeadKey(key)
-    ? headExpiryMs(userDataOf(stored), expireTs)
-    : (expireTs + EPOCH_2016_SECONDS) * 1000;
-}
-
 /** The rows with a TTL that unapplied writes depend on. There is one per replica, and only the primary fills it. */
 export class ExpiringRows {
   /** No read has to wait before this time, in Unix ms. */
@@ -40,6 +25,8 @@ export class ExpiringRows {
   #dependencies: Dependency[] = [];
   /** Those of the write that is being evaluated. */
   readonly #observed: Dependency[] = [];
+
+  constructor(readonly expiryMsOf: (key: Uint8Array, stored: Uint8Array) => number) {}
 
   /** Forgets everything, because the replica has just become primary. */
   reset(): void {
@@ -57,7 +44,7 @@ export class ExpiringRows {
   observe(key: Uint8Array, stored: Uint8Array, timestampUs: number, nowSeconds: number): void {
     if (expireTsOf(stored) === 0 || isExpired(stored, nowSeconds)) return;
     const group = hashOfGroup(key);
-    const expiresAtMs = expiryMsOf(key, stored);
+    const expiresAtMs = this.expiryMsOf(key, stored);
     const last = this.#observed.at(-1);
     if (last?.group === group && last.expiresAtMs <= expiresAtMs) return;
     this.#observed.push({ group, expiresAtMs, timestampUs });

@@ -19,10 +19,11 @@ import type { TransactionPart } from "../../src/schema/messages/transaction_reco
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { SpaceNeed, spaceNeedOf } from "../../src/redis/evaluator/removing_commands.ts";
 import type { Locks } from "./locks.ts";
-import { evaluateStructure, isBlindWrite } from "./structure_write.ts";
+import { evaluateStructure, isBlindWrite } from "./redis/structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
-import type { WriteContext } from "./write_context.ts";
+import type { RowLayout, WriteContext } from "./write_context.ts";
 import type { OpOf, TransactionStep, WriteOp } from "./write_op.ts";
+import { REDIS_LAYOUT } from "./redis/row_layout.ts";
 
 type Keys = readonly Uint8Array[];
 
@@ -224,6 +225,9 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     evaluate: (op, { state, versioned }) => state.versions.changeRole(op, versioned),
   },
 };
+
+/** Redis keys are the only values that consist of several rows. */
+export const ROW_LAYOUT: RowLayout = REDIS_LAYOUT;
 
 /** The rules for an operation. */
 export function specOf(op: WriteOp): OpSpec<WriteOp> {

@@ -5,16 +5,13 @@ import { decodeKey, type RowKey } from "../../src/schema/key_format.ts";
 import type { RowAction, RowOperation, RowRule } from "../../src/schema/row_rules.ts";
 import {
   EXPIRE_TS_MAX,
-  expireTsOf,
   isExpired,
   nextSecondSince2016,
   secondsSince2016,
-  userDataOf,
 } from "../../src/schema/value_format.ts";
 import { containsBytes, endsWithBytes } from "./match.ts";
 import type { RedisLayout } from "../../src/schema/redis_layout.ts";
-import { keyExpireTs } from "../../src/redis/evaluator/key_rows/head_row.ts";
-import { headName, isInternal, isMemberRow } from "../../src/redis/evaluator/key_rows/names.ts";
+import { ROW_LAYOUT } from "./ops.ts";
 
 /** The last moment there is would mean never. */
 const LAST_END = EXPIRE_TS_MAX - 1;
@@ -37,12 +34,9 @@ export function verdictOn(
   const row = decodeKey(key);
   // Sweeps delete expired rows.
   if (row === undefined || isExpired(stored, now)) return undefined;
-  const name = redis && headName(row);
-  if (redis !== undefined && (name ? isInternal(name) : isMemberRow(redis, row))) return undefined;
-  const own = expireTsOf(stored);
-  const expireTs = name ? keyExpireTs({ value: userDataOf(stored), expireTs: own }, wallMs) : own;
-  if (expireTs === undefined) return undefined;
-  const named = name ? { ...row, hashKey: name.key } : row;
+  const subject = ROW_LAYOUT.ruleSubject(row, stored, wallMs, redis);
+  if (subject === undefined) return undefined;
+  const { named, expireTs } = subject;
   let end = expireTs;
   for (const { rules, action } of operations) {
     if (!rules.every((rule) => isMatch(rule, named, expireTs, now))) continue;

@@ -34,7 +34,6 @@ import {
 } from "./locks.ts";
 import type { WriteContext } from "./write_context.ts";
 import { ByteSlab } from "../../src/base/byte_slab.ts";
-import { withInlineFields } from "./redis/inline_commits.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
@@ -197,7 +196,7 @@ function plansOf(
 ): KeyChanges[] | Translation {
   const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
-    const plan = planOf(withInlineFields(part, rows), rows);
+    const plan = planOf(rows.state.layout.completePart(part, rows), rows);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);
   }

@@ -23,7 +23,7 @@ import { Locks } from "./locks.ts";
 import { Versions } from "./versions.ts";
 import { type RowSource, type RowState, WriteContext } from "./write_context.ts";
 import { effectBytes, effectBytesMaxFor, sizeRefusal } from "./write_limit.ts";
-import { specOf, WRITE_TRAITS } from "./ops.ts";
+import { ROW_LAYOUT, specOf, WRITE_TRAITS } from "./ops.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
 import { HASH_SEED } from "../engine/recent_rows.ts";
@@ -51,7 +51,8 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   #needsRole = false;
   /** Of transactions over several hash keys. */
   readonly locks: Locks;
-  readonly expiringRows = new ExpiringRows();
+  readonly layout = ROW_LAYOUT;
+  readonly expiringRows = new ExpiringRows(ROW_LAYOUT.expiryMsOf);
   readonly absentKeys = new AbsentKeys();
   envs: RowState["envs"] = NO_ENVS;
   readonly generation = { newest: 0n };

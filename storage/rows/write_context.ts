@@ -4,9 +4,12 @@
 import { EMPTY } from "../../src/base/bytes.ts";
 import { CLOCK_TOLERANCE_MS } from "../../src/base/cluster_time.ts";
 import type { PendingView } from "../../src/replication/io.ts";
-import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
+import {
+  ABSENT_VERSION_MIN,
+  type TransactionPart,
+} from "../../src/schema/messages/transaction_records.ts";
 import type { DupRole } from "../../src/schema/dup_records.ts";
-import { isUserKey } from "../../src/schema/key_format.ts";
+import { isUserKey, type RowKey } from "../../src/schema/key_format.ts";
 import {
   EXPIRE_TS_MAX,
   expireTsOf,
@@ -18,10 +21,9 @@ import {
   userDataOf,
   VALUE_HEADER_BYTES,
 } from "../../src/schema/value_format.ts";
-import type { StructureRules } from "../../src/redis/evaluator/command.ts";
 import type { AbsentKeys } from "./absent_keys.ts";
 import type { Engine, RowMemory } from "../engine/engine.ts";
-import { type ExpiringRows, expiryMsOf } from "./expiring_rows.ts";
+import type { ExpiringRows } from "./expiring_rows.ts";
 import type { Locks } from "./locks.ts";
 import type { Versions, VersionScope } from "./versions.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
@@ -36,10 +38,37 @@ export interface RowSource extends Pick<Engine, "get" | "isCold"> {
   readonly watchers?: RowWatchers | undefined;
 }
 
+/** The rules for rows that are parts of larger values. The operation table supplies them. */
+export interface RowLayout {
+  /** When a stored row expires, in Unix ms; 0 = never. */
+  readonly expiryMsOf: (key: Uint8Array, stored: Uint8Array) => number;
+  /** Whether the value repeats the expiry time, so that changing only the row's would have no effect. */
+  hasOwnExpiry(key: Uint8Array, row: LiveRow): boolean;
+  /** The row to write in order to change its expiry time. */
+  withExpiry(
+    key: Uint8Array,
+    stored: Uint8Array,
+    expireTs: number,
+    context: WriteContext,
+  ): { value: Uint8Array; expireTs: number };
+  /** Adds the changes that the client of a transaction could not know to be necessary. */
+  completePart(part: TransactionPart, context: WriteContext): TransactionPart;
+  /** The key and expiry time that compaction rules see, or `undefined` if the row is exempt from them. */
+  ruleSubject(
+    row: RowKey,
+    stored: Uint8Array,
+    wallMs: number,
+    redis: TableEnvs["redis"],
+  ): { named: RowKey; expireTs: number } | undefined;
+  /** Whether a row belongs to a value that was deleted or has expired. */
+  isOrphan(key: Uint8Array, nowSeconds: number, context: WriteContext): boolean;
+}
+
 /** What a primary keeps between writes, and the table's settings. */
 export interface RowState {
   readonly engine: RowSource;
-  readonly envs: Omit<StructureRules, "defaultTtlSeconds"> & Pick<TableEnvs, "redis">;
+  readonly envs: TableEnvs;
+  readonly layout: RowLayout;
   readonly defaultTtlSeconds: number;
   readonly isWhole: () => boolean;
   readonly formats: () => KeyFormats;
@@ -139,7 +168,7 @@ export class WriteContext {
   /** Whether a row is unchanged, and has not expired, since a read reported this version. */
   hasVersion(key: Uint8Array, version: number): boolean {
     const stored = this.stored(key);
-    const expiresAtMs = stored === undefined ? 0 : expiryMsOf(key, stored);
+    const expiresAtMs = stored === undefined ? 0 : this.state.layout.expiryMsOf(key, stored);
     if (stored !== undefined && (expiresAtMs === 0 || expiresAtMs > this.nowMs)) {
       return timestampUsOf(stored) === version;
     }

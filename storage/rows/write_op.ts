@@ -10,8 +10,7 @@ import type {
   TransactionParty,
   TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
-import type { CommandCall, Evaluate, Pacing } from "../../src/redis/evaluator/command.ts";
-import type { RowRange } from "../../src/schema/row_span.ts";
+import type { StructureOp } from "./redis/structure_op.ts";
 
 /** A key and its new value; `expireTs` in seconds since 2016, 0 = never. */
 export interface PutRow {
@@ -37,34 +36,7 @@ export interface Amendment {
   readonly expireTs: number | undefined;
 }
 
-/** Raw keys of heads; a watched one has the timestamp of its row, microseconds, or 0 if there is none. */
-export interface StructureOp {
-  readonly kind: "structure";
-  /** Of everything that the commands may touch. */
-  readonly keys: readonly Uint8Array[];
-  readonly commands: readonly { readonly name: string; readonly args: readonly Uint8Array[] }[];
-  readonly watched: readonly { readonly key: Uint8Array; readonly version: number }[];
-  /** Passed in because the server loads the Redis commands only when they are first used. */
-  readonly evaluate: Evaluate;
-  /** Whether a command may change something. It is passed in for the same reason. */
-  readonly isWriteCall: (call: CommandCall) => boolean;
-  /** Hears which rows of one hash key have to be read first. */
-  readonly want: (rows: RowRange) => void;
-  /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */
-  readonly mustFetch?: (key: Uint8Array) => boolean;
-  /** Decides whether a long evaluation continues or is repeated later. @default it continues */
-  readonly pacing?: Pacing;
-  /** Takes requests for the reorganization of a key. @default they are ignored */
-  readonly onRequest?: (key: Uint8Array) => boolean;
-  /** What chance decides, kept for when the commands begin again. */
-  readonly draw: { seed?: string };
-  /** The client sends what scripts publish. */
-  readonly mayPublish: boolean;
-  /** The client runs the commands as a transaction if they need a key of another partition. */
-  readonly mayLeave?: boolean | undefined;
-  /** Set for a pipeline: how many of its commands may be executed. It stops at a locked key instead of waiting. */
-  readonly pipelined?: number | undefined;
-}
+export type { StructureOp };
 
 export type WriteOp =
   /** Of tables that live in several clusters (storage/rows/versions.ts). */

@@ -83,6 +83,17 @@ Deno.test("house rules: services use the Replica interface, not the driver", () 
   );
 });
 
+Deno.test("house rules: storage knows Redis only through the operation table", () => {
+  const importers = PRODUCT.filter((source) =>
+    /^storage\/(?!rows\/redis\/)/.test(source.path) &&
+    importsOf(source).some((name) => name.includes("/redis/"))
+  );
+  assert.deepEqual(importers.map(({ path }) => path).sort(), [
+    "storage/rows/ops.ts",
+    "storage/rows/write_op.ts",
+  ]);
+});
+
 Deno.test("house rules: fields are named where the compiler checks them", () => {
   assertNone(PRODUCT.flatMap(checkSpreads));
 });

@@ -15,7 +15,7 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M331 the members of a live collection count as orphans",
-    file: "storage/rows/evaluate.ts",
+    file: "storage/rows/redis/row_layout.ts",
     together: true,
     transactions: true,
     edits: [["hashKey.length > 0 && isGarbage(", "hashKey.length > 0 || isGarbage("]],

@@ -19,7 +19,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M231 a repeated script has published nothing",
-    file: "storage/rows/structure_write.ts",
+    file: "storage/rows/redis/structure_write.ts",
     together: true,
     also: {
       file: "src/replication/primary.ts",

@@ -7,7 +7,7 @@ import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/heads.
 import { hashOfGroup } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
-import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import type { RowObserver, RowWatchers } from "../../../../storage/engine/row_watchers.ts";
 

@@ -13,7 +13,7 @@ import {
   type Entry,
   META_KEY_PREFIX,
 } from "../../../../storage/engine/engine.ts";
-import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
 
 type Request = Pick<RequestOf<typeof SnapshotRead>, "keys" | "range">;
 type Range = NonNullable<Request["range"]>;

@@ -41,7 +41,7 @@ import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
-import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
+import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
 import {
   EvaluationContext,
   KeyLocked,

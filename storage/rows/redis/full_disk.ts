@@ -2,13 +2,13 @@
 // rewrite a value or log a large reply. Without a bound, a few of those would leave no space for deletes.
 // docs/operate/disk-space.md, "A disk is full".
 
-import type { Evaluate } from "../../src/redis/evaluator/command.ts";
-import { fullDiskBytesMax } from "../../src/redis/evaluator/removing_commands.ts";
-import { refusal, replyBytesOf } from "../../src/redis/evaluator/reply.ts";
-import { decodeKey } from "../../src/schema/key_format.ts";
-import { isTombstone, userDataOf } from "../../src/schema/value_format.ts";
-import type { WriteBatch } from "../../src/schema/write_batch.ts";
-import { kindOf } from "../../src/redis/evaluator/heads.ts";
+import type { Evaluate } from "../../../src/redis/evaluator/command.ts";
+import { fullDiskBytesMax } from "../../../src/redis/evaluator/removing_commands.ts";
+import { refusal, replyBytesOf } from "../../../src/redis/evaluator/reply.ts";
+import { decodeKey } from "../../../src/schema/key_format.ts";
+import { isTombstone, userDataOf } from "../../../src/schema/value_format.ts";
+import type { WriteBatch } from "../../../src/schema/write_batch.ts";
+import { kindOf } from "../../../src/redis/evaluator/heads.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
 export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {

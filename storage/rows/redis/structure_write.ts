@@ -1,24 +1,24 @@
 // Evaluation of Redis commands as one write. docs/internals/redis-format.md.
 
-import { Err } from "../../src/base/errors.ts";
-import { RowsMissing, type Translation } from "../../src/replication/io.ts";
-import type { StructureOp } from "./write_op.ts";
-import { isHeadKey, isUserKey } from "../../src/schema/key_format.ts";
-import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
-import { array, encodeReply, NIL, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
+import { Err } from "../../../src/base/errors.ts";
+import { RowsMissing, type Translation } from "../../../src/replication/io.ts";
+import type { StructureOp } from "../write_op.ts";
+import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
+import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
+import { array, encodeReply, NIL, NIL_ARRAY } from "../../../src/redis/evaluator/reply.ts";
 import {
   EvaluationContext,
   OtherPartition,
   TooMuchWork,
-} from "../../src/redis/evaluator/context.ts";
-import { memoryOf } from "../../src/redis/evaluator/evaluation_memory.ts";
-import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import type { WriteContext } from "./write_context.ts";
-import { INVALID } from "./evaluate.ts";
+} from "../../../src/redis/evaluator/context.ts";
+import { memoryOf } from "../../../src/redis/evaluator/evaluation_memory.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
+import type { WriteContext } from "../write_context.ts";
+import { INVALID } from "../evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
-import type { RowSource } from "../../src/redis/evaluator/row_source.ts";
-import { rulesWith } from "../../src/redis/evaluator/command.ts";
-import { KeyBusy } from "../../src/redis/evaluator/marks.ts";
+import type { RowSource } from "../../../src/redis/evaluator/row_source.ts";
+import { rulesWith } from "../../../src/redis/evaluator/command.ts";
+import { KeyBusy } from "../../../src/redis/evaluator/marks.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
