@@ -17,8 +17,8 @@ const LIBRARY =
   `"#!lua name=jobs\\nredis.register_function('tell', function() redis.call('publish', 'c', 'f') return 7 end)"`;
 const SHARED = ["PUBLISH c x", "SUBSCRIBE c", "FCALL tell 0", "FUNCTION LIST"];
 
-async function refuses(client, lines) {
-  for (const line of lines) assert.match(await client.say(line), /^-NOPERM/, line);
+async function refuses(client, lines, expected = /^-NOPERM/) {
+  for (const line of lines) assert.match(await client.say(line), expected, line);
 }
 
 async function useGateway(connect, admin) {
@@ -26,6 +26,7 @@ async function useGateway(connect, admin) {
     ["guest", "listener", "publisher"].map(connect),
   );
   await refuses(await connect("outsider"), SHARED);
+  await refuses(await connect("outsider"), SHARED.slice(0, 3), /redis\.shared_with/);
   await refuses(listener, ["PUBLISH c x"]);
   await refuses(publisher, ["SUBSCRIBE c", "FUNCTION LIST"]);
 

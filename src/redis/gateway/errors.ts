@@ -29,6 +29,14 @@ const CODES: ReadonlyMap<number, string> = new Map<number, string>([
   [Err.CANCELLED, "TRYAGAIN"],
 ]);
 
+/** Rethrows a failure of a channel or function command. A denial also names the remedy that opens none of the table's keys. */
+export function suggestSharing(error: unknown): never {
+  if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw error;
+  const hint =
+    "To allow only Pub/Sub and functions, list the user's table in this table's redis.shared_with";
+  throw new StoreError(error.code, `${error.detail}. ${hint}`);
+}
+
 let report: (fault: unknown) => void = () => {};
 
 /** Has faults of this program written down; clients are only told that there was one. */

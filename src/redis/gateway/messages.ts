@@ -10,7 +10,7 @@ import type { CommandCall } from "../evaluator/command.ts";
 import { refusal, type Reply, textReply } from "../evaluator/reply.ts";
 import { nameArg, nameText } from "../evaluator/streams/entries.ts";
 import type { Client, Subscription, SubscriptionKind } from "./client.ts";
-import { failureReply, isFinal } from "./errors.ts";
+import { failureReply, isFinal, suggestSharing } from "./errors.ts";
 import { ENTRY_BYTES, MESSAGES, PAGE, publishCall, SHARD_MESSAGES } from "./kept/hidden_keys.ts";
 import type { Keyspace } from "./host.ts";
 import { replyMemory } from "./reply_memory.ts";
@@ -153,7 +153,7 @@ export class Messages {
   }
 
   async #run(...calls: CommandCall[]): Promise<readonly Reply[]> {
-    return (await this.#keyspace.run(this.#stream, calls))!;
+    return (await this.#keyspace.run(this.#stream, calls).catch(suggestSharing))!;
   }
 
   async #look(): Promise<Stream> {

@@ -13,7 +13,7 @@ import { refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { memoryOf } from "../../evaluator/evaluation_memory.ts";
 import { threadMemory } from "../../../runtime/thread_memory.ts";
-import { failureReply, unlessMissing } from "../errors.ts";
+import { failureReply, suggestSharing, unlessMissing } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
 import { APPROVALS, FUNCTIONS } from "./hidden_keys.ts";
@@ -72,12 +72,13 @@ export class Libraries {
     const needsApproval = database !== 0 && keyspace.base === undefined &&
       host.anyone === undefined;
     // In this order, because a library is approved before it is stored.
-    return this.look().then(() => needsApproval ? approvedIn(keyspace) : undefined).then(
-      (approved) => void this.#known.set(client, { batch, keyspace, approved }),
-      (error) => {
-        this.#known.set(client, { batch, keyspace, failure: failureReply(error, false) });
-      },
-    );
+    return this.look().then(() => needsApproval ? approvedIn(keyspace) : undefined, suggestSharing)
+      .then(
+        (approved) => void this.#known.set(client, { batch, keyspace, approved }),
+        (error) => {
+          this.#known.set(client, { batch, keyspace, failure: failureReply(error, false) });
+        },
+      );
   }
 
   /** A function with the text of its library, or an error. */
