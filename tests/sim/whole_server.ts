@@ -346,7 +346,8 @@ export class WholeProcess implements SimProcess, WholeHome {
         const held = this.#held;
         if (what === "flush" && held !== undefined && dir.includes(held.dir)) {
           this.#held = undefined;
-          await new Promise<void>((release) => held.onHeld(release));
+          // A process that has crashed meanwhile must not resume, and write to its successor's files.
+          await new Promise<void>((release) => held.onHeld(() => this.#dead || release()));
         }
         const typical = what === "flush" ? disk.checkpointTypicalMs : disk.applyTypicalMs;
         const max = what === "flush" ? 5000 : 500;
