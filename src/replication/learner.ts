@@ -309,7 +309,12 @@ export function onLogFetched(
     s.out.push({ kind: "cancelFetch" });
     return retryNow(s, learner);
   }
-  if (done) retryNow(s, learner);
+  if (done) return retryNow(s, learner);
+  if (!s.diskFull) return;
+  // The rest could use up the disk's reserve, and the primary may be about to dismiss this learner.
+  s.out.push({ kind: "cancelFetch" });
+  learner.phase = "asking";
+  learner.retryAt = s.now + s.settings.learnRetryMs;
 }
 
 /**

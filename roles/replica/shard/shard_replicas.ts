@@ -295,7 +295,11 @@ export class ShardReplicas {
     else if (fate === "ahead") {
       logger.error("A replica is ahead of its partition, and is quarantined", details);
     } else logger.info("Replica closed", details);
-    const report: ClosedReport = { ...driver.core.report(), status: "inactive", bytes: 0 };
+    const report: ClosedReport = {
+      ...driver.core.report(),
+      status: "inactive",
+      bytes: driver.bytes,
+    };
     if (report.ballot > 0) this.#begun.set(partition, report.committed);
     const disk = stores.locate(partition);
     if (fate === "damaged") this.#giveUp({ report, ...lifeOf(driver) });

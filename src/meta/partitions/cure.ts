@@ -232,7 +232,9 @@ function directExcludedLearners(
       ? !isPossible(context, table, partition, head)
       : (isRecent || isLearner) &&
         !isNeeded(context, config, node) && dropped.some((one) => one.node === node);
-    const trails = (isDismissed || head?.node !== node) && shouldTrail(context, partition, node);
+    // A server that is only waiting out a full disk would fill it again before it can discard outdated replicas.
+    const trails = (isDismissed || head?.node !== node) && !reign.exclusions.blocking.has(node) &&
+      shouldTrail(context, partition, node);
     if (!isDismissed && !trails) continue;
     if (trails && head?.node !== node) {
       const proposedAt = watch.trailProposedAt ??= new WeakMap();

@@ -60,7 +60,7 @@ export function findShrunkReplicas(
   disks: readonly DiskInfo[],
   replicas: readonly ReplicaReport[],
 ): PartitionId[] {
-  if (!reign.exclusions.blocking.has(node) || spaceOf(reign, node) !== "full") return [];
+  if (!reign.exclusions.blocking.has(node) || spaceOf(reign, node) === "ample") return [];
   return disks.filter(({ totalBytes, freeBytes }) => freeBytes < totalBytes / 2).flatMap((disk) => {
     const own = replicas.filter((report) => report.disk === disk.tag);
     const saved = own.map((report) => savedBytes(reign, node, report));
@@ -76,7 +76,8 @@ function savedBytes({ cluster, detector }: Reign, node: NodeId, outdated: Replic
   const sizes = membersOf(partition.config).flatMap((member) => {
     const report = detector.isAlive(member) ? partition.reports.get(member) : undefined;
     const serves = report?.status === "primary" || report?.status === "secondary";
-    return serves && report.committed >= outdated.committed ? [report.bytes] : [];
+    // Sizes are measured at checkpoints, so one from an earlier checkpoint would be too small.
+    return serves && report.durable >= outdated.committed ? [report.bytes] : [];
   });
   return sizes.length < 2 ? 0 : outdated.bytes - Math.max(...sizes);
 }

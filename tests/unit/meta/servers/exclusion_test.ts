@@ -399,23 +399,24 @@ Deno.test("a lost member that the primary cannot reach is not chosen again", () 
 
 Deno.test("a full server discards its replicas only if two members have much smaller ones", () => {
   const w = new Cluster(3);
-  const sync = (name, status, bytes) => {
+  const sync = (name, status, bytes, durable = 9) => {
     for (const { partition, ballot } of w.configs) {
       w.node(name).reports.set(
         partition,
-        w.report(partition, ballot, { status, bytes, disk: "d" }),
+        w.report(partition, ballot, { status, bytes, durable, committed: 9, disk: "d" }),
       );
     }
     return w.sync(w.node(name)).response.garbage.length;
   };
-  const discardsAt = (bytes, status = "secondary") => {
+  const discardsAt = (bytes, status = "secondary", durable = 9) => {
     sync("n2:1", "primary", bytes);
-    sync("n3:1", status, bytes);
+    sync("n3:1", status, bytes, durable);
     return sync("n1:1", "inactive", 120);
   };
   w.node("n1:1").disks = [{ tag: "d", state: "low", totalBytes: 1000, freeBytes: 40, ahead: [] }];
   w.own["n1:1"] = { space: "full" };
   w.run(5000);
+  assert.equal(discardsAt(50, "secondary", 8), 0, "that size is outdated");
   assert.deepEqual([discardsAt(115), discardsAt(50, "error"), discardsAt(50)], [0, 0, PARTITIONS]);
   w.node("n3:1").up = false;
   w.run(8000);
