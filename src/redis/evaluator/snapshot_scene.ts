@@ -40,6 +40,7 @@ export interface RangeLookup {
 
 export interface SnapshotOptions extends Pick<Scene, "memory" | "rules" | "nowMs" | "isWhole"> {
   readonly seed: string;
+  /** The size of the first pages. Small ones grow slowly, so that a low threshold does not cost a request for every few rows. */
   readonly pageRows: number;
   readonly sortBytes: () => number;
 }
@@ -59,6 +60,7 @@ export class SnapshotPager implements Pager {
   readonly #rows = new Map<string, RowLookup>();
   readonly #ranges = new Map<string, RangeLookup>();
   #bytes = 0;
+  #steps = 0;
   /** It shrinks when a load is cut short by the size of its rows, and doubles with each step. */
   #pageRows = Infinity;
   #isReading = false;
@@ -93,7 +95,8 @@ export class SnapshotPager implements Pager {
 
   *load<T>(read: (pageRows: number) => T): Work<T> {
     if (this.#isReading) return read(this.#pageRows);
-    this.#pageRows = Math.min(2 * this.#pageRows, this.#options.pageRows, PAGE_ROWS_MAX);
+    const most = Math.max(this.#options.pageRows, ++this.#steps >> 2);
+    this.#pageRows = Math.min(2 * this.#pageRows, most, PAGE_ROWS_MAX);
     this.#rows.clear();
     this.#ranges.clear();
     for (this.#bytes = 0; this.#bytes <= STEP_BYTES_MAX; yield []) {
