@@ -66,7 +66,8 @@ Deno.test("large reads", async (t) => {
   });
 
   await step("see one snapshot, and pushes wait for their end", async () => {
-    await fill("hash", "HSET");
+    // With a TTL, the fields are stored as rows.
+    await fill("hash EX 9999 FIELDS 15", "HSETEX");
     const tracked = await gateway.connect();
     for (const line of ["HELLO 3", "CLIENT TRACKING ON", "SUBSCRIBE news"]) await tracked.say(line);
     await client.say("SUBSCRIBE news");
