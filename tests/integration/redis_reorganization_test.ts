@@ -35,7 +35,7 @@ function test(title, body) {
 }
 
 /** A transaction that the gateway evaluates. */
-const across = (words) => [["multi"], words, ["mset", ..."a1b1c1d1e1f1"], ["exec"]];
+const across = (...commands) => [["multi"], ...commands, ["mset", ..."a1b1c1d1e1f1"], ["exec"]];
 
 test("replies equal the models during failovers and a split", async ({ cluster, other, first, second, stored, random }) => {
   const seen = new Set();
@@ -132,4 +132,15 @@ test("a conversion is no keyspace event, and a write to chunks is its own", asyn
   await sleep(3000);
   assert.deepEqual(events, ["append", "expire", "set"]);
   await listener.say("unsubscribe");
+});
+
+test("a transaction with many ranks fetches each row once, with and without an index", async ({ first, stored, random }) => {
+  const model = new SortedSetModel("z", random);
+  await first(model.add(1500).words);
+  const ranks = model.members.map(({ name }) => ["zrank", "z", name]);
+  for (const isIndexed of [false, true]) {
+    assert.equal("rankIndex" in (await stored("z")).head, isIndexed);
+    assert.deepEqual(await first(...across(...ranks)), [...ranks.keys(), "OK"]);
+    await sleep(1000);
+  }
 });

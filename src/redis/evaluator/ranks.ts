@@ -55,6 +55,12 @@ export class Ranks {
     const key = this.#key;
     const upTo = (count: number): Work<number> =>
       memberCount(key.scene, key, this.#head.generation, "score", { from, to, count });
+    if (leaf.count < Math.min(ROWS_READ_MAX, key.scene.rowsMax ?? Infinity)) {
+      // Ranges without a limit are loaded once if those of many commands overlap.
+      const all = yield* upTo(Infinity);
+      if (all > COUNTED_ROWS_MAX) this.#index.requestSplit(leaf.from);
+      return all;
+    }
     const count = yield* upTo(COUNTED_ROWS_MAX + 1);
     if (count <= COUNTED_ROWS_MAX) return count;
     // A transaction that fetched too many rows would fail, and could not wait for the index.

@@ -89,8 +89,8 @@ function rangeName({ from, to, isReverse }: WantedRange): string {
   return `${isReverse} ${from.length} ${latin(from)}${latin(to)}`;
 }
 
-/** The number of ranges of one key that also serve the ranges within them. Each lookup searches all of them. */
-const ENCLOSING_MAX = 16;
+/** The number of ranges of one key, such as the leaves of a rank index, that also serve the ranges within them. Each lookup searches all of them. */
+const ENCLOSING_MAX = 256;
 
 /** A server returns all rows of such a range, or refuses it. */
 function isWholeForward({ isReverse, count }: WantedRange): boolean {

@@ -205,6 +205,9 @@ export class StringValue {
       const chunks = yield* loaded(key.scene, () => this.#chunksIn(from, to));
       return yield chunks.flatMap(within);
     }
+    const isLarge = Math.min(head.ones * CHUNK_BYTES, to - from) > REDIS_VALUE_BYTES_MAX;
+    // A row budget would notice that only after the chunks were loaded.
+    if (isLarge && key.scene.rowsMax !== undefined) throw new TooManyBytes();
     const range = { from: chunkName(chunkAt(from)), to: chunkName(chunkAt(to - 1) + 1) };
     const rows = memberPages(key.scene, key, head.generation, "chunk", range);
     yield* flatMapPages(rows, (row) => within(segmentOf(row)));
