@@ -476,12 +476,16 @@ export class NodeDriver {
     const { to, attempt } = beacon;
     const sent = clock.now();
     const identity = this.#identity;
-    client.start(to, Beacon, this.#beaconOf(beacon), settings.beaconTimeoutMs, (error, reply) => {
+    // A late response still extends the lease of a busy server, but is too imprecise to set its time.
+    const isConnected = this.state === "connected";
+    const timeoutMs = Math.max(settings.beaconTimeoutMs, isConnected ? settings.leaseMs : 0);
+    client.start(to, Beacon, this.#beaconOf(beacon), timeoutMs, (error, reply) => {
+      const isLate = isConnected && clock.now().mono - sent.mono > settings.beaconTimeoutMs;
       const deliver = () => this.#deliver({ kind: "beaconReply", attempt, error, reply });
       const isOurs = reply?.isLeader === true && reply.allowed;
       if (isOurs) this.#hearMark(reply.mark);
       if (isOurs) this.#options.probes?.follow(reply.probes);
-      if (isOurs) this.#hearTime(sent, reply.clock);
+      if (isOurs && !isLate) this.#hearTime(sent, reply.clock);
       const isNew = isOurs && reply.store !== "" && reply.store !== identity.store;
       if (!isNew) return deliver();
       // Before anything of that store's tables comes here: a store that is lost must find its data unmistakably.

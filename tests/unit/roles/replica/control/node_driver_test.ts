@@ -20,14 +20,14 @@ type Done = CallDone<unknown>;
 function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, asksForUsers = false) {
   const time = { mono: 0, wall: 1_000_000 };
   const clock = { now: () => ({ ...time }) };
-  const calls: { rpc: Rpc<unknown, unknown>; request: unknown; done: Done }[] = [];
+  const calls = [];
   const start = (
     _to: string,
     rpc: Rpc<unknown, unknown>,
     request: unknown,
-    _ms: number,
+    timeoutMs: number,
     done: Done,
-  ) => void calls.push({ rpc, request, done });
+  ) => void calls.push({ rpc, request, done, timeoutMs });
   const lines: string[] = [];
   const commands: ShardCommand[] = [];
   /** What a command takes. */
@@ -38,7 +38,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     ...{ node: "r1:1", incarnation: 7, metas: ["m1:1"], shardPorts: [1], httpPort: 0 },
     ...{ clock, lease, time: clusterTime, asksForUsers, labels: new Map() },
     client: { start, send: start } as unknown as RpcClient,
-    settings: { ...NODE_DEFAULTS, leaseMs },
+    settings: { ...NODE_DEFAULTS, leaseMs, beaconIntervalMs: Math.min(1000, leaseMs / 5) },
     logger: loggerOf((level, message) => lines.push(`${level} ${message}`)),
     disks: () => disks as DiskInfo[],
     onOutlived: () => {},
@@ -51,7 +51,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
   const call = <Q, A>(rpc: Rpc<Q, A>) => {
     const found = calls.findLast((one) => one.rpc.code === rpc.code);
     assert.ok(found, `${rpc.name} was sent`);
-    return { request: found.request as Q, done: found.done as CallDone<A> };
+    return { ...found, request: found.request as Q, done: found.done as CallDone<A> };
   };
   /** What a shard makes of its messages, whenever it comes to them. */
   const shard = { contact: false, usable: true };
@@ -104,6 +104,25 @@ Deno.test("NodeDriver tells how long its lease is, and where to look when it is 
     lines.join("\n"),
     /warn The meta server does not admit this server; see the meta leader's log/,
   );
+});
+
+Deno.test("NodeDriver keeps its lease while responses take longer than the heartbeat timeout", () => {
+  const { time, driver, lease, connect, call } = fixture(2500);
+  const latencyMs = 800;
+  const advance = () => {
+    time.mono += latencyMs;
+    time.wall += latencyMs;
+  };
+  connect();
+  advance();
+  for (let i = 0; i < 5; i++) {
+    driver.tick();
+    const { done, timeoutMs } = call(Beacon);
+    advance();
+    if (timeoutMs < latencyMs) done(Err.TIMEOUT, undefined, "");
+    else done(Err.OK, ACK, "");
+    assert.deepEqual([driver.state, lease.held], ["connected", true]);
+  }
 });
 
 Deno.test("NodeDriver prolongs no lease before every shard has heard that it was lost", () => {
