@@ -6,6 +6,11 @@ import { Redis } from "ioredis";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { IS_SOAK } from "../support/soak.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { openCluster } from "../../src/client/mod.ts";
+import { utf8 } from "../../src/base/bytes.ts";
+import { markOf } from "../../src/redis/evaluator/marks.ts";
+import { partitionIndexOf } from "../../src/schema/key_format.ts";
 
 const MIB = 1024 * 1024;
 /** One MSET always has 10,000 keys. The other commands have that many in the nightly run. */
@@ -159,6 +164,38 @@ async function failover(cluster, large, small) {
   assert.deepEqual(distinct(await forEach(small, keys, "hget", "large")), [`"${done.large}"`]);
 }
 
+async function killDuringLargeWrites(cluster, redis, other) {
+  const size = IS_SOAK ? 300_000 : 20_000;
+  for (let at = 0; at < size; at += 5000) {
+    const members = Array.from({ length: 5000 }, (_, i) => at + i);
+    await Promise.all([
+      redis.zadd("{k}scores", members.flatMap((i) => [i, i])),
+      other.sadd("from", members),
+    ]);
+  }
+  await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+  const table = client.table("t3");
+  const routes = await table.loadRoutes();
+  const hashKey = hashKeyFor(utf8("{k}scores"), routes);
+  const { primary } = routes.routes[partitionIndexOf(hashKey, utf8(""), 8)];
+  let isOver = false;
+  const replies = Promise.all([
+    redis.zremrangebyscore("{k}scores", 2, size - 2).finally(() => isOver = true),
+    other.rename("from", "{k}to"),
+  ]);
+  while (!isOver && markOf(await table.get(hashKey, "")) === undefined);
+  const victim = ["r1", "r2", "r3"].find((name) => cluster.addressOf(name) === primary);
+  await cluster.kill(victim);
+  assert.deepEqual(await replies, [size - 3, "OK"]);
+  assert.deepEqual(await other.zrange("{k}scores", 0, -1), ["0", "1", String(size - 1)]);
+  assert.deepEqual([await redis.exists("from"), new Set(await redis.smembers("{k}to")).size], [
+    0,
+    size,
+  ]);
+  await cluster.start(victim);
+  await cluster.waitForTable("t3", 3);
+}
+
 Deno.test("Large transactions and values through a gateway", (test) =>
   withCluster({ replicas: 3 }, async (cluster) => {
     // Database 0 has one replica of each partition, database 1 has two, and database 2 has three.
@@ -190,6 +227,8 @@ Deno.test("Large transactions and values through a gateway", (test) =>
         ranksAndDraws(single));
       await test.step("Strings and elements of 16 MiB work, and larger ones get an error", () =>
         largeValues(double));
+      await test.step("A large removal and a large RENAME survive the kill of their primary", () =>
+        killDuringLargeWrites(cluster, large, small));
       await test.step("Large transactions stay atomic beside small ones while a server is killed", () =>
         failover(cluster, large, small));
     } finally {

@@ -103,7 +103,8 @@ test("they succeed on keys that are written all the time", async (world) => {
 });
 
 test("the sweeper spares a draft", async (world) => {
-  const fault = () => (world.cluster.sweep("t"), sleep(300));
+  let sweeping;
+  const fault = () => sweeping ??= sleep(300).then(() => (world.cluster.sweep("t"), sleep(200)));
   assert.ok((await world.run(DRAFTS, () => ({ isDue: isHalfway(), fault }), false)).every(Boolean));
 });
 

@@ -3,11 +3,13 @@
 import type { Mutant } from "../mutant.ts";
 import { ORDER_MUTANTS } from "./order_mutants.ts";
 import { ENCODING_MUTANTS } from "./encoding_mutants.ts";
+import { LARGE_WRITE_MUTANTS } from "./large_write_mutants.ts";
 
 /** Those without a test are found by `deno task sim --world together`. */
 export const REDIS_MUTANTS: readonly Mutant[] = [
   ...ORDER_MUTANTS,
   ...ENCODING_MUTANTS,
+  ...LARGE_WRITE_MUTANTS,
   {
     name: "M230 a client that waits for several lists takes from the last one",
     file: "src/redis/gateway/commands/blocking.ts",
