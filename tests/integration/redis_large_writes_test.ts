@@ -220,3 +220,21 @@ test("WATCH sees the keys that change, and a source that expires is not renamed"
   assert.deepEqual((await slow.say("rename", "s", "d")).words, ["-ERR no such key"]);
   assert.deepEqual(await client.pipeline([["scard", "d"]]), [50]);
 });
+
+test("a large read waits for an edit that its snapshot finds unfinished", async (world) => {
+  const elements = Array.from({ length: 50 }, (_, i) => String(i));
+  await world.client.say("rpush", "l", ...elements);
+  const startEdit = () =>
+    new Promise((halfway) => {
+      void world.connect({ isDue: isHalfway(), fault: () => (halfway(), NEVER) }).say(
+        "lpop",
+        "l",
+        "20",
+      );
+    });
+  const reader = world.connect({
+    isDue: ({ rpc }) => rpc.name.includes("snapshot"),
+    fault: startEdit,
+  });
+  assert.deepEqual((await reader.say("lrange", "l", "0", "-1")).words, elements.slice(20));
+});

@@ -20,6 +20,7 @@ import { canEdit } from "../../evaluator/large_writes/edit_commands.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
 import { runDrafted, transferDrafted } from "./drafted.ts";
 import { runEdited } from "./edited.ts";
+import { KeyBusy } from "../../evaluator/marks.ts";
 
 /** @returns Possibly a {@link StreamedReply}. @throws {StoreError | Refusal} */
 export async function runLarge(
@@ -51,9 +52,14 @@ export async function runLarge(
   try {
     reply = await snapshot.read((scene) => evaluate(scene, call));
     return reply = hasDeferred(reply) ? new StreamedReply(reply, snapshot) : reply;
+  } catch (error) {
+    if (!(error instanceof KeyBusy)) throw error;
   } finally {
     if (!(reply instanceof StreamedReply)) snapshot.close();
   }
+  // An edit was committed just before the snapshot. An ordinary read waits for it.
+  for (const key of keys) await keyspace.run(key, [{ name: "exists", args: [key] }]);
+  return await runSingle(keyspace, call, pageRows);
 }
 
 /** Reports every limit that a command exceeds as {@link NEEDS_PAGING}. */
