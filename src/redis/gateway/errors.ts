@@ -4,6 +4,7 @@
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { arityError, Refusal } from "../evaluator/command.ts";
 import { refusal, type Reply } from "../evaluator/reply.ts";
+import { KeyBusy } from "../evaluator/marks.ts";
 
 export const SYNTAX_ERROR = refusal("ERR syntax error");
 export const NO_INTEGER = refusal("ERR value is not an integer or out of range");
@@ -22,6 +23,7 @@ const CODES: ReadonlyMap<number, string> = new Map<number, string>([
   [Err.ACL_DENY, "NOPERM"],
   [Err.UNAUTHENTICATED, "NOAUTH"],
   [Err.DISK_INSUFFICIENT, "MISCONF"],
+  [Err.KEY_BUSY, "TRYAGAIN"],
   [Err.INVALID_STATE, "TRYAGAIN"],
   [Err.OBJECT_NOT_FOUND, "TRYAGAIN"],
   [Err.CONNECT_FAILED, "TRYAGAIN"],
@@ -50,6 +52,7 @@ export function reportFaults(to: (fault: unknown) => void): void {
  */
 export function failureReply(error: unknown, isWrite: boolean): Reply {
   if (error instanceof Refusal) return refusal(error.message);
+  if (error instanceof KeyBusy) return refusal(`TRYAGAIN ${error.message}`);
   if (!(error instanceof StoreError)) {
     report(error);
     return refusal("ERR internal error; see the gateway's log");

@@ -90,8 +90,8 @@ export class Trial {
   }
 
   #words(line: string): string[] {
-    return line.replaceAll("#", String(++this.#numbers)).split(" ").map((word) =>
-      this.keys[word] ?? word
+    return line.replaceAll("#", String(this.#numbers += Number(line.includes("#")))).split(" ").map(
+      (word) => this.keys[word] ?? word,
     );
   }
 
