@@ -112,6 +112,7 @@ Deno.test(
         const large = "x".repeat(MIB / 2);
         await redis.mset("{k}large", large, "{k}small", "v");
         await redis.rpush("{k}list", large, "middle", large);
+        await redis.zadd("scores", Array.from({ length: 24_000 }, (_, i) => i >> 1));
         const disk = cluster.smallDisks.get("r1")!;
         await waitFor("the ballast", () => fileBytes(disk.path, /^ballast$/) > 25 * MIB);
         disk.fill();
@@ -135,6 +136,8 @@ Deno.test(
           await replies(redis.pipeline().get("c").set("c", "w").del("c")),
           ["v", "MISCONF", 1],
         );
+        await assert.rejects(redis.rename("scores", "renamed"), /MISCONF/);
+        assert.equal(await redis.zremrangebyscore("scores", 1, 11_000), 11_000);
 
         // Commands that would rewrite or log a large value must leave the reserve to deletes.
         const rewrites = redis.pipeline().expire("{k}large", 900).lrem("{k}list", 1, "middle").lpop(
