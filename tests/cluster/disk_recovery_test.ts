@@ -28,6 +28,7 @@ const NO_LOG_TO_FREE = {
 };
 /** As in a cluster whose other servers are nearly full too. */
 const STAYS_A_MEMBER = { ...NO_LOG_TO_FREE, "degraded-servers": "report" };
+const GATEWAY_FLAGS = ["--redis-tables=r", "--redis-paging-threshold=100"];
 const randomValue = () => crypto.getRandomValues(new Uint8Array(60_000));
 
 /** Leaves a third of the space at which writes resume, and waits until TTL changes are refused. */
@@ -52,6 +53,11 @@ function isRefused(table: Table): Promise<boolean> {
     () => false,
     (error) => error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT,
   );
+}
+
+async function largeWrites(redis) {
+  await assert.rejects(redis.rename("scores", "renamed"), /MISCONF/);
+  assert.equal(await redis.zremrangebyscore("scores", 1, 250), 250);
 }
 
 Deno.test(
@@ -98,7 +104,7 @@ Deno.test(
     withCluster({ replicas: 1, smallDisks: { r1: 512 } }, async (cluster) => {
       await cluster.probe.createTable("r", 4, 1, new Map([["redis.types", "all"]]));
       await cluster.waitForTable("r", 1);
-      await using gateway = await new Front(cluster, ["--redis-tables=r"]).start();
+      await using gateway = await new Front(cluster, GATEWAY_FLAGS).start();
       await using client = openCluster({ meta: cluster.metas });
       const redis = new Redis(`redis://${gateway.address}`);
       const replies = async (batch: ReturnType<Redis["multi"]>) =>
@@ -112,7 +118,7 @@ Deno.test(
         const large = "x".repeat(MIB / 2);
         await redis.mset("{k}large", large, "{k}small", "v");
         await redis.rpush("{k}list", large, "middle", large);
-        await redis.zadd("scores", Array.from({ length: 24_000 }, (_, i) => i >> 1));
+        await redis.zadd("scores", Array.from({ length: 600 }, (_, i) => i >> 1));
         const disk = cluster.smallDisks.get("r1")!;
         await waitFor("the ballast", () => fileBytes(disk.path, /^ballast$/) > 25 * MIB);
         disk.fill();
@@ -136,8 +142,7 @@ Deno.test(
           await replies(redis.pipeline().get("c").set("c", "w").del("c")),
           ["v", "MISCONF", 1],
         );
-        await assert.rejects(redis.rename("scores", "renamed"), /MISCONF/);
-        assert.equal(await redis.zremrangebyscore("scores", 1, 11_000), 11_000);
+        await largeWrites(redis);
 
         // Commands that would rewrite or log a large value must leave the reserve to deletes.
         const rewrites = redis.pipeline().expire("{k}large", 900).lrem("{k}list", 1, "middle").lpop(

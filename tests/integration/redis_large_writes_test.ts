@@ -222,19 +222,19 @@ test("WATCH sees the keys that change, and a source that expires is not renamed"
 });
 
 test("a large read waits for an edit that its snapshot finds unfinished", async (world) => {
-  const elements = Array.from({ length: 50 }, (_, i) => String(i));
+  const elements = Array.from({ length: 100 }, (_, i) => String(i));
   await world.client.say("rpush", "l", ...elements);
   const startEdit = () =>
     new Promise((halfway) => {
       void world.connect({ isDue: isHalfway(), fault: () => (halfway(), NEVER) }).say(
         "lpop",
         "l",
-        "20",
+        "80",
       );
     });
   const reader = world.connect({
     isDue: ({ rpc }) => rpc.name.includes("snapshot"),
     fault: startEdit,
   });
-  assert.deepEqual((await reader.say("lrange", "l", "0", "-1")).words, elements.slice(20));
+  assert.deepEqual((await reader.say("lrange", "l", "0", "-1")).words, elements.slice(80));
 });
