@@ -167,6 +167,8 @@ function replacedBytes(plans: readonly KeyChanges[], context: WriteContext): num
     for (const { sortKey } of rows) {
       const key = encodeKey(hashKey, sortKey);
       bytes += key.length + (context.stored(key)?.length ?? 0);
+      // The step is refused in any case, and the remaining values may take gigabytes.
+      if (bytes > context.state.effectBytesMax) return bytes;
     }
   }
   return bytes;

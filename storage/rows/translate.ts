@@ -154,7 +154,9 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
       if (role === undefined && this.#needsRole && isUserWrite(op)) return WITHOUT_ROLE;
       context.role = role;
       const translation = evaluate(op, context);
-      if (this.keepsOld) this.#addOld(context.batch, first, context.pending);
+      if (this.keepsOld) {
+        this.#addOld(context, first, isUserWrite(op) ? this.effectBytesMax : Infinity);
+      }
       return translation;
     } catch (error) {
       this.versions.forgetState();
@@ -165,12 +167,17 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     }
   }
 
-  /** Of rows of users; what this very mutation did before does not count. */
-  #addOld(batch: WriteBatch, first: number, pending: PendingView): void {
+  /**
+   * Of rows of users; what this very mutation did before does not count.
+   *
+   * @param bytesMax The write is refused beyond this size, so the remaining values are not read.
+   */
+  #addOld({ batch, pending }: WriteContext, first: number, bytesMax: number): void {
     const before = new ReadView(pending.batches, this.engine);
-    for (let i = first; i < batch.count; i++) {
+    for (let i = first, bytes = 0; i < batch.count && bytes <= bytesMax; i++) {
       const key = batch.at(i).key();
       if (isUserKey(key)) batch.oldValues[i] = before.get(key);
+      bytes += batch.oldValues[i]?.length ?? 0;
     }
   }
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
+import { Err } from "../../../../src/base/errors.ts";
 import { evaluate, isWriteCall } from "../../../../src/redis/evaluator/command_table.ts";
 import { decodeReply } from "../../../../src/redis/evaluator/reply.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
@@ -95,6 +96,26 @@ Deno.test("Many rows and large rows keep their values, TTLs and old values", () 
     assert.deepEqual([...written.rows], expected);
     assert.deepEqual(readOld(written.body), keepsOld ? rows.map(() => old) : []);
   }
+});
+
+Deno.test("A write stops reading old values when they exceed its size limit", () => {
+  const old = encodeValue(new Uint8Array(2 ** 20), 0, 1);
+  const changes = [{ kind: "remove", sortKey: EMPTY, value: EMPTY, expireTs: 0, increment: 0n }];
+  const parts = times(1000, (i) => ({ hashKey: utf8(`${i}`), checks: [], reads: [], changes }));
+  const name = { table: 1, hashKey: utf8("0"), session: 1, sequence: 1, mark: 1 };
+  const outcomes = ["lock", "commit"].map((kind) => {
+    let reads = 0;
+    const get = (key) => key[0] === 0xff ? undefined : (reads++, old);
+    const translator = new StorageTranslator({ get });
+    Object.assign(translator, { keepsOld: true, effectBytesMax: 10 * 2 ** 20 });
+    const op = { kind: "transaction", step: { kind, parts, name, parties: [], user: "" } };
+    try {
+      return [translateInto(translator, op, NOW_US, []).error, reads];
+    } catch (error) {
+      return [error.code, reads];
+    }
+  });
+  assert.deepEqual(outcomes, [[Err.INVALID_DATA, 10], [Err.INVALID_DATA, 10]]);
 });
 
 Deno.test("A pipeline yields after a command that writes many rows", () => {
