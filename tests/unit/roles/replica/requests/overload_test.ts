@@ -80,6 +80,47 @@ Deno.test("A large write waits while the engines are behind, and small ones pass
   await shard.close();
 });
 
+Deno.test("A stalled disk does not leave a large write in memory for each partition", async () => {
+  using _ = smallBudget();
+  const memory = threadMemory.accounts.write_behind;
+  memory.limitBytes = 3 * 2 ** 20;
+  const disk = Promise.withResolvers();
+  const large = { ...WRITES[1][1], ...pipeline("set", "k", "v".repeat(3 * 2 ** 20)) };
+  const shards = [];
+  for (let i = 0; i < 12; i++) {
+    const stalled = new MemoryEngine({ write: () => disk.promise });
+    const engine = new WriteBehindEngine(stalled, { memory, later: () => () => {} });
+    shards.push(await LeadShard.start({ engine }));
+  }
+  for (const shard of shards) await errorsOf(shard, [[Structure, large]], shard.now.mono + 500);
+  const bufferedMib = Math.floor(memory.usedBytes / 2 ** 20);
+  disk.resolve();
+  for (const shard of shards) await Promise.all([shard.store.engine.close(), shard.close()]);
+  assert.equal(bufferedMib, 6);
+});
+
+Deno.test("Small reads are served while stalled large writes exhaust the memory for requests", async () => {
+  using _ = smallBudget();
+  threadMemory.accounts.requests.limitBytes = 100_000;
+  const shard = await LeadShard.start();
+  const server = new TcpRpcServer({ identity: { cluster: "", node: "", role: "replica" } });
+  const stalled = [];
+  server.handle(Put, (_, call) => stalled.push(call));
+  server.handle(Get, shard.handlerOf(Get));
+  const connection = await server.openOwn();
+  const send = (rpc, request) =>
+    new Promise((resolve) =>
+      connection.start(rpc, { ...request, partition: shard.partition }, 600_000, resolve)
+    );
+  const large = { ...WRITES[0][1], value: new Uint8Array(100_000) };
+  const writes = [1, 2, 3, 4].map(() => send(Put, large));
+  const errors = [await writes[3], await send(...READS[0])];
+  for (const call of stalled) call.fail(Err.BUSY);
+  await server.close(0);
+  await shard.close();
+  assert.deepEqual(errors, [Err.BUSY, Err.OK]);
+});
+
 Deno.test("A write reserves the size of its batch, and is undone if there is no memory for that", async () => {
   using _ = smallBudget();
   const shard = await LeadShard.start();
