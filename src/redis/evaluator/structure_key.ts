@@ -34,6 +34,7 @@ import {
   restOf,
   rowExpiryOf,
   type StreamHead,
+  withoutRankIndex,
 } from "./heads.ts";
 import { inlineFields } from "./inline_fields.ts";
 import { InlineView } from "./inline_view.ts";
@@ -173,6 +174,7 @@ export class StructureKey {
     if (isEmpty || hasExpired(head, this.#scene.nowMs)) return this.remove();
     if (isPlainString(head)) this.checkLength(head.value.length);
     if (isInline(head) && !this.#scene.rules.formats?.mayReencode) head = this.expand(head);
+    if (this.#scene.rules.formats?.isMultiMaster) head = withoutRankIndex(head);
     const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
     this.#scene.pay(stored.length / BYTES_PER_STEP);
     this.#view.put(EMPTY, stored, rowExpiryOf(effectiveExpiryMs(head)));

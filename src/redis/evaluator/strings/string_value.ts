@@ -72,7 +72,9 @@ export function putExpiry(key: StructureKey, head: Head, expireMs: number): void
   if (head.type !== "string") return key.put({ ...head, expireMs });
   const string = new StringValue(key, { ...head, expireMs });
   const isLive = expireMs === 0 || expireMs > key.scene.nowMs;
-  if (isLive && string.needsChunks) string.save();
+  // Another master may have replaced the string and swept its chunks, and this head may win over that one.
+  const mustRewrite = !isPlainString(head) && key.scene.rules.formats?.isMultiMaster === true;
+  if (isLive && (string.needsChunks || mustRewrite)) string.save();
   else key.put(string.head!);
 }
 

@@ -161,6 +161,24 @@ Deno.test("Strings stay plain in a table without compact encodings, and become s
   ]);
 });
 
+Deno.test("A TTL change that wins over another master's write does not depend on swept chunks", () => {
+  const [west, east] = [new LargeScene(), new LargeScene()];
+  for (const scene of [west, east]) {
+    scene.call("setrange", "s", 20_000, "x");
+    scene.use(MULTI_MASTER_FORMATS);
+  }
+  east.call("append", "s", "y");
+  west.call("expire", "s", 100);
+  const [head, ...chunks] = east.rowsOf("s");
+  const swept = chunks.filter(({ sortKey }) => isLeftOver(sortKey, head.value));
+  west.apply("s", swept.map(({ sortKey }) => ({ sortKey })));
+  assert.deepEqual([swept.length, west.call("getrange", "s", -1, -1), west.call("ttl", "s")], [
+    1,
+    "x",
+    100,
+  ]);
+});
+
 Deno.test("The row tools rewrite a chunked string, and find and repair a lost chunk", () => {
   const scene = new LargeScene();
   for (const offset of [5, 1e6]) scene.call("setbit", "s", offset, 1);

@@ -17,7 +17,7 @@ import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { OK } from "../../../../src/redis/evaluator/reply.ts";
-import { withinReserve } from "../../../../storage/rows/full_disk.ts";
+import { withinReserve } from "../../../../storage/rows/redis/full_disk.ts";
 import { SortedSetModel } from "../../../support/redis_large_keys.ts";
 import { seeded } from "../../../support/seed.ts";
 import { rounds } from "../../../support/soak.ts";
@@ -124,6 +124,16 @@ Deno.test("A multi-master table drops an index with the first write, and its row
   assert.deepEqual(orphans(), [true, true]);
   for (let i = 0; i < 10; i++) check(scene, model.read());
   assert.deepEqual(scene.requests, []);
+});
+
+Deno.test("A TTL change that wins over another master's write does not bring back a stale index", () => {
+  const [[west], [east, model]] = [indexed("two masters"), indexed("two masters")];
+  for (const scene of [west, east]) scene.use(MULTI_MASTER_FORMATS);
+  east.call("zadd", "z", "inf", model.members[0].name);
+  west.call("expire", "z", 100);
+  east.apply("z", [west.rowsOf("z")[0]]);
+  east.use(BASIC_FORMATS);
+  assert.equal(east.call("zrank", "z", model.members[1000].name), 999);
 });
 
 Deno.test("An index that has lost any row gives right ranks, and is replaced", () => {
