@@ -1,7 +1,7 @@
 // Small hashes in their head row: the format, the conversions, and equivalence with a row per field.
 
 import assert from "node:assert/strict";
-import { toHex, utf8 } from "../../../../src/base/bytes.ts";
+import { EMPTY, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { decodeHead } from "../../../../src/redis/evaluator/heads.ts";
 import {
   INLINE_BYTES_MAX,
@@ -12,6 +12,10 @@ import {
   BASIC_FORMATS,
   MULTI_MASTER_FORMATS,
 } from "../../../../src/schema/redis_formats.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { encodeValue } from "../../../../src/schema/value_format.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { withinReserve } from "../../../../storage/rows/redis/full_disk.ts";
 import { seeded } from "../../../support/seed.ts";
 import { MapScene } from "./map_scene.ts";
 
@@ -94,4 +98,22 @@ Deno.test("inline hashes: random commands get the same replies as with rows", ()
       }
     }
   }
+});
+
+Deno.test("inline hashes: a full disk accepts EXPIRE and HDEL at any size, as it does with rows", () => {
+  const scene = withFormats(ALL_FORMATS);
+  const onFullDisk = (name, ...args) => {
+    const batch = new WriteBatch();
+    return withinReserve(() => {
+      const reply = run(scene, name, "h", ...args);
+      batch.put(encodeKey(utf8("h"), EMPTY), encodeValue(rowsOf(scene).get("").value, 0, 1));
+      return reply;
+    }, batch)(scene, { name, args: [] }).kind;
+  };
+  const long = "x".repeat(INLINE_BYTES_MAX - 10);
+  run(scene, "hset", "h", "a", "", "b", long);
+  assert.equal(rowsOf(scene).size, 1);
+  assert.deepEqual([onFullDisk("expire", 9), onFullDisk("hdel", "a")], ["integer", "integer"]);
+  run(scene, "set", "h", long);
+  assert.equal(onFullDisk("expire", 9), "error");
 });
