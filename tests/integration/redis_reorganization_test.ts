@@ -144,3 +144,13 @@ test("a transaction with many ranks fetches each row once, with and without an i
     await sleep(1000);
   }
 });
+
+test("a table that is created with redis.plain_expiry keeps its strings readable as rows", async ({ other }) => {
+  const envs = { "redis.types": "all", "redis.plain_expiry": "true" };
+  await other.admin.createTable("plain", { partitionCount: 1, timeoutMs: 60_000, envs });
+  await other.table("plain").set("s", "", "a".repeat(300_000));
+  await sleep(5000);
+  const redis = new FrontClient(frontOf(other, "plain"));
+  await redis.pipeline([["expire", "s", "900"], ["append", "s", "b"]]);
+  assert.equal((await other.table("plain").get("s", "")).length, 300_001);
+});

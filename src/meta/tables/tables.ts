@@ -92,7 +92,9 @@ function colocationProblem(reign: Reign, envs: ReadonlyMap<string, string>): str
 function withDefaults(envs: ReadonlyMap<string, string>): Map<string, string> {
   const all = new Map(envs);
   if (envs.has(ROLE_ENV)) return all;
-  if (envs.get("redis.types") === "all" && !envs.has(ENCODINGS_ENV)) {
+  // This setting exists for programs that read Redis strings as rows, which they cannot do with chunks.
+  const hasRowReaders = envs.get("redis.plain_expiry") === "true";
+  if (envs.get("redis.types") === "all" && !hasRowReaders && !envs.has(ENCODINGS_ENV)) {
     all.set(ENCODINGS_ENV, "compact");
   }
   return all.set(PIPELINES_DEFAULT_ENV, "ordered");
