@@ -51,14 +51,16 @@ Deno.test("the scripts export, import and restart a cluster", async () => {
     await shell(`use orders; set_app_envs business.info '\\"a\\", b=c' default_ttl 60 ${rights}`);
     await shell("use orders; set_app_envs replica.deny_client_request reconfig*write");
     await shell("create carts -p 2 -e redis.types=all,redis.slots=true");
+    await shell("create jobs -p 1 -e redis.types=all,redis.colocate=bull:*:,rq:");
     await terminal.paste(`printf '{"hash_key":"page","value":"%02000000d"}' 0 > page.jsonl`);
     await shell("use carts; import page.jsonl");
-    assert.match(await terminal.paste(`${scripts}/export_all.sh out`, env), /Exported 3 tables/);
-    await shell("drop orders --yes; drop carts --yes; use temp; set h s v");
-    assert.match(await terminal.paste(`${scripts}/import_all.sh out`, env), /Imported 3 tables/);
+    assert.match(await terminal.paste(`${scripts}/export_all.sh out`, env), /Exported 4 tables/);
+    await shell("drop orders --yes; drop carts --yes; drop jobs --yes; use temp; set h s v");
+    assert.match(await terminal.paste(`${scripts}/import_all.sh out`, env), /Imported 4 tables/);
+    assert.match(await shell("use jobs; get_app_envs"), /redis.colocate +: bull:\*:,rq:\n/);
     assert.match(
       await shell("use carts; get_app_envs; top_rows largest"),
-      /redis.slots : true.*"page", 2000010 bytes/s,
+      /redis.slots +: true.*"page", 2000010 bytes/s,
     );
     assert.match(await shell("use orders; get o1 a; ls"), /"x y".*orders +3 +3/s);
     assert.equal(

@@ -11,10 +11,11 @@ dir=${1:?"write the directory to import from"}
 
 while read -r table partitions replicas; do
   { read -r rights; read -r others; } < "$dir/$table.envs"
-  # The redis.* variables determine how keys are stored, so the import needs them, and only create can set redis.slots.
-  redis=$(printf '%s\n' "$others" | grep -oE '"redis\.(types|slots|plain_expiry)" "[a-z]*"' |
+  # The redis.* variables determine how keys are stored, so the import needs them, and only create can set redis.slots
+  # and redis.colocate.
+  redis=$(printf '%s\n' "$others" | grep -oE '"redis\.(types|slots|colocate|encodings|plain_expiry)" "[^"]*"' |
     sed -E 's/"(.*)" "(.*)"/\1=\2/' | tr '\n' ',')
-  others=$(printf '%s\n' "$others" | sed -E 's/"redis\.slots" "[a-z]*" ?//')
+  others=$(printf '%s\n' "$others" | sed -E 's/"redis\.(slots|colocate)" "[^"]*" ?//g')
   types=$(printf '%s\n' "$others" | grep -oE '"redis\.types" "[a-z]*"' || true)
   # The other variables come last: a write rate limit would slow down the import.
   $pegasus shell --meta "$meta" -e "
