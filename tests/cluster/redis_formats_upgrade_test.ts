@@ -52,8 +52,8 @@ async function startCluster(stack, dir, name, program) {
     const gateway = stack.use(new Front({ metas: [meta.address] }, flags, {}, main));
     return stack.adopt(new Redis((await gateway.start()).address), (redis) => redis.disconnect());
   };
-  const isBasic = async (key) => {
-    const head = await client.table("t").get(key, "");
+  const isBasic = async (key, table = "t") => {
+    const head = await client.table(table).get(key, "");
     return head[0] !== 0xff || head[2] === 0;
   };
   /** Creates the hash "probe", and returns whether it is inline. */
@@ -99,8 +99,16 @@ story(
       800_000,
       1,
     ).exec();
-    const areBasic = () => Promise.all(["small", "bits", "scores", "old"].map(isBasic));
+    const areBasic = () =>
+      Promise.all(["small", "bits", "scores", "old"].map((key) => isBasic(key)));
     assert.deepEqual(await areBasic(), [false, false, false, true]);
+    assert.equal((await earlier.getBuffer("bits")).length, 100_001);
+    assert.deepEqual(
+      (await earlier.mgetBuffer("bits", "small", "scores")).map((value) => value?.length),
+      [100_001, undefined, undefined],
+    );
+    await assert.rejects(earlier.get("small"), /WRONGTYPE/);
+    assert.deepEqual((await earlier.keys("s*")).sort(), ["scores", "small"]);
     const replies = await earlier.multi().hvals("small").hdel("small", "a").hincrby("small", "b", 5)
       .bitcount("bits").zadd("scores", 1e6, "last").exec();
     assert.deepEqual(replies, [["1", "2", "3"], 1, 7, 1, 1].map((reply) => [null, reply]));
@@ -132,22 +140,35 @@ story(
 );
 
 story(
-  "A follower cluster of an earlier build turns new Redis formats off until its upgrade",
+  "add_dup converts Redis keys for a follower of an earlier build, and for a second master",
   async (start, old) => {
     const [west, east] = [await start("west", ROOT), await start("east", old)];
+    // A meta server without tables does not serve routes during its first grace period.
+    await east.shell("create other -p 1 -r 1");
     await west.shell("create t -p 1 -r 1 -e redis.types=all");
     const [redis, follower] = await Promise.all([west.connect(ROOT), east.connect(ROOT)]);
     await waitFor("inline hashes", () => west.inlines(redis));
     await redis.hset("h", "f", 1);
     await west.shell(`add_cluster west 1 --self; add_cluster east 2 -m ${east.meta.address}`);
-    assert.match(await west.shell("add_dup t east --wait"), /check_redis_keys --repair/);
+    assert.match(await west.shell("add_dup t east --wait"), /Converted 2 Redis keys/);
     assert.equal(await west.inlines(redis), false);
-    await west.shell("use t; check_redis_keys --repair");
     await waitFor("the converted hash", () => east.isBasic("h"));
     assert.deepEqual(await follower.hgetall("h"), { f: "1" });
     await east.restart(ROOT, east.meta, east.replica);
     await waitFor("inline hashes again", () => west.inlines(redis));
     await waitFor("the inline hash", async () => !await east.isBasic("probe"));
     assert.equal(await follower.hget("probe", "f"), "1");
+
+    // Two masters keep each other's fields of a hash that was inline.
+    await west.shell("create queues -p 1 -r 1 -e redis.types=all");
+    await redis.select(1);
+    await redis.hset("h", "a", 1, "b", 1);
+    assert.match(await west.shell("add_dup queues east --peer --wait"), /Converted 1 Redis key/);
+    await follower.select(1);
+    await waitFor("the converted hash", () => east.isBasic("h", "queues"));
+    await Promise.all([redis.hset("h", "a", 2), follower.hset("h", "b", 2)]);
+    for (const master of [redis, follower]) {
+      await waitFor("both fields", async () => (await master.hvals("h")).join() === "2,2");
+    }
   },
 );

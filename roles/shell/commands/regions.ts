@@ -1,5 +1,6 @@
 // Commands on tables that live in several clusters. docs/operate/cross-region-replication.md.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { counted } from "../../../src/base/format.ts";
 import { withTimeout } from "../../../src/base/async.ts";
 import { type DupStatusOfTable, Err, StoreError, type UserThere } from "../../../src/client/mod.ts";
@@ -14,6 +15,7 @@ import { COMPARE_DUP, DUP, namedDup } from "./compare_dup.ts";
 import { checkReverseTarget } from "./migration.ts";
 import { readAddresses } from "../connections.ts";
 import { matchesName, TABLE } from "./common.ts";
+import { convertKeys } from "../redis/key_conversion.ts";
 import { layoutOf } from "../redis/key_reader.ts";
 
 /** For so long another cluster is asked whether it ships, ms. */
@@ -108,13 +110,16 @@ const addDup: Command = {
     if (args.text("thrift") === "both") {
       await checkReverseTarget(context, cluster, wished.remoteTable || table);
     }
-    const hadNewFormats = await allowsNewFormats(context, table);
+    const layout = await layoutOf(context.cluster, table).catch(() => undefined);
     const { dup, isOld, users, ...there } = await context.admin.regions.share(table, cluster, {
       ...wished,
       peer: args.has("peer"),
       noCopy: args.has("no_copy"),
       thrift: (args.text("thrift") ?? "no") as "no" | "in" | "both",
     });
+    if (layout?.hasCollections && layout.formats?.mayExtend) {
+      await convertForDup(context, table, dup);
+    }
     if (args.has("wait")) await untilFollowing(context, table, dup);
     const state = args.has("wait") ? "has caught up" : isOld ? "already exists" : "has started";
     const text = args.text("thrift") === "in"
@@ -126,20 +131,29 @@ const addDup: Command = {
       ...sizeText(wished, there, remote, cluster),
       ...usersText(users, remote, cluster),
     ];
-    if (hadNewFormats && await allowsNewFormats(context, table) === false) {
-      context.warn(
-        `This duplication needs the basic encodings of Redis keys. Before clients use ${cluster}, ` +
-          `convert the existing keys: use ${table}; check_redis_keys --repair`,
-      );
-    }
     context.answer({ dup_id: dup, users }, [text, ...hints].join("\n"));
   },
 };
 
-/** `undefined` unless the table is known to have Redis collections. */
-async function allowsNewFormats({ cluster }: Context, table: string): Promise<boolean | undefined> {
-  const layout = await layoutOf(cluster, table).catch(() => undefined);
-  return layout?.hasCollections ? layout.formats?.mayExtend : undefined;
+/** Converts the Redis keys that the other cluster of a new duplication could not read or merge. The duplication stays if that fails. */
+async function convertForDup(context: Context, table: string, dup: number): Promise<void> {
+  try {
+    const layout = await layoutOf(context.cluster, table);
+    if (layout === undefined || layout.formats?.mayExtend) return;
+    context.note("Converting Redis keys to the basic encodings, which this duplication needs");
+    // A primary keeps writing the newer encodings until it knows of the duplication.
+    await context.poll(
+      () => context.admin.regions.status(table),
+      (all) =>
+        !all.some((one) => one.dup === dup && stateOf(one) === "DS_INIT" && !hasAllPartitions(one)),
+    );
+    context.note(`Converted ${counted(await convertKeys(context, table, layout), "Redis key")}`);
+  } catch (error) {
+    context.warn(
+      `Not all Redis keys were converted: ${messageOf(error)}. ` +
+        `Before clients use the other cluster, run: use ${table}; check_redis_keys --repair`,
+    );
+  }
 }
 
 /** With several masters: where the cluster has to be added as well. */
@@ -206,12 +220,16 @@ function hindranceOf({ table, dup, cluster, state, problem, streams }: DupStatus
     : `partition ${stuck.partition % 65_536} (${stuck.state}): ${stuck.detail}`;
 }
 
+function hasAllPartitions({ streams, partitions }: DupStatusOfTable): boolean {
+  return new Set(streams.map(({ partition }) => partition)).size >= partitions;
+}
+
 /** In the words of the original. */
-function stateOf({ state, streams, partitions, thrift }: DupStatusOfTable): string {
+function stateOf(status: DupStatusOfTable): string {
+  const { state, streams, thrift } = status;
   if (thrift === "in") return "TAKES";
   if (state === "paused") return "DS_PAUSE";
-  const known = new Set(streams.map(({ partition }) => partition));
-  if (known.size < partitions || streams.some((one) => one.state === "asking")) return "DS_INIT";
+  if (!hasAllPartitions(status) || streams.some((one) => one.state === "asking")) return "DS_INIT";
   if (streams.some((one) => one.state === "refused")) return "DS_REFUSED";
   return streams.every((one) => one.state === "following") ? "DS_LOG" : "DS_APP";
 }
