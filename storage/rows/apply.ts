@@ -3,6 +3,7 @@
 // exactly-once window of its last checkpoint and the format of its data. docs/internals/storage.md, "Engine".
 
 import { assert } from "../../src/base/assert.ts";
+import { slab } from "../../src/base/byte_slab.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { getU64BE, putU64BE } from "../../src/base/integers.ts";
@@ -46,6 +47,9 @@ export const FORMAT_KEY: Uint8Array = metaKey("format");
 /** Row of how far the rules for rows have come: the record of src/schema/rule_pass.ts. */
 export const RULES_KEY: Uint8Array = metaKey("rules");
 
+/** The encoded put of the applied decree: two lengths, the key, the decree and its timestamp. */
+const APPLIED_OP_BYTES = 2 + APPLIED_KEY.length + 16;
+
 /**
  * Turns committed mutations into one batch, which refers to their bodies.
  *
@@ -60,7 +64,7 @@ export function applyOps(
   applied: Decree,
   stands?: LogPosition,
 ): WriteBatch {
-  const batch = new WriteBatch();
+  const batch = new WriteBatch(0, slab.take(APPLIED_OP_BYTES));
   if (mutations.length === 0) return batch;
   let decree = applied;
   for (const mutation of mutations) {
