@@ -175,7 +175,12 @@ export async function describeLevel(
 
 /** Rows that are copied into a batch in one turn: 0.4 ms. */
 const PIECE_ROWS = 500;
-/** The same limit for large rows, as growth of the batch's memory. */
+/**
+ * A larger batch has larger pieces. Clients can add thousands of rows per turn, so with fixed pieces the backlog would grow until
+ * their writes stall for hundreds of turns.
+ */
+const PIECES_MAX = 8;
+/** The limit of a piece of large rows, as growth of the batch's memory. */
 const PIECE_BYTES = 2 * 1024 * 1024;
 
 /** What a row takes in a memtable besides its key and value: a skip list node, lengths, sequence and checksum. */
@@ -328,9 +333,10 @@ class LevelEngine implements ClosableDatabase {
     const write = async () => {
       const batch = this.#newBatch();
       try {
+        const pieceRows = Math.max(PIECE_ROWS, Math.ceil(ops.count / PIECES_MAX));
         let [rows, pieceFrom] = [0, 0];
         for (const op of ops) {
-          if (++rows % PIECE_ROWS === 0 || batch.bytes - pieceFrom > PIECE_BYTES) {
+          if (++rows % pieceRows === 0 || batch.bytes - pieceFrom > PIECE_BYTES) {
             pieceFrom = batch.bytes;
             await threadScheduler.yield();
           }
