@@ -103,10 +103,12 @@ export class List {
     count: number,
     looked = this.length,
   ): Pages<number> {
+    // A search that may exceed the budget anyway gives up early, because its rows would be loaded in vain.
+    const discount = looked > SKIPPED_PER_ROW * (scene.rowsMax ?? Infinity) ? 1 : SKIPPED_PER_ROW;
     for (let at = 0, page = FIRST_PAGE, size = 0; at < looked && count > 0; at += size, page *= 4) {
       const equal = yield* loaded(scene, (pageRows) => {
         size = Math.min(page, pageRows, looked - at);
-        expectRows(scene, count === Infinity ? looked : at + size, SKIPPED_PER_ROW);
+        expectRows(scene, count === Infinity ? looked : at + size, discount);
         const from = end === "LEFT" ? at : this.length - at - size;
         return this.#equalIn(from, from + size, element);
       });

@@ -9,6 +9,7 @@ import { integer } from "../../../../src/redis/evaluator/reply.ts";
 import { needsPaging } from "../../../../src/redis/evaluator/row_budget.ts";
 import { sorted, sortedPages } from "../../../../src/redis/evaluator/sorting.ts";
 import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
+import { LargeScene } from "./large_scene.ts";
 import { MapScene } from "./map_scene.ts";
 import { pagedResp, plainResp } from "./paged_scene.ts";
 import { wordsOf } from "./resp.ts";
@@ -104,6 +105,14 @@ Deno.test("paging: a call that exceeds its row budget asks for pages, also in an
   const scene = sceneWith(true, "sadd a 1 2 3", "sadd b 4 5", "sadd@1 c 1 2 3 4 5");
   const asks = (line) => needsPaging(scene.run({ ...callOf(line), rowsMax: 4 }));
   assert.deepEqual(["smembers a", "sunion a b", "smembers@1 c"].map(asks), [false, true, true]);
+});
+
+Deno.test("paging: a search gives up early in a list that is too long for its budget", () => {
+  const scene = new LargeScene();
+  scene.call("rpush", "l", Array(3001).fill("a"));
+  scene.cost.rows = 0;
+  assert.ok(needsPaging(scene.run({ ...callOf("lrem l 1 b"), rowsMax: 300 })));
+  assert.ok(scene.cost.rows <= 300, `${scene.cost.rows} rows`);
 });
 
 Deno.test("paging: content that differs from its announced length never completes the reply", () => {
