@@ -154,3 +154,14 @@ test("a table that is created with redis.plain_expiry keeps its strings readable
   await redis.pipeline([["expire", "s", "900"], ["append", "s", "b"]]);
   assert.equal((await other.table("plain").get("s", "")).length, 300_001);
 });
+
+test("ranks in a large set without an index wait for it instead of scanning the set", async ({ first, intercept }) => {
+  for (let from = 0; from < 12_000; from += 3000) {
+    await first(["zadd", "z", ...Array.from({ length: 6000 }, (_, i) => String(from + (i >> 1)))]);
+  }
+  const requests = [];
+  intercept(({ name }) => void requests.push(name));
+  assert.equal(await first(["zrank", "z", "11000"]), 11_000);
+  assert.ok(requests.filter((name) => name === "structure_read").length > 1);
+  assert.ok(!requests.includes("snapshot_open"));
+});

@@ -134,6 +134,7 @@ async function partitionsOf<Q extends RowQuery>(
 function requestFor(batch: readonly RowQuery[]) {
   return {
     ...PLAIN_READ,
+    waitsForIndex: true,
     partition: 0,
     ...batch[0]!.mode,
     stalenessMaxMs: 0,

@@ -164,6 +164,8 @@ export abstract class StructureTable {
     wantsAges = false,
   ): Promise<readonly structures.Reply[] | undefined> {
     const { length } = commands;
+    // Only gateways publish, and only they retry after KEY_BUSY.
+    const waitsForIndex = mayPublish;
     if (isWrite) {
       const body = {
         keys,
@@ -174,6 +176,7 @@ export abstract class StructureTable {
         isPipeline,
         mayLeave,
         rowsMax,
+        waitsForIndex,
       };
       const form = (this.#texts ??= new SentTexts()).formOf(commands);
       const spec = structures.writeSpec(length, isPipeline, form);
@@ -196,6 +199,7 @@ export abstract class StructureTable {
           existenceOnly: undefined,
           holdMs: undefined,
           rowsMax,
+          waitsForIndex,
         };
       },
       target,

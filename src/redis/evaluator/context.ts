@@ -92,7 +92,7 @@ export interface ContextOptions {
   readonly draw: Draw;
   /** Asked once when the evaluation turns out to be long. A refusal ends it as missing rows do. @default it continues */
   readonly pacing?: Pacing | undefined;
-  /** Takes the raw key of a request for reorganization. The result true ends the evaluation as missing rows do. */
+  /** Takes the raw key of a request for reorganization. The result true ends the evaluation with {@link KeyBusy}. */
   readonly onRequest?: ((key: Uint8Array) => boolean) | undefined;
 }
 
@@ -385,9 +385,8 @@ export class EvaluationContext implements Scene, RawRows {
 
   readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined {
     if (isRequestRow(sortKey) && this.#options.onRequest !== undefined) {
-      if (!this.#options.onRequest(key)) return undefined;
-      this.#misses = MISSES_MAX;
-      throw ROWS_MISSING;
+      if (this.#options.onRequest(key)) throw new KeyBusy();
+      return undefined;
     }
     const source = this.#source;
     const isNew = this.isNew(sortKey);

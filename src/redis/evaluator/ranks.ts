@@ -3,14 +3,16 @@
 
 import { compareBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
 import { nextKey } from "../../schema/key_format.ts";
-import { type Row, ROWS_READ_MAX, TooManyRows } from "./command.ts";
+import { type Row, ROWS_READ_MAX } from "./command.ts";
 import { type CollectionHead, restOf, sortableScore } from "./heads.ts";
-import { expectRows, loaded, mapWork, memberCount, memberPages, type Work } from "./paging.ts";
+import { expectRows, loaded, memberCount, memberPages, type Work } from "./paging.ts";
 import { type Leaf, RankIndex, UNLOADED } from "./rank_index.ts";
 import type { StructureKey } from "./structure_key.ts";
 
 /** Counting up to this many rows is no reason for an index, which every later write would have to maintain. */
 export const COUNTED_ROWS_MAX = 1024;
+/** Beyond this many rows of a very large leaf, a command waits for the index. Each of its retries may load that many. */
+const WAITING_ROWS = 4096;
 
 /** All positions lie between these. */
 const [LOWEST, END] = [sortableScore(-Infinity), nextKey(sortableScore(Infinity))];
@@ -53,27 +55,21 @@ export class Ranks {
 
   *#countIn(leaf: Leaf, from: Uint8Array, to: Uint8Array | undefined): Work<number> {
     const key = this.#key;
-    const upTo = (count: number): Work<number> =>
-      memberCount(key.scene, key, this.#head.generation, "score", { from, to, count });
-    if (leaf.count < Math.min(ROWS_READ_MAX, key.scene.rowsMax ?? Infinity)) {
+    const upTo = (count: number, reverse = false): Work<number> =>
+      memberCount(key.scene, key, this.#head.generation, "score", { from, to, reverse, count });
+    if (!this.#isVeryLarge(leaf)) {
       // Ranges without a limit are loaded once if those of many commands overlap.
       const all = yield* upTo(Infinity);
       if (all > COUNTED_ROWS_MAX) this.#index.requestSplit(leaf.from);
       return all;
     }
-    const count = yield* upTo(COUNTED_ROWS_MAX + 1);
-    if (count <= COUNTED_ROWS_MAX) return count;
-    // A transaction that fetched too many rows would fail, and could not wait for the index.
-    const most = key.scene.pager === undefined && leaf.count >= ROWS_READ_MAX
-      ? ROWS_READ_MAX - 1
-      : Infinity;
-    return yield* this.#slowly(
-      leaf,
-      mapWork(upTo(most), (all) => {
-        if (all === most) throw new TooManyRows();
-        return all;
-      }),
-    );
+    // The start of the leaf moves while the index is built, so rows that were loaded from there would be of no use.
+    const reverse = compareBytes(from, leaf.from) <= 0;
+    for (const most of [COUNTED_ROWS_MAX, WAITING_ROWS]) {
+      const count = yield* upTo(most + 1, reverse);
+      if (count <= most || !this.#prepare(leaf, count)) return count;
+    }
+    return yield* upTo(Infinity);
   }
 
   /** The position of the member that has a rank. */
@@ -82,8 +78,9 @@ export class Ranks {
     const [before, after] = [rank - leaf.rank, leaf.rank + leaf.count - 1 - rank];
     if (before < 0 || after < 0) return undefined;
     const offset = Math.min(before, after);
-    const work = this.#skip(leaf, after < before, offset);
-    return yield* offset <= COUNTED_ROWS_MAX ? work : this.#slowly(leaf, work);
+    return this.#prepare(leaf, offset)
+      ? yield* this.#skip(leaf, after < before, offset)
+      : undefined;
   }
 
   /** The position of the member that follows `offset` others in a range, if the range has that many. */
@@ -94,7 +91,8 @@ export class Ranks {
   ): Work<Uint8Array | undefined> {
     const { from, to } = range;
     if (!this.#index.exists) {
-      return yield* this.#slowly(this.#index.leafAt(from), this.#skip(range, reverse, offset));
+      const isReady = this.#prepare(this.#index.leafAt(from), offset);
+      return isReady ? yield* this.#skip(range, reverse, offset) : undefined;
     }
     const rank = reverse
       ? (yield* this.count(EMPTY, to)) - 1 - offset
@@ -131,15 +129,20 @@ export class Ranks {
     return row && restOf(row.sortKey);
   }
 
-  /** Runs work that counts many rows of a leaf. If they are too many and the command cannot be paged, it waits for the index. */
-  *#slowly<R>({ from }: Leaf, work: Work<R>): Work<R> {
-    this.#index.requestSplit(from);
-    try {
-      return yield* work;
-    } catch (error) {
-      const mustWait = error instanceof TooManyRows && this.#key.scene.rowsMax === undefined;
-      if (mustWait) this.#index.requestSplit(from, true);
-      throw error;
-    }
+  /** Whether an ordinary evaluation cannot count all its rows. */
+  #isVeryLarge({ count }: Leaf): boolean {
+    return count >= Math.min(ROWS_READ_MAX, this.#key.scene.rowsMax ?? Infinity);
+  }
+
+  /**
+   * Asks for a leaf to be split if many of its rows are about to be counted.
+   *
+   * @returns False if the evaluation will be repeated and may then have to wait, so that the rows should not be loaded yet.
+   * @throws {KeyBusy} The command has to wait for the index.
+   */
+  #prepare(leaf: Leaf, rows: number): boolean {
+    const mustWait = rows > WAITING_ROWS && this.#isVeryLarge(leaf);
+    if (rows > COUNTED_ROWS_MAX) this.#index.requestSplit(leaf.from, mustWait);
+    return !mustWait || this.#key.scene.lacksRows?.() !== true;
   }
 }

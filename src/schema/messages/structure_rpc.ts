@@ -67,6 +67,9 @@ const mayLeave = optional(bool);
 /** The row budget of each command (src/redis/evaluator/row_budget.ts). A pipeline stops before one that exceeds it. Earlier servers ignore it. */
 const rowsMax = optional(u32);
 
+/** The client retries after KEY_BUSY, so a command may wait for a rank index instead of counting members. */
+const waitsForIndex = optional(bool);
+
 /** Commands whose answers have numbers of keys and members, and no value: they need no right to read. */
 const COUNTING: ReadonlySet<string> = new Set([
   ...["set", "setex", "psetex", "mset", "del", "unlink"],
@@ -122,6 +125,7 @@ export const Structure = defineRpc({
     isPipeline,
     mayLeave,
     rowsMax,
+    waitsForIndex,
   },
   response: writeResponse,
   operations,
@@ -168,6 +172,7 @@ export const PLAIN_READ = {
   existenceOnly: undefined,
   holdMs: undefined,
   rowsMax: undefined,
+  waitsForIndex: undefined,
 } as const;
 
 /** Commands that change nothing, all at one moment. */
@@ -195,6 +200,7 @@ export const StructureRead = defineRpc({
     /** Delays new writes to the keys for this long, so that the reader can validate them. Earlier servers ignore it. */
     holdMs: optional(u32),
     rowsMax,
+    waitsForIndex,
   },
   response: {
     replies: bytes,

@@ -75,8 +75,6 @@ const TOO_MUCH_WORK = `not executed: a transaction may write ${
   TOGETHER_MAX.changedBytes / MIB
 } MiB, reply with ${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`;
 
-const BEING_INDEXED = "The rank index of a large sorted set is being built";
-
 /** What the handlers need of their shard. */
 export interface StructureHost {
   readonly clock: Clock;
@@ -299,11 +297,7 @@ class StructureDesk {
         const evaluated = pipelined === undefined
           ? context.run(commands, source.aging(evaluate))
           : context.runPipeline(commands, pipelined, source.aging(evaluate));
-        if (evaluated === undefined) {
-          return missing.isEmpty
-            ? pending.fail(Err.TRY_AGAIN, BEING_INDEXED)
-            : admission.load(partition, pending);
-        }
+        if (evaluated === undefined) return admission.load(partition, pending);
         const replies = encodeReply(array(evaluated), slab);
         const versions = pipelined !== undefined
           ? []
@@ -331,10 +325,10 @@ class StructureDesk {
     }, missing);
   }
 
-  #reorganize({ partition }: ReadRequest | WriteRequest, key: Uint8Array): boolean {
+  #reorganize({ partition, waitsForIndex }: ReadRequest | WriteRequest, key: Uint8Array): boolean {
     const { admission, clock } = this.#host;
     this.#reorganizer ??= new Reorganizer(clock, admission.longEvaluations, known!.reorganize);
-    return this.#reorganizer.request(admission.driverOf(partition), key);
+    return this.#reorganizer.request(admission.driverOf(partition), key) && waitsForIndex === true;
   }
 
   #sourceOf(
