@@ -5,7 +5,7 @@
 import { Err } from "../../base/errors.ts";
 import { RIGHT_ENVS } from "../../schema/access.ts";
 import { PIPELINES_DEFAULT_ENV, visibleEnvs } from "../../schema/redis_policy.ts";
-import { fixedProblem, parseTableEnvs, ROW_RULES } from "../../schema/table_envs.ts";
+import { fixedProblem, ROW_RULES } from "../../schema/table_envs.ts";
 import type { TableInfo } from "../../schema/types.ts";
 import type { TableState } from "../state/cluster_state.ts";
 import type { MetaBody, OwnOrder, Token } from "../state/io.ts";
@@ -19,7 +19,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
-import { checkEnv, nameProblem } from "../state/table_rules.ts";
+import { checkEnv, nameProblem, rowRulesProblem } from "../state/table_rules.ts";
 import { capacityProblem } from "./capacity.ts";
 import { giveUpName, whyNameWaits, whyRecallWaits } from "./names.ts";
 import { reservedProblem, whyShared } from "./shared.ts";
@@ -155,12 +155,6 @@ export function onRenameTable(
   });
 }
 
-function selectsPartOfKey(envs: ReadonlyMap<string, string>): boolean {
-  const { hasCollections, rowRules } = parseTableEnvs(envs);
-  return hasCollections &&
-    rowRules.operations.some(({ rules }) => rules.some(({ on }) => on === "sortKey"));
-}
-
 /** Sets, deletes or clears environment variables. */
 export function onUpdateTableEnvs(
   s: MetaState,
@@ -200,15 +194,9 @@ export function onUpdateTableEnvs(
       }
       break;
   }
-  if (envs.get(ROW_RULES) !== table.info.envs.get(ROW_RULES) && selectsPartOfKey(envs)) {
-    return fail(
-      s,
-      token,
-      Err.INVALID_ARGUMENT,
-      "A compaction rule with a sort key pattern would select a part of a Redis collection. " +
-        "Select whole keys by a hash key pattern or by their TTL",
-    );
-  }
+  const hasNewRules = envs.get(ROW_RULES) !== table.info.envs.get(ROW_RULES);
+  const badRule = hasNewRules ? rowRulesProblem(envs) : undefined;
+  if (badRule !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, badRule);
   const defaults = [...table.info.envs].filter(([key]) => key === PIPELINES_DEFAULT_ENV);
   changeTable(
     s,

@@ -28,7 +28,7 @@ import {
 import { capacityProblem } from "./capacity.ts";
 import { namesAfter, namesChange } from "./name_history.ts";
 import { whyNameWaits } from "./names.ts";
-import { checkEnv, nameProblem } from "../state/table_rules.ts";
+import { checkEnv, nameProblem, rowRulesProblem } from "../state/table_rules.ts";
 import { foreignText } from "../recovery/recovery.ts";
 import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
@@ -59,7 +59,7 @@ export function replicaCountProblem(
 }
 
 /** What is wrong with the variables of a new table; `undefined` = nothing. */
-function envsProblem(envs: ReadonlyMap<string, string>): string | undefined {
+function envsProblem(envs: ReadonlyMap<string, string>, own?: OwnOrder): string | undefined {
   for (const [key, value] of envs) {
     // The copy of another cluster's table is born as one.
     const isInherited = key === ROLE_ENV || (key === PIPELINES_DEFAULT_ENV && value === "ordered");
@@ -67,7 +67,8 @@ function envsProblem(envs: ReadonlyMap<string, string>): string | undefined {
     const problem = checkEnv(key, value);
     if (problem !== undefined) return problem;
   }
-  return undefined;
+  // A restored table and the copy of another cluster's table keep the rules of their source.
+  return own !== undefined || envs.has(ROLE_ENV) ? undefined : rowRulesProblem(envs);
 }
 
 /** Why keys cannot be placed by slots in so many partitions; `undefined` if they can, or are not. */
@@ -120,7 +121,7 @@ export function onCreateTable(
   if (!allows(levelNow(s, reign), "steady")) {
     return refuse(Err.STATE_FREEZED, levelText(s, reign));
   }
-  const strange = envsProblem(envs);
+  const strange = envsProblem(envs, own);
   if (strange !== undefined) return refuse(Err.INVALID_ARGUMENT, strange);
   const { partitionCountMax, storeBatch } = s.settings;
   if (partitionCount < 1 || partitionCount > partitionCountMax) {

@@ -619,4 +619,7 @@ Deno.test("A table with Redis collections refuses a new compaction rule on sort 
     "INVALID_ARGUMENT",
     "part of a Redis",
   );
+  const envs = rule("FRT_SORTKEY_PATTERN").set.set("redis.types", "all");
+  const created = w.ask("createTable", creation({ name: "other", envs }));
+  assertRefused(created, "INVALID_ARGUMENT", "part of a Redis");
 });
