@@ -82,3 +82,16 @@ test("are never wrong during failovers", async ({ cluster }) => {
     while (cluster.unserved !== undefined) await sleep(50);
   }
 }, true);
+
+Deno.test("Large reads: more of them than a partition serves do not deadlock", async () => {
+  await withSimulatedCluster(async ({ cluster, other: { admin } }) => {
+    const options = { partitionCount: 8, replicaCount: 3, timeoutMs: 60_000 };
+    await admin.createTable("t", { ...options, envs: { "redis.types": "all" } });
+    const { hosts } = new TwoGateways(cluster, "t", seeded("deadlock"));
+    await new FrontClient(hosts[0]).say("set", "k", "v");
+    const replies = await Promise.all(
+      Array.from({ length: 200 }, (_, i) => new FrontClient(hosts[i % 2]).say("keys", "*")),
+    );
+    assert.deepEqual(new Set(replies.map(({ words }) => String(words))), new Set(["k"]));
+  });
+});

@@ -113,9 +113,8 @@ export class TableSnapshot {
       deadline,
       holdMs,
     );
-    const results = await Promise.allSettled(map.routes.map(async (_, index) => {
-      const heads = covers(index) ? [] : named.get(index)?.map(({ hashKey }) => headKey(hashKey));
-      if (heads === undefined) return;
+    const open = async (index: number): Promise<void> => {
+      const heads = covers(index) ? [] : named.get(index)!.map(({ hashKey }) => headKey(hashKey));
       const request = { partition: 0, partitionCount: map.partitionCount, keys: heads };
       const { result, server } = await transactor.askPartition(
         { table, map, index },
@@ -125,7 +124,13 @@ export class TableSnapshot {
       );
       this.#parts.set(index, { server, partition: partitionId(map.tableId, index), id: result.id });
       this.nowMs = Math.min(this.nowMs, result.nowMs);
-    }));
+    };
+    const [first, ...others] = [...map.routes.keys()].filter((index) =>
+      covers(index) || named.has(index)
+    );
+    // A partition has few snapshots. Readers queue at their first one, or each would keep some and wait for the others.
+    if (first !== undefined) await open(first);
+    const results = await Promise.allSettled(others.map(open));
     for (const result of results) if (result.status === "rejected") throw result.reason;
     if (named.size <= 1) return true;
     const after = await this.#versions(hashKeys, deadline, undefined);
