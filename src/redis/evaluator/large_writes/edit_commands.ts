@@ -26,13 +26,25 @@ import { withEvents } from "../events/recorder.ts";
 import { hashKeyFor, memberKey, positionBytes, rowExpiryOf } from "../heads.ts";
 import { type Mark, markOf, refuseEdited, withMark } from "../marks.ts";
 import { intArg } from "../numbers.ts";
-import { array, bytes, decodeReply, encodeReply, integer, NIL, OK, type Reply } from "../reply.ts";
+import {
+  array,
+  bytes,
+  decodeReply,
+  encodeReply,
+  integer,
+  NIL,
+  OK,
+  refusal,
+  type Reply,
+} from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { EDIT_STARTS } from "./edit_starts.ts";
 import { EDIT_STEPS, NO_PROGRESS, storedProgress } from "./edit_steps.ts";
 import { storedHead } from "../key_rows/head_row.ts";
 
 const RESULT_TTL_MS = 3_600_000;
+/** Every step writes the arguments again, and must still have room for the largest element (E6). */
+const ARGUMENT_BYTES_MAX = 4 * 1024 * 1024;
 
 const storedEdit = struct({
   /** A key of {@link EDIT_STEPS}. */
@@ -157,6 +169,9 @@ function begin(table: CommandTable, name: string, scene: Scene, [id, ...args]: A
   const reply = start === undefined ? run(args) : start.reply ?? NIL;
   if (reply.kind === "error") return reply;
   if (start === undefined) return array([NIL, reply]);
+  if (start.args.reduce((sum, { length }) => sum + length, 0) > ARGUMENT_BYTES_MAX) {
+    return refusal("ERR the arguments are too long for a command that runs in steps");
+  }
   const { key } = start;
   const edited = new StructureKey(scene, key);
   // This waits for a hold, or removes one that has expired.

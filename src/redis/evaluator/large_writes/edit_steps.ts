@@ -13,6 +13,7 @@ import {
 import { type Args, orRefusal, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
 import { behind, entryNameBytes, entryNameFrom, restOf, scoreIndex } from "../heads.ts";
 import { type List, listOf, put, take } from "../lists.ts";
+import { INLINE_NAME_BYTES } from "../long_names.ts";
 import { Collection } from "../members.ts";
 import { intArg, popCountArg } from "../numbers.ts";
 import { bytes, type Reply } from "../reply.ts";
@@ -45,7 +46,7 @@ export const storedProgress = struct({
   removed: u53,
   /** The elements that the current phase has passed. */
   passed: u53,
-  /** The name at which the next step continues. For LINSERT, the element that waits for a position. */
+  /** The name at which the next step continues. */
   cursor: optional(bytesField),
   /** The search in a list: whether it is over, the number of matches, and their lowest and highest index. */
   isSearched: bool,
@@ -126,7 +127,10 @@ function removeRange(
     return { members, result: progress.removed };
   }
   const last = restOf(rows.at(-1)!.sortKey);
-  progress.cursor = reverse ? last : behind(last);
+  // Passing removed rows only saves time, and a long name would not fit into the write a second time.
+  if (isSkipping || last.length <= INLINE_NAME_BYTES) {
+    progress.cursor = reverse ? last : behind(last);
+  }
   return { members };
 }
 
@@ -231,12 +235,22 @@ function insertElement(step: Step): Outcome {
   const list = listOf(scene, key)!;
   if (!progress.isSearched) return search(list, step, pivot!, 1, false) ? { result: -1 } : {};
   const at = progress.low + side;
-  const isLeftward = at < list.length - at;
-  const { from, elements, isAtEnd } = walk(list, step, at, isLeftward, size);
-  elements.splice(isLeftward ? elements.length : 0, 0, progress.cursor ?? element!);
-  const displaced = progress.cursor = (isLeftward ? elements.shift() : elements.pop())!;
-  list.write(from, elements);
-  return isAtEnd ? { result: put(list, isLeftward ? "LEFT" : "RIGHT", [displaced]) } : {};
+  const { passed } = progress;
+  // The list grows when its outermost element moves. From then on it has a gap, which moves inward.
+  const length = list.length - Math.sign(passed);
+  const isLeftward = at < length - at;
+  const count = Math.min(size, (isLeftward ? at : length - at) - passed);
+  if (passed === 0) {
+    const outermost = isLeftward ? 0 : length - 1;
+    const added = count === 0 ? [element!] : list.read(outermost, outermost + 1);
+    put(list, isLeftward ? "LEFT" : "RIGHT", added);
+  } else if (count === 0) list.write(at, [element!]);
+  else {
+    const from = isLeftward ? passed + 1 : length - passed - count;
+    list.write(isLeftward ? from - 1 : from + 1, list.read(from, from + count));
+  }
+  progress.passed += passed === 0 ? 1 : count;
+  return count === 0 ? { result: list.length } : {};
 }
 
 function nextId({ progress: { cursor = EMPTY } }: Step): bigint {

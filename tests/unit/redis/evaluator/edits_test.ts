@@ -11,6 +11,8 @@ import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
 import { ALL_FORMATS } from "../../../../src/schema/redis_formats.ts";
 import { seeded } from "../../../support/seed.ts";
 import { rounds } from "../../../support/soak.ts";
+import { TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
+import { LargeScene } from "./large_scene.ts";
 import { MapScene } from "./map_scene.ts";
 
 const [KEY, ID] = [utf8("k"), 2n ** 63n];
@@ -104,4 +106,33 @@ Deno.test("edits: a key whose TTL passes during the steps expires after the last
   const popped = edit(scene, "spop k 5", () => (scene.nowMs += 60_000, 1));
   assert.equal(new Set(popped.map(({ value }) => value[0])).size, 5);
   assert.equal(scene.run(callOf("exists k")).value, 0);
+});
+
+Deno.test("edits: the smallest step fits into one write, so that no key stays busy forever", () => {
+  const big = new Uint8Array(13 * 1024 * 1024).fill(0x78);
+  const withBig = (line) => {
+    const { name, args } = callOf(line);
+    return { name, args: args.map((arg) => arg[0] === 0x23 ? big : arg) };
+  };
+  for (
+    const [fill, line, outcome] of [
+      ["rpush k a # # p # # z", "linsert k before p new", "array"],
+      ["rpush k a # p b c d", "linsert k before p #", "error"],
+      ["zadd k 1 a 2 # 3 c 4 d", "zpopmin k 3", "array"],
+    ]
+  ) {
+    const scene = new LargeScene();
+    scene.run(withBig(fill));
+    assert.equal(scene.run(beginCall(withBig(line), ID)).kind, outcome);
+    let written = 0;
+    const view = scene.view(KEY);
+    scene.view = () => ({
+      ...view,
+      put: (...row) => (written += row[0].length + row[1].length, view.put(...row)),
+    });
+    for (let isOver = false; !isOver; written = 0) {
+      isOver = scene.call("edit step", "k", 1) === null;
+      assert.ok(written <= TOGETHER_MAX.changedBytes, `${line} writes ${written} bytes`);
+    }
+  }
 });
