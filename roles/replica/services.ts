@@ -10,7 +10,7 @@ import {
 } from "./services/duplication/duplication_service.ts";
 import { startFeeds } from "./services/feeds/feed_desk.ts";
 import { answerProbes } from "./services/probe_handler.ts";
-import { startRedis } from "./services/redis/redis_service.ts";
+import { editResumer, startRedis } from "./services/redis/redis_service.ts";
 import { startRestores } from "./services/restore/part_restores.ts";
 import { startOutageRoutes } from "./services/routes/outage_routes.ts";
 import { startThrift } from "./services/thrift/thrift_service.ts";
@@ -38,7 +38,7 @@ export const SERVICES: readonly StartService[] = [
   startMappingReport,
   startScrubber,
   startDuplication,
-  (host) => startSweeper(host, host.find(DuplicationService).duplication),
+  (host) => startSweeper(host, host.find(DuplicationService).duplication, editResumer(host)),
   startCompactions,
   startLogRetention,
   startSpaceReport,

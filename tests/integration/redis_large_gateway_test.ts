@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { concatBytes, latin, utf8 } from "../../src/base/bytes.ts";
 import { redisCrc64 } from "../../src/base/crc.ts";
 import { lengthBytes } from "../../src/redis/evaluator/dump/dump_writer.ts";
+import { beginCall } from "../../src/redis/evaluator/large_writes/edit_commands.ts";
+import { markOf } from "../../src/redis/evaluator/marks.ts";
 import { Client } from "../external/redis_migration/support.ts";
 import { waitFor } from "../support/wait.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
@@ -85,6 +87,14 @@ const STORIES = {
       "the old values to be swept",
       async () => (await rowsOf("restored")).length === 61,
     );
+  },
+
+  async "are finished without a gateway, although nobody uses the key"({ gateway, client, fill }) {
+    await fill("left");
+    const [table, args] = [gateway.cluster.table("first"), ["left", "50"].map(utf8)];
+    await table.structure(args[0], [beginCall({ name: "lpop", args }, 2n ** 63n)]);
+    await waitFor("the last step", async () => markOf(await table.get("left", "")) === undefined);
+    assert.deepEqual(members(await client.say("LRANGE left 0 -1")), names(60).slice(50));
   },
 
   async "invalidate cached keys, and report each event once"({ gateway, client, other, fill }) {

@@ -72,12 +72,20 @@ export interface Retention {
   onHeldBack(driver: Replica, rows: RecentTombstone[]): void;
 }
 
+/** Has the primary continue a large Redis command that changes a key in place. */
+export type ResumeEdit = (partition: PartitionId, hashKey: Uint8Array) => Promise<void>;
+
 interface SweeperOptions extends WalkOptions, Pick<AutoCompactionOptions, "freeBytes"> {
   readonly retention?: Retention;
+  readonly resumeEdit?: ResumeEdit;
 }
 
 /** Starts the one of a shard. */
-export function startSweeper(host: ShardHost, retention: Retention): ShardService {
+export function startSweeper(
+  host: ShardHost,
+  retention: Retention,
+  resumeEdit: ResumeEdit,
+): ShardService {
   const { disks } = host;
   const freeBytes = (partition: PartitionId) => {
     const dir = disks.dirOf(partition);
@@ -90,6 +98,7 @@ export function startSweeper(host: ShardHost, retention: Retention): ShardServic
     clock: deletionClock(host.clock),
     freeBytes,
     retention,
+    resumeEdit,
   });
 }
 
@@ -296,13 +305,14 @@ export class Sweeper implements ShardService {
   /** @returns Whether the next step may start at once. After one that found no row it waits for a tick. */
   async #take(space: ReplicaSpace, finding: Promise<Findings>): Promise<boolean> {
     try {
-      const { examined, sweep, forget, heldBack } = await finding;
+      const { examined, sweep, forget, heldBack, edited } = await finding;
       this.counters.examined += examined.length;
       if (!space.isCurrent || this.#isClosed) return false;
       if (heldBack.length > 0) this.#options.retention?.onHeldBack(space.driver, heldBack);
       const writes = [
         ...inWrites(sweep).map((rows) => this.#delete(space, "sweep", rows)),
         ...inWrites(forget).map((rows) => this.#delete(space, "forget", rows)),
+        ...edited.map((hashKey) => this.#options.resumeEdit?.(space.driver.partition, hashKey)),
       ];
       // The next scan of this replica need not wait for the writes.
       if (writes.length > 0) this.#startSteps();

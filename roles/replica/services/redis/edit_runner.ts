@@ -1,5 +1,5 @@
 // Proposes the steps of unfinished edits on a primary. It keeps no state that matters: if it stops for any reason, the next
-// command on the key starts it again. docs/internals/redis-large-writes.md, "Edits".
+// command on the key or the sweeper starts it again. docs/internals/redis-large-writes.md, "Edits".
 
 import { Semaphore } from "../../../../src/base/async.ts";
 import { latin, utf8 } from "../../../../src/base/bytes.ts";
@@ -17,7 +17,7 @@ const STEP = { first: 16, elementsMax: 1000, bytes: 512 * 1024 } as const;
 /** Steps of different keys that are in flight in one shard. */
 const CONCURRENT_STEPS = 4;
 
-/** See the file comment. One per shard. */
+/** See the file comment. */
 export class EditRunner {
   readonly #admission: Admission;
   /** By partition and key. */
@@ -36,14 +36,15 @@ export class EditRunner {
       } catch (error) {
         if (error instanceof KeyBusy && error.editedKey !== undefined) {
           const key = storedName(splitName(call.name)?.database ?? 0, error.editedKey);
-          this.#start(partition, key.slice(), evaluate);
+          this.start(partition, key.slice(), evaluate);
         }
         throw error;
       }
     };
   }
 
-  #start(partition: number, key: Uint8Array, evaluate: Evaluate): void {
+  /** Continues the edit of a key in the background. @param key Its stored name. */
+  start(partition: number, key: Uint8Array, evaluate: Evaluate): void {
     const name = `${partition} ${latin(key)}`;
     const replica = this.#admission.driverOf(partition);
     if (replica === undefined || this.#running.has(name)) return;

@@ -3,10 +3,20 @@
 
 import type { ShardHost, ShardService } from "../../service.ts";
 import type { ShardFront } from "./shard_front.ts";
-import { registerStructures } from "./structure_handlers.ts";
+import { loadCommands, registerStructures } from "./structure_handlers.ts";
+import { keyFrom } from "../../../../src/redis/evaluator/heads.ts";
+import type { ResumeEdit } from "../maintenance/sweeper.ts";
+import { EditRunner } from "./edit_runner.ts";
 
 /** Running requests get so long to end when the server stops, ms. */
 const CLOSE_GRACE_MS = 1000;
+
+/** For the sweeper. Each step reads its progress from the head, so the handlers may continue the same edit concurrently. */
+export function editResumer({ admission }: ShardHost): ResumeEdit {
+  const runner = new EditRunner(admission);
+  return async (partition, hashKey) =>
+    runner.start(partition, keyFrom(hashKey), (await loadCommands()).evaluate);
+}
 
 /** See the file comment. */
 export function startRedis(host: ShardHost): ShardService | undefined {

@@ -7,7 +7,9 @@ import { getU32BE } from "../../../../src/base/integers.ts";
 import { latin } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { REMOVED } from "../../../../src/schema/body_ops.ts";
-import { isTombstone, secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { isTombstone, secondsSince2016, userDataOf } from "../../../../src/schema/value_format.ts";
+import { isHeadKey } from "../../../../src/schema/key_format.ts";
+import { markOf } from "../../../../src/redis/evaluator/marks.ts";
 import { DeletedSpans, ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import {
   type ExpiringRow,
@@ -35,6 +37,8 @@ export interface OrphanScan {
 /** A version that another cluster may still need is checked again after this time. */
 export const HELD_BACK_SECONDS = 60;
 
+/** An edit that has taken no step for this long is resumed, because its gateway may have failed. */
+const STALLED_EDIT_SECONDS = 3;
 /** A primary that stays inactive this long, as that of a dropped table does, stops tracking expiry. */
 const INACTIVE_SECONDS = 30;
 /** Beyond this, orphans are left to range scans. */
@@ -201,6 +205,10 @@ export class ReplicaSpace {
       this.hasTtl ||= at > 0;
       if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
       else this.#flow.written += weightOf(keyLength + length);
+      if (this.#removesOrphans && keyLength === 2 + hashKeyLength && length !== REMOVED) {
+        const edit = editedHead(op.key(), op.value()!, now);
+        if (edit !== undefined) rows.push(edit);
+      }
       if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
       const key = op.key();
       this.hasMembers ||= isMarked && isMember(key);
@@ -222,6 +230,20 @@ export class ReplicaSpace {
       return [];
     }
   }
+}
+
+/** When to check a row again, if it is the head of a Redis key with an unfinished edit. */
+export function editedHead(
+  key: Uint8Array,
+  stored: Uint8Array,
+  now: number,
+): ExpiringRow | undefined {
+  if (!isHeadKey(key) || !markOf(userDataOf(stored))?.edit.length) return undefined;
+  return {
+    key: latin(key),
+    at: now + STALLED_EDIT_SECONDS,
+    bytes: key.length + ROW_OVERHEAD_BYTES,
+  };
 }
 
 /** When to check a row that has an expiry time. */

@@ -3,7 +3,7 @@
 // docs/internals/storage.md, "Reclamation".
 
 import { latin } from "../../../../src/base/bytes.ts";
-import { nextKey } from "../../../../src/schema/key_format.ts";
+import { hashKeyOf, nextKey } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, isExpired, timestampUsOf } from "../../../../src/schema/value_format.ts";
 import { ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import type { ExpiringRow } from "../../../../src/space/expiry_queue.ts";
@@ -13,6 +13,7 @@ import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
 import { isMember, OrphanCheck } from "./orphan_members.ts";
 import {
+  editedHead,
   expiringRow,
   HELD_BACK_SECONDS,
   keyBytes,
@@ -45,6 +46,8 @@ export interface Findings {
   readonly forget: RecentTombstone[];
   /** Expired versions that another cluster may still need. */
   readonly heldBack: RecentTombstone[];
+  /** The hash keys of Redis keys with an unfinished edit. */
+  readonly edited: Uint8Array[];
 }
 
 interface Sorted extends Findings {
@@ -148,6 +151,7 @@ function sortOut(step: Step, rows: readonly Entry[]): Sorted {
     sweep: [],
     forget: [],
     heldBack: [],
+    edited: [],
     later: [],
     bytes: 0,
     removedBytes: 0,
@@ -160,6 +164,11 @@ function sortOut(step: Step, rows: readonly Entry[]): Sorted {
     found.bytes += bytes;
     space.hasTtl ||= hasTtl;
     space.hasMembers ||= isOfCollection;
+    const edit = space.removesOrphans ? editedHead(key, stored, now) : undefined;
+    if (edit !== undefined && space.driver.guard.ownsKey(key)) {
+      found.edited.push(new Uint8Array(hashKeyOf(key)!));
+      found.later.push(edit);
+    }
     if (!space.isLeading || !(hasTtl || isOfCollection)) continue;
     // After a split, a write for a row of the other half would be refused.
     if (!space.driver.guard.ownsKey(key)) continue;
