@@ -83,7 +83,7 @@ test("are never wrong during failovers", async ({ cluster }) => {
   }
 }, true);
 
-Deno.test("Large reads: more of them than a partition serves do not deadlock", async () => {
+Deno.test("Large reads: more of them than a partition serves neither deadlock nor throttle small reads", async () => {
   await withSimulatedCluster(async ({ cluster, other: { admin } }) => {
     const options = { partitionCount: 8, replicaCount: 3, timeoutMs: 60_000 };
     await admin.createTable("t", { ...options, envs: { "redis.types": "all" } });
@@ -93,5 +93,14 @@ Deno.test("Large reads: more of them than a partition serves do not deadlock", a
       Array.from({ length: 200 }, (_, i) => new FrontClient(hosts[i % 2]).say("keys", "*")),
     );
     assert.deepEqual(new Set(replies.map(({ words }) => String(words))), new Set(["k"]));
+
+    const many = (length, work) => Promise.all(Array.from({ length }, work));
+    const held = await many(32, () => hosts[0].anyone.database(0).snapshot([], true));
+    const waiting = many(40, () => new FrontClient(hosts[0]).say("keys", "*"));
+    await sleep(1000);
+    const small = many(200, (_, i) => new FrontClient(hosts[0]).say("llen", `list${i}`));
+    assert.ok(await Promise.race([small, sleep(300)]), "Small reads wait for the large ones");
+    for (const snapshot of held) snapshot.close();
+    assert.ok((await waiting).every(({ outcome }) => outcome === "ok"));
   });
 });

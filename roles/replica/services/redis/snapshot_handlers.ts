@@ -95,7 +95,11 @@ class Snapshots implements ShardService {
         [...this.#open.values()].filter((one) => one.partition === partition).length >=
           SNAPSHOTS_MAX
       ) {
-        return call.fail(Err.BUSY, `The partition is already serving ${SNAPSHOTS_MAX} large reads`);
+        // BUSY would make the client throttle its small reads of the partition too.
+        return call.fail(
+          Err.TRY_AGAIN,
+          `The partition is already serving ${SNAPSHOTS_MAX} large reads`,
+        );
       }
       const [id, nowMs] = [toHex(crypto.getRandomValues(new Uint8Array(16))), Math.floor(now.wall)];
       try {
