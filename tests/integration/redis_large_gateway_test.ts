@@ -91,10 +91,10 @@ const STORIES = {
 
   async "are finished without a gateway, although nobody uses the key"({ gateway, client, fill }) {
     await fill("left");
-    const [table, args] = [gateway.cluster.table("first"), ["left", "50"].map(utf8)];
-    await table.structure(args[0], [beginCall({ name: "lpop", args }, 2n ** 63n)]);
+    const [table, args] = [gateway.cluster.table("first"), ["left", "0", "m130"].map(utf8)];
+    await table.structure(args[0], [beginCall({ name: "lrem", args }, 2n ** 63n)]);
     await waitFor("the last step", async () => markOf(await table.get("left", "")) === undefined);
-    assert.deepEqual(members(await client.say("LRANGE left 0 -1")), names(60).slice(50));
+    assert.deepEqual(members(await client.say("LRANGE left 0 -1")), names(60).toSpliced(30, 1));
   },
 
   async "invalidate cached keys, and report each event once"({ gateway, client, other, fill }) {

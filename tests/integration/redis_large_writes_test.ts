@@ -143,7 +143,9 @@ test("a backup has no half command", async (world) => {
   const trials = await world.abandon(ALL);
   const backup = await backups.start({ store: STORE });
   await until(async () => (await backups.status(backup)).info.state === "done");
-  const { restore } = await restores.start({ store: STORE, table: "t", target: "restored" });
+  const start = () => restores.start({ store: STORE, table: "t", target: "restored" });
+  // The simulated repository fails some requests.
+  const { restore } = await start().catch(start).catch(start);
   await until(async () => (await restores.status(restore)).info.state !== "working");
   const client = world.connect({ table: "restored" });
   for (const trial of trials) await trial.check(client);
