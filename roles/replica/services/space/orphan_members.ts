@@ -3,7 +3,7 @@
 // hints: the translator checks each row again. docs/internals/redis-format.md.
 
 import { equalBytes, latin, startsWithBytes } from "../../../../src/base/bytes.ts";
-import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
+import { decodeKey, encodeKey, isHeadKey } from "../../../../src/schema/key_format.ts";
 import {
   expireTsOf,
   isExpired,
@@ -22,6 +22,7 @@ import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { isGarbage, isLeaseRow } from "../../../../src/redis/evaluator/leases.ts";
+import { markOf } from "../../../../src/redis/evaluator/marks.ts";
 import { CHUNK_BYTES } from "../../../../src/redis/evaluator/strings/chunks.ts";
 
 /** A hash key that has orphans. */
@@ -46,6 +47,11 @@ interface Change {
   isBlind: boolean;
   /** The generation of a draft whose lease is removed. */
   endedDraft?: bigint | undefined;
+}
+
+/** Whether a row is the head of a key with an unfinished edit. */
+export function isEdited(key: Uint8Array, stored: Uint8Array): boolean {
+  return isHeadKey(key) && (markOf(userDataOf(stored))?.edit.length ?? 0) > 0;
 }
 
 /** Whether a raw key, which may be a part of `bytes`, has the form of a member row. */

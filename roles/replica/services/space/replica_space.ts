@@ -7,9 +7,7 @@ import { getU32BE } from "../../../../src/base/integers.ts";
 import { latin } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { REMOVED } from "../../../../src/schema/body_ops.ts";
-import { isTombstone, secondsSince2016, userDataOf } from "../../../../src/schema/value_format.ts";
-import { isHeadKey } from "../../../../src/schema/key_format.ts";
-import { markOf } from "../../../../src/redis/evaluator/marks.ts";
+import { isTombstone, secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { DeletedSpans, ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import {
   type ExpiringRow,
@@ -20,7 +18,7 @@ import { ExpiryRanges } from "../../../../src/space/expiry_ranges.ts";
 import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_effort.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { DeletedRows } from "./deleted_rows.ts";
-import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
+import { isEdited, isMember, type Orphans, orphansOf } from "./orphan_members.ts";
 import type { Replica } from "../../replica.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
@@ -238,7 +236,7 @@ export function editedHead(
   stored: Uint8Array,
   now: number,
 ): ExpiringRow | undefined {
-  if (!isHeadKey(key) || !markOf(userDataOf(stored))?.edit.length) return undefined;
+  if (!isEdited(key, stored)) return undefined;
   return {
     key: latin(key),
     at: now + STALLED_EDIT_SECONDS,
