@@ -65,7 +65,8 @@ Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
     compact: (...range) => level.compact(...range),
     approximateSize: (...range) => level.approximateSize(...range),
   });
-  function* counted(ops: Iterable<BodyOp>): Iterable<BodyOp> {
+  const counted = (batch) => Object.assign(observed(batch), { count: batch.count });
+  function* observed(ops: Iterable<BodyOp>): Iterable<BodyOp> {
     for (const op of ops) {
       if (!isSame) {
         inTurn.push(0);
