@@ -43,6 +43,12 @@ const STORIES = {
     assert.ok(await wasLarge("back"));
   },
 
+  async "store a geo search under any name, as its last STORE option specifies"({ client }) {
+    await client.say(`GEOADD places ${names(20).map((name) => `1 1 ${name}`).join(" ")}`);
+    assert.equal(await client.say("GEORADIUS places 1 1 5 km STOREDIST unused STORE store"), ":20");
+    assert.equal(await client.say("ZSCORE store m100"), await client.say("ZSCORE places m100"));
+  },
+
   async "wake blocked clients, which may pop any number of elements"({ client, other }) {
     await client.say(`ZADD jobs ${names(60).map((name) => `1 ${name}`).join(" ")}`);
     const popping = other.say("BZMPOP 0 1 queue MIN COUNT 55");

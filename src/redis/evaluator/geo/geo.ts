@@ -160,7 +160,7 @@ function readOptions(search: Search, args: Args, allowed: readonly string[], nam
     else if (word === "WITHHASH") search.withHash = true;
     else if (word === "WITHCOORD") search.withPosition = true;
     else if (word.startsWith("STORE")) {
-      search.storesDistance ||= word === "STOREDIST";
+      search.storesDistance = word === "STOREDIST";
       if (name !== "geosearchstore") search.store = given(args[++i]);
     } else i += readArea(search, word, args.slice(i + 1));
   }
@@ -281,13 +281,18 @@ function radius(name: string): Command {
     return run(scene, key!, readOptions(search, args.slice(places + 2), allowed, name));
   };
   if (!mayStore) return command(name, -4 - places, "read", evaluate, PAGED);
-  return command(name, -4 - places, "write denyoom", evaluate, { ...PAGED, findKeys: storingKeys });
+  return command(name, -4 - places, "write denyoom", evaluate, {
+    ...PAGED,
+    findKeys: (args) => storingKeys(args, places + 3),
+  });
 }
 
-/** The key behind STORE or STOREDIST is one, too. */
-function storingKeys(args: Args): Args {
-  const at = args.findLastIndex((arg) => /^STORE(DIST)?$/.test(wordOf(arg)));
-  const store = at < 0 ? undefined : args[at + 1];
+/** The key behind STORE or STOREDIST is one, too. @param optionsAt The index of the first option */
+function storingKeys(args: Args, optionsAt: number): Args {
+  let store: Uint8Array | undefined;
+  for (let i = optionsAt; i < args.length; i++) {
+    if (/^STORE(DIST)?$/.test(wordOf(args[i]))) store = args[++i];
+  }
   return store === undefined ? [args[0]!] : [args[0]!, store];
 }
 
