@@ -41,9 +41,10 @@ export function newWriteId(): bigint {
   return largeWriteId(crypto.getRandomValues(new BigUint64Array(1))[0]!);
 }
 
-/** Whether a request has failed for a reason that may pass. */
+/** Whether a request has failed for a reason that may pass. CANCELLED means that it found no primary in time. */
 export function isTransient(error: unknown): error is StoreError {
-  return error instanceof StoreError && adviceOf(error.code) !== "never" &&
+  return error instanceof StoreError &&
+    (adviceOf(error.code) !== "never" || error.code === Err.CANCELLED) &&
     error.code !== Err.DISK_INSUFFICIENT && error.code !== Err.WRONG_CLUSTER;
 }
 

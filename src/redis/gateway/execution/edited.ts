@@ -14,8 +14,8 @@ import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient, newWriteId } from "./drafted.ts";
 import { runAtomically } from "./transaction.ts";
 
-/** The result is durable, so it is worth several timeouts. */
-const RESULT_ATTEMPTS = 10;
+/** The result is durable, so its read outlasts several failovers. */
+const OUTAGE_MS_MAX = 120_000;
 const RETRY_MS = 100;
 
 /** The type of the list with which each pop replies. */
@@ -29,6 +29,9 @@ const POPS: Readonly<Record<string, ListKind>> = {
   zmpop: "array",
 };
 
+/** It yields an empty page before each retry, so that a streamed reply notices a closed connection. */
+type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
+
 /** @returns `undefined` if the edit was refused, for example by a server of an earlier build. @throws {StoreError | Refusal} */
 export async function runEdited(keyspace: Keyspace, call: CommandCall): Promise<Reply | undefined> {
   const id = newWriteId();
@@ -36,14 +39,16 @@ export async function runEdited(keyspace: Keyspace, call: CommandCall): Promise<
   if (begun.kind !== "array") return undefined;
   const [key, reply] = begun.items as [Reply, Reply];
   if (key.kind !== "bytes") return reply;
-  const read = (page: number): Promise<readonly Reply[]> =>
-    readResult(keyspace, resultCall(key.value, id, page));
-  const [count, pages] = await read(0) as Extract<Reply, { kind: "integer" }>[];
+  const read = (page: number): ResultRead => readResult(keyspace, resultCall(key.value, id, page));
+  const summary = read(0);
+  let step = await summary.next();
+  while (step.done !== true) step = await summary.next();
+  const [count, pages] = step.value as Extract<Reply, { kind: "integer" }>[];
   const kind = POPS[call.name];
   if (kind === undefined) return reply.kind === "nil" ? count! : reply;
   const items = async function* (): AsyncGenerator<readonly Reply[]> {
     for (let page = 1; page <= pages!.value; page++) {
-      const found = await read(page);
+      const found = yield* read(page);
       yield call.name === "zmpop" ? paired(found) : found;
     }
   };
@@ -61,15 +66,18 @@ function paired(items: readonly Reply[]): Reply[] {
 }
 
 /** The edit has been committed, so every failure is reported as an unknown outcome. */
-async function readResult(keyspace: Keyspace, call: CommandCall): Promise<readonly Reply[]> {
-  for (let attempts = 1;; attempts++) {
+async function* readResult(keyspace: Keyspace, call: CommandCall): ResultRead {
+  for (let deadline: number | undefined;; yield []) {
     try {
       const [reply] = (await keyspace.run(call.args[0]!, [call]))!;
       if (reply?.kind === "array") return reply.items;
       throw new Refusal("the key was replaced before the reply was complete");
     } catch (error) {
-      const isRunning = error instanceof StoreError && error.code === Err.KEY_BUSY;
-      if (!(isRunning || isTransient(error)) || attempts === RESULT_ATTEMPTS) {
+      const code = error instanceof StoreError ? error.code : Err.OK;
+      const mayPass = isTransient(error) && code !== Err.UNAUTHENTICATED;
+      deadline ??= performance.now() + OUTAGE_MS_MAX;
+      if (code === Err.KEY_BUSY) deadline = undefined;
+      else if (!mayPass || performance.now() >= deadline) {
         throw partlyApplied(error);
       }
     }
