@@ -4,6 +4,7 @@ import { sleep } from "../../src/base/async.ts";
 import { backoffMs } from "../../src/base/clock.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { KeyBusy } from "../../src/redis/evaluator/marks.ts";
+import type { Suspend } from "../../src/redis/gateway/host.ts";
 
 const WAIT_MS_MAX = 600_000;
 const PAUSE_MS = { first: 5, most: 200 } as const;
@@ -13,11 +14,14 @@ function isBusy(error: unknown): error is Error {
 }
 
 /** Repeats a request while it has no effect because a key is busy. @throws {StoreError} KEY_BUSY after ten minutes */
-export function whenFree<T>(request: () => Promise<T>): Promise<T> {
+export function whenFree<T>(
+  request: () => Promise<T>,
+  suspend: Suspend = (work) => work(),
+): Promise<T> {
   return request().catch(async (error: unknown) => {
     for (let pauses = 0, deadline = performance.now() + WAIT_MS_MAX; isBusy(error); pauses++) {
       if (performance.now() >= deadline) throw new StoreError(Err.KEY_BUSY);
-      await sleep(backoffMs(pauses, PAUSE_MS.first, PAUSE_MS.most));
+      await suspend(() => sleep(backoffMs(pauses, PAUSE_MS.first, PAUSE_MS.most)));
       try {
         return await request();
       } catch (next) {

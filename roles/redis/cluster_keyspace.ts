@@ -19,6 +19,7 @@ import type {
   ServedSlots,
   Slots,
   SnapshotRows,
+  Suspend,
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
@@ -199,13 +200,14 @@ export class ClusterKeyspace implements Keyspace, Slots {
         const current = this.rows.routes;
         return current === undefined || !isSameLayout(routes, current);
       },
-      run: (calls, isPipeline) => {
-        let replies = whenFree(() =>
-          this.rows.structurePart(calls, routes, isPipeline, this.mayLeave)
+      run: (calls, isPipeline, suspend) => {
+        let replies = whenFree(
+          () => this.rows.structurePart(calls, routes, isPipeline, this.mayLeave),
+          suspend,
         );
         if (!isPipeline) {
           replies = replies.then(async (all) =>
-            all === NEEDS_TRANSACTION ? (await this.transact(calls))! : all
+            all === NEEDS_TRANSACTION ? (await this.transact(calls, [], suspend))! : all
           );
         }
         if (this.#shard === undefined || !calls.some(isWrite)) return replies;
@@ -270,19 +272,21 @@ export class ClusterKeyspace implements Keyspace, Slots {
     key: Uint8Array,
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[] = [],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined> {
     const routes = this.routes();
     return "then" in routes
-      ? routes.then((loaded) => this.#run(loaded, key, calls, watched))
-      : this.#run(routes, key, calls, watched);
+      ? routes.then((loaded) => this.#run(loaded, key, calls, watched, suspend))
+      : this.#run(routes, key, calls, watched, suspend);
   }
 
   async transact(
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[] = [],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
-    const replies = await whenFree(() => this.rows.structuresApart(calls, watched)).catch(
+    const replies = await whenFree(() => this.rows.structuresApart(calls, watched), suspend).catch(
       (error) => {
         const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
         if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
@@ -350,6 +354,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   async transactAcross(
     calls: readonly DatabaseCall[],
     watched: readonly DatabaseWatch[] = [],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
     const placeOf = (keyspace: Keyspace) => {
@@ -377,7 +382,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       const { table, database } = placeOf(keyspace);
       return { table, key: storedName(database, key), seen };
     });
-    const replies = await whenFree(() => this.rows.structuresApart(placed, seen));
+    const replies = await whenFree(() => this.rows.structuresApart(placed, seen), suspend);
     this.#wroteKeys(routes, placed.filter(({ table }) => table === this.rows).flatMap(keysOfCall));
     return replies;
   }
@@ -387,6 +392,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     key: Uint8Array,
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[],
+    suspend: Suspend | undefined,
   ): Promise<readonly Reply[] | undefined> {
     const hashKey = hashKeyFor(key, routes);
     const replies = await whenFree(() =>
@@ -397,9 +403,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
         undefined,
         true,
         this.mayLeave,
-      )
-    );
-    if (replies === NEEDS_TRANSACTION) return await this.transact(calls, watched);
+      ), suspend);
+    if (replies === NEEDS_TRANSACTION) return await this.transact(calls, watched, suspend);
     this.#wrote(partitionOf(routes, hashKey));
     return replies;
   }

@@ -15,6 +15,7 @@ import type {
   ScannedKeys,
   Slots,
   SnapshotRows,
+  Suspend,
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
@@ -74,7 +75,7 @@ export class SharedDatabase implements Keyspace {
     policy: parts.policy,
     of: (key) => parts.of(this.#name(key)),
     isOutdated: () => parts.isOutdated(),
-    run: (calls, isPipeline) =>
+    run: (calls, isPipeline, suspend) =>
       parts.run(
         calls.map((call) => ({
           ...this.#call(call),
@@ -82,6 +83,7 @@ export class SharedDatabase implements Keyspace {
           wantsAge: call.wantsAge,
         })),
         isPipeline,
+        suspend,
       ),
   }));
 
@@ -90,12 +92,21 @@ export class SharedDatabase implements Keyspace {
     return parts instanceof Promise ? parts.then(this.#partsOf) : this.#partsOf(parts);
   }
 
-  run(key: Uint8Array, calls: readonly CommandCall[], watched?: readonly WatchedKey[]): Replies {
-    return this.base.run(this.#name(key), this.#calls(calls), this.#watched(watched));
+  run(
+    key: Uint8Array,
+    calls: readonly CommandCall[],
+    watched?: readonly WatchedKey[],
+    suspend?: Suspend,
+  ): Replies {
+    return this.base.run(this.#name(key), this.#calls(calls), this.#watched(watched), suspend);
   }
 
-  transact(calls: readonly CommandCall[], watched?: readonly WatchedKey[]): Replies {
-    return this.base.transact(this.#calls(calls), this.#watched(watched));
+  transact(
+    calls: readonly CommandCall[],
+    watched?: readonly WatchedKey[],
+    suspend?: Suspend,
+  ): Replies {
+    return this.base.transact(this.#calls(calls), this.#watched(watched), suspend);
   }
 
   snapshot(keys: readonly Uint8Array[], withOthers: boolean): Promise<SnapshotRows> {
@@ -106,8 +117,12 @@ export class SharedDatabase implements Keyspace {
     return this.base.tryTransact(this.#calls(calls));
   }
 
-  transactAcross(calls: readonly DatabaseCall[], watched?: readonly DatabaseWatch[]): Replies {
-    return this.base.transactAcross(calls, watched);
+  transactAcross(
+    calls: readonly DatabaseCall[],
+    watched?: readonly DatabaseWatch[],
+    suspend?: Suspend,
+  ): Replies {
+    return this.base.transactAcross(calls, watched, suspend);
   }
 
   waitFor(

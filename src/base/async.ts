@@ -117,6 +117,13 @@ export class Semaphore {
     }
   }
 
+  /** Waits for a slot. @returns The function that releases it. */
+  acquire(): Promise<() => void> {
+    return new Promise((granted) => {
+      this.run(() => new Promise<void>((release) => granted(release)));
+    });
+  }
+
   #fits(weight: number): boolean {
     return this.#used === 0 || this.#used + weight <= this.#limit;
   }

@@ -2,7 +2,7 @@
 
 import type { Command } from "../evaluator/command.ts";
 import type { Reply } from "../evaluator/reply.ts";
-import type { Account, DatabaseCall, DatabaseWatch, Host, Keyspace } from "./host.ts";
+import type { Account, DatabaseCall, DatabaseWatch, Host, Keyspace, Suspend } from "./host.ts";
 import type { Unseen } from "./monitors.ts";
 import type { FrontReply, RespVersion } from "./reply_writer.ts";
 
@@ -158,7 +158,9 @@ export class Client {
   /** The same for what comes in parts. */
   readonly tell = (items: readonly Reply[]): void => this.send({ kind: "push", items });
   /** Runs a read of a blocked command when the memory budget has room for its reply. */
-  gather: (read: () => Promise<Reply>) => Promise<Reply> = (read) => read();
+  gather: (read: (suspend?: Suspend) => Promise<Reply>) => Promise<Reply> = (read) => read();
+  /** Gives up the reply memory of the running commands during some work. */
+  suspend: Suspend = (work) => work();
   /** Ends the connection at once. */
   hangUp: () => void = () => {};
   #keyspace: Keyspace | undefined;

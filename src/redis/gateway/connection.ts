@@ -12,7 +12,7 @@ import { CommandParser } from "./command_parser.ts";
 import { findWord } from "./commands/catalogue.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import { Conversation, type Said } from "./conversation.ts";
-import type { Host } from "./host.ts";
+import type { Host, Suspend } from "./host.ts";
 import { fitsArity } from "../evaluator/command.ts";
 import { keysNamedBy } from "../evaluator/command_table.ts";
 import { refusal, type Reply, replyBytesOf } from "../evaluator/reply.ts";
@@ -113,6 +113,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
       this.#stream.queued();
     };
     this.client.gather = (read) => this.#gather(read);
+    this.client.suspend = (work) => replyMemory.suspend(this.#reservation!, work);
     this.client.hangUp = () => this.drop();
     this.#parser.isStranger = this.client.account === undefined;
     this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
@@ -243,11 +244,11 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.drop();
   }
 
-  async #gather(read: () => Promise<Reply>): Promise<Reply> {
+  async #gather(read: (suspend: Suspend) => Promise<Reply>): Promise<Reply> {
     const reservation = await replyMemory.reserve(BLOCKED_READ, 1);
     let reply: Reply | undefined;
     try {
-      return reply = await read();
+      return reply = await read((work) => replyMemory.suspend(reservation, work));
     } finally {
       replyMemory.finish(reservation, reply === undefined ? 0 : replyBytesOf(reply));
     }

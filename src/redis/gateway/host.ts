@@ -69,6 +69,12 @@ export interface KeyedCall extends CommandCall {
   readonly wantsAge?: boolean | undefined;
 }
 
+/**
+ * Runs work that may take minutes, such as the pauses of a request whose key is busy. Meanwhile the caller gives up what other
+ * connections need. If it rejects instead, the request does not wait.
+ */
+export type Suspend = <T>(work: () => Promise<T>) => Promise<T>;
+
 /** The partitions of a table. A keyspace returns the same object until the table is split or replaced. */
 export interface Parts {
   /** Whether all servers know `isPipeline`. The others execute all commands of a request, and wait for all their locks. */
@@ -86,7 +92,7 @@ export interface Parts {
    * @returns The replies of the commands that were executed.
    * @throws {StoreError} PARENT_PARTITION_MISUSED: the keys are in several partitions now, and nothing was done.
    */
-  run(calls: readonly KeyedCall[], isPipeline: boolean): Promise<AgedReplies>;
+  run(calls: readonly KeyedCall[], isPipeline: boolean, suspend?: Suspend): Promise<AgedReplies>;
 }
 
 /** A keyspace notification. */
@@ -149,6 +155,7 @@ export interface Keyspace {
     key: Uint8Array,
     calls: readonly CommandCall[],
     watched?: readonly WatchedKey[],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined>;
   /**
    * The same for keys that need not live together. It takes longer, and there are fewer keys and bytes.
@@ -158,6 +165,7 @@ export interface Keyspace {
   transact(
     calls: readonly CommandCall[],
     watched?: readonly WatchedKey[],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined>;
   /**
    * One attempt of {@link transact}, for commands that can also run without a transaction.
@@ -170,6 +178,7 @@ export interface Keyspace {
   transactAcross(
     calls: readonly DatabaseCall[],
     watched?: readonly DatabaseWatch[],
+    suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined>;
   /**
    * Settles when one of these keys, which live together, may be there, or after so long, ms; never with an error.

@@ -34,9 +34,7 @@ export class ListingMemory {
 
   /** Waits for a slot, unless it has one. */
   async takeSlot(): Promise<void> {
-    this.#releaseSlot ??= await new Promise<() => void>((granted) => {
-      this.#slots.run(() => new Promise<void>((release) => granted(release)));
-    });
+    this.#releaseSlot ??= await this.#slots.acquire();
   }
 
   releaseSlot(): void {

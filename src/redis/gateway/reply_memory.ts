@@ -65,6 +65,8 @@ export class Reservation implements Listed<Reservation> {
   bytes = 0;
   /** The steps of a burst that it has waited for. */
   steps = 0;
+  isSuspended = false;
+  isFinished = false;
 
   constructor(
     readonly cost: CommandCost,
@@ -105,7 +107,25 @@ class ReplyMemory {
   ): Reservation | Promise<Reservation> {
     let cost = this.#costs.get(name);
     if (cost === undefined) this.#costs.set(name, cost = new CommandCost(name));
-    const reservation = new Reservation(cost, words, requester);
+    return this.#acquire(new Reservation(cost, words, requester));
+  }
+
+  /** Releases a reservation during some work, and then waits for it like a new one. */
+  async suspend<T>(reservation: Reservation, work: () => Promise<T>): Promise<T> {
+    if (reservation.isSuspended || reservation.isFinished) return await work();
+    reservation.isSuspended = true;
+    this.#release(reservation);
+    try {
+      return await work();
+    } finally {
+      await this.#acquire(reservation);
+      reservation.isSuspended = false;
+      if (reservation.isFinished) this.#release(reservation);
+    }
+  }
+
+  #acquire(reservation: Reservation): Reservation | Promise<Reservation> {
+    const { cost } = reservation;
     if (cost.running.size < this.#windowOf(cost)) {
       return this.#admit(reservation);
     }
@@ -169,12 +189,17 @@ class ReplyMemory {
   /** Records the cost of the commands, and releases their reservation. Only the first call has an effect. */
   finish(reservation: Reservation, bytes: number): void {
     const { cost, words } = reservation;
-    if (cost.running.delete(reservation)) {
-      cost.record(Math.max(0, bytes) / words);
-      this.#giveBack(reservation.bytes);
-      if (cost.burst.size > 0) cost.window++;
-      this.#continueBurst(cost);
-    }
+    if (reservation.isFinished) return;
+    reservation.isFinished = true;
+    cost.record(Math.max(0, bytes) / words);
+    if (cost.burst.size > 0) cost.window++;
+    if (!reservation.isSuspended) this.#release(reservation);
+  }
+
+  #release(reservation: Reservation): void {
+    reservation.cost.running.delete(reservation);
+    this.#giveBack(reservation.bytes);
+    this.#continueBurst(reservation.cost);
   }
 
   /** Waits until output of a known size may be written. The caller writes it in the same iteration of the event loop. */

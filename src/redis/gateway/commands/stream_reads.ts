@@ -13,7 +13,7 @@ import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";
 import { transactionFailure } from "../execution/transaction.ts";
-import type { Keyspace } from "../host.ts";
+import type { Keyspace, Suspend } from "../host.ts";
 import { replyMemory } from "../reply_memory.ts";
 import { LOOK_MS, whileBlocked } from "./blocking.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
@@ -32,7 +32,7 @@ async function lastOf({ keyspace, gather }: Client, key: Uint8Array): Promise<Ui
   const call = { name: "xinfo", args: [utf8("stream"), key] };
   const read = async (): Promise<
     Replies
-  > => [await gather(async () => (await keyspace.run(key, [call]))![0]!)];
+  > => [await gather(async (suspend) => (await keyspace.run(key, [call], [], suspend))![0]!)];
   await requestsIn(keyspace).get(nameOfRequest([call.args]))?.catch(() => {});
   const [info] = (await shared(keyspace, [call.args], read))!;
   const last = info?.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
@@ -53,11 +53,15 @@ function callFor({ count, keys, places, group }: Reading, some: readonly number[
 }
 
 /** What is there at once: all streams as of one moment, as without BLOCK. */
-async function readAll({ keyspace, host: { rowsMax } }: Client, reading: Reading): Promise<Reply> {
+async function readAll(
+  { keyspace, host: { rowsMax } }: Client,
+  reading: Reading,
+  suspend?: Suspend,
+): Promise<Reply> {
   const { keys, group } = reading;
   const { name, args } = callFor(reading, [...keys.keys()]);
   try {
-    return await runSingle(keyspace, { name, args }, rowsMax);
+    return await runSingle(keyspace, { name, args }, rowsMax, suspend);
   } catch (error) {
     if (areColocated(keys, placementOf(keyspace))) throw error;
     return transactionFailure(error, group !== undefined);
@@ -110,9 +114,12 @@ async function readChanged(
 ): Promise<Reply> {
   const { keyspace } = client;
   const call = callFor(reading, [i]);
-  const read = async () => (await keyspace.run(reading.keys[i]!, [call]))![0]!;
+  const read = async (suspend?: Suspend) =>
+    (await keyspace.run(reading.keys[i]!, [call], [], suspend))![0]!;
   if (reading.group !== undefined) {
-    return await client.gather(async () => client.isLeaving ? NIL_ARRAY : await read());
+    return await client.gather(async (suspend) =>
+      client.isLeaving ? NIL_ARRAY : await read(suspend)
+    );
   }
   const [reply] =
     (await shared(keyspace, [call.args, [seen]], async () => [await client.gather(read)]))!;
@@ -167,7 +174,7 @@ async function waitForEntries(
   const until = timeoutMs === 0 ? Infinity : performance.now() + timeoutMs;
   const seen = await seenOf(client, keys);
   // It makes the consumer, and finds mistakes.
-  const first = await client.gather(() => readAll(client, reading));
+  const first = await client.gather((suspend) => readAll(client, reading, suspend));
   if (first.kind !== "nilArray") return first;
   for (;;) {
     const left = until - performance.now();

@@ -114,12 +114,18 @@ async function perform(
       [...commands, ...watched].every((one) => one.keyspace === keyspace);
     const areOne = isOneDatabase && areColocated(keys, placementOf(keyspace));
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
+    // The holder of a listing slot must not wait for reply memory, whose holders may be waiting for that slot.
+    const suspend = hasListings ? undefined : client.suspend;
     try {
       const replies = await (areOne
-        ? keyspace.run(key, calls, watched)
+        ? keyspace.run(key, calls, watched, suspend)
         : isOneDatabase
-        ? keyspace.transact(calls, watched)
-        : keyspace.transactAcross(commands.map((one, i) => ({ ...one, ...calls[i]! })), watched));
+        ? keyspace.transact(calls, watched, suspend)
+        : keyspace.transactAcross(
+          commands.map((one, i) => ({ ...one, ...calls[i]! })),
+          watched,
+          suspend,
+        ));
       // A single command reports its call in its reply.
       const wanted = replies?.length === 1 ? wantedListing(replies[0]!) : undefined;
       if (wanted !== undefined) throw new ListingsNeeded([wanted]);

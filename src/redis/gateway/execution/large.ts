@@ -3,7 +3,7 @@
 
 import { COMMANDS, evaluate, keysOf } from "../../evaluator/command_table.ts";
 import type { Reply } from "../../evaluator/reply.ts";
-import type { DatabaseCall, Keyspace } from "../host.ts";
+import type { DatabaseCall, Keyspace, Suspend } from "../host.ts";
 import { hasDeferred } from "../paged_writer.ts";
 import { StreamedReply } from "../streamed_reply.ts";
 import {
@@ -75,11 +75,12 @@ export async function runSingle(
   keyspace: Keyspace,
   { name, args }: CommandCall,
   rowsMax: number,
+  suspend?: Suspend,
 ): Promise<Reply> {
   const command = COMMANDS.get(name)!;
   const reply = await orPaging(
     command,
-    runAtomically(keyspace, keysOf(command, args)[0]!, { name, args, rowsMax }),
+    runAtomically(keyspace, keysOf(command, args)[0]!, { name, args, rowsMax }, suspend),
   );
   return needsPaging(reply) ? await runLarge(keyspace, { command, args }, rowsMax) : reply;
 }

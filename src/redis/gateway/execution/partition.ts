@@ -9,7 +9,7 @@ import type { Command } from "../../evaluator/command.ts";
 import { SpaceNeed, spaceNeedOf } from "../../evaluator/removing_commands.ts";
 import { refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
-import type { KeyedCall, Parts } from "../host.ts";
+import type { KeyedCall, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import {
   completeListing,
@@ -101,6 +101,8 @@ export class PartitionBatch {
   readonly #start: { readonly mono: number; readonly wall: number } | undefined;
   /** The partitions of the first round. */
   #firstParts: Parts | undefined;
+  /** Present while the batch has one of the {@link largeSlots}. */
+  #releaseSlot: (() => void) | undefined;
 
   constructor(target: Target, mode: Mode = "concurrent") {
     this.#target = target;
@@ -141,17 +143,33 @@ export class PartitionBatch {
     while (this.#advance()) {
       await this.#target.writeReplies();
       if (this.#receivedBytes < LARGE_BYTES) await this.#round();
-      else await largeSlots.run(() => this.#largeRounds());
+      else await this.#largeRounds();
     }
   }
 
-  /** Keeps the slot until a command is complete, because only then can memory be released. */
+  /** Keeps the slot until a command is complete, because only then can memory be released, or until it waits for a large write. */
   async #largeRounds(): Promise<void> {
     const { whole } = this.#window[0]!;
-    do await this.#round(); while (
-      whole !== undefined && this.#advance() && this.#window[0]!.whole === whole
-    );
+    this.#releaseSlot = await largeSlots.acquire();
+    try {
+      do await this.#round(); while (
+        whole !== undefined && this.#releaseSlot !== undefined && this.#advance() &&
+        this.#window[0]!.whole === whole
+      );
+    } finally {
+      this.#leaveSlot();
+    }
   }
+
+  #leaveSlot(): void {
+    this.#releaseSlot?.();
+    this.#releaseSlot = undefined;
+  }
+
+  readonly #suspend: Suspend = (work) => {
+    this.#leaveSlot();
+    return this.#target.suspend(work);
+  };
 
   /** Drops the finished commands at the start of the window, and refills it. @returns Whether any are left. */
   #advance(): boolean {
@@ -229,8 +247,8 @@ export class PartitionBatch {
     const isPipeline = commands.length > 1;
     try {
       const received = await (isShared
-        ? runShared(parts, request, this.#target.connection)
-        : parts.run(commands, isPipeline));
+        ? runShared(parts, request, this.#target.connection, this.#suspend)
+        : parts.run(commands, isPipeline, this.#suspend));
       if (commands[0]!.command.isPaged && needsPaging(received[0])) {
         return await this.#runLarge(commands[0]!);
       }
@@ -278,6 +296,7 @@ export class PartitionBatch {
   }
 
   async #runLarge(command: KeyedCommand): Promise<void> {
+    if (command.command.access === "write") this.#leaveSlot();
     // Its snapshot is newer than the start of the batch.
     command.answer(await this.#target.runLarge(command), true);
   }

@@ -1,9 +1,10 @@
 // The data commands that a connection sends in a row. They are planned and collected into a batch, which is either ordered or
 // concurrent. Invariant: one batch runs at a time, and a command that does not fit into it waits for the next.
 
+import type { Reply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { failureReply } from "../errors.ts";
-import type { Parts } from "../host.ts";
+import type { Parts, Suspend } from "../host.ts";
 import { OrderedBatch } from "./ordered.ts";
 import { runSteps, WINDOW_MAX } from "./partition.ts";
 import {
@@ -22,7 +23,7 @@ import { runLarge } from "./large.ts";
 const CONCURRENT_MIN = 16;
 
 /** Without a host, commands have no row budget, and no reply is streamed. */
-type Sender = Pick<Client, "keyspace" | "account"> & Partial<Pick<Client, "host">>;
+type Sender = Pick<Client, "keyspace" | "account"> & Partial<Pick<Client, "host" | "suspend">>;
 
 /** See the file comment. */
 export class Pipeline {
@@ -116,6 +117,7 @@ export class Pipeline {
 
   #target(): Target {
     const { keyspace, account, host } = this.#client;
+    const suspend: Suspend = this.#client.suspend ?? ((work) => work());
     const rowsMax = host?.rowsMax;
     const messages = account!.database(0)!;
     return {
@@ -125,10 +127,12 @@ export class Pipeline {
       unavailable: undefined,
       writeReplies: this.#writeReplies,
       rowsMax,
-      runLarge: (pending) =>
-        runLarge(keyspace, pending, rowsMax).catch((error) =>
-          failureReply(error, pending.command.access === "write")
-        ),
+      runLarge: (pending) => {
+        const isWrite = pending.command.access === "write";
+        const run = (): Promise<Reply> => runLarge(keyspace, pending, rowsMax);
+        return (isWrite ? suspend(run) : run()).catch((error) => failureReply(error, isWrite));
+      },
+      suspend,
       runListing: this.#runListing,
     };
   }

@@ -10,7 +10,7 @@ import { hashKeyFor } from "../../evaluator/heads.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import { wantedListing } from "../../evaluator/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
-import type { Keyspace } from "../host.ts";
+import type { Keyspace, Suspend } from "../host.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
 
@@ -50,6 +50,8 @@ export interface Target {
   unavailable: Set<number> | undefined;
   /** Writes the replies that are complete so far. @returns A promise while the client has too much to read. */
   writeReplies(): Promise<void> | undefined;
+  /** Gives up the reply memory of the connection. */
+  readonly suspend: Suspend;
   /** The row budget of each command. */
   readonly rowsMax: number | undefined;
   /** Runs a command that exceeds that budget (large.ts). It never rejects. */

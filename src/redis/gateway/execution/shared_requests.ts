@@ -5,7 +5,7 @@
 import timers from "node:timers";
 import { clear } from "../../../base/arrays.ts";
 import type { AgedReplies } from "../../evaluator/reply.ts";
-import type { KeyedCall, Parts } from "../host.ts";
+import type { KeyedCall, Parts, Suspend } from "../host.ts";
 
 /** The limits of a request with several commands. */
 export const REQUEST_COMMANDS_MAX = 1000;
@@ -51,12 +51,12 @@ class SharedRequests {
     this.#parts = parts;
   }
 
-  run(share: Share, connection: object): Promise<AgedReplies> {
+  run(share: Share, connection: object, suspend: Suspend): Promise<AgedReplies> {
     const { partition, commands, bytes, isWrite } = share;
     if (this.#all.length === 0) {
       // A connection that is the only active one does not wait for the end of the iteration.
       if (connection === this.#lastConnection) {
-        return this.#parts.run(commands, commands.length > 1);
+        return this.#parts.run(commands, commands.length > 1, suspend);
       }
       // Called through the module object, where the simulator replaces it.
       timers.setImmediate(() => this.#flush());
@@ -95,8 +95,9 @@ export function runShared(
   parts: Parts,
   share: Share,
   connection: object,
+  suspend: Suspend,
 ): Promise<AgedReplies> {
   let requests = byParts.get(parts);
   if (requests === undefined) byParts.set(parts, requests = new SharedRequests(parts));
-  return requests.run(share, connection);
+  return requests.run(share, connection, suspend);
 }

@@ -11,7 +11,7 @@ import { keysOf, keysOfCall } from "../../evaluator/command_table.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
-import type { Keyspace } from "../host.ts";
+import type { Keyspace, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { GroupCommit } from "./group_commit.ts";
 import {
@@ -49,10 +49,13 @@ export async function runAtomically(
   keyspace: Keyspace,
   key: Uint8Array,
   call: CommandCall,
+  suspend?: Suspend,
 ): Promise<Reply> {
   const keys = keysOfCall(call);
   const isColocated = areColocated(keys, placementOf(keyspace));
-  return (await (isColocated ? keyspace.run(key, [call]) : keyspace.transact([call])))![0]!;
+  return (await (isColocated
+    ? keyspace.run(key, [call], [], suspend)
+    : keyspace.transact([call], [], suspend)))![0]!;
 }
 
 /** Whether a transaction had no effect, and may have failed because of only one of its commands. */
@@ -70,12 +73,16 @@ function runsKeyByKey({ command }: PendingCommand, error: unknown, policy: Redis
   return error.code === Err.OPERATION_DISABLED || (error.code === Err.ACL_DENY && isDelete);
 }
 
+/** A group does not wait for a busy key, because the commands on its other keys would queue behind it. */
+const refuseToWait: Suspend = () => Promise.reject(new StoreError(Err.KEY_BUSY));
+
 /** Reads do not join writes, so that they cannot fail with them. */
 const groupsOf = memoize((keyspace: Keyspace) => {
   const newGroups = (): GroupCommit =>
     new GroupCommit((calls, members) =>
-      keyspace.transact(calls).catch((error) => {
-        if (members > 1 && maySucceedApart(error)) return undefined;
+      keyspace.transact(calls, [], refuseToWait).catch((error) => {
+        const isBusy = error instanceof StoreError && error.code === Err.KEY_BUSY;
+        if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
         throw error;
       })
     );
@@ -139,7 +146,7 @@ export class TransactionBatch {
     commands: readonly PendingCommand[],
     isWrite: boolean,
   ): Promise<readonly Reply[]> {
-    const { keyspace, rowsMax } = this.#target;
+    const { keyspace, rowsMax, suspend } = this.#target;
     const calls = commands.map(({ command: { name }, args }) => ({ name, args, rowsMax }));
     if (
       commands.every(({ command, args }) =>
@@ -150,6 +157,6 @@ export class TransactionBatch {
       const replies = await groupsOf(keyspace)[isWrite ? "writes" : "reads"].run(names, calls);
       if (replies !== undefined) return replies;
     }
-    return (await keyspace.transact(calls))!;
+    return (await keyspace.transact(calls, [], suspend))!;
   }
 }

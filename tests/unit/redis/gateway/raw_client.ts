@@ -41,11 +41,15 @@ export class RawClient implements Disposable {
     return await this.hear();
   }
 
-  /** Sends a line whose reply is heard later. */
-  async send(line: string): Promise<void> {
-    const words = splitLine(utf8(line))!.map(fromUtf8);
-    const parts = words.map((word) => `$${utf8(word).length}\r\n${word}\r\n`);
-    const bytes = utf8(`*${words.length}\r\n${parts.join("")}`);
+  /** Sends lines in one write. Their replies are heard later. */
+  async send(...lines: string[]): Promise<void> {
+    const bytes = utf8(
+      lines.map((line) => {
+        const words = splitLine(utf8(line))!.map(fromUtf8);
+        const parts = words.map((word) => `$${utf8(word).length}\r\n${word}\r\n`);
+        return `*${words.length}\r\n${parts.join("")}`;
+      }).join(""),
+    );
     for (let at = 0; at < bytes.length;) at += await this.#connection.write(bytes.subarray(at));
   }
 
