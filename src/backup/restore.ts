@@ -23,7 +23,7 @@ import {
   type RestoreSource,
   tablesOf,
 } from "./restore_plan.ts";
-import { type RedisLayout, redisLayoutOf } from "../schema/redis_layout.ts";
+import { redisLayoutOf, type TableLayout } from "../schema/redis_layout.ts";
 
 /** A partition of the backup on its way. */
 export interface RestorePart {
@@ -388,7 +388,7 @@ export function onAnswer(
 }
 
 /** Present if the table that is restored or read is a Redis table. */
-export function layoutOfRun({ tables }: RestoreRun): Required<RedisLayout> | undefined {
+export function layoutOfRun({ tables }: RestoreRun): TableLayout | undefined {
   return redisLayoutOf(Object.entries(tables[0]?.envs ?? {}));
 }
 

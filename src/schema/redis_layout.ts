@@ -11,10 +11,16 @@ export interface RedisLayout extends KeyPlacement {
   readonly formats?: KeyFormats;
 }
 
+/** A layout with every member, as messages carry it. */
+export interface TableLayout extends RedisLayout {
+  readonly formats: KeyFormats;
+  readonly colocation: string | undefined;
+}
+
 /** The layout of a table that has any `redis.*` setting; `undefined` for other tables. */
 export function redisLayoutOf(
   settings: Iterable<readonly [name: string, value: string]>,
-): Required<RedisLayout> | undefined {
+): TableLayout | undefined {
   const envs = new Map(settings);
   if (![...envs.keys()].some((name) => name.startsWith("redis."))) return undefined;
   return {
