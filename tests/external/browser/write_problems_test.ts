@@ -84,6 +84,8 @@ async function fullMetaDisk(stage) {
   disk.fill();
   Deno.kill(cluster.pidOf("m1"), "SIGCONT");
   const large = stage.admin.updateEnvs("t", { set: { "business.info": "x".repeat(4096) } });
+  // If a check fails before this is awaited, its rejection must not hide that failure.
+  large.catch(() => {});
   await waitForWarning(cluster, "m1", /nothing can fail over/);
   await cluster.kill("r2");
   await cluster.start("r2");
