@@ -89,6 +89,8 @@ async function fullMetaDisk(stage) {
   await waitForWarning(cluster, "m1", /nothing can fail over/);
   await cluster.kill("r2");
   await cluster.start("r2");
+  // The cause to check is the one that the new process reports after OBSTACLE_MS, not the exit of the old one.
+  await cluster.waitForNodes(3);
   await expectEverywhere(stage, "disk is full", "meta_disk_full.png");
   disk.free();
   await Promise.all([large, incrementAll(stage)]);
