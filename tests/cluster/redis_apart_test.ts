@@ -17,7 +17,7 @@ async function says(client: RawClient, lines: Lines): Promise<void> {
   for (const [line, reply] of lines) {
     const heard = await client.say(line);
     if (typeof reply === "string") assert.equal(heard, reply, line);
-    else assert.match(heard, reply, line);
+    else assert.match(heard, reply, `${line}: ${heard}`);
   }
 }
 
@@ -73,10 +73,10 @@ const TRANSACTION: Lines = [["WATCH a b", "+OK"], ["MULTI", "+OK"], ["SET a 1", 
 
 const TOO_MUCH: Lines = [
   [
-    "EVAL \"for i = 1, 26 do redis.call('setrange', 'big' .. i, 1000000, 'x') end\" 2 a b",
+    "EVAL \"for i = 1, 1700 do redis.call('setrange', 'big' .. i, 16000, 'x') end\" 2 a b",
     /^-CROSSSLOT not executed: .* 100000 keys, write 24 MiB/,
   ],
-  ["EXISTS big1 big26", ":0"],
+  ["EXISTS big1 big1700", ":0"],
 ];
 
 Deno.test("Redis commands on keys of several partitions do what they do on one", async () => {
