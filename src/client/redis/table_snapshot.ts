@@ -55,7 +55,7 @@ interface Part {
   readonly id: string;
 }
 
-/** See the file comment. It must be closed. */
+/** Holds the partition snapshots of one command. It must be closed. */
 export class TableSnapshot {
   rules!: StructureRules;
   nowMs: number = Infinity;

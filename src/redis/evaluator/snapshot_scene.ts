@@ -51,7 +51,7 @@ function readOnly(): never {
   throw new Error("A snapshot cannot be written");
 }
 
-/** See the file comment. */
+/** Supplies a paged evaluation with the rows of a snapshot. */
 export class SnapshotPager implements Pager {
   readonly scene: Scene;
   #missingRows: RowLookup[] = [];

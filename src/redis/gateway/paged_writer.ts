@@ -35,7 +35,7 @@ const BULK: Encoding<Uint8Array> = {
   isUnbounded: () => false,
 };
 
-/** See the file comment. Its caller empties the buffer between two steps. */
+/** Encodes a reply incrementally. Its caller empties the buffer between two steps. */
 export class PagedWriter {
   /** @param keptBytes Content of unknown length is read only once if it has at most this size. */
   constructor(readonly version: RespVersion, readonly keptBytes: number) {}

@@ -17,7 +17,7 @@ const STEP = { first: 16, elementsMax: 1000, bytes: 512 * 1024 } as const;
 /** Steps of different keys that are in flight in one shard. */
 const CONCURRENT_STEPS = 4;
 
-/** See the file comment. */
+/** Drives committed edits to completion. */
 export class EditRunner {
   readonly #admission: Admission;
   /** By partition and key. */

@@ -26,7 +26,7 @@ const SEEK_ROWS = 16;
 /** The length of the hash key, at the start of a raw key. */
 const LENGTH_BYTES = 2;
 
-/** See the file comment. */
+/** Serves point and range reads from one snapshot of a partition. */
 export class RowSnapshot {
   readonly #forward: EngineIterator;
   readonly #backward: EngineIterator;
