@@ -18,6 +18,14 @@ const WAITING_ROWS = 4096;
 const [LOWEST, END] = [sortableScore(-Infinity), nextKey(sortableScore(Infinity))];
 const SCORE_BYTES = 8;
 
+/** An estimate, which interpolates between the bounds of the leaf from the first byte in which they differ. */
+function isInUpperHalf({ from, to = END }: Leaf, position: Uint8Array): boolean {
+  const start = to.findIndex((byte, i) => byte !== from[i]);
+  const numberOf = (bytes: Uint8Array): number =>
+    [0, 1, 2, 3].reduce((sum, i) => 0x100 * sum + (bytes[start + i] ?? 0), 0);
+  return 2 * numberOf(position) > numberOf(from) + numberOf(to);
+}
+
 /** The ranks of one sorted set. */
 export class Ranks {
   readonly #key: StructureKey;
@@ -49,8 +57,17 @@ export class Ranks {
     const isFromStart = compareBytes(from, LOWEST) <= 0;
     const isToEnd = compareBytes(to ?? END, END) >= 0;
     return last.rank - first.rank - first.count +
-      (isFromStart ? first.count : yield* this.#countIn(first, from, first.to)) +
-      (isToEnd ? last.count : yield* this.#countIn(last, last.from, to));
+      (isFromStart ? first.count : yield* this.#countSide(first, from, true)) +
+      (isToEnd ? last.count : yield* this.#countSide(last, to!, false));
+  }
+
+  /** The members of a leaf below a position, or from there on. Reading rows is most of the cost, so it counts the shorter side. */
+  *#countSide(leaf: Leaf, position: Uint8Array, isUpper: boolean): Work<number> {
+    const readsUpper = leaf.count > COUNTED_ROWS_MAX ? isUpper : isInUpperHalf(leaf, position);
+    const count = readsUpper
+      ? yield* this.#countIn(leaf, position, leaf.to)
+      : yield* this.#countIn(leaf, leaf.from, position);
+    return readsUpper === isUpper ? count : leaf.count - count;
   }
 
   *#countIn(leaf: Leaf, from: Uint8Array, to: Uint8Array | undefined): Work<number> {

@@ -76,6 +76,19 @@ Deno.test("With an index, every rank command reads a few leaves at most", () => 
   assert.equal(scene.stored("z").repairableProblem, undefined);
 });
 
+Deno.test("With evenly spread scores, a rank reads the shorter side of its leaf", () => {
+  const scene = new LargeScene();
+  scene.call("zadd", "z", ...Array.from({ length: 3000 }, (_, i) => i >> 1));
+  scene.call("zrank", "z", 1499);
+  scene.settle();
+  for (const rank of [520, 760]) {
+    for (const [name, reply] of [["zrank", rank], ["zrevrank", 1499 - rank]]) {
+      check(scene, { words: [name, "z", rank], reply });
+      assert.ok(scene.cost.rows < 30, `${scene.cost.rows} rows`);
+    }
+  }
+});
+
 Deno.test("Single writes rarely touch the nodes, and ranks include them even when they empty a leaf", () => {
   const [scene, model] = indexed("uncounted changes");
   const id = indexOf(scene);
