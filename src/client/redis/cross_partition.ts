@@ -95,12 +95,14 @@ function randomGeneration(): bigint {
 
 function partOf(
   { tables }: Try,
-  { hashKey: name, version, others }: FetchedKey,
+  key: FetchedKey,
   rows: readonly ChangedRow[] = [],
 ): TablePart {
-  const { table, hashKey } = tables.placeOf(name);
+  const { table, hashKey } = tables.placeOf(key.hashKey);
+  const { version } = key;
+  const others = key.checkedWith(rows.map(({ sortKey }) => sortKey));
   const part: TransactionPart = { hashKey, checks: [], changes: [], reads: [] };
-  const read = version === undefined ? [] : [{ sortKey: EMPTY, version }, ...others.values()];
+  const read = version === undefined ? [] : [{ sortKey: EMPTY, version }, ...others];
   for (const { sortKey, version } of read) {
     part.checks.push({ sortKey, type: WRITTEN_AT, operand: versionOperand(version) });
   }

@@ -36,6 +36,8 @@ import {
   headExpiryMs,
   isGroupRow,
   isRankRoot,
+  isRequestRow,
+  kindOf,
   memberKey,
   positionBytes,
   restOf,
@@ -104,14 +106,23 @@ export interface ChangedRow {
   readonly row: StoredRow | undefined;
 }
 
+interface RowVersion {
+  readonly sortKey: Uint8Array;
+  readonly version: number;
+}
+
+/** Whether a row is a node of a rank index, or a request with the wait flag, after whose refusal a very large leaf is counted. */
+function needsCurrentIndex(sortKey: Uint8Array): boolean {
+  return kindOf(sortKey) === "rank" || (isRequestRow(sortKey) && restOf(sortKey)[0] === 1);
+}
+
 /** One key, with what was read of it. */
 export class FetchedKey {
   readonly hashKey: Uint8Array;
   /** When its head was written, microseconds, 0 = there is none; `undefined` = nothing was read. */
   version: number | undefined;
   /** The same of rows that change without the head: stream groups and the root of a rank index, by their names. */
-  readonly others: Map<string, { readonly sortKey: Uint8Array; readonly version: number }> =
-    new Map();
+  readonly others: Map<string, RowVersion> = new Map();
   /** Stored values by sort key; `undefined` = the row does not exist. */
   readonly rows: Map<string, Uint8Array | undefined> = new Map();
   /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
@@ -131,7 +142,17 @@ export class FetchedKey {
       return (isGroupRow(sortKey) || isRankRoot(sortKey) || isLeaseRow(sortKey)) &&
         !this.others.has(latin(sortKey));
     });
-    return [...[...this.others.values()].map(({ sortKey }) => sortKey), ...fresh];
+    return [...this.checkedWith(single).map(({ sortKey }) => sortKey), ...fresh];
+  }
+
+  /**
+   * The {@link others} that must be unchanged when some rows are read or written. Splitting a leaf changes no rank, so the nodes
+   * that were read stay valid. Otherwise a transaction would conflict with every step of an index that is being built.
+   */
+  checkedWith(sortKeys: readonly Uint8Array[]): RowVersion[] {
+    return [...this.others.values()].filter(({ sortKey }) =>
+      !isRankRoot(sortKey) || sortKeys.some(needsCurrentIndex)
+    );
   }
 
   /** Takes the versions of a read. @returns False: something has changed since it was read before. */
