@@ -2,12 +2,20 @@
 
 import assert from "node:assert/strict";
 import { readKey } from "../../roles/shell/redis/key_reader.ts";
-import { utf8 } from "../../src/base/bytes.ts";
+import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { getU32BE } from "../../src/base/integers.ts";
+import { isRankRoot, memberKey } from "../../src/redis/evaluator/heads.ts";
+import { nodeRowName, ROOT } from "../../src/redis/evaluator/rank_nodes.ts";
 import { KEYSPACE_EVENTS_ENV } from "../../src/schema/table_envs.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { SortedSetModel, StringModel } from "../support/redis_large_keys.ts";
 import { seeded } from "../support/seed.ts";
-import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
+import {
+  beside,
+  sleep,
+  withSimulatedCluster,
+} from "../unit/client/transactions/simulated_cluster.ts";
 
 /** Runs a command once, however often it is sent. The second key decides whether it is a cross-partition transaction. */
 const ONCE = `
@@ -164,4 +172,78 @@ test("ranks in a large set without an index wait for it instead of scanning the 
   assert.equal(await first(["zrank", "z", "11000"]), 11_000);
   assert.ok(requests.filter((name) => name === "structure_read").length > 1);
   assert.ok(!requests.includes("snapshot_open"));
+});
+
+test("a slow transaction gets its rank while the index keeps changing", async ({ first, second, other, intercept, random }) => {
+  const model = new SortedSetModel("z", random);
+  const fill = model.add(1500).words;
+  const rank = ["zrank", "z", model.members[1400].name];
+  await second(fill, rank);
+  await first(...across());
+  await sleep(1000);
+  const table = other.table("t");
+  const root = (await Array.fromAsync(table.scan("z"))).find(({ sortKey }) => isRankRoot(sortKey));
+  // Like each step of a long build, this rewrites the root but not the head.
+  const step = () => table.set("z", root.sortKey, root.value).then(() => sleep(100));
+  intercept(({ name }) => name === "structure_read" ? sleep(400) : undefined);
+  assert.deepEqual(await beside([step], () => first(...across(rank))), [1400, "OK"]);
+});
+
+/** A gateway that drafts results of more than 1,000 members, and passes each of its single commands through `around`. */
+function drafting(cluster, around) {
+  const host = { ...frontOf(cluster, "t"), rowsMax: 1000 };
+  const keyspace = host.anyone.database(0);
+  const run = keyspace.run.bind(keyspace);
+  keyspace.run = (key, calls, ...rest) => around(calls[0], () => run(key, calls, ...rest));
+  const client = new FrontClient(host);
+  return async (line) => (await client.pipeline([line.split(" ")]))[0];
+}
+
+const numbers = (count) => Array.from({ length: 2 * count }, (_, i) => String(i >> 1));
+
+test("a large sorted set has a complete index as soon as it is stored, copied or renamed", async ({ client, other, first, stored }) => {
+  let steps;
+  const send = drafting(client, ({ name }, run) => (steps += name === "draft index", run()));
+  await first(["zadd", "z", ...numbers(9000)]);
+  for (
+    const [line, key, rank, indexSteps] of [
+      ["zunionstore a 1 z weights -1", "a", 6999, 2],
+      ["copy a b", "b", 7000, 1],
+      ["rename b a", "a", 7001, 1],
+      ["zrangestore a a 5000 -1", "a", 2002, 1],
+    ]
+  ) {
+    steps = 0;
+    assert.match(String(await send(line)), /^(OK|\d+)$/);
+    assert.equal(steps, indexSteps, line);
+    const { head, repairableProblem } = await stored(key);
+    assert.equal(repairableProblem, undefined);
+    const root = memberKey(head.generation, "rank", nodeRowName(head.rankIndex, ROOT, "counts"));
+    const counts = await other.table("t").get(key, root);
+    for (let at = 0; at < counts.length; at += 4) assert.ok(getU32BE(counts, at) <= 512, line);
+    assert.equal(await send(`zrank ${key} 2000`), rank);
+    // The next source has a change that its nodes do not count.
+    await send(`zadd ${key} -inf new${rank}`);
+  }
+});
+
+test("a draft continues after steps that time out, and their late copies change nothing", async ({ client, first, stored }) => {
+  await first(["zadd", "z", ...numbers(4000)]);
+  const late = [];
+  let [starts, steps] = [0, 0];
+  const send = drafting(client, async ({ name, args }, run) => {
+    const replies = await run();
+    if (name === "draft rows" && fromUtf8(args[2]) === "0") starts++;
+    else if (/^draft (rows|index)/.test(name) && steps++ % 2 === 0) {
+      late.push(run);
+      throw new StoreError(Err.TIMEOUT);
+    }
+    return replies;
+  });
+  assert.equal(await send("rename z a"), "OK");
+  assert.ok(starts === 1 && late.length >= 3);
+  assert.equal(await send("zrem a 999"), 1);
+  for (const run of late) assert.equal((await run())[0].value, 0);
+  assert.equal((await stored("a")).repairableProblem, undefined);
+  assert.equal(await send("zrank a 3000"), 2999);
 });

@@ -150,8 +150,8 @@ function* copyTo(from: StructureKey, head: Head, to: StructureKey): Work<void> {
     old: bigint,
     kinds: readonly MemberKind[],
     range?: PagedRange,
+    generation: bigint = to.scene.nextGeneration(),
   ): Work<bigint> {
-    const generation = to.scene.nextGeneration();
     for (const kind of kinds) {
       for (const rows of memberPages(from.scene, from, old, kind, range)) {
         for (const { sortKey, value } of rows) {
@@ -172,6 +172,13 @@ function* copyTo(from: StructureKey, head: Head, to: StructureKey): Work<void> {
     [...MEMBER_KINDS[head.type], ...ttlKinds],
     range,
   );
+  // Only in a snapshot can no leaf be split while the nodes are read.
+  const keepsIndex = [from, to].every(({ scene }) => scene.pager && scene.rules.formats?.mayExtend);
+  if (head.type === "zset" && head.rankIndex !== undefined && keepsIndex) {
+    const nodes = { from: positionBytes(head.rankIndex), to: positionBytes(head.rankIndex + 1n) };
+    yield* copyRows(head.generation, ["rank"], nodes, generation);
+    return to.put({ ...head, generation });
+  }
   if (head.type !== "stream") return to.put({ ...withoutRankIndex(head), generation });
   const groups: GroupName[] = [];
   for (const { name, life } of head.groups) {

@@ -167,18 +167,23 @@ export class RankIndex {
   }
 
   /**
-   * One bounded step of splitting the leaf at a position. It writes the head only to start an index.
+   * One bounded step of splitting the leaf at a position.
    *
+   * @param putHead Stores the head, which changes only when the step starts an index.
    * @returns Where the remainder of the leaf starts if that needs another step, and otherwise whether anything was done.
    */
-  split(position: Uint8Array, shape: TreeShape = TREE_SHAPE): Uint8Array | boolean {
+  split(
+    position: Uint8Array,
+    shape: TreeShape = TREE_SHAPE,
+    putHead: (head: CollectionHead) => void = (head) => this.#key.put(head),
+  ): Uint8Array | boolean {
     const { leaf, path } = this.#descend((node) => node.childAt(position));
     let children = leaf.count > 2 * shape.leafRows ? this.#divide(leaf, shape) : [];
     if (children.length < 2) return false;
     const remainder = children.at(-1)!;
     if (path.length === 0) {
       this.#id = this.#scene.nextGeneration();
-      this.#key.put({ ...withoutRankIndex(this.#head), rankIndex: this.#id });
+      putHead({ ...withoutRankIndex(this.#head), rankIndex: this.#id });
     } else children = this.#withoutUncounted(children, leaf.to);
     let height = path[0]?.node.height ?? 0;
     for (const { id, node, child } of path.reverse()) {

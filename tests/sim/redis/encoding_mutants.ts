@@ -11,7 +11,14 @@ export const ENCODING_MUTANTS: readonly Mutant[] = [
     file: `${EVALUATOR}/cross_partition/fetched_rows.ts`,
     test: SIMULATED,
     filter: "WATCH",
-    edits: [["isRankRoot(sortKey)", "false"]],
+    edits: [['kindOf(sortKey) === "rank"', "false"]],
+  },
+  {
+    name: "M881 a transaction that only reads ranks conflicts with every split of a leaf",
+    file: `${EVALUATOR}/cross_partition/fetched_rows.ts`,
+    test: SIMULATED,
+    filter: "slow transaction",
+    edits: [["sortKeys.some(needsCurrentIndex)", "true"]],
   },
   {
     name: "M782 a split counts the changes in the head twice",

@@ -15,12 +15,17 @@ import {
   type StoredRow,
 } from "../command.ts";
 import { withEvents } from "../events/recorder.ts";
-import { hashKeyFor, kindOf, positionBytes, rowExpiryOf } from "../heads.ts";
-import { hasMemberRows } from "../key_rows/head_row.ts";
+import { encodeHead, hashKeyFor, kindOf, positionBytes, rowExpiryOf } from "../heads.ts";
+import { hasMemberRows, storedHead } from "../key_rows/head_row.ts";
 import { LEASE_MS, leaseKey } from "../leases.ts";
 import { HOLD_MS, isHolding, KeyBusy, markOf, refuseEdited, withMark } from "../marks.ts";
 import { intArg } from "../numbers.ts";
-import { integer, OK, type Reply } from "../reply.ts";
+import { RankIndex, TREE_SHAPE } from "../rank_index.ts";
+import { array, bytes, integer, OK, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+
+/** A position in the last leaf of any rank index. */
+const LAST_POSITION = Uint8Array.of(0xff, 0xff);
 
 /** A source has changed or the lease has expired, so the command has to start again. It aborts a whole transaction. */
 export class DraftConflict extends Error {
@@ -47,6 +52,20 @@ function addRows({ scene, view, id }: Subject, [number, block, distinct]: Args):
     view.put(key, value!, 0);
   }
   return integer(1);
+}
+
+/**
+ * One step of building the rank index of a sorted set, whose head is the argument because it is not stored yet.
+ *
+ * @returns The new head, and 1 if another step is needed; 0 if the lease has expired (D2).
+ */
+function extendIndex({ scene, key, view, id }: Subject, [value]: Args): Reply {
+  if (view.get(leaseKey(id)) === undefined) return integer(0);
+  const head = storedHead({ value: value!, expireTs: 0 });
+  const rest = head?.type === "zset" && scene.rules.formats?.mayExtend === true &&
+    new RankIndex(new StructureKey(scene, key), head)
+      .split(LAST_POSITION, TREE_SHAPE, (indexed) => value = encodeHead(indexed));
+  return array([bytes(value!), integer(Number(rest instanceof Uint8Array))]);
 }
 
 /** @returns 0 if the key has no members, and cannot be held. */
@@ -102,6 +121,7 @@ function publish({ scene, key, view }: Subject, [events, value, expireTs]: Args)
 /** Each step with its arity. */
 const STEPS = {
   rows: [-4, addRows],
+  index: [4, extendIndex],
   hold: [3, hold],
   renew: [3, renew],
   release: [3, (subject: Subject) => integer(release(subject))],

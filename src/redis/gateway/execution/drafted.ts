@@ -10,6 +10,7 @@ import { draftCall, DraftConflict } from "../../evaluator/large_writes/draft_com
 import { largeWriteId } from "../../evaluator/leases.ts";
 import { KeyBusy } from "../../evaluator/marks.ts";
 import { DeferredReply } from "../../evaluator/paging.ts";
+import { COUNTED_ROWS_MAX } from "../../evaluator/ranks.ts";
 import type { Reply } from "../../evaluator/reply.ts";
 import type { DatabaseCall, DatabaseWatch, Keyspace } from "../host.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
@@ -116,6 +117,18 @@ async function runAttempts(command: DraftedCommand): Promise<Reply | undefined> 
   }
 }
 
+/** Retries a step that may run twice (D5). A large draft has thousands, so on a busy server it would otherwise keep starting again. */
+async function retrying<T>(step: () => Promise<T>): Promise<T> {
+  for (let attempts = 1;; attempts++) {
+    try {
+      return await step();
+    } catch (error) {
+      if (!isTransient(error) || attempts === ATTEMPTS_MAX) throw error;
+    }
+    await sleep(attempts * RETRY_MS);
+  }
+}
+
 /** A key of one attempt. */
 interface Participant {
   readonly keyspace: Keyspace;
@@ -162,6 +175,7 @@ class Attempt {
     if (reply === undefined || reply.kind === "error") return reply;
     await this.#store(true);
     await this.#storing;
+    for (const one of this.#keys) await this.#buildIndex(one);
     await this.#commit();
     return reply;
   }
@@ -199,7 +213,7 @@ class Attempt {
         if (!hasHolds && this.#keys.some(({ draft }) => draft.hasGroups)) throw new DraftConflict();
         for (const snapshot of snapshots) await snapshot.load();
         await this.#store(false);
-        if (performance.now() - this.#renewedAt >= RENEW_MS) await this.#renew();
+        await this.#renewIfDue();
       }
       return reply;
     } finally {
@@ -211,26 +225,44 @@ class Attempt {
     for (const one of this.#keys) {
       for (let batch; (batch = one.draft.takeBatch(isComplete)) !== undefined;) {
         await this.#storing;
-        this.#storing = this.#require(
-          this.#call("rows", one, one.draft.batches - 1, batch, Number(one.draft.looksUpMembers)),
-        );
+        const { batches, looksUpMembers } = one.draft;
+        const call = this.#call("rows", one, batches - 1, batch, Number(looksUpMembers));
+        const send = (): Promise<void> => this.#require(call);
+        this.#storing = batches > 1 && !looksUpMembers ? retrying(send) : send();
         // The failure is thrown where the promise is awaited.
         this.#storing.catch(() => {});
       }
     }
   }
 
+  /** Completes the rank index of a new sorted set, so that no client has to wait for it after the commit. */
+  async #buildIndex(one: Participant): Promise<void> {
+    const { draft } = one;
+    const head = draft.head && storedHead(draft.head);
+    if (head?.type !== "zset" || head.members <= COUNTED_ROWS_MAX) return;
+    for (let hasMore = true; hasMore; await this.#renewIfDue()) {
+      const reply = await retrying(() => runStep(this.#call("index", one, draft.head!.value)));
+      const [value, more] = reply.kind === "array" ? reply.items : [];
+      if (value?.kind !== "bytes") throw new DraftConflict();
+      draft.head = { ...draft.head!, value: value.value };
+      hasMore = isOne(more);
+    }
+  }
+
   /** It also detects a conflict early, which only saves work. */
-  async #renew(): Promise<void> {
+  async #renewIfDue(): Promise<void> {
+    if (performance.now() - this.#renewedAt < RENEW_MS) return;
     await this.#storing;
-    await Promise.all(this.#keys.map(async (one) => {
-      const { draft, isHeld, seen } = one;
-      if (draft.batches > 0) await this.#require(this.#call("rows", one, draft.batches));
-      if (isHeld) await this.#require(this.#call("renew", one));
-      else if (draft.isSource && String(await versionOf(one)) !== String(seen)) {
-        throw new DraftConflict();
-      }
-    }));
+    await Promise.all(this.#keys.map((one) =>
+      retrying(async () => {
+        const { draft, isHeld, seen } = one;
+        if (draft.batches > 0) await this.#require(this.#call("rows", one, draft.batches));
+        if (isHeld) await this.#require(this.#call("renew", one));
+        else if (draft.isSource && String(await versionOf(one)) !== String(seen)) {
+          throw new DraftConflict();
+        }
+      })
+    ));
     this.#renewedAt = performance.now();
   }
 
@@ -269,8 +301,8 @@ class Attempt {
     return { ...draftCall(step, draft.name, this.#id, ...args), keyspace };
   }
 
-  async #require({ keyspace, name, args }: DatabaseCall): Promise<void> {
-    if (!isOne((await keyspace.run(args[0]!, [{ name, args }]))![0])) throw new DraftConflict();
+  async #require(call: DatabaseCall): Promise<void> {
+    if (!isOne(await runStep(call))) throw new DraftConflict();
   }
 
   #transact(
@@ -278,6 +310,13 @@ class Attempt {
   ): ReturnType<Keyspace["transactAcross"]> {
     return this.#keys[0]!.keyspace.transactAcross(...request);
   }
+}
+
+/** @throws {StoreError | Refusal} */
+async function runStep({ keyspace, name, args }: DatabaseCall): Promise<Reply> {
+  const reply = (await keyspace.run(args[0]!, [{ name, args }]))![0]!;
+  if (reply.kind === "error") throw new Refusal(reply.text);
+  return reply;
 }
 
 /** The number of holds and leases that an attempt has on a key. */
