@@ -9,6 +9,7 @@ import { startKvrocks } from "../../roles/tools/bench/peers/kvrocks_server.ts";
 import { connectSocket } from "../../roles/tools/bench/peers/processes.ts";
 import { startRedis } from "../../roles/tools/bench/peers/redis_servers.ts";
 import { withCluster } from "../support/harness.ts";
+import { cpuUs } from "./cpu_time.ts";
 import { median } from "./median.ts";
 import { ControlGroup } from "./memory/control_group.ts";
 import { withRole } from "./memory/forwarders.ts";
@@ -32,7 +33,7 @@ assert.ok(N >= 10_000 && N % 10_000 === 0, "--members must be a multiple of 1000
 const [HALF, TENTH] = [N / 2, N / 10];
 const BATCH = 1000;
 /** A fast command is repeated this often, or for two seconds. */
-const REPEATS = 101;
+const REPEATS = 1001;
 const STRING_BYTES = 8_000_000;
 
 /** Summarizes a flat RESP2 reply by the digits in each of its values, which must not contain line breaks. */
@@ -89,85 +90,96 @@ const ordered = (from, to, times = 1) => ({ ...unordered(from, to, times), isAsc
 /** Scattered over the middle half. */
 const rank = (i: number) => N / 4 + i * 104_729 % HALF;
 
-/** The set and the sorted set have all members, and the other keys have a tenth. */
+/** The sorted set has all members, and the other keys have a tenth. */
 const KEYS = [
   ["ZADD", "zset", N, (i) => [i, member(i)]],
-  ["SADD", "set", N, (i) => [member(i)]],
-  ["SADD", "subset", TENTH, (i) => [member(10 * i)]],
+  ["SADD", "set", TENTH, (i) => [member(i)]],
   ["RPUSH", "list", TENTH, (i) => [i]],
   ["HSET", "hash", TENTH, (i) => [member(i), i]],
 ];
 
-/** A title, and commands with their results. Only the first is timed. A function yields a command that is repeated. */
-const CASES = [
+/** Checks the size, some ranks and the end of a sorted set that has the members from `from` up to `to`. */
+const hasMembers = (key, from, to) =>
   [
-    "ZADD before any rank",
-    (i) => [`ZADD zset ${rank(i)} new${i}`, value(1), `ZREM zset new${i}`, value(1)],
-  ],
+    [`ZCARD ${key}`, value(to - from)],
+    ...[from, (from + to) / 2, to - 1].map((i) => [`ZRANK ${key} ${member(i)}`, value(i - from)]),
+    [`ZRANGE ${key} -1000 -1 WITHSCORES`, ordered(to - 1000, to, 2)],
+  ].flat();
+
+/** Spaces would split it into several arguments. */
+const RANKS_SCRIPT =
+  "for i, m in ipairs(ARGV) do ARGV[i] = redis.call('zrank', KEYS[1], m) end return ARGV"
+    .replaceAll(" ", "\t");
+
+/**
+ * A title, and commands with their results, of which the first is measured and the others are checks. A function yields commands
+ * that are repeated. RENAME is last, because the sweeper then deletes the old rows.
+ */
+const CASES = [
   ["First ZRANK", [`ZRANK zset ${member(HALF)}`, value(HALF)]],
-  ["SMEMBERS", ["SMEMBERS set", unordered(0, N)]],
-  ["ZRANGE WITHSCORES", ["ZRANGE zset 0 -1 WITHSCORES", ordered(0, N, 2)]],
-  ["HGETALL of a tenth", ["HGETALL hash", unordered(0, TENTH, 2)]],
-  ["LRANGE of a tenth", ["LRANGE list 0 -1", ordered(0, TENTH)]],
-  ["SORT of a tenth", ["SORT list", ordered(0, TENTH)]],
-  ["SINTERCARD with a tenth", ["SINTERCARD 2 set subset", value(TENTH)]],
-  ["COPY of a tenth", ["COPY hash copy", value(1), "HGETALL copy", unordered(0, TENTH, 2)]],
-  ["ZRANGESTORE of a tenth", [
-    `ZRANGESTORE top zset 0 ${TENTH - 1}`,
-    value(TENTH),
-    "ZRANGE top 0 -1",
-    ordered(0, TENTH),
-  ]],
-  ["RENAME", ["RENAME set new", OK, "EXISTS set", value(0), "SMEMBERS new", unordered(0, N)]],
+  ["ZSCORE", (i) => [`ZSCORE zset ${member(rank(i))}`, value(rank(i))]],
   ["ZRANK", (i) => [`ZRANK zset ${member(rank(i))}`, value(rank(i))]],
   ["ZCOUNT", (i) => [`ZCOUNT zset 1 ${rank(i)}`, value(rank(i))]],
   [
     "ZRANGE by index",
     (i) => [`ZRANGE zset ${rank(i)} ${rank(i) + 9}`, ordered(rank(i), rank(i) + 10)],
   ],
-  [
-    "ZADD after ranks",
-    (i) => [`ZADD zset ${rank(i)} new${i}`, value(1), `ZREM zset new${i}`, value(1)],
-  ],
-  ["ZREMRANGEBYSCORE of a fifth", [
-    `ZREMRANGEBYSCORE zset 0 (${N / 5}`,
-    value(N / 5),
-    "ZRANGE zset 0 0",
-    value(N / 5),
-    "ZCARD zset",
-    value(N - N / 5),
+  ["500 ranks in a script", (i) => {
+    const ranks = Array.from({ length: 500 }, (_, j) => rank(500 * i + j));
+    const sum = ranks.reduce((a, b) => a + b);
+    return [`EVAL ${RANKS_SCRIPT} 1 zset ${ranks.map(member).join(" ")}`, { count: 500, sum }];
+  }],
+  ["ZADD", (i) => [`ZADD zset ${rank(i)} new${i}`, value(1), `ZREM zset new${i}`, value(1)]],
+  ["ZRANGE WITHSCORES", ["ZRANGE zset 0 -1 WITHSCORES", ordered(0, N, 2)]],
+  ["SMEMBERS of a tenth", ["SMEMBERS set", unordered(0, TENTH)]],
+  ["HGETALL of a tenth", ["HGETALL hash", unordered(0, TENTH, 2)]],
+  ["LRANGE of a tenth", ["LRANGE list 0 -1", ordered(0, TENTH)]],
+  ["SORT of a tenth", ["SORT list", ordered(0, TENTH)]],
+  ["ZINTERSTORE of a tenth", [
+    "ZINTERSTORE common 2 zset set WEIGHTS 1 0",
+    value(TENTH),
+    ...hasMembers("common", 0, TENTH),
   ]],
   ["APPEND to 8 MB", (i) => ["APPEND string x", value(STRING_BYTES + i + 1)]],
   [
     "SETBIT in 8 MB",
-    (i) => [`SETBIT string ${i * 600_000} 1`, value(0), `GETBIT string ${i * 600_000}`, value(1)],
+    (i) => [`SETBIT string ${i * 60_000} 1`, value(0), `GETBIT string ${i * 60_000}`, value(1)],
   ],
-  ["GETRANGE in 8 MB", (i) => [`GETRANGE string ${i * 75_000 + 1} ${i * 75_000 + 3}`, value(777)]],
+  ["GETRANGE in 8 MB", (i) => [`GETRANGE string ${i * 7500 + 1} ${i * 7500 + 3}`, value(777)]],
   ["SETBIT at 1,000,000,000", [
     "SETBIT sparse 1000000000 1",
     value(0),
     "BITCOUNT sparse",
     value(1),
   ]],
+  ["COPY", ["COPY zset copy", value(1), ...hasMembers("copy", 0, N)]],
+  ["ZREMRANGEBYSCORE of a fifth of the COPY", [
+    `ZREMRANGEBYSCORE copy 0 (${N / 5}`,
+    value(N / 5),
+    ...hasMembers("copy", N / 5, N),
+  ]],
+  ["RENAME", ["RENAME zset new", OK, "EXISTS zset", value(0), ...hasMembers("new", 0, N)]],
 ].filter(([title]) => new RegExp(flags.only).test(title));
 
-async function load(address: string): Promise<number> {
+/** Loads the keys that the selected cases use. */
+async function load(address: string) {
+  const words = CASES.flatMap(([, steps]) => (steps[0] ?? steps(0)[0]).split(" "));
+  using send = await connect(address);
   const startedAt = performance.now();
-  await Promise.all(KEYS.map(async ([name, key, count, wordsOf]) => {
-    using send = await connect(address);
+  for (const [name, key, count, wordsOf] of KEYS.filter(([, key]) => words.includes(key))) {
     for (let at = 0; at < count; at += BATCH) {
       await send(name, key, ...Array.from({ length: BATCH }, (_, i) => wordsOf(at + i)).flat());
     }
-  }));
-  using send = await connect(address);
+  }
   await send("SET", "string", "7".repeat(STRING_BYTES));
-  return performance.now() - startedAt;
+  return { times: [performance.now() - startedAt], checkMs: 0 };
 }
 
-/** @returns The median time of the first command, in ms. */
-async function runCase(address: string, steps): Promise<number> {
+/** @returns The times of the first command, and that of the slowest check, in ms. */
+async function runCase(address: string, steps) {
   using send = await connect(address);
   const times = [];
+  let checkMs = 0;
   const [repeats, until] = [Array.isArray(steps) ? 1 : REPEATS, performance.now() + 2000];
   for (let i = 0; i < repeats && (i < 3 || performance.now() < until); i++) {
     const list = Array.isArray(steps) ? steps : steps(i);
@@ -175,6 +187,7 @@ async function runCase(address: string, steps): Promise<number> {
       const startedAt = performance.now();
       const summary = await send(...list[at].split(" "));
       if (at === 0) times.push(performance.now() - startedAt);
+      else checkMs = Math.max(checkMs, performance.now() - startedAt);
       assert.deepEqual(
         summary,
         { ...summary, ...list[at + 1] },
@@ -182,11 +195,11 @@ async function runCase(address: string, steps): Promise<number> {
       );
     }
   }
-  return median(times);
+  return { times, checkMs };
 }
 
-/** Prints a table row for each case. @returns Whether all results were right. */
-async function measure(title: string, address: string, groups = []): Promise<boolean> {
+/** Prints a table row for each case. A wrong result sets the exit code. */
+async function measure(title: string, address: string, pids, groups = []): Promise<void> {
   const small = new Worker(new URL("memory/redis_small_client.ts", import.meta.url), {
     type: "module",
   });
@@ -196,14 +209,16 @@ async function measure(title: string, address: string, groups = []): Promise<boo
       small.postMessage(message);
     });
   console.log(
-    `\n${title}\n| Command | Time, ms | Other keys: P99, maximum, ms | Errors | Peak MiB: gateway, replicas |`,
+    `\n${title}\n| Command | Median, ms | Server CPU with checks, ms | Slowest check, ms | Other keys: P99, maximum, ms | Errors | Peak MiB: gateway, replicas |`,
   );
-  let isRight = true;
   for (const [name, steps] of [["Load"], ...CASES]) {
     await ask(address);
+    const before = cpuUs(pids);
     const result = await (steps ? runCase(address, steps) : load(address)).then(
-      (ms) => ms.toFixed(ms < 100 ? 2 : 0),
-      (error) => (isRight = false, `FAILED: ${error.message}`),
+      ({ times, checkMs }) =>
+        [median(times), (cpuUs(pids) - before) / 1000 / times.length, checkMs]
+          .map((ms) => ms === 0 ? "-" : ms.toFixed(ms < 100 ? 2 : 0)).join(" | "),
+      (error) => (Deno.exitCode = 1, `FAILED: ${error.message}`),
     );
     const { latencies, errors } = await ask(null);
     latencies.sort((a, b) => a - b);
@@ -214,7 +229,6 @@ async function measure(title: string, address: string, groups = []): Promise<boo
     console.log(`| ${name} | ${result} | ${others.join(", ")} | ${errors} | ${peaks.join(", ")} |`);
   }
   small.terminate();
-  return isRight;
 }
 
 async function measurePegasus(): Promise<void> {
@@ -232,10 +246,12 @@ async function measurePegasus(): Promise<void> {
       );
       await cluster.waitForTable("t", replicas);
       const title = `Pegasus: ${N} members, ${replicas} replicas, ${flags.memory} MiB per process`;
-      const words = ["redis", `--meta=${cluster.metas}`, "--redis-tables=t"];
-      if (!await withRole(groups[0], words, (address) => measure(title, address, groups))) {
-        Deno.exitCode = 1;
-      }
+      const words = ["redis", `--meta=${cluster.metas}`, "--redis-tables=t", "--redis-timeout=60s"];
+      await withRole(
+        groups[0],
+        words,
+        (address) => measure(title, address, groups.flatMap(({ pids }) => pids), groups),
+      );
     });
   } finally {
     console.log(`OOM kills: ${groups.reduce((sum, { oomKills }) => sum + oomKills, 0)}`);
@@ -249,8 +265,8 @@ for (const store of flags.stores.split(",")) {
     const start = { redis: startRedis, kvrocks: startKvrocks }[store] ??
       assert.fail(`Unknown store "${store}"`);
     const peer = await start("single");
-    await measure(`${peer.description}; no memory limit`, peer.addresses[0]).finally(() =>
-      peer.stop()
+    await measure(`${peer.description}; no memory limit`, peer.addresses[0], peer.pids).finally(
+      () => peer.stop(),
     );
   }
 }

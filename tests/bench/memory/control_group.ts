@@ -73,6 +73,10 @@ export class ControlGroup {
     Deno.writeTextFileSync(`${this.#dir}/cgroup.procs`, String(pid));
   }
 
+  get pids(): number[] {
+    return Deno.readTextFileSync(`${this.#dir}/cgroup.procs`).match(/\d+/g)?.map(Number) ?? [];
+  }
+
   get oomKills(): number {
     return this.#number(this.#isVersion1 ? "memory.oom_control" : "memory.events", "oom_kill");
   }
