@@ -247,3 +247,10 @@ test("a draft continues after steps that time out, and their late copies change 
   assert.equal((await stored("a")).repairableProblem, undefined);
   assert.equal(await send("zrank a 3000"), 2999);
 });
+
+test("a draft is committed without an index if a step exceeds the limits of the server", async ({ client, first }) => {
+  await first(["zadd", "z", ...numbers(1100)]);
+  const refuse = () => Promise.reject(new StoreError(Err.INVALID_DATA));
+  const send = drafting(client, ({ name }, run) => name === "draft index" ? refuse() : run());
+  assert.deepEqual([await send("rename z a"), await send("zrank a 1050")], ["OK", 1050]);
+});
