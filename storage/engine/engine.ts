@@ -24,8 +24,15 @@ export interface RangeOptions {
   readonly live?: LiveRead;
 }
 
+/** A memtable or a batch that open iterators keep in memory. All of them refer to the same object. */
+export interface PinnedBuffer {
+  /** An estimate. It is 0 for a memtable until that is flushed, because the database accounts for it so long. */
+  readonly allocatedBytes: number;
+}
+
 /** Reads a range as of the moment of its creation, whatever is written meanwhile. Close it always. */
 export interface EngineIterator {
+  readonly pinned?: readonly PinnedBuffer[] | undefined;
   /**
    * Up to `count` next entries; fewer at the end, or when `bytesMax` bytes of keys and values are
    * reached (at least one entry while there is one; up to 64 KiB more than asked for); none when exhausted.

@@ -5,6 +5,7 @@
 
 import { Semaphore } from "../../src/base/async.ts";
 import type { MemoryAccount } from "../../src/base/memory_budget.ts";
+import type { PinnedBuffer } from "./engine.ts";
 
 const MIB = 1024 * 1024;
 
@@ -35,6 +36,8 @@ export interface EngineLease {
   admit(): Promise<void> | undefined;
   /** The memtable has grown. */
   wrote(bytes: number): void;
+  /** The memtables that a new iterator keeps in memory. */
+  pinned(): readonly PinnedBuffer[];
   /** Runs a flush that the database was asked for, and accounts for it. */
   flushing(flush: () => Promise<void>): Promise<void>;
   /** Runs a background read of about so many bytes, as soon as those of all databases leave room for it. */
@@ -50,6 +53,18 @@ interface Memtable {
   flushingBytes: number;
   flush: (() => Promise<void>) | undefined;
   measure?: (() => number) | undefined;
+  /** The memtable that takes writes, what was written to it, and its predecessor. */
+  active: { allocatedBytes: number };
+  activeBytes: number;
+  previous?: PinnedBuffer;
+}
+
+/** Records that LevelDB starts a new memtable. */
+function rotate(table: Memtable): void {
+  table.active.allocatedBytes = table.activeBytes;
+  table.previous = table.active;
+  table.active = { allocatedBytes: 0 };
+  table.activeBytes = 0;
 }
 
 /** Sizes that the operator has set; 0 or absent lets the budget decide. */
@@ -88,10 +103,11 @@ export class EngineMemory {
 
   /** LevelDB reports only the sum of both, of which the memtables are taken to hold what was written to them. */
   #measure(): { memtables: number; caches: number } {
-    const held = { memtables: 0, caches: 0 };
+    // What the account has besides the open memtables is kept by snapshots.
+    const held = { memtables: this.#memtables.usedBytes, caches: 0 };
     for (const { bytes, measure } of this.#open) {
       const total = measure?.() ?? 0;
-      held.memtables += Math.min(total, bytes);
+      held.memtables -= Math.max(0, bytes - total);
       held.caches += Math.max(0, total - bytes);
     }
     return held;
@@ -109,7 +125,13 @@ export class EngineMemory {
         memtableBytesOn(diskBytes),
       );
     const cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
-    const table: Memtable = { bytes: 0, flushingBytes: 0, flush: undefined };
+    const table: Memtable = {
+      bytes: 0,
+      flushingBytes: 0,
+      flush: undefined,
+      active: { allocatedBytes: 0 },
+      activeBytes: 0,
+    };
     const fetches = this.#fetches ??= new Semaphore(FETCH_PART * this.#caches.limitBytes);
     this.#caches.usedBytes += cacheBytes;
     this.#open.add(table);
@@ -120,10 +142,13 @@ export class EngineMemory {
       admit: () => this.#admit(),
       wrote: (bytes) => {
         if (!this.#open.has(table)) return;
+        if (table.activeBytes > writeBufferBytes) rotate(table);
+        table.activeBytes += bytes;
         // LevelDB holds at most the active memtable and the one that is being flushed.
         this.#resize(table, Math.min(table.bytes + bytes, Math.max(2 * writeBufferBytes, bytes)));
         this.#relieve();
       },
+      pinned: () => table.flushingBytes > 0 ? [table.active, table.previous!] : [table.active],
       flushing: (flush) => this.#flush(table, flush),
       fetching: (bytes, read) => fetches.run(read, bytes),
       release: () => {
@@ -182,6 +207,7 @@ export class EngineMemory {
   /** After a failed flush the bytes are written off too: the database refuses all writes until it is reopened. */
   async #flush(table: Memtable, flush: () => Promise<void>): Promise<void> {
     const bytes = Math.max(0, table.bytes - table.flushingBytes);
+    rotate(table);
     this.#flushes++;
     this.#flushingBytes += bytes;
     table.flushingBytes += bytes;

@@ -4,7 +4,7 @@ import { EMPTY, successor } from "../../src/base/bytes.ts";
 import { compareHeads } from "../../src/schema/read_view.ts";
 import type { ChangeCursor, WriteBatch } from "../../src/schema/write_batch.ts";
 import type { Probe } from "../../src/space/empty_spans.ts";
-import type { EngineIterator, Entry, RangeOptions } from "./engine.ts";
+import type { EngineIterator, Entry, PinnedBuffer, RangeOptions } from "./engine.ts";
 
 /** A change may delete a stored row, so a merge reads up to this many more rows than it needs, or as many as it has skipped. */
 const SPARE_ROWS = 8;
@@ -18,12 +18,13 @@ export function boundsOf(
 
 /** A range of a database that is still opening. */
 export class LateIterator implements EngineIterator {
+  pinned: readonly PinnedBuffer[] | undefined;
   readonly #inner: Promise<EngineIterator>;
   #target: Uint8Array | undefined;
 
   constructor(inner: Promise<EngineIterator>) {
     this.#inner = inner;
-    inner.catch(() => {
+    inner.then(({ pinned }) => this.pinned = pinned, () => {
       // Reported by `next`.
     });
   }
@@ -49,6 +50,7 @@ export class LateIterator implements EngineIterator {
 export class MergingIterator implements EngineIterator {
   readonly #stored: EngineIterator;
   readonly #changes: ChangeCursor;
+  readonly #batches: readonly PinnedBuffer[] | undefined;
   readonly #options: RangeOptions;
   #probe: Probe | undefined;
   /** The stored rows that were read last, and how many of them are consumed. */
@@ -59,14 +61,19 @@ export class MergingIterator implements EngineIterator {
   /** @param stored The same range of the database. @param probe Observes the first rows. */
   constructor(
     stored: EngineIterator,
-    changes: Pick<WriteBatch, "cursor">,
+    changes: Pick<WriteBatch, "cursor"> & { readonly batches?: readonly WriteBatch[] },
     options: RangeOptions,
     probe?: Probe,
   ) {
     this.#stored = stored;
     this.#changes = changes.cursor(...boundsOf(options), options.reverse);
+    this.#batches = this.#changes.key === undefined ? undefined : changes.batches;
     this.#options = options;
     this.#probe = probe;
+  }
+
+  get pinned(): readonly PinnedBuffer[] {
+    return [...this.#stored.pinned ?? [], ...this.#batches ?? []];
   }
 
   seek(key: Uint8Array): void {
@@ -77,7 +84,8 @@ export class MergingIterator implements EngineIterator {
     if (compareHeads(key, first, reverse === true) < 0) key = first;
     this.#stored.seek(key);
     this.#changes.seek(key);
-    this.#at = this.#block.length;
+    this.#block = [];
+    this.#at = 0;
     this.#hasEnded = false;
   }
 

@@ -14,6 +14,7 @@ import {
   type EngineSnapshot,
   type Entry,
   META_KEY_PREFIX,
+  type PinnedBuffer,
   type RangeOptions,
 } from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
@@ -403,7 +404,7 @@ class LevelEngine implements ClosableDatabase {
     this.#assertOpen();
     try {
       const native = this.#moment.read((now) => makeIterator(this.#db, options, now));
-      return new LevelIterator(native, this.#check, this.#iterators);
+      return new LevelIterator(native, this.#check, this.#iterators, this.#memory?.pinned());
     } catch (error) {
       throw engineError("Cannot open a range", error);
     }
@@ -541,7 +542,12 @@ class LevelIterator implements EngineIterator {
   #heldBytes = 0;
 
   /** @param open The open iterators of the database, to which this one belongs until it is closed. */
-  constructor(iterator: DbIterator, check: RowCheck, open: Set<LevelIterator>) {
+  constructor(
+    iterator: DbIterator,
+    check: RowCheck,
+    open: Set<LevelIterator>,
+    readonly pinned: readonly PinnedBuffer[] | undefined,
+  ) {
     this.#open = open.add(this);
     this.#iterator = iterator;
     this.#check = check;

@@ -12,6 +12,7 @@ import {
   type EngineIterator,
   type Entry,
   META_KEY_PREFIX,
+  type PinnedBuffer,
 } from "../../../../storage/engine/engine.ts";
 import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
 
@@ -41,6 +42,11 @@ export class RowSnapshot {
     this.#nowMs = nowMs;
     this.#forward = engine.range({ lt: META_KEY_PREFIX });
     this.#backward = engine.range({ lt: META_KEY_PREFIX, reverse: true });
+  }
+
+  /** Both iterators keep the same buffers. */
+  get pinned(): readonly PinnedBuffer[] {
+    return this.#forward.pinned ?? [];
   }
 
   /** @throws {EngineError} */
