@@ -19,9 +19,10 @@ export function whenFree<T>(
   suspend: Suspend = (work) => work(),
 ): Promise<T> {
   return request().catch(async (error: unknown) => {
-    for (let pauses = 0, deadline = performance.now() + WAIT_MS_MAX; isBusy(error); pauses++) {
-      if (performance.now() >= deadline) throw new StoreError(Err.KEY_BUSY);
-      await suspend(() => sleep(backoffMs(pauses, PAUSE_MS.first, PAUSE_MS.most)));
+    for (let pauses = 0, startedAt = performance.now(); isBusy(error); pauses++) {
+      const waitedMs = performance.now() - startedAt;
+      if (waitedMs >= WAIT_MS_MAX) throw new StoreError(Err.KEY_BUSY);
+      await suspend(() => sleep(backoffMs(pauses, PAUSE_MS.first, PAUSE_MS.most)), waitedMs);
       try {
         return await request();
       } catch (next) {

@@ -7,6 +7,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { Table } from "../../src/client/table.ts";
 import { draftCall } from "../../src/redis/evaluator/large_writes/draft_commands.ts";
+import { Conversation } from "../../src/redis/gateway/conversation.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { WAIT_MS, waitFor } from "../support/wait.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
@@ -110,6 +111,37 @@ Deno.test("busy keys", async (t) => {
       await waitFor(() => replies.usedBytes === 0);
     });
   }
+});
+
+Deno.test("commands that wait for a busy key are dropped with their connection", async () => {
+  await using gateway = await Gateway.start({ redisPagingThreshold: 4 });
+  const client = await gateway.connect();
+  await client.say("RPUSH busy 1 2 3 4 5 6 7 8 9");
+  const later = [..."abcdefgh"].map((key) => `SET ${key} 1`);
+  const pipelines = [
+    ["RPUSH busy x", "SET {busy}a 1", "MSET a 1 b 1", ...later],
+    ["MULTI", "LPOP busy", "EXEC", ...later],
+    ["RPOPLPUSH busy a"],
+    ["LPOP busy 8"],
+    ["BLPOP busy 0"],
+    [`EVAL "redis.call('keys', '*') return redis.call('lpop', KEYS[1])" 1 busy`],
+  ];
+  let running = 0;
+  using _ = intercept(Conversation, "perform", (run) => {
+    running++;
+    return Promise.resolve(run()).finally(() => running--);
+  });
+  const leave = async () => {
+    const leaving = await Promise.all(pipelines.map(() => gateway.connect()));
+    await Promise.all(leaving.map((one, i) => one.send(...pipelines[i])));
+    await waitFor("all commands to wait", () => running === 1 + leaving.length);
+    for (const one of leaving) await one.closeWrite();
+    assert.match(await leaving[0].hear(), /^-TRYAGAIN/);
+    await waitFor("only the connected client to wait", () => running === 1);
+    return true;
+  };
+  assert.deepEqual(await whileBusy(gateway, 1, ["RPUSH busy 10"], leave), [":10"]);
+  assert.equal(await client.say("KEYS *"), "*1 $4 busy");
 });
 
 Deno.test("unreadable results", async (t) => {

@@ -5,6 +5,10 @@ import type { Reply } from "../evaluator/reply.ts";
 import type { Account, DatabaseCall, DatabaseWatch, Host, Keyspace, Suspend } from "./host.ts";
 import type { Unseen } from "./monitors.ts";
 import type { FrontReply, RespVersion } from "./reply_writer.ts";
+import { Err, StoreError } from "../../base/errors.ts";
+
+/** TCP does not tell a client that has disconnected from one that has only stopped sending, so short waits continue for both. */
+const HALF_CLOSED_WAIT_MS = 1000;
 
 /** A data command of a transaction. */
 export interface DataCommand {
@@ -158,9 +162,20 @@ export class Client {
   /** The same for what comes in parts. */
   readonly tell = (items: readonly Reply[]): void => this.send({ kind: "push", items });
   /** Runs a read of a blocked command when the memory budget has room for its reply. */
-  gather: (read: (suspend?: Suspend) => Promise<Reply>) => Promise<Reply> = (read) => read();
-  /** Gives up the reply memory of the running commands during some work. */
-  suspend: Suspend = (work) => work();
+  gather: (read: (suspend?: Suspend) => Promise<Reply>) => Promise<Reply> = (read) =>
+    read(this.whileConnected);
+  /** A command has stopped waiting because the client has left. The later ones must not be executed either. */
+  hasAbandoned = false;
+  /** Lets a request wait for a busy key only as long as the client wants its reply. */
+  readonly whileConnected: Suspend = async (work, waitedMs) => {
+    const result = await work();
+    if (waitedMs === undefined) return result;
+    if (!this.isLeaving && !(this.hasSaidAll && waitedMs >= HALF_CLOSED_WAIT_MS)) return result;
+    this.hasAbandoned = this.isLeaving = true;
+    throw new StoreError(Err.KEY_BUSY);
+  };
+  /** The same, and it gives up the reply memory of the running commands meanwhile. */
+  suspend: Suspend = this.whileConnected;
   /** Ends the connection at once. */
   hangUp: () => void = () => {};
   #keyspace: Keyspace | undefined;

@@ -113,7 +113,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
       this.#stream.queued();
     };
     this.client.gather = (read) => this.#gather(read);
-    this.client.suspend = (work) => replyMemory.suspend(this.#reservation!, work);
+    this.client.suspend = (...pause) => this.#suspending(this.#reservation!)(...pause);
     this.client.hangUp = () => this.drop();
     this.#parser.isStranger = this.client.account === undefined;
     this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
@@ -244,11 +244,16 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.drop();
   }
 
+  #suspending(reservation: Reservation): Suspend {
+    return (work, waitedMs) =>
+      this.client.whileConnected(() => replyMemory.suspend(reservation, work), waitedMs);
+  }
+
   async #gather(read: (suspend: Suspend) => Promise<Reply>): Promise<Reply> {
     const reservation = await replyMemory.reserve(BLOCKED_READ, 1);
     let reply: Reply | undefined;
     try {
-      return reply = await read((work) => replyMemory.suspend(reservation, work));
+      return reply = await read(this.#suspending(reservation));
     } finally {
       replyMemory.finish(reservation, reply === undefined ? 0 : replyBytesOf(reply));
     }

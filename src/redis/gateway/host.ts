@@ -72,8 +72,10 @@ export interface KeyedCall extends CommandCall {
 /**
  * Runs work that may take minutes, such as the pauses of a request whose key is busy. Meanwhile the caller gives up what other
  * connections need. If it rejects instead, the request does not wait.
+ *
+ * @param waitedMs Given if the work is such a pause: how long the request has waited so far.
  */
-export type Suspend = <T>(work: () => Promise<T>) => Promise<T>;
+export type Suspend = <T>(work: () => Promise<T>, waitedMs?: number) => Promise<T>;
 
 /** The partitions of a table. A keyspace returns the same object until the table is split or replaced. */
 export interface Parts {

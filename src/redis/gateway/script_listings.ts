@@ -144,8 +144,8 @@ export async function runListing(client: Client, command: Command, args: Args): 
     const call = { name: command.name, args: given };
     const touched = keysNamedBy(command, args).concat(rounds.listedKeys);
     const replies = !databases?.size && areColocated(touched, placementOf(keyspace))
-      ? await keyspace.run(touched[0] ?? EMPTY, [call])
-      : await keyspace.transactAcross([{ ...call, keyspace, databases }])
+      ? await keyspace.run(touched[0] ?? EMPTY, [call], [], client.whileConnected)
+      : await keyspace.transactAcross([{ ...call, keyspace, databases }], [], client.whileConnected)
         .catch((error) => [transactionFailure(error, command.access === "write")]);
     const words = wantedListing(replies![0]!);
     if (words === undefined) return (await sendPublished(replies!, account!.database(0)!))[0]!;

@@ -42,14 +42,14 @@ interface Wanted {
 
 /** How much there is in each key, at one moment if they live together. */
 async function sizesOf(
-  { keyspace }: Client,
+  { keyspace, whileConnected }: Client,
   { size, keys }: Wanted,
   areOne: boolean,
 ): Promise<readonly Reply[]> {
   const calls = keys.map((key) => ({ name: size, args: [key] }));
-  if (areOne) return (await keyspace.run(keys[0]!, calls))!;
+  if (areOne) return (await keyspace.run(keys[0]!, calls, [], whileConnected))!;
   return await Promise.all(calls.map(async (call, i) => {
-    return (await keyspace.run(keys[i]!, [call]))![0]!;
+    return (await keyspace.run(keys[i]!, [call], [], whileConnected))![0]!;
   }));
 }
 
@@ -94,7 +94,12 @@ async function takeBlindly(
     return undefined;
   }
   const { shape, ...call } = wanted.take(wanted.keys);
-  const reply = await runAtomically(keyspace, wanted.keys[0]!, { ...call, rowsMax });
+  const reply = await runAtomically(
+    keyspace,
+    wanted.keys[0]!,
+    { ...call, rowsMax },
+    client.whileConnected,
+  );
   return reply.kind === "error" || isNothing(reply) ? undefined : shape?.(reply) ?? reply;
 }
 
@@ -165,7 +170,7 @@ async function takeFirst(
 }
 
 async function takeFrom(
-  { keyspace, host }: Client,
+  { keyspace, host, whileConnected }: Client,
   wanted: Wanted,
   keys: Args,
 ): Promise<Reply | undefined> {
@@ -173,18 +178,18 @@ async function takeFrom(
   // A streamed reply cannot be reshaped, but the commands that need that take only one element.
   const reply =
     await (shape === undefined
-      ? runSingle(keyspace, call, host.rowsMax)
-      : runAtomically(keyspace, keys[0]!, call));
+      ? runSingle(keyspace, call, host.rowsMax, whileConnected)
+      : runAtomically(keyspace, keys[0]!, call, whileConnected));
   if (reply.kind === "error") return reply;
   // Another client was quicker: all keys are looked at again.
   return isNothing(reply) ? undefined : shape?.(reply) ?? reply;
 }
 
 /** A user who waits for something that only others may take would wait for ever. Settles only then. @throws {StoreError} */
-async function checkRight({ keyspace }: Client, key: Uint8Array): Promise<never> {
+async function checkRight({ keyspace, whileConnected }: Client, key: Uint8Array): Promise<never> {
   if (performance.now() - (mayTakeAt.get(keyspace) ?? -Infinity) >= SURE_MS) {
     // It takes nothing.
-    await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }]);
+    await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }], [], whileConnected);
     mayTakeAt.set(keyspace, performance.now());
   }
   return await new Promise<never>(() => {});

@@ -28,9 +28,9 @@ const SECOND_WORD = { keys: { first: 2, last: 2, step: 1 } };
 
 /** A subcommand of OBJECT that one data command answers. */
 function byStandIn(word: string): Subcommand {
-  const run = async ({ keyspace }: Client, [key]: Args): Promise<Reply> => {
+  const run = async ({ keyspace, whileConnected }: Client, [key]: Args): Promise<Reply> => {
     const { shape, ...call } = keyFactStandIn("object", [utf8(word), key!])!;
-    return shape!((await keyspace.run(key!, [call]))![0]!);
+    return shape!((await keyspace.run(key!, [call], [], whileConnected))![0]!);
   };
   return { arity: 3, run };
 }

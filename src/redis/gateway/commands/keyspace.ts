@@ -199,7 +199,7 @@ function transferring(
       if ("kind" in call) return call;
       const { keyspace } = client;
       try {
-        return await runTransfer({ ...call, keyspace }, client.host.rowsMax);
+        return await runTransfer({ ...call, keyspace }, client.host.rowsMax, client.whileConnected);
       } catch (error) {
         return transactionFailure(error, true);
       }

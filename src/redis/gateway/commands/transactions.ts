@@ -115,7 +115,7 @@ async function perform(
     const areOne = isOneDatabase && areColocated(keys, placementOf(keyspace));
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
     // The holder of a listing slot must not wait for reply memory, whose holders may be waiting for that slot.
-    const suspend = hasListings ? undefined : client.suspend;
+    const suspend = hasListings ? client.whileConnected : client.suspend;
     try {
       const replies = await (areOne
         ? keyspace.run(key, calls, watched, suspend)

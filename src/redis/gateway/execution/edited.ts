@@ -9,7 +9,7 @@ import { beginCall, resultCall } from "../../evaluator/large_writes/edit_command
 import { DeferredReply, type ListKind, type Pages } from "../../evaluator/paging.ts";
 import { array, type Reply } from "../../evaluator/reply.ts";
 import { partlyApplied } from "../errors.ts";
-import type { Keyspace } from "../host.ts";
+import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient, newWriteId } from "./drafted.ts";
 import { runAtomically } from "./transaction.ts";
@@ -33,9 +33,13 @@ const POPS: Readonly<Record<string, ListKind>> = {
 type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
 
 /** @returns `undefined` if the edit was refused, for example by a server of an earlier build. @throws {StoreError | Refusal} */
-export async function runEdited(keyspace: Keyspace, call: CommandCall): Promise<Reply | undefined> {
+export async function runEdited(
+  keyspace: Keyspace,
+  call: CommandCall,
+  suspend?: Suspend,
+): Promise<Reply | undefined> {
   const id = newWriteId();
-  const begun = await runAtomically(keyspace, keysOfCall(call)[0]!, beginCall(call, id));
+  const begun = await runAtomically(keyspace, keysOfCall(call)[0]!, beginCall(call, id), suspend);
   if (begun.kind !== "array") return undefined;
   const [key, reply] = begun.items as [Reply, Reply];
   if (key.kind !== "bytes") return reply;

@@ -27,16 +27,17 @@ export async function runLarge(
   keyspace: Keyspace,
   { command, args }: Pick<PendingCommand, "command" | "args">,
   pageRows: number | undefined,
+  suspend?: Suspend,
 ): Promise<Reply> {
   const call = { name: command.name, args };
   const keys = keysOf(command, args);
   const runWhole = (): Promise<Reply> =>
-    runAtomically(keyspace, keys[0]!, call).catch((error) => {
+    runAtomically(keyspace, keys[0]!, call, suspend).catch((error) => {
       if (areColocated(keys, placementOf(keyspace))) throw error;
       return transactionFailure(error, command.access === "write");
     });
   if (pageRows === undefined) return await runWhole();
-  if (canEdit(command.name)) return await runEdited(keyspace, call) ?? await runWhole();
+  if (canEdit(command.name)) return await runEdited(keyspace, call, suspend) ?? await runWhole();
   const readsOthers = mayComputeKeys(command, args);
   // Only a transaction validates the keys that patterns name, so it is preferred as long as they fit into one.
   const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;
@@ -58,8 +59,8 @@ export async function runLarge(
     if (!(reply instanceof StreamedReply)) snapshot.close();
   }
   // An edit was committed just before the snapshot. An ordinary read waits for it.
-  for (const key of keys) await keyspace.run(key, [{ name: "exists", args: [key] }]);
-  return await runSingle(keyspace, call, pageRows);
+  for (const key of keys) await keyspace.run(key, [{ name: "exists", args: [key] }], [], suspend);
+  return await runSingle(keyspace, call, pageRows, suspend);
 }
 
 /** Reports every limit that a command exceeds as {@link NEEDS_PAGING}. */
@@ -82,14 +83,18 @@ export async function runSingle(
     command,
     runAtomically(keyspace, keysOf(command, args)[0]!, { name, args, rowsMax }, suspend),
   );
-  return needsPaging(reply) ? await runLarge(keyspace, { command, args }, rowsMax) : reply;
+  return needsPaging(reply) ? await runLarge(keyspace, { command, args }, rowsMax, suspend) : reply;
 }
 
 /** The same for MOVE, and for COPY to another database. */
-export async function runTransfer(call: DatabaseCall, rowsMax: number): Promise<Reply> {
+export async function runTransfer(
+  call: DatabaseCall,
+  rowsMax: number,
+  suspend: Suspend,
+): Promise<Reply> {
   const { keyspace, name, transfer } = call;
   const run = async (rowsMax?: number): Promise<Reply> =>
-    (await keyspace.transactAcross([{ ...call, rowsMax }]))![0]!;
+    (await keyspace.transactAcross([{ ...call, rowsMax }], [], suspend))![0]!;
   const reply = await orPaging(COMMANDS.get(name)!, run(rowsMax));
   return needsPaging(reply)
     ? await transferDrafted(keyspace, transfer!, rowsMax) ?? await run()

@@ -67,7 +67,8 @@ export class OrderedBatch {
 
   /** The next steps, if one transaction is expected to be faster than their segments. */
   #worthCommitting(parts: Parts): Step[] | undefined {
-    if (this.#at < this.#considered || this.#target.unavailable !== undefined) {
+    const { unavailable, sender } = this.#target;
+    if (this.#at < this.#considered || unavailable !== undefined || sender.hasAbandoned) {
       return undefined;
     }
     // On a port for cluster clients, a transaction would let a script use the keys of other slots.

@@ -12,6 +12,7 @@ import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import {
+  ABANDONED,
   completeListing,
   isTooLarge,
   type PendingCommand,
@@ -166,9 +167,9 @@ export class PartitionBatch {
     this.#releaseSlot = undefined;
   }
 
-  readonly #suspend: Suspend = (work) => {
+  readonly #suspend: Suspend = (work, waitedMs) => {
     this.#leaveSlot();
-    return this.#target.suspend(work);
+    return this.#target.suspend(work, waitedMs);
   };
 
   /** Drops the finished commands at the start of the window, and refills it. @returns Whether any are left. */
@@ -239,6 +240,7 @@ export class PartitionBatch {
 
   async #send(request: Request, parts: Parts): Promise<void> {
     const { partition, commands, isWrite } = request;
+    if (this.#target.sender.hasAbandoned) return commands.forEach((one) => one.answer(ABANDONED));
     if (this.#target.unavailable?.has(partition) === true) {
       return commands.forEach((one) => one.answer(UNAVAILABLE));
     }

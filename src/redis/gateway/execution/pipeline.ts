@@ -23,7 +23,9 @@ import { runLarge } from "./large.ts";
 const CONCURRENT_MIN = 16;
 
 /** Without a host, commands have no row budget, and no reply is streamed. */
-type Sender = Pick<Client, "keyspace" | "account"> & Partial<Pick<Client, "host" | "suspend">>;
+type Sender =
+  & Pick<Client, "keyspace" | "account">
+  & Partial<Pick<Client, "host" | "suspend" | "whileConnected" | "hasAbandoned">>;
 
 /** See the file comment. */
 export class Pipeline {
@@ -116,7 +118,7 @@ export class Pipeline {
   }
 
   #target(): Target {
-    const { keyspace, account, host } = this.#client;
+    const { keyspace, account, host, whileConnected } = this.#client;
     const suspend: Suspend = this.#client.suspend ?? ((work) => work());
     const rowsMax = host?.rowsMax;
     const messages = account!.database(0)!;
@@ -124,12 +126,13 @@ export class Pipeline {
       keyspace,
       messages,
       connection: this,
+      sender: this.#client,
       unavailable: undefined,
       writeReplies: this.#writeReplies,
       rowsMax,
       runLarge: (pending) => {
         const isWrite = pending.command.access === "write";
-        const run = (): Promise<Reply> => runLarge(keyspace, pending, rowsMax);
+        const run = (): Promise<Reply> => runLarge(keyspace, pending, rowsMax, whileConnected);
         return (isWrite ? suspend(run) : run()).catch((error) => failureReply(error, isWrite));
       },
       suspend,

@@ -39,6 +39,10 @@ export interface Step extends PendingCommand {
   readonly plan: Exclude<Plan, { kind: "local" }>;
 }
 
+export const ABANDONED: Reply = refusal(
+  "TRYAGAIN not executed, because the connection was closed while an earlier command was waiting",
+);
+
 /** Where commands are executed. */
 export interface Target {
   readonly keyspace: Keyspace;
@@ -52,6 +56,8 @@ export interface Target {
   writeReplies(): Promise<void> | undefined;
   /** Gives up the reply memory of the connection. */
   readonly suspend: Suspend;
+  /** Once the client has abandoned a command, no further request is sent. */
+  readonly sender: { readonly hasAbandoned?: boolean };
   /** The row budget of each command. */
   readonly rowsMax: number | undefined;
   /** Runs a command that exceeds that budget (large.ts). It never rejects. */

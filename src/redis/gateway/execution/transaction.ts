@@ -15,6 +15,7 @@ import type { Keyspace, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { GroupCommit } from "./group_commit.ts";
 import {
+  ABANDONED,
   areColocated,
   completeListing,
   isTooLarge,
@@ -114,7 +115,8 @@ export class TransactionBatch {
 
   /** Resolves when every command has its reply. */
   async run(commands: readonly PendingCommand[] = this.#commands): Promise<void> {
-    const { messages } = this.#target;
+    const { messages, sender } = this.#target;
+    if (sender.hasAbandoned) return commands.forEach(({ onReply }) => onReply(ABANDONED));
     const isWrite = commands.some(({ command }) => command.access === "write");
     let replies: readonly Reply[];
     try {

@@ -67,6 +67,11 @@ export class RawClient implements Disposable {
     return reply.replaceAll("\r\n", " ").replaceAll("\0", "\\0").trimEnd();
   }
 
+  /** Ends the stream of commands, which the server cannot tell from a disconnect. */
+  closeWrite(): Promise<void> {
+    return this.#connection.closeWrite();
+  }
+
   [Symbol.dispose](): void {
     this.#connection.close();
   }
