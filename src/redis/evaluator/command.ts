@@ -339,8 +339,11 @@ export class Refusal extends Error {
   override readonly name = "Refusal";
 }
 
+/** A command exceeds a limit of one evaluation. */
+export class TooLarge extends Refusal {}
+
 /** A command needs more rows than one evaluation may read. */
-export class TooManyRows extends Refusal {
+export class TooManyRows extends TooLarge {
   constructor() {
     super(`ERR the command would examine more than ${ROWS_MAX} members`);
   }

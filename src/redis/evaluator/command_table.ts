@@ -16,6 +16,7 @@ import {
   Refusal,
   type Scene,
   TOGETHER_MAX,
+  TooLarge,
   TooManyRows,
 } from "./command.ts";
 import { sceneIn } from "./database_scene.ts";
@@ -193,9 +194,18 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
     return withEvents(scene, run, (change) => eventsOf(command.name, call.args, change));
   } catch (error) {
     if (error instanceof TooManyRows && scene.rowsMax !== undefined) return NEEDS_PAGING;
-    if (error instanceof Refusal) return { kind: "error", text: error.message };
-    throw error;
+    if (!(error instanceof Refusal)) throw error;
+    const isLargeWrite = error instanceof TooLarge && command.isPaged && command.access === "write";
+    return { kind: "error", text: error.message + (isLargeWrite ? largeWriteHint(scene) : "") };
   }
+}
+
+/** Why a table has no large writes, and the remedy; empty if it has them. */
+function largeWriteHint({ rules: { formats } }: Scene): string {
+  if (formats?.mayExtend !== false) return "";
+  return formats.isMultiMaster
+    ? ", which is the limit while several clusters write to the table: use smaller ranges or counts, or a table with one master"
+    : ", which is the limit during an upgrade and with redis.encodings=basic: use smaller ranges or counts, or finish the upgrade and change that setting";
 }
 
 /** The error that a call gets wherever there is nothing: its arguments are wrong. */

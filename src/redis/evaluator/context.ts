@@ -22,6 +22,7 @@ import {
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
+  TooLarge,
   type WrittenKey,
 } from "./command.ts";
 import { generationOf, isRequestRow } from "./heads.ts";
@@ -426,7 +427,7 @@ export class EvaluationContext implements Scene, RawRows {
       if (hasRewrites && this.#options.mayLeave === true) throw new OtherPartition();
       const text = `more than ${TOGETHER_MAX.changedBytes} bytes would be written at once`;
       const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
-      throw isAlone ? new Refusal(`ERR ${text}`) : new TooMuchWork(text);
+      throw isAlone ? new TooLarge(`ERR ${text}`) : new TooMuchWork(text);
     }
   }
 

@@ -164,8 +164,9 @@ interface CommandTable {
 
 /** Commits an edit. @returns The key that is being edited and the reply of the command, each of which may be nil. */
 function begin(table: CommandTable, name: string, scene: Scene, [id, ...args]: Args): Reply {
+  if (!scene.rules.formats?.mayExtend) return refusal("ERR the table does not allow edits");
   const run = (args: Args): Reply => table.evaluate(scene, { name, args });
-  const start = scene.rules.formats?.mayExtend ? EDIT_STARTS[name]!(scene, args, run) : undefined;
+  const start = EDIT_STARTS[name]!(scene, args, run);
   const reply = start === undefined ? run(args) : start.reply ?? NIL;
   if (reply.kind === "error") return reply;
   if (start === undefined) return array([NIL, reply]);

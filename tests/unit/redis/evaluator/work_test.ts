@@ -4,9 +4,14 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import type { CollectionHead } from "../../../../src/redis/evaluator/heads.ts";
 import { StructureKey } from "../../../../src/redis/evaluator/structure_key.ts";
+import { BASIC_FORMATS, MULTI_MASTER_FORMATS } from "../../../../src/schema/redis_formats.ts";
 import { MapScene } from "./map_scene.ts";
 import { respOf } from "./resp.ts";
 
+const HINTS = [
+  [MULTI_MASTER_FORMATS, /several clusters .* one master/],
+  [BASIC_FORMATS, /upgrade .* redis.encodings=basic/],
+];
 const MEMBERS = Array.from({ length: 100 }, (_, i) => `m${i}`).join(" ");
 
 for (
@@ -97,6 +102,11 @@ Deno.test("work: what is more than a command goes over is refused before it is r
   ) {
     const [name, ...args] = line.split(" ");
     assert.match(run(name!, ...args), /^-ERR the command would examine more than 100000/, line);
+  }
+  for (const [formats, hint] of HINTS) {
+    scene.rules = { ...scene.rules, formats };
+    assert.match(run("rename", "s", "t"), hint);
+    assert.doesNotMatch(run("smembers", "s"), hint);
   }
   for (
     const line of ["zcount z -inf +inf", "zlexcount z - +", "zremrangebyrank z 0 -1"]
