@@ -145,8 +145,16 @@ function writePoint(
     cuts.every((cut) => f.coverage.reaches(nameOf(id, cut.index), cut));
   if (!whole.every(isReached)) return done();
   f.next = undefined;
-  for (const { id } of whole) f.provenAt.set(id, at);
-  if (whole.length === 0 || isSame(whole, f.last)) return done();
+  // A restore finds only stored points, so the time is not reported as restorable before that.
+  const stored = (): void => {
+    for (const { id } of whole) f.provenAt.set(id, at);
+    done();
+  };
+  const cutAgain = (trouble: Trouble): void => {
+    f.isNew = true;
+    failed(trouble);
+  };
+  if (whole.length === 0 || isSame(whole, f.last)) return stored();
   lookAt(s, f.store, (shelf) => {
     f.floor = Math.max(f.floor, archiveLimit(s, f.store, shelf));
     f.gaps = f.gaps.filter(({ until }) => until === 0 || until >= f.floor);
@@ -164,9 +172,9 @@ function writePoint(
     const name = `points/${dayFolder(at)}/${String(at).padStart(13, "0")}`;
     atStore(s, f.store, { op: "put", name, record: point }, () => {
       f.last = point;
-      done();
-    }, failed);
-  }, failed);
+      stored();
+    }, cutAgain);
+  }, cutAgain);
 }
 
 /** Nothing was written, and no table was changed. */

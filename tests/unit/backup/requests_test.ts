@@ -472,6 +472,28 @@ Deno.test("An archived table gets restore points that the archive has passed, an
   assert.equal(spans().length, 1);
 });
 
+Deno.test("A restore point is listed only after it is stored, and is retried without further writes", () => {
+  const { lab, writeFor, spans } = archivingLab();
+  writeFor(10);
+  lab.pass(10 * MINUTE);
+  const run = lab.store.run.bind(lab.store);
+  lab.store.run = (job, done, failed) =>
+    job.op === "put" && job.name.startsWith("points/")
+      ? lab.time.in(1, () => failed({ kind: "unreachable", detail: "no route" }))
+      : run(job, done, failed);
+  const before = spans();
+  writeFor(5);
+  const writtenAt = lab.time.now;
+  lab.pass(30 * MINUTE);
+  assert.deepEqual(spans(), before);
+
+  lab.store.run = run;
+  lab.pass(30 * MINUTE);
+  const storedAt = Number(lab.store.names("points/").at(-1).split("/").at(-1));
+  assert(storedAt > writtenAt);
+  assert.equal(spans()[0].until, storedAt);
+});
+
 Deno.test("An older backup becomes the base of the archive when the first base is removed", () => {
   const { lab, archive, writeFor, spans } = archivingLab();
   writeFor(10);
