@@ -2,12 +2,14 @@
 // command on the key or the sweeper starts it again. docs/internals/redis-large-writes.md, "Edits".
 
 import { Semaphore } from "../../../../src/base/async.ts";
-import { latin, utf8 } from "../../../../src/base/bytes.ts";
+import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
 import { background } from "../../../../src/observe/background.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { splitName, storedName } from "../../../../src/redis/evaluator/databases.ts";
 import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
 import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { clusterIdOf } from "../../../../src/schema/value_format.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import type { Admission } from "../../requests/admission.ts";
 import { proposeCommand } from "./own_command.ts";
@@ -58,6 +60,7 @@ export class EditRunner {
 
   async #run(replica: Replica, key: Uint8Array, evaluate: Evaluate): Promise<void> {
     const hashKey = hashKeyFor(key, replica.guard.envs);
+    if (belongsToPeer(replica, hashKey)) return;
     for (let size: number = STEP.first;;) {
       const call = { name: "edit step", args: [key, utf8(String(size))] };
       const reply = await this.#slots.run(() =>
@@ -71,4 +74,14 @@ export class EditRunner {
       else throw new Error(`A large Redis command cannot be finished: ${reply.text}`);
     }
   }
+}
+
+/** Whether another master is taking the steps (E7). A table can get a second master in the middle of an edit. */
+function belongsToPeer(
+  { engine, guard: { envs: { role } } }: Replica,
+  hashKey: Uint8Array,
+): boolean {
+  const head = engine?.get(encodeKey(hashKey, EMPTY));
+  if (role === undefined || head === undefined) return false;
+  return clusterIdOf(head) !== role.self && role.masters.includes(clusterIdOf(head));
 }
