@@ -1,6 +1,12 @@
 // Large Redis writes under the simulator, with a fault at a random request of their gateway. docs/internals/redis-large-writes.md.
 
 import assert from "node:assert/strict";
+import { systemClock } from "../../src/base/clock.ts";
+import { Err } from "../../src/base/errors.ts";
+import { Version } from "../../src/schema/cluster_version.ts";
+import { Beacon } from "../../src/schema/messages/meta_rpc.ts";
+import { GroupCheckReply } from "../../src/schema/messages/replica_rpc.ts";
+import { cuts } from "../sim/degraded.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { DRAFTS, EDITS, ROWS_MAX, Trial } from "../sim/redis/large_writes.ts";
 import { SimCluster } from "../sim/together/cluster.ts";
@@ -11,6 +17,7 @@ import { rounds } from "../support/soak.ts";
 import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
 
 const ALL = [...DRAFTS, ...EDITS];
+const CENTURY_MS = 100 * 365 * 86_400_000;
 const NEVER = new Promise(() => {});
 
 async function until(isDone) {
@@ -43,10 +50,19 @@ class World {
       if (from !== name || waiting === undefined) send(from, to, envelope);
       else void waiting.then(() => send(from, to, envelope));
     };
+    const own = { clock: systemClock, servers: cluster.machines.map(({ id }) => id) };
     return new FrontClient({
-      ...frontOf(openProgram(cluster.env, name, 5000), table),
+      ...frontOf(openProgram(cluster.env, name, 5000, undefined, undefined, own), table),
       rowsMax: ROWS_MAX,
     });
+  }
+
+  /** Separates the replica servers from other nodes. @returns What ends that. */
+  cut(others) {
+    const { env, machines } = this.cluster;
+    return cuts(
+      machines.flatMap(({ id }) => others.flatMap((other) => [[id, other], [other, id]])),
+    )(env);
   }
 
   /** Matches a random request of a large command. */
@@ -151,27 +167,127 @@ test("a backup has no half command", async (world) => {
   for (const trial of trials) await trial.check(client);
 });
 
-test("a follower cluster has no half command, and finishes edits after a switchover", async (world) => {
+/** Replicates the table to a second cluster, whose servers end when it is disposed of. */
+async function addFollower(world) {
   const east = new SimCluster(2, "east", world.cluster.env);
-  try {
-    const { admin } = openProgram(east.env, "east-admin:1", 60_000);
-    for (const [{ regions }, own] of [[world.admin, world.cluster], [admin, east]]) {
-      for (const one of [world.cluster, east]) {
-        await regions.add(one.name, one.id, one === own ? [] : one.record.metas, one === own);
-      }
+  const { admin } = openProgram(east.env, "east-admin:1", 60_000);
+  for (const [{ regions }, own] of [[world.admin, world.cluster], [admin, east]]) {
+    for (const one of [world.cluster, east]) {
+      await regions.add(one.name, one.id, one === own ? [] : one.record.metas, one === own);
     }
-    await world.admin.regions.share("t", "east", { remoteReplicas: 2 });
-    await sleep(15_000);
-    const finished = await world.trial(DRAFTS[0]);
-    assert.ok(await finished.runLarge(world.client));
-    const trials = await world.abandon(ALL);
-    await world.admin.regions.switchTo("t", "east", false);
-    await until(() => east.mastersOf("t")?.[0] === 2 && east.unserved === undefined);
-    const client = world.connect({ cluster: east });
-    for (const trial of [finished, ...trials]) await trial.check(client);
-  } finally {
-    for (const { process } of east.machines) process?.die();
   }
+  await world.admin.regions.share("t", "east", { remoteReplicas: 2 });
+  await sleep(15_000);
+  const stop = () => east.machines.forEach(({ process }) => process?.die());
+  return Object.assign(east, { [Symbol.dispose]: stop });
+}
+
+test("a follower cluster has no half command, and finishes edits after a switchover", async (world) => {
+  using east = await addFollower(world);
+  const finished = await world.trial(DRAFTS[0]);
+  assert.ok(await finished.runLarge(world.client));
+  const trials = await world.abandon(ALL);
+  await world.admin.regions.switchTo("t", "east", false);
+  await until(() => east.mastersOf("t")?.[0] === 2 && east.unserved === undefined);
+  const client = world.connect({ cluster: east });
+  for (const trial of [finished, ...trials]) await trial.check(client);
+});
+
+test("a cluster that becomes a second master leaves an edit to the first", async (world) => {
+  using east = await addFollower(world);
+  await world.client.say("rpush", "l", ...Array(100).fill("old"));
+  await new Promise((halfway) => {
+    void world.connect({ isDue: isHalfway(), fault: () => (halfway(), NEVER) }).say(
+      "lpop",
+      "l",
+      "80",
+    );
+  });
+  await world.admin.regions.change("t", 1, "remove");
+  await world.admin.regions.share("t", "east", { peer: true });
+  await until(() => east.mastersOf("t")?.length === 2 && east.unserved === undefined);
+  await sleep(3000);
+  const heal = world.cut(east.machines.map(({ id }) => id));
+  assert.deepEqual(await world.client.pipeline([["lpush", "l", "new"]]), [21]);
+  // This is only a read, so it must not undo the write of the other cluster.
+  const reader = world.connect({ cluster: east });
+  const reading = reader.say("llen", "l");
+  await sleep(500);
+  heal();
+  await reading;
+  await sleep(15_000);
+  for (const client of [world.client, reader]) {
+    assert.deepEqual(await client.pipeline([["lrange", "l", "0", "1"]]), [["new", "old"]]);
+  }
+});
+
+/** Commands must succeed if a condition begins halfway through them, and if they start under it. The checks are large reads. */
+function testUnder(title, begin) {
+  test(title, async (world) => {
+    let beginning;
+    const fault = () => beginning ??= begin(world);
+    const some = () => [DRAFTS, DRAFTS, EDITS, EDITS].map((all) => world.draw.pick(all));
+    assert.ok((await world.run(some(), () => ({ isDue: isHalfway(), fault }))).every(Boolean));
+    assert.deepEqual(await world.run(ALL), ALL.map(() => true));
+    await world.client.say("set", "last", "1");
+    assert.deepEqual((await world.client.say("keys", "l*")).words, ["last"]);
+  });
+}
+
+testUnder("no meta server can be reached", async (world) => {
+  const { network, metas } = world.cluster.env;
+  const send = network.send.bind(network);
+  network.send = (from, to, envelope) => {
+    if (!metas.includes(from) && !metas.includes(to)) send(from, to, envelope);
+  };
+  await sleep(3000);
+});
+
+testUnder("a server is excluded", async ({ cluster, admin, draw }) => {
+  const { id } = draw.pick(cluster.machines);
+  await admin.exclude(id, true);
+  const primaries = async () => (await admin.listNodes()).find(({ node }) => node === id).primaries;
+  await until(async () => await primaries() === 0);
+});
+
+for (const [direction, ms] of [["ahead", CENTURY_MS], ["behind", -CENTURY_MS / 10]]) {
+  testUnder(`the clocks of a server and the gateways are years ${direction}`, async (world) => {
+    world.draw.pick(world.cluster.machines).clock.step(ms);
+    // Simulated servers do not read this clock, and the simulator restores it.
+    const { now } = Date;
+    Date.now = () => now() + ms;
+    await sleep(1500);
+    world.cluster.sweep("t");
+  });
+}
+
+testUnder("a server reports an earlier version and has no snapshots", async ({ cluster, draw }) => {
+  const [{ network }, { id }] = [cluster.env, draw.pick(cluster.machines)];
+  const send = network.send.bind(network);
+  network.send = (from, to, envelope) => {
+    const { rpc, body } = envelope;
+    if (to === id && rpc.name.startsWith("snapshot_")) {
+      return send(to, from, {
+        ...envelope,
+        kind: "response",
+        error: Err.HANDLER_NOT_FOUND,
+        body: undefined,
+      });
+    }
+    const hasVersion = from === id && (rpc === Beacon || rpc === GroupCheckReply);
+    send(
+      from,
+      to,
+      hasVersion ? { ...envelope, body: { ...body, version: Version.PIPELINES } } : envelope,
+    );
+  };
+  await sleep(3000);
+});
+
+test("a large read survives a page that times out", async (world) => {
+  const trial = await world.trial(DRAFTS[0]);
+  const isDue = ({ rpc }) => rpc.name === "snapshot_read";
+  await trial.check(world.connect({ isDue, fault: () => sleep(7000) }));
 });
 
 test("a stalled gateway loses its holds and its lease", async (world) => {

@@ -91,6 +91,9 @@ export class TableSnapshot {
         holdMs = nextHoldMs(holdMs);
       } catch (error) {
         snapshot.close();
+        // The transactor reports an unknown request as a lack of transactions.
+        const { cause } = error as Error;
+        if (cause instanceof StoreError && cause.code === Err.HANDLER_NOT_FOUND) throw cause;
         isSplit = error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED;
         if (!isSplit) throw error;
       }
@@ -248,7 +251,7 @@ export class TableSnapshot {
     query: Query,
   ): Promise<{ items: Uint8Array[]; next: Uint8Array | undefined }> {
     const { transactor, timeoutMs } = this.#client;
-    for (const deadline = transactor.now() + timeoutMs;; await sleep(RETRY_MS)) {
+    for (const startedAt = transactor.now();; await sleep(RETRY_MS)) {
       const part = this.#parts.get(index);
       if (part === undefined) break;
       try {
@@ -257,7 +260,10 @@ export class TableSnapshot {
         return { items: unpackBytes(new Uint8Array(rows)), next: next && new Uint8Array(next) };
       } catch (error) {
         const mayPass = error instanceof StoreError && adviceOf(error.code) !== "never";
-        if (!mayPass || transactor.now() >= deadline) throw error;
+        // A slow server still has the snapshot, and starting again would lose all the work so far.
+        const isSlow = mayPass && (error.code === Err.TIMEOUT || error.code === Err.BUSY);
+        const retryMs = Math.max(timeoutMs, isSlow ? SNAPSHOT_LEASE_MS : 0);
+        if (!mayPass || transactor.now() - startedAt >= retryMs) throw error;
       }
     }
     throw new StoreError(

@@ -9,6 +9,7 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import type { ClientLog } from "../../../src/client/options.ts";
 import { NAME_LEASE_MS } from "../../../src/schema/messages/meta_rpc.ts";
 import { between, logUniform } from "../chance.ts";
+import type { Clock } from "../../../src/base/clock.ts";
 import { NodeClock } from "../clocks.ts";
 import { type Env, WALL_START } from "../env.ts";
 import { SimRpc } from "../rpc.ts";
@@ -42,6 +43,7 @@ export function openProgram(
   timeoutMs: number,
   log: ClientLog = () => {},
   delayMs?: () => number,
+  own: { readonly clock?: Clock; readonly servers?: readonly string[] } = {},
 ): Cluster {
   const process = {};
   const rpc = new SimRpc(process, name, env.network, env.scheduler);
@@ -57,7 +59,8 @@ export function openProgram(
       env.scheduler.after(delayMs(), "slow client", undefined, () => start(...call));
     };
   }
-  return new Cluster(reusing(client), { meta: env.metas, timeoutMs, log }, wholeMs(clock));
+  const options = { meta: env.metas, timeoutMs, log, servers: own.servers ?? [] };
+  return new Cluster(reusing(client), options, own.clock ?? wholeMs(clock));
 }
 
 /** Keys of rows that are written again before they end begin with it. */
