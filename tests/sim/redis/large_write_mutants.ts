@@ -46,4 +46,10 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
     ...checker("all the time"),
     edits: [["return nowMs < timeMs &&", "return false &&"]],
   },
+  {
+    name: "M901 both masters continue an edit",
+    file: "roles/replica/services/redis/edit_runner.ts",
+    ...checker("second master"),
+    edits: [["if (belongsToPeer(replica, hashKey)) return;", ""]],
+  },
 ];
