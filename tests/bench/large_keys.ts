@@ -32,7 +32,7 @@ const N = Number(flags.members);
 assert.ok(N >= 10_000 && N % 10_000 === 0, "--members must be a multiple of 10000");
 const [HALF, TENTH] = [N / 2, N / 10];
 const BATCH = 1000;
-/** A fast command is repeated this often, or for two seconds. */
+/** A fast command is repeated this often, or for ten seconds. */
 const REPEATS = 1001;
 const STRING_BYTES = 8_000_000;
 
@@ -180,7 +180,7 @@ async function runCase(address: string, steps) {
   using send = await connect(address);
   const times = [];
   let checkMs = 0;
-  const [repeats, until] = [Array.isArray(steps) ? 1 : REPEATS, performance.now() + 2000];
+  const [repeats, until] = [Array.isArray(steps) ? 1 : REPEATS, performance.now() + 10_000];
   for (let i = 0; i < repeats && (i < 3 || performance.now() < until); i++) {
     const list = Array.isArray(steps) ? steps : steps(i);
     for (let at = 0; at < list.length; at += 2) {
