@@ -1,7 +1,7 @@
 // Computes the keys that an RDB base and the logged commands after it amount to. The keys that the commands use are divided into
 // independent buckets on disk, which are replayed in memory one at a time. docs/internals/redis-migration.md, "Append-only files".
 
-import { concatBytes, hashBytes, latin, utf8 } from "../../../src/base/bytes.ts";
+import { concatBytes, EMPTY, hashBytes, latin, utf8 } from "../../../src/base/bytes.ts";
 import { type Args, wordOf } from "../../../src/redis/evaluator/command.ts";
 import { COMMANDS } from "../../../src/redis/evaluator/command_table.ts";
 import { CommandReader } from "./aof_commands.ts";
@@ -14,6 +14,8 @@ import { encodeRequests, type Request } from "./resp.ts";
 import type { Dataset } from "./snapshot.ts";
 import { type ByteFile, Spool } from "../../process/spool.ts";
 import { commandsFor, keyExpiry } from "./value_commands.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 
 const BUCKET_BYTES = 2 * 1024 * 1024;
 const BUCKETS_MAX = 512;
@@ -92,7 +94,7 @@ function simplified(name: string, command: Args, nowMs: number): Call[] {
   if (IGNORED.has(name) || COMMANDS.get(name.toLowerCase())?.access === "read") return [];
   if (name === "DEL" || name === "UNLINK") return args.map((key) => ["DEL", [key]]);
   if (name === "MSET") {
-    return args.flatMap((_, i): Call[] => i % 2 ? [] : [["SET", args.slice(i, i + 2)]]);
+    return args.flatMap((_, i): Call[] => i % 2 ? [] : inPieces(["SET", args.slice(i, i + 2)]));
   }
   if (name === "XADD" || name === "XTRIM") {
     const plain = withoutHints(command);
@@ -103,10 +105,19 @@ function simplified(name: string, command: Args, nowMs: number): Call[] {
   const condition = name === "SET"
     ? args.findIndex((arg, i) => i > 1 && /^IFD?(EQ|NE)$/.test(wordOf(arg)))
     : -1;
-  return [[
-    name,
-    withAbsoluteTtl(name, condition < 0 ? args : args.toSpliced(condition, 2), nowMs),
-  ]];
+  const plain = condition < 0 ? args : args.toSpliced(condition, 2);
+  return inPieces([name, withAbsoluteTtl(name, plain, nowMs)]);
+}
+
+/** Divides a SET whose value is too long for one row. A base without an RDB preamble stores a bitmap in this way. */
+function inPieces([name, args]: Call): Call[] {
+  const [key, value = EMPTY] = args;
+  if (name !== "SET" || value.length <= REDIS_VALUE_BYTES_MAX) return [[name, args]];
+  const calls: Call[] = [[name, args.with(1, EMPTY)]];
+  for (let at = 0; at < value.length; at += SUBSTRING_BYTES) {
+    calls.push(["APPEND", [key!, value.subarray(at, at + SUBSTRING_BYTES)]]);
+  }
+  return calls;
 }
 
 export class AofReplay implements Dataset, Disposable {

@@ -94,7 +94,7 @@ async function differenceOf(
   const actual = new Digest(expected.horizonMs);
   if (dumped instanceof Uint8Array) { for (const part of payloadParts(dumped)) actual.add(part); }
   else if (dumped !== null) {
-    for await (const part of pagedParts(target, expected)) {
+    for await (const part of pagedParts(target, expected, expected.digest.isLongString)) {
       actual.add(part);
       await report.pause();
     }

@@ -5,6 +5,7 @@ import { EMPTY, hashBytes, utf8 } from "../../../src/base/bytes.ts";
 import { scoreBytes } from "../../../src/redis/evaluator/heads.ts";
 import type { Part } from "./rdb_file.ts";
 import { fieldExpiry } from "./value_commands.ts";
+import { trimZeros } from "../../../src/redis/evaluator/strings/chunks.ts";
 
 const SEEDS = [0x811c9dc5 | 0, 0x2545f491] as const;
 
@@ -21,6 +22,7 @@ export class Digest {
   count = 0;
   bytes = 0;
   hasGroups = false;
+  isLongString = false;
   readonly #sums = [0, 0];
   readonly #horizonMs: number;
 
@@ -35,6 +37,12 @@ export class Digest {
         return this.#element(part.type, [utf8(part.reason)]);
       case "string":
         return this.#element(part.type, [part.value]);
+      case "substring": {
+        const { at, bytes } = trimZeros(part);
+        this.isLongString = true;
+        this.bytes += part.bytes.length - bytes.length;
+        return this.#element("string", [utf8(`${at} ${part.length}`), bytes]);
+      }
       case "set":
         return part.items.forEach((item) => this.#element("set", [item]));
       case "list":
@@ -83,7 +91,7 @@ export class Digest {
     if (this.type !== other.type) {
       return `its type is ${this.type} in the source and ${other.type} in the target`;
     }
-    if (this.count !== other.count) {
+    if (this.count !== other.count && this.type !== "string") {
       return `it has ${this.count} elements in the source and ${other.count} in the target`;
     }
     return this.#sums.every((sum, i) => sum === other.#sums[i]) ? undefined : "its values differ";

@@ -148,6 +148,8 @@ export class KeyWriter {
       if (part.type === "stream" && part.hadProducers) {
         this.#report.warn(job, "the records of its idempotent producers (IDMP) are not moved");
       }
+      // The zeros of a sparse bitmap cause no request.
+      if (part.type === "substring") await this.#report.pause();
       weight += weightOf(part);
       type = part.type;
     }

@@ -5,6 +5,8 @@ import { EMPTY, fromUtf8, latin } from "../../../src/base/bytes.ts";
 import {
   type Args,
   EMPTY_SCENE,
+  orRefusal,
+  type Pager,
   type Row,
   type Scene,
   wordOf,
@@ -13,7 +15,7 @@ import { COMMANDS, evaluate, keysOfCall } from "../../../src/redis/evaluator/com
 import {
   behind,
   generationOf,
-  type Head,
+  isPlainString,
   keyFrom,
   type MemberKind,
   restOf,
@@ -28,12 +30,24 @@ import { Group } from "../../../src/redis/evaluator/streams/groups.ts";
 import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
-import { stringValue } from "../../../src/redis/evaluator/strings/string_value.ts";
-import { collect } from "../../../src/redis/evaluator/paging.ts";
+import { openString } from "../../../src/redis/evaluator/strings/string_value.ts";
+import { collect, DeferredReply, finish } from "../../../src/redis/evaluator/paging.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
+import { BASIC_FORMATS } from "../../../src/schema/redis_formats.ts";
 
 /** Not a Redis command: it marks a key as one that cannot be moved, with the reason as its second argument. */
 export const UNMOVABLE = "UNMOVABLE";
 const PART_ROWS = 1000;
+
+/** All rows are in memory, so a paged evaluation never has to wait. */
+const PAGER: Pager = {
+  sortBytes: Infinity,
+  *load(read) {
+    yield [];
+    return read(PART_ROWS);
+  },
+};
 
 /** The rows of each key, or the reason why its value is unknown. */
 type Database = Map<string, MemoryRows | string>;
@@ -66,6 +80,8 @@ export class MemoryKeyspace {
   readonly #scene: Scene = {
     ...EMPTY_SCENE,
     memory: memoryOf(threadMemory),
+    // Chunks let a bitmap have any length, and make each SETBIT cheap.
+    rules: { ...EMPTY_SCENE.rules, formats: { ...BASIC_FORMATS, mayReencode: true } },
     isWhole: true,
     nextGeneration: () => ++this.#generation,
     view: (hashKey) => {
@@ -136,7 +152,7 @@ export class MemoryKeyspace {
   /** Frees the members of a collection if a command has replaced it. */
   #sweep(key: Uint8Array, rows: MemoryRows, previous: bigint): void {
     const head = new StructureKey(this.#scene, key).head();
-    if (head === undefined || head.type === "string" || head.generation <= previous) return;
+    if (head === undefined || isPlainString(head) || head.generation <= previous) return;
     this.#selected.set(latin(key), rows.copy((sortKey) => generationOf(sortKey)! > previous));
   }
 
@@ -151,8 +167,16 @@ export class MemoryKeyspace {
     }
     const needsClock = name === "XCLAIM" ||
       (name === "XADD" && args.some((arg) => wordOf(arg) === "*"));
-    const reply = needsClock ? this.#withClock(name, args) : evaluate(this.#scene, { name, args });
+    const reply = needsClock ? this.#withClock(name, args) : this.#evaluate(name, args);
     return reply.kind === "error" ? `${name} failed: ${reply.text}` : undefined;
+  }
+
+  /** BITOP is paged, because only then can it invert a string of any length. */
+  #evaluate(name: string, args: Args): Reply {
+    const scene = name === "BITOP" ? { ...this.#scene, pager: PAGER } : this.#scene;
+    const reply = evaluate(scene, { name, args });
+    const content = reply instanceof DeferredReply ? reply.content : undefined;
+    return content?.kind === "computed" ? orRefusal(() => finish(content.work)) : reply;
   }
 
   /** Runs a command at the real time, while its key has no TTL. */
@@ -177,7 +201,7 @@ export class MemoryKeyspace {
         }
         const head = new StructureKey(this.#scene, key).head();
         if (head !== undefined) {
-          yield { db, key, expireMs: head.expireMs, parts: partsOf(this.#scene, key, head) };
+          yield { db, key, expireMs: head.expireMs, parts: partsOf(this.#scene, key) };
         }
       }
     }
@@ -205,11 +229,23 @@ const MEMBER_KINDS = {
   stream: "entry",
 } as const;
 
-function* partsOf(scene: Scene, name: Uint8Array, head: Head): Generator<Part> {
-  if (head.type === "string") {
-    return yield { type: "string", value: stringValue(new StructureKey(scene, name), head)! };
+function* stringParts(scene: Scene, name: Uint8Array): Generator<Part> {
+  const string = openString(scene, name);
+  const { length } = string;
+  if (length <= REDIS_VALUE_BYTES_MAX) {
+    return yield { type: "string", value: string.read(0, length) };
   }
-  const [key, { type }] = [new StructureKey(scene, name), head];
+  for (let at = 0; at < length; at += SUBSTRING_BYTES) {
+    const bytes = string.read(at, Math.min(length, at + SUBSTRING_BYTES));
+    yield { type: "substring", at, bytes, length };
+  }
+}
+
+function* partsOf(scene: Scene, name: Uint8Array): Generator<Part> {
+  const key = new StructureKey(scene, name);
+  const head = key.head()!;
+  if (head.type === "string") return yield* stringParts(scene, name);
+  const { type } = head;
   for (const rows of pagesOf(key, head.generation, MEMBER_KINDS[type])) {
     if (type === "set") yield { type, items: rows.map(({ sortKey }) => restOf(sortKey)) };
     else if (type === "list") yield { type, items: rows.map(({ value }) => value) };

@@ -3,7 +3,7 @@
 import { concatBytes, EMPTY, latin } from "../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../src/base/crc.ts";
 import { Refusal } from "../../../src/redis/evaluator/command.ts";
-import { DumpReader, expandLzf } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { DumpReader } from "../../../src/redis/evaluator/dump/dump_reader.ts";
 import { decodeLibraries, FOOTER_BYTES } from "../../../src/redis/evaluator/dump/payload.ts";
 import {
   MODULE_TYPE,
@@ -55,7 +55,7 @@ const OPCODE = {
   end: 255,
 } as const;
 
-/** A reader over a window of a file. It has no limit on the size of a value, and skips strings that no gateway accepts. */
+/** A reader over a window of a file. It has no limit on the size of a value, and skips elements that no gateway accepts. */
 class FileReader extends DumpReader {
   /** The length of the last string that was skipped; 0 = none. */
   skippedBytes = 0;
@@ -99,7 +99,7 @@ class FileReader extends DumpReader {
 
   protected override compressed(packed: number, length: number): Uint8Array {
     if (Math.max(packed, length) > STRING_BYTES_MAX) return this.#skipString(packed, length);
-    return expandLzf(this.bytes(packed), length) ?? this.fail();
+    return this.expand(packed, length);
   }
 
   #skipString(stored: number, length: number): Uint8Array {
@@ -155,7 +155,7 @@ function* partsOf(reader: FileReader, type: number, version: number): Generator<
   } else {
     for (const part of readValue(reader, type, version)) if (reader.skippedBytes === 0) yield part;
     if (reader.skippedBytes > 0) {
-      reason = `a string or element of ${reader.skippedBytes} bytes is too large`;
+      reason = `an element of ${reader.skippedBytes} bytes is too large`;
     }
   }
   reader.skippedBytes = 0;

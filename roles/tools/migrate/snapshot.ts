@@ -47,7 +47,7 @@ export async function loadSnapshot(
 export async function hasCollections(data: Dataset, db: number, report: Report): Promise<boolean> {
   for await (const entry of data.entries(() => {})) {
     for (const { type } of entry.parts) {
-      if (entry.db === db && type !== "string" && type !== "unmovable") return true;
+      if (entry.db === db && !type.endsWith("string") && type !== "unmovable") return true;
       await report.pause();
     }
   }

@@ -8,6 +8,7 @@ import type { KeyName } from "./change_set.ts";
 import type { Part } from "./rdb_file.ts";
 import { ErrorReply, type Request, type Response, textOf } from "./resp.ts";
 import type { Target } from "./target.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
 
 const PAGE = 2000;
 
@@ -44,12 +45,26 @@ class Pages {
     return await this.#must<T>(...request(1));
   }
 
-  async *parts(): AsyncGenerator<Part> {
+  async *parts(isLongString: boolean): AsyncGenerator<Part> {
     const type = textOf(await this.#must("TYPE", this.#key));
-    if (type === "string") yield { type, value: await this.#must("GET", this.#key) ?? EMPTY };
+    if (type === "string" && isLongString) yield* this.#substrings();
+    else if (type === "string") yield { type, value: await this.#must("GET", this.#key) ?? EMPTY };
     else if (type === "list") yield* this.#list();
     else if (type === "stream") yield* this.#stream();
     else if (type === "hash" || type === "set" || type === "zset") yield* this.#members(type);
+  }
+
+  async *#substrings(): AsyncGenerator<Part> {
+    const length = await this.#must<number>("STRLEN", this.#key);
+    for (let at = 0; at < length; at += SUBSTRING_BYTES) {
+      const bytes = await this.#must<Uint8Array>(
+        "GETRANGE",
+        this.#key,
+        at,
+        at + SUBSTRING_BYTES - 1,
+      );
+      yield { type: "substring", at, bytes, length };
+    }
   }
 
   async *#members(type: "hash" | "set" | "zset"): AsyncGenerator<Part> {
@@ -143,6 +158,11 @@ class Pages {
   }
 }
 
-export function pagedParts(target: Target, name: KeyName): AsyncGenerator<Part> {
-  return new Pages(target, name).parts();
+/** @param isLongString Only then is a string read in parts, because that would convert a plain one to chunks. */
+export function pagedParts(
+  target: Target,
+  name: KeyName,
+  isLongString: boolean,
+): AsyncGenerator<Part> {
+  return new Pages(target, name).parts(isLongString);
 }

@@ -5,6 +5,7 @@ import type { GroupContent } from "../../../src/redis/evaluator/dump/stream_payl
 import { doubleText } from "../../../src/redis/evaluator/reply.ts";
 import { nameText } from "../../../src/redis/evaluator/streams/entries.ts";
 import type { Request, Word } from "./resp.ts";
+import { trimZeros } from "../../../src/redis/evaluator/strings/chunks.ts";
 
 /** Of the rows that one command writes. Each row repeats the key, and an element has up to three rows. */
 const COMMAND_BYTES = 256 * 1024;
@@ -71,12 +72,19 @@ function* groupCommands(key: Uint8Array, group: GroupContent): Generator<Request
   }
 }
 
-/** The commands that add a part to a collection. */
+/** The commands that add a part to a collection or a long string. */
 export function* commandsFor(
   key: Uint8Array,
   part: Exclude<ValuePart, { type: "string" }>,
 ): Generator<Request> {
   switch (part.type) {
+    case "substring": {
+      // This sets the length, and fails at once if the table does not allow it.
+      if (part.at === 0) yield ["SETRANGE", key, part.length - 1, "\0"];
+      const { at, bytes } = trimZeros(part);
+      if (bytes.length > 0) yield ["SETRANGE", key, at, bytes];
+      return;
+    }
     case "hash":
       return yield* hashCommands(key, part);
     case "set":
@@ -108,6 +116,8 @@ export function weightOf(part: ValuePart): number {
   switch (part.type) {
     case "string":
       return part.value.length;
+    case "substring":
+      return part.bytes.length;
     case "zset":
       return part.items.reduce((sum, { member }) => sum + 2 * (ROW_BYTES + member.length), 0);
     case "entries":

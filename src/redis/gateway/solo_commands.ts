@@ -44,7 +44,7 @@ async function restore({ keyspace, host: { rowsMax } }: Client, args: Args): Pro
 function isLarge(payload: Uint8Array, rowsMax: number): boolean {
   let rows = 0;
   for (const piece of payloadPieces(payload)) {
-    if (piece.type === "string") return false;
+    if (piece.type === "string" || piece.type === "substring") return piece.type === "substring";
     if ((rows += (piece.type === "stream" ? piece.entries : piece.items).length) > rowsMax) {
       return true;
     }

@@ -147,7 +147,11 @@ Deno.test(
     const long = "x".repeat(2_000_000);
     await source.all([["SET", "long", long, "EX", 9000], ["RPUSH", "long list", "a", long, "b"]]);
     await source.all([
-      ...["VADD vectors VALUES 2 1 2 e", "ARSET array 0 a 1 2.5", "SETRANGE huge 70000000 x"],
+      ...["VADD vectors VALUES 2 1 2 e", "ARSET array 0 a 1 2.5", [
+        "RPUSH",
+        "huge",
+        long.repeat(9),
+      ]],
       ...["SELECT 99", "SET far 1", "SELECT 0", "SAVE"],
     ]);
     const file = `${redis.dir}/dump.rdb`;

@@ -23,6 +23,7 @@ import { Group } from "../streams/groups.ts";
 import { PAGED, unsizedBulkReply } from "../paging.ts";
 import { computedReply, type Work } from "../paging.ts";
 import { payloadPages } from "./dump_pages.ts";
+import { StringBuilder } from "../strings/string_value.ts";
 
 function dump(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
@@ -77,11 +78,15 @@ function restore(scene: Scene, [name, time, payload, ...options]: Args): Reply {
   const pieces = scene.pager === undefined ? [decodePayload(payload!)] : payloadPieces(payload!);
   const store = function* (): Work<Reply> {
     key.remove();
+    let string: StringBuilder | undefined;
     for (const content of pieces) {
-      if (content.type === "string") key.put({ ...content, expireMs });
+      if (content.type === "substring") {
+        (string ??= new StringBuilder(key, content.length, false)).add(content);
+      } else if (content.type === "string") key.put({ ...content, expireMs });
       else if (expireMs === 0 || expireMs > scene.nowMs) fill(scene, key, content, expireMs);
       yield [];
     }
+    string?.save(expireMs);
     return OK;
   };
   return computedReply(scene, store());

@@ -24,6 +24,9 @@ import { doubleBytes, int64Bytes, lengthBytes, stringBytes } from "./dump_writer
 import { VERSION } from "./payload.ts";
 import { idBytes, nodeParts } from "./stream_payload.ts";
 import { StringValue, stringValue } from "../strings/string_value.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import { COMPRESSED } from "./dump_reader.ts";
+import { compressRun, compressRuns } from "./lzf.ts";
 
 const STREAM_VERSION = 10;
 const FIELD_TTL_VERSION = 12;
@@ -81,14 +84,28 @@ function* bodyPages(scene: Scene, name: Uint8Array, key: StructureKey, head: Hea
       yield* counted(scene, () => elementPages(scene, key, head), size),
       textParts,
     );
-  } else {
-    const string = new StringValue(key, head);
-    yield [lengthBytes(string.length)];
-    yield* scene.pager === undefined
-      ? [[stringValue(key, head)!]]
-      : string.bytePages(0, string.length);
-  }
+  } else if (scene.pager === undefined) yield textParts(stringValue(key, head)!);
+  else yield* stringPages(new StringValue(key, head));
   yield [Uint8Array.of(head.type === "stream" ? STREAM_VERSION : VERSION, 0)];
+}
+
+/** A long string is compressed if that helps, because the payload of a sparse bitmap would otherwise be too long for RESTORE. */
+function* stringPages(string: StringValue): Parts {
+  const { length } = string;
+  const compressed = (): Parts =>
+    mapPages(
+      string.sparsePages(0, length),
+      (part) => typeof part === "number" ? compressRun(0, part) : compressRuns(part),
+    );
+  let packed = 0;
+  for (const page of length > REDIS_VALUE_BYTES_MAX ? compressed() : []) {
+    for (const part of page) packed += part.length;
+    yield [];
+  }
+  const isCompressed = packed > 0 && packed < length;
+  if (isCompressed) yield [Uint8Array.of(COMPRESSED), lengthBytes(packed)];
+  yield [lengthBytes(length)];
+  yield* isCompressed ? compressed() : string.bytePages(0, length);
 }
 
 function* collectionPages(scene: Scene, all: Collection): Parts {

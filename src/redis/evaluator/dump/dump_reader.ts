@@ -1,8 +1,11 @@
 // Reads the parts of what Redis dumps: lengths, numbers, strings. Whatever is not as it should be ends it with one error,
 // and what compressed strings become is bounded.
 
-import { utf8 } from "../../../base/bytes.ts";
+import { EMPTY, utf8 } from "../../../base/bytes.ts";
 import { Refusal } from "../command.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import type { Segment } from "../strings/chunks.ts";
+import { expandLzf } from "./lzf.ts";
 
 const BAD_FORMAT = "ERR Bad data format";
 /** What all strings of a dump may have together: more cannot be written at once. */
@@ -20,6 +23,18 @@ export function fewElements(count: number): number {
 const SPECIAL = 3;
 const INTEGER_BYTES = [1, 2, 4];
 const LZF = 3;
+/** The first byte of a compressed string. */
+export const COMPRESSED: number = SPECIAL << 6 | LZF;
+
+/** A multiple of the chunk size. */
+export const SUBSTRING_BYTES: number = 256 * 1024;
+
+/** A piece of a string that is too long for one write. Every piece but the last has {@link SUBSTRING_BYTES}. */
+export interface Substring extends Segment {
+  readonly type: "substring";
+  /** The length of the whole string. */
+  readonly length: number;
+}
 
 /** See the file comment. */
 export class DumpReader {
@@ -130,8 +145,39 @@ export class DumpReader {
     return Number.isSafeInteger(length) ? length : this.fail();
   }
 
-  string(): Uint8Array {
+  /** The value of a string key, in pieces if it is long. */
+  *stringParts(): Generator<Substring | { readonly type: "string"; readonly value: Uint8Array }> {
     const first = this.byte();
+    const packed = first === COMPRESSED ? this.count() : undefined;
+    if (first >> 6 === SPECIAL && packed === undefined) {
+      return yield { type: "string", value: this.#string(first) };
+    }
+    const length = packed === undefined ? this.#length(first) : this.count();
+    if (length <= REDIS_VALUE_BYTES_MAX) {
+      const value = packed === undefined ? this.plain(length) : this.compressed(packed, length);
+      return yield { type: "string", value };
+    }
+    const pieces = packed === undefined
+      ? this.#pieces(length)
+      : expandLzf(this, packed, length, SUBSTRING_BYTES);
+    let at = 0;
+    for (const bytes of pieces) {
+      yield { type: "substring", at, bytes, length };
+      at += bytes.length;
+    }
+  }
+
+  *#pieces(length: number): Generator<Uint8Array> {
+    for (; length > 0; length -= SUBSTRING_BYTES) {
+      yield this.bytes(Math.min(length, SUBSTRING_BYTES));
+    }
+  }
+
+  string(): Uint8Array {
+    return this.#string(this.byte());
+  }
+
+  #string(first: number): Uint8Array {
     if (first >> 6 !== SPECIAL) return this.plain(this.#length(first));
     const how = first & 0x3f;
     if (how !== LZF) {
@@ -150,40 +196,10 @@ export class DumpReader {
     if (this.#expanded > EXPANDED_BYTES_MAX) {
       throw new Refusal(`ERR the value has more than ${EXPANDED_BYTES_MAX} bytes`);
     }
-    return expandLzf(this.bytes(packed), length) ?? this.fail();
+    return this.expand(packed, length);
   }
-}
 
-/** From here on a byte says how much is copied, and from where; below, how many bytes follow as they are. */
-const COPY = 0x20;
-/** The length goes on in the next byte. */
-const LONG = 7;
-
-/**
- * Undoes LZF: parts that are copied from before, and parts that stand there as they are.
- *
- * @returns `undefined`: the bytes do not become a text of this length.
- */
-export function expandLzf(packed: Uint8Array, length: number): Uint8Array | undefined {
-  const out = new Uint8Array(length);
-  let at = 0;
-  for (let i = 0; i < packed.length;) {
-    const control = packed[i++]!;
-    if (control < COPY) {
-      const end = i + control + 1;
-      if (end > packed.length || at + control + 1 > length) return undefined;
-      out.set(packed.subarray(i, end), at);
-      at += control + 1;
-      i = end;
-      continue;
-    }
-    let count = control >> 5;
-    if (count === LONG) count += packed[i++] ?? 0;
-    count += 2;
-    let from = at - ((control & 0x1f) << 8) - (packed[i++] ?? length) - 1;
-    if (from < 0 || at + count > length) return undefined;
-    // Byte by byte: what is copied may reach into itself.
-    while (count-- > 0) out[at++] = out[from++]!;
+  protected expand(packed: number, length: number): Uint8Array {
+    return [...expandLzf(this, packed, length, length)][0] ?? EMPTY;
   }
-  return at === length ? out : undefined;
 }

@@ -5,7 +5,7 @@
 import { concatBytes } from "../../../base/bytes.ts";
 import { redisCrc64 } from "../../../base/crc.ts";
 import { Refusal } from "../command.ts";
-import { DumpReader } from "./dump_reader.ts";
+import { DumpReader, type Substring } from "./dump_reader.ts";
 import { int64Bytes, lengthBytes } from "./dump_writer.ts";
 import type { StreamContent } from "./stream_payload.ts";
 import { type PlainPart, readValue, type ValuePart } from "./value_parts.ts";
@@ -42,7 +42,7 @@ class UnlimitedReader extends DumpReader {
 }
 
 /** As {@link decodePayload}, in pieces of bounded size and without a limit on the elements. Each piece extends the value. */
-export function* payloadPieces(payload: Uint8Array): Generator<Content, void> {
+export function* payloadPieces(payload: Uint8Array): Generator<Content | Substring, void> {
   const reader = bodyOf(payload, UnlimitedReader);
   let [entries, isEmpty] = [0, true];
   for (const part of readValue(reader, reader.byte(), payload[payload.length - FOOTER_BYTES]!)) {
@@ -63,6 +63,11 @@ function joined(reader: DumpReader, parts: Iterable<ValuePart>): Content {
   let type: Content["type"] | undefined;
   for (const part of parts) {
     if (part.type === "string") return part;
+    if (part.type === "substring") {
+      throw new Refusal(
+        `ERR a string of ${part.length} bytes can be restored only outside a script or transaction, and with redis.encodings=compact`,
+      );
+    }
     if (part.type === "stream") {
       if (part.length !== all.length) reader.fail();
       return { ...part, entries: all as StreamContent["entries"] };

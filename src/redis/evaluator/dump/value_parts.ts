@@ -3,7 +3,7 @@
 
 import { latin } from "../../../base/bytes.ts";
 import { Refusal } from "../command.ts";
-import type { DumpReader } from "./dump_reader.ts";
+import type { DumpReader, Substring } from "./dump_reader.ts";
 import { readIntegers, readListpack, readZiplist, readZipmap, scoreIn } from "./packed_lists.ts";
 import {
   readStream,
@@ -30,7 +30,7 @@ export type PlainPart =
     readonly expiries?: readonly number[];
   };
 
-export type ValuePart = PlainPart | StreamEntries | StreamTail;
+export type ValuePart = PlainPart | Substring | StreamEntries | StreamTail;
 
 /** Valkey 9 numbers its RDB versions from here, and gives new type bytes other meanings than Redis does. */
 export const VALKEY_VERSION_MIN = 80;
@@ -145,7 +145,7 @@ function packedScores(reader: DumpReader, decode: typeof readListpack): Parts {
 
 /** The decoders of all types but streams, by type byte. */
 const DECODERS: Readonly<Record<number, (reader: DumpReader) => Parts>> = {
-  0: (reader) => [{ type: "string", value: reader.string() }],
+  0: (reader) => reader.stringParts(),
   1: (reader) => strings(reader, "list"),
   2: (reader) => strings(reader, "set"),
   3: (reader) => scoredMembers(reader, () => textScore(reader)),

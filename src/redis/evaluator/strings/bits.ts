@@ -13,9 +13,23 @@ import {
 import { intArg } from "../numbers.ts";
 import { integer, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
-import { collect, computedReply, PAGED, type Work } from "../paging.ts";
-import { assemble, CHUNK_BYTES, chunkAt, countOnes, endOf, type Segment } from "./chunks.ts";
-import { openPart, openString, storeString, type StringValue } from "./string_value.ts";
+import { computedReply, loaded, PAGED, type Work } from "../paging.ts";
+import {
+  assemble,
+  CHUNK_BYTES,
+  chunkAt,
+  countOnes,
+  endOf,
+  type Segment,
+  splitIntoChunks,
+} from "./chunks.ts";
+import {
+  openPart,
+  openString,
+  StringBuilder,
+  type StringValue,
+  TooManyBytes,
+} from "./string_value.ts";
 
 export const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
 /** Redis' strings are shorter. */
@@ -156,7 +170,12 @@ function* findBit(
 /** Of all strings that are joined. */
 const BYTES_PER_STEP = 20;
 
-const OPERATIONS: Readonly<Record<string, (a: number, b: number) => number>> = {
+/** A paged BITOP holds this much of its result at a time, however many sources it has. */
+const WINDOW_BYTES = 512 * CHUNK_BYTES;
+
+type Join = (a: number, b: number) => number;
+
+const OPERATIONS: Readonly<Record<string, Join>> = {
   AND: (a, b) => a & b,
   OR: (a, b) => a | b,
   XOR: (a, b) => a ^ b,
@@ -169,52 +188,66 @@ function operate(scene: Scene, [operation, to, ...names]: Args): Reply {
   if (word === "NOT" && names.length !== 1) {
     throw new Refusal("ERR BITOP NOT must be called with a single source key.");
   }
-  const strings = names.map((name) => openString(scene, name));
-  const length = strings.reduce((most, string) => Math.max(most, string.length), 0);
-  const segments = join === undefined
-    ? [inverted(scene, strings[0]!)]
-    : joined(scene, strings, join);
-  const key = new StructureKey(scene, to!);
+  return computedReply(scene, storeBits(new StructureKey(scene, to!), names, join));
+}
+
+/** @param join Absent for NOT. */
+function* storeBits(key: StructureKey, names: Args, join: Join | undefined): Work<Reply> {
+  const { scene } = key;
+  let length = 0;
+  for (const name of names) {
+    length = Math.max(length, yield* loaded(scene, () => openString(scene, name).length));
+  }
+  const size = scene.pager === undefined ? length : WINDOW_BYTES;
+  if (join === undefined && size > REDIS_VALUE_BYTES_MAX) throw new TooManyBytes();
+  const builder = new StringBuilder(key, length, true);
+  for (let from = 0; from < length; from += size) {
+    const to = Math.min(length, from + size);
+    const segments = yield* joined(scene, names, join ?? OPERATIONS.OR!, from, to);
+    for (const segment of join ? segments : inverted(scene, segments, from, to)) {
+      builder.add(segment);
+      yield [];
+    }
+  }
   if (length === 0) key.remove();
-  else storeString(key, { length, expireMs: key.newExpiry() }, segments, true);
+  else builder.save();
   return integer(length);
 }
 
-function inverted(scene: Scene, string: StringValue): Segment {
-  if (string.length > REDIS_VALUE_BYTES_MAX) {
-    throw new Refusal(`ERR BITOP NOT supports strings of up to ${REDIS_VALUE_BYTES_MAX} bytes`);
-  }
-  scene.pay(string.length / BYTES_PER_STEP);
-  const bytes = string.read(0, string.length);
+function inverted(scene: Scene, segments: readonly Segment[], from: number, to: number): Segment[] {
+  scene.pay((to - from) / BYTES_PER_STEP);
+  const bytes = assemble(segments, from, to);
   for (let i = 0; i < bytes.length; i++) bytes[i] = ~bytes[i]!;
-  return { at: 0, bytes };
+  return splitIntoChunks({ at: from, bytes });
 }
 
 /** Combines only the chunks that at least one string stores, because each operation turns zeros into zeros. */
-function joined(
-  scene: Scene,
-  strings: readonly StringValue[],
-  join: (a: number, b: number) => number,
-): Segment[] {
-  const chunks = new Map<number, Segment[]>();
-  for (const segment of strings.flatMap((string) => collect(string.segments()))) {
-    const chunk = chunkAt(segment.at);
-    if (chunks.get(chunk)?.push(segment) === undefined) chunks.set(chunk, [segment]);
+function* joined(scene: Scene, names: Args, join: Join, from: number, to: number): Work<Segment[]> {
+  const chunks = new Map<number, Segment & { readonly sources: number }>();
+  for (const name of names) {
+    const string = yield* loaded(scene, () => openString(scene, name));
+    for (const page of string.segments(from, Math.min(to, string.length))) {
+      for (const part of page) {
+        const old = chunks.get(chunkAt(part.at));
+        const at = Math.min(part.at, (old ?? part).at);
+        const end = Math.max(endOf(part), endOf(old ?? part));
+        scene.pay((end - at) / BYTES_PER_STEP);
+        const bytes = old?.bytes.length === end - at ? old.bytes : assemble([old ?? part], at, end);
+        if (old !== undefined) {
+          const other = part.bytes.length === end - at ? part.bytes : assemble([part], at, end);
+          joinInto(bytes, other, join);
+        }
+        chunks.set(chunkAt(at), { at, bytes, sources: 1 + (old?.sources ?? 0) });
+      }
+      yield [];
+    }
   }
   const needsAll = join(1, 0) === 0;
-  return [...chunks.values()].filter((parts) => !needsAll || parts.length === strings.length).map(
-    (parts) => {
-      const at = parts.reduce((least, part) => Math.min(least, part.at), Infinity);
-      const end = parts.reduce((most, part) => Math.max(most, endOf(part)), 0);
-      scene.pay((end - at) * parts.length / BYTES_PER_STEP);
-      const bytes = assemble([parts.pop()!], at, end);
-      for (const part of parts) {
-        const other = part.bytes.length === bytes.length ? part.bytes : assemble([part], at, end);
-        for (let i = 0; i < bytes.length; i++) bytes[i] = join(bytes[i]!, other[i]!);
-      }
-      return { at, bytes };
-    },
-  );
+  return [...chunks.values()].filter(({ sources }) => !needsAll || sources === names.length);
+}
+
+function joinInto(bytes: Uint8Array, other: Uint8Array, join: Join): void {
+  for (let i = 0; i < bytes.length; i++) bytes[i] = join(bytes[i]!, other[i]!);
 }
 
 const command = commandsOf("bitmap");
@@ -228,6 +261,7 @@ export const BIT_COMMANDS: readonly Command[] = [
   command("bitcount", -2, "read", count, PAGED),
   command("bitpos", -3, "read", position, PAGED),
   command("bitop", -4, "write denyoom", operate, {
+    ...PAGED,
     keys: { first: 2, last: -1, step: 1 },
   }),
 ];

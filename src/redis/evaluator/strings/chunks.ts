@@ -32,16 +32,22 @@ export function chunkName(chunk: number): Uint8Array {
   return name;
 }
 
-/** The row value for a segment within one chunk; `undefined` if it needs no row. */
-export function encodeChunk({ at, bytes }: Segment): Uint8Array | undefined {
+/** A segment without its leading and trailing zeros, as a view. It may be empty. */
+export function trimZeros({ at, bytes }: Segment): Segment {
   let [start, end] = [0, bytes.length];
   while (start < end && bytes[start] === 0) start++;
-  if (start === end) return undefined;
-  while (bytes[end - 1] === 0) end--;
-  const offset = (at + start) % CHUNK_BYTES;
-  const value = new Uint8Array(OFFSET_BYTES + end - start);
+  while (start < end && bytes[end - 1] === 0) end--;
+  return { at: at + start, bytes: bytes.subarray(start, end) };
+}
+
+/** The row value for a segment within one chunk; `undefined` if it needs no row. */
+export function encodeChunk(segment: Segment): Uint8Array | undefined {
+  const { at, bytes } = trimZeros(segment);
+  if (bytes.length === 0) return undefined;
+  const offset = at % CHUNK_BYTES;
+  const value = new Uint8Array(OFFSET_BYTES + bytes.length);
   value.set([offset >> 8, offset]);
-  value.set(bytes.subarray(start, end), OFFSET_BYTES);
+  value.set(bytes, OFFSET_BYTES);
   return value;
 }
 

@@ -4,7 +4,15 @@ import { EMPTY } from "../../../base/bytes.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import { BYTES_PER_STEP, Refusal, type Scene, TooManyRows } from "../command.ts";
 import { type ChunkedHead, type Head, isPlainString, type StringHead } from "../heads.ts";
-import { bulkReply, collect, flatMapPages, loaded, memberPages, type Pages } from "../paging.ts";
+import {
+  bulkReply,
+  collect,
+  flatMapPages,
+  loaded,
+  mapPages,
+  memberPages,
+  type Pages,
+} from "../paging.ts";
 import { bytes, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import {
@@ -34,7 +42,7 @@ const PAGE_BYTES = 32 * CHUNK_BYTES;
 type AnyStringHead = StringHead | ChunkedHead;
 
 /** A command needs more of a string at once than an ordinary evaluation may hold. */
-class TooManyBytes extends TooManyRows {
+export class TooManyBytes extends TooManyRows {
   override readonly message =
     `ERR the command would read more than ${REDIS_VALUE_BYTES_MAX} bytes of a string: use GETRANGE`;
 }
@@ -78,31 +86,40 @@ export function putExpiry(key: StructureKey, head: Head, expireMs: number): void
   else key.put(string.head!);
 }
 
-/**
- * Replaces a key with a string, in the encoding that suits partial access.
- *
- * @param segments No two of them may touch the same chunk.
- * @param wasChunked It comes from strings of this table, so it may be as long as they are even if the format gate is closed.
- */
-export function storeString(
-  key: StructureKey,
-  { length, expireMs }: Pick<ChunkedHead, "length" | "expireMs">,
-  segments: readonly Segment[],
-  wasChunked: boolean,
-): void {
-  checkLength(key, length, wasChunked);
-  if (length <= (mayChunk(key) ? PLAIN_WRITE_BYTES_MAX : REDIS_VALUE_BYTES_MAX)) {
-    return key.putString(assemble(segments, 0, length), expireMs);
+/** Replaces a key with a string that arrives in segments, in the encoding that suits partial access. */
+export class StringBuilder {
+  readonly #key: StructureKey;
+  readonly #length: number;
+  /** The value of a plain string, or the generation of a chunked one. */
+  readonly #target: Uint8Array | bigint;
+  #ones = 0;
+
+  /** @param wasChunked It comes from strings of this table, so it may be as long as they are even if the format gate is closed. */
+  constructor(key: StructureKey, length: number, wasChunked: boolean) {
+    checkLength(key, length, wasChunked);
+    const isPlain = length <= (mayChunk(key) ? PLAIN_WRITE_BYTES_MAX : REDIS_VALUE_BYTES_MAX);
+    this.#key = key;
+    this.#length = length;
+    this.#target = isPlain ? new Uint8Array(length) : key.scene.nextGeneration();
   }
-  const generation = key.scene.nextGeneration();
-  let ones = 0;
-  for (const segment of segments.flatMap(splitIntoChunks)) {
-    const value = encodeChunk(segment);
-    if (value === undefined) continue;
-    key.putMember(generation, "chunk", chunkName(chunkAt(segment.at)), value);
-    ones += countOnes(segment.bytes);
+
+  /** No two segments may touch the same chunk. */
+  add(segment: Segment): void {
+    const target = this.#target;
+    if (typeof target !== "bigint") return target.set(segment.bytes, segment.at);
+    for (const part of splitIntoChunks(segment)) {
+      const value = encodeChunk(part);
+      if (value === undefined) continue;
+      this.#key.putMember(target, "chunk", chunkName(chunkAt(part.at)), value);
+      this.#ones += countOnes(part.bytes);
+    }
   }
-  key.put({ type: "string", expireMs, generation, length, ones });
+
+  save(expireMs: number = this.#key.newExpiry()): void {
+    const [target, length, ones] = [this.#target, this.#length, this.#ones];
+    if (typeof target !== "bigint") this.#key.putString(target, expireMs);
+    else this.#key.put({ type: "string", expireMs, generation: target, length, ones });
+  }
 }
 
 function mayChunk({ scene }: StructureKey): boolean {
@@ -181,10 +198,18 @@ export class StringValue {
   }
 
   /** Stored bytes, including the zeros between chunks. */
-  *bytePages(from: number, to: number): Pages<Uint8Array> {
+  bytePages(from: number, to: number): Pages<Uint8Array> {
+    return mapPages(
+      this.sparsePages(from, to),
+      (part) => typeof part === "number" ? new Uint8Array(part) : part,
+    );
+  }
+
+  /** The same, except that a number stands for that many zeros. */
+  *sparsePages(from: number, to: number): Pages<Uint8Array | number> {
     let at = from;
-    function* zerosUpTo(end: number): Pages<Uint8Array> {
-      for (; at < end; at += PAGE_BYTES) yield [new Uint8Array(Math.min(PAGE_BYTES, end - at))];
+    function* zerosUpTo(end: number): Pages<number> {
+      for (; at < end; at += PAGE_BYTES) yield [Math.min(PAGE_BYTES, end - at)];
     }
     for (const page of this.segments(from, to)) {
       yield [];
@@ -256,8 +281,9 @@ export class StringValue {
   saveAs(target: StructureKey): void {
     const edits = this.#edits;
     const kept = collect(this.segments()).filter(({ at }) => edits?.has(chunkAt(at)) !== true);
-    const facts = { length: this.#length, expireMs: this.head?.expireMs ?? target.newExpiry() };
     const wasChunked = this.#chunked !== undefined && target.scene === this.key.scene;
-    storeString(target, facts, [...kept, ...edits?.values() ?? []], wasChunked);
+    const builder = new StringBuilder(target, this.#length, wasChunked);
+    for (const segment of [...kept, ...edits?.values() ?? []]) builder.add(segment);
+    builder.save(this.head?.expireMs);
   }
 }

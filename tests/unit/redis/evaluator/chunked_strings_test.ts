@@ -135,7 +135,7 @@ Deno.test("A sparse bitmap reaches the highest offset, and costs only its stored
   assert.equal(scene.rowsOf("t").length, 1);
   assert.match(scene.call("append", "s", "x"), /maximum allowed size \(536870912 bytes\)$/);
   assert.match(scene.call("getdel", "s"), /use GETRANGE/);
-  assert.match(scene.call("bitop", "not", "t", "s"), /supports strings of up to/);
+  assert.match(scene.call("bitop", "not", "t", "s"), /would read more than/);
 });
 
 Deno.test("Strings stay plain in a table without compact encodings, and become so with several masters", () => {
