@@ -124,8 +124,12 @@ const STORIES = {
 Deno.test("large writes", async (t) => {
   await using gateway = await Gateway.start({ redisPagingThreshold: 4 });
   const [client, other] = [await gateway.connect(), await gateway.connect()];
-  const fill = (key: string, command = "RPUSH") =>
-    client.say(`${command} ${key} ${names(60).join(" ")}`);
+  /** It takes two commands, because one would be a large write itself. */
+  const fill = async (key: string, command = "RPUSH") => {
+    for (const at of [0, 30]) {
+      await client.say(`${command} ${key} ${names(at + 30).slice(at).join(" ")}`);
+    }
+  };
   const rowsOf = (key: string) => Array.fromAsync(gateway.cluster.table("first").scan(key));
   /** A draft has a random generation whose last bytes are 0, and an edit leaves result rows. */
   const wasLarge = async (key: string) =>

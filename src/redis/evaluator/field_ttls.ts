@@ -8,6 +8,7 @@ import { restOf, timeBytes, timeFrom } from "./heads.ts";
 import { countArg, int64Arg } from "./numbers.ts";
 import { array, bytes, integer, type Reply } from "./reply.ts";
 import { held, StructureKey } from "./structure_key.ts";
+import { lookupReply, PAGED } from "./paging.ts";
 
 /** The latest expiry time that Redis accepts for a field. */
 const EXPIRE_MS_MAX = 2 ** 46 - 1;
@@ -147,14 +148,12 @@ function timeToLive(name: string, clock: string): Command {
   const { unit, isFromNow } = CLOCKS[clock]!;
   return command(name, -5, "read fast", (scene, [key, ...args]) => {
     const hash = HashWriter.of(scene, key!);
-    return array(
-      onlyFields(args).map((name) => {
-        const expireMs = hash.get(name)?.expireMs;
-        if (!expireMs) return expireMs === 0 ? NO_TTL : NO_FIELD;
-        return integer(Math.ceil((expireMs - (isFromNow ? scene.nowMs : 0)) / Number(unit)));
-      }),
-    );
-  });
+    return lookupReply(scene, onlyFields(args), (name) => {
+      const expireMs = hash.get(name)?.expireMs;
+      if (!expireMs) return expireMs === 0 ? NO_TTL : NO_FIELD;
+      return integer(Math.ceil((expireMs - (isFromNow ? scene.nowMs : 0)) / Number(unit)));
+    });
+  }, PAGED);
 }
 
 function getAndExpire(scene: Scene, [key, ...args]: Args): Reply {

@@ -13,9 +13,8 @@ import {
 import { HashWriter } from "./hash_writer.ts";
 import { Collection, countMembers, memberReply, randomMembers, scanMembers } from "./members.ts";
 import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "./numbers.ts";
-import { array, bytes, integer, OK, type Reply } from "./reply.ts";
-import { held } from "./structure_key.ts";
-import { PAGED } from "./paging.ts";
+import { bytes, integer, OK, type Reply } from "./reply.ts";
+import { lookupReply, PAGED } from "./paging.ts";
 
 const hashOf = (scene: Scene, name: Uint8Array): Collection => new Collection(scene, name, "hash");
 
@@ -110,8 +109,8 @@ export const HASH_COMMANDS: readonly Command[] = [
   }),
   command("hmget", -3, "read fast", (scene, [name, ...fields]) => {
     const hash = hashOf(scene, name!);
-    return array(fields.map((field) => bytes(held(scene, hash.get(field)))));
-  }),
+    return lookupReply(scene, fields, (field) => bytes(hash.get(field)));
+  }, PAGED),
   read("hgetall", 2, "read", (hash) => hash.reply("map", memberReply, valueOf)),
   read("hkeys", 2, "read", (hash) => hash.reply("array", memberReply)),
   read("hvals", 2, "read", (hash) => hash.reply("array", valueOf)),

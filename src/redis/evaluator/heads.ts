@@ -503,6 +503,7 @@ export type MemberKind =
   | "consumer"
   | "pending"
   | "control"
+  | "input"
   | "owned";
 const KINDS: Readonly<Record<MemberKind, number>> = {
   field: 0x66,
@@ -520,6 +521,7 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   consumer: 0x63,
   pending: 0x70,
   control: 0x44,
+  input: 0x49,
   owned: 0x6f,
 };
 
@@ -613,6 +615,10 @@ export function isMemberOf(head: Head, sortKey: Uint8Array): boolean {
   if (isPlainString(head)) return false;
   const generation = generationOf(sortKey);
   if (head.generation !== generation) {
+    if (generation !== undefined && sortKey[9] === KINDS.input) {
+      // A staging head has no mark, although the key that it precedes may have one.
+      return head.unfinished?.id === generation || head.expireMs === STAGING_EXPIRE_MS;
+    }
     return head.type === "stream" && head.groups.some(({ life }) => life === generation);
   }
   if (head.type === "zset" && sortKey[9] === KINDS.rank) {

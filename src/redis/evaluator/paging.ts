@@ -3,10 +3,10 @@
 // docs/internals/redis-gateway.md.
 
 import { concatBytes } from "../../base/bytes.ts";
-import { checkRows, type Row, type Scene, TooManyRows } from "./command.ts";
+import { checkRows, type Row, type Scene, TOGETHER_MAX, TooManyRows } from "./command.ts";
 import { behind, type MemberKind, restOf } from "./heads.ts";
-import { bytes, NIL, type Reply } from "./reply.ts";
-import type { StructureKey } from "./structure_key.ts";
+import { array, bytes, NIL, type Reply } from "./reply.ts";
+import { held, type StructureKey } from "./structure_key.ts";
 
 /** A sequence in bounded pieces. Even an empty page lets the driver load rows, so a consumer yields once for each page that it takes. */
 export type Pages<T> = Iterable<readonly T[]>;
@@ -206,6 +206,26 @@ export function listReply(
 ): Reply {
   if (scene.pager === undefined) return { kind, items: collect(pages()) };
   return new DeferredReply({ kind, pages, length: trustedLength(scene, length) });
+}
+
+/** An array with one item for each name, as in HMGET. @param lookUp Is subject to the rules of {@link loaded}. */
+export function lookupReply(
+  scene: Scene,
+  names: readonly Uint8Array[],
+  lookUp: (name: Uint8Array) => Reply,
+): Reply {
+  if (scene.pager !== undefined) {
+    const pages = (): Pages<Reply> => joinPages(scene, [names], (some) => some.map(lookUp));
+    return new DeferredReply({ kind: "array", pages, length: names.length });
+  }
+  let total = 0;
+  return array(names.map((name) => {
+    const item = lookUp(name);
+    if (item.kind !== "bytes") return item;
+    total += held(scene, item.value)!.length;
+    if (total > TOGETHER_MAX.answerBytes && scene.rowsMax !== undefined) throw new TooManyRows();
+    return item;
+  }));
 }
 
 /** A length that comes from a head, unless concurrent masters may have left a head that differs from its rows. */

@@ -21,9 +21,9 @@ import {
   scanMembers,
 } from "./members.ts";
 import { popCountArg } from "./numbers.ts";
-import { array, integer, NIL, type Reply, setReply } from "./reply.ts";
+import { integer, NIL, type Reply, setReply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
-import { PAGED } from "./paging.ts";
+import { lookupReply, PAGED } from "./paging.ts";
 
 /** @returns How many are new */
 function addMembers(scene: Scene, name: Uint8Array, members: Args): number {
@@ -73,9 +73,9 @@ function move(scene: Scene, [from, to, member]: Args): Reply {
   return integer(1);
 }
 
-function areMembers(scene: Scene, [name, ...members]: Args): Reply[] {
-  const set = new Collection(scene, name!, "set");
-  return members.map((member) => integer(set.get(member) === undefined ? 0 : 1));
+function membershipIn(scene: Scene, name: Uint8Array): (member: Uint8Array) => Reply {
+  const set = new Collection(scene, name, "set");
+  return (member) => integer(set.get(member) === undefined ? 0 : 1);
 }
 
 function allMembers(scene: Scene, [name]: Args): Reply {
@@ -93,6 +93,8 @@ export const SET_COMMANDS: readonly Command[] = [
   command("smembers", 2, "read", allMembers, PAGED),
   command("scard", 2, "read fast", countMembers("set")),
   command("sscan", -3, "read", scanMembers("set", (row) => [memberReply(row)])),
-  command("sismember", 3, "read fast", (scene, args) => areMembers(scene, args)[0]!),
-  command("smismember", -3, "read fast", (scene, args) => array(areMembers(scene, args))),
+  command("sismember", 3, "read fast", (scene, args) => membershipIn(scene, args[0]!)(args[1]!)),
+  command("smismember", -3, "read fast", (scene, [name, ...members]) => {
+    return lookupReply(scene, members, membershipIn(scene, name!));
+  }, PAGED),
 ];

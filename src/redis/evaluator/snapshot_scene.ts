@@ -97,6 +97,11 @@ export class SnapshotPager implements Pager {
     if (this.#isReading) return read(this.#pageRows);
     const most = Math.max(this.#options.pageRows, ++this.#steps >> 2);
     this.#pageRows = Math.min(2 * this.#pageRows, most, PAGE_ROWS_MAX);
+    return yield* this.#step(read);
+  }
+
+  *#step<T>(read: (pageRows: number) => T): Work<T> {
+    const isSmallest = this.#pageRows === 1;
     this.#rows.clear();
     this.#ranges.clear();
     for (this.#bytes = 0; this.#bytes <= STEP_BYTES_MAX; yield []) {
@@ -112,6 +117,9 @@ export class SnapshotPager implements Pager {
         this.#isReading = false;
       }
     }
+    // The rows of many partitions may be too large together, although no load was cut short.
+    this.#shrink(1);
+    if (!isSmallest) return yield* this.#step(read);
     throw new Refusal(`ERR the command needs more than ${STEP_BYTES_MAX} bytes of rows at once`);
   }
 

@@ -50,7 +50,15 @@ import {
 } from "./sorted_ranges.ts";
 import { storePages } from "./store_result.ts";
 import { StructureKey } from "./structure_key.ts";
-import { computedReply, flatMapPages, listReply, mapPages, mapWork, PAGED } from "./paging.ts";
+import {
+  computedReply,
+  flatMapPages,
+  listReply,
+  lookupReply,
+  mapPages,
+  mapWork,
+  PAGED,
+} from "./paging.ts";
 import { Ranks } from "./ranks.ts";
 import { SortedSetWriter } from "./sorted_set_writer.ts";
 
@@ -327,12 +335,12 @@ function scannedPair(row: Row): readonly Reply[] {
 
 const WITH_SCORES = { option: "WITHSCORES", of: (row: Row) => pairOf(ofMemberRow(row)) };
 
-function scores(scene: Scene, [name, ...members]: Args): Reply[] {
-  const set = new Collection(scene, name!, "zset");
-  return members.map((member) => {
+function scoresIn(scene: Scene, name: Uint8Array): (member: Uint8Array) => Reply {
+  const set = new Collection(scene, name, "zset");
+  return (member) => {
     const score = scoreOfMember(set, member);
     return score === undefined ? NIL : double(score);
-  });
+  };
 }
 
 const BY_SCORE = ["WITHSCORES", "LIMIT"];
@@ -367,9 +375,11 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   command("zlexcount", 4, "read fast", countsRange(byLex), PAGED),
   command("zrank", -3, "read fast", rankFrom(false), PAGED),
   command("zrevrank", -3, "read fast", rankFrom(true), PAGED),
-  command("zrandmember", -2, "read", randomMembers("zset", WITH_SCORES)),
+  command("zrandmember", -2, "read", randomMembers("zset", WITH_SCORES), PAGED),
   command("zscan", -3, "read", scanMembers("zset", scannedPair)),
-  command("zscore", 3, "read fast", (scene, args) => scores(scene, args)[0]!),
-  command("zmscore", -3, "read fast", (scene, args) => array(scores(scene, args))),
+  command("zscore", 3, "read fast", (scene, args) => scoresIn(scene, args[0]!)(args[1]!)),
+  command("zmscore", -3, "read fast", (scene, [name, ...members]) => {
+    return lookupReply(scene, members, scoresIn(scene, name!));
+  }, PAGED),
   command("zcard", 2, "read fast", countMembers("zset")),
 ];

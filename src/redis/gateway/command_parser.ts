@@ -6,7 +6,8 @@ import { concatBytes, EMPTY, fromUtf8 } from "../../base/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { splitLine } from "./inline_words.ts";
 
-const ARGUMENTS_MAX = 1024 * 1024;
+/** As in Redis. The size of a command is the lower limit. */
+const ARGUMENTS_MAX = 2 ** 31 - 1;
 /** Of what a client may send that has not said who it is. */
 const STRANGER = { arguments: 10, bytes: 16 * 1024 };
 /** An argument above this ends the connection, as in Redis. */

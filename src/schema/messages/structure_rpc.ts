@@ -76,7 +76,10 @@ const COUNTING: ReadonlySet<string> = new Set([
   ...["expire", "pexpire", "expireat", "pexpireat", "persist"],
   ...["hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "lpush", "rpush", "ltrim"],
   ...["xadd", "xdel", "xtrim", "pfadd"],
-  ...["edit xadd", "edit xtrim", "edit result"],
+  ...["edit xadd", "edit xtrim", "edit result", "edit input"],
+  ...["hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "lpush", "rpush", "xdel"].map((
+    name,
+  ) => `edit ${name}`),
 ]);
 /** Options with which they answer with what was stored. */
 const TELLING = /^(get|incr)$/i;

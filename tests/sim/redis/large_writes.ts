@@ -64,6 +64,9 @@ export const EDITS = [
   ["list", "lmpop 2 none A right count 80"],
   ["stream", "xtrim A minid 70 delref"],
   ["stream", "xgroup delconsumer A g c"],
+  ["zset", `zadd A ch ${range((i) => `${i % 9} m${140 + i}`).join(" ")}`],
+  ["list", `lpush A ${range((i) => i).join(" ")}`],
+  ["set", `srem A ${range((i) => i + 5).join(" ")}`],
 ];
 
 /** A reply of the evaluator as a RESP2 client sees it. */

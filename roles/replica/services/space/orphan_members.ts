@@ -96,7 +96,8 @@ export function orphansOf(ops: WriteBatch, engine: Engine): Orphans[] {
   const found: Orphans[] = [];
   for (const [head, { key, heads, memberRows, isBlind, endedDraft }] of changesOf(ops)) {
     const liveRows = rowsOf(heads.at(-1));
-    if (endedDraft !== undefined) {
+    // A committed edit removes its input rows itself.
+    if (endedDraft !== undefined && endedDraft !== heads.at(-1)?.unfinished?.id) {
       // A committed draft leaves the old value behind, and an abandoned one an unknown number of its own rows.
       const rows = heads.at(-1)?.generation === endedDraft
         ? rowsOf(collectionOf(engine.get(key)))

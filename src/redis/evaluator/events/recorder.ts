@@ -14,6 +14,7 @@ import {
 import {
   decodeHead,
   hasExpired,
+  hashKeyFor,
   type Head,
   isConsumerRow,
   isExpiryRow,
@@ -81,6 +82,18 @@ class RecordingView implements KeyView {
     if (sortKey.length === 0) this.head = null;
     else this.rows.remove(sortKey);
   }
+
+  changeAt(nowMs: number): KeyChange {
+    const { key, rows, hasNewConsumer, hasNewFieldTtl } = this;
+    const [before, after] = [headIn(rows, nowMs), headIn(this, nowMs)];
+    return { key, before, after, hasNewConsumer, hasNewFieldTtl };
+  }
+
+  writeHead(): void {
+    const { rows, head } = this;
+    if (head === null) rows.remove(EMPTY);
+    else if (head !== undefined) rows.put(EMPTY, head.value, head.expireTs);
+  }
 }
 
 /**
@@ -105,17 +118,32 @@ export function withEvents(
   return reply;
 }
 
+/** Runs a part of a command on one key, and reports its change instead of recording it. */
+export function observeChange(
+  scene: Scene,
+  key: Uint8Array,
+  run: (scene: Scene) => Reply,
+): { readonly reply: Reply; readonly change: KeyChange | undefined } {
+  const view = new RecordingView(key, scene.view(hashKeyFor(key, scene.rules)));
+  const rules = { ...scene.rules, keyspaceEvents: "" };
+  const reply = run(sceneOver(scene, { rules, view: () => view }));
+  const change = view.isChanged ? view.changeAt(scene.nowMs) : undefined;
+  view.writeHead();
+  return { reply, change };
+}
+
 /** Writes the event row and the head of a key. */
 function finish(
   { memory, rules, nowMs }: Scene,
   view: RecordingView,
   eventsOf: (change: KeyChange) => readonly string[],
 ): void {
-  const { key, rows, head, hasNewConsumer, hasNewFieldTtl } = view;
-  const [before, after] = [headIn(rows, nowMs), headIn(view, nowMs)];
+  const { rows, head } = view;
+  const change = view.changeAt(nowMs);
+  const { before, after } = change;
   const events = before === undefined && after === undefined ? [] : [
     ...before === undefined ? ["new"] : [],
-    ...eventsOf({ key, before, after, hasNewConsumer, hasNewFieldTtl }),
+    ...eventsOf(change),
   ];
   // Without a record, subscribers take a stored string for SET and a removed head for DEL.
   const isMisleading = head === null || (head !== undefined && after?.type === "string");
@@ -123,8 +151,7 @@ function finish(
     const value = encodeEvents({ events, changesHead: head !== undefined });
     rows.put(eventSortKey(memory.nextEventNumber()), value, EVENT_EXPIRE_TS);
   }
-  if (head === null) rows.remove(EMPTY);
-  else if (head !== undefined) rows.put(EMPTY, head.value, head.expireTs);
+  view.writeHead();
 }
 
 function headIn(view: KeyView, nowMs: number): Head | undefined {

@@ -33,6 +33,7 @@ import {
   computedReply,
   flatMapPages,
   listReply,
+  lookupReply,
   mapPages,
   mapWork,
   memberPages,
@@ -298,8 +299,13 @@ function storingKeys(args: Args, optionsAt: number): Args {
 
 /** GEOPOS and GEOHASH. */
 function positions(show: (position: Position) => Reply, missing: Reply): Command["evaluate"] {
-  return (scene, [name, ...members]) =>
-    array(positionsOf(scene, name!, members).map((one) => one ? show(one) : missing));
+  return (scene, [name, ...members]) => {
+    const set = new Collection(scene, name!, "zset");
+    return lookupReply(scene, members, (member) => {
+      const score = scoreOfMember(set, member);
+      return score === undefined ? missing : show(decodePosition(score));
+    });
+  };
 }
 
 const command = commandsOf("geo");
@@ -307,8 +313,8 @@ const command = commandsOf("geo");
 export const GEO_COMMANDS: readonly Command[] = [
   command("geoadd", -5, "write denyoom", add),
   command("geodist", -4, "read", distance),
-  command("geopos", -2, "read", positions(coordinates, NIL_ARRAY)),
-  command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL)),
+  command("geopos", -2, "read", positions(coordinates, NIL_ARRAY), PAGED),
+  command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL), PAGED),
   command("geosearch", -7, "read", geoSearch, PAGED),
   command("geosearchstore", -8, "write denyoom", geoSearchStore, { ...PAGED, ...TWO_KEYS }),
   ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),

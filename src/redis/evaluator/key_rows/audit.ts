@@ -22,6 +22,7 @@ import {
 import { tailKeyOf } from "../long_names.ts";
 import { decodeConsumer, decodeDelivery, decodeState, ownerOf } from "../streams/groups.ts";
 import { countOnes, endOf, isValidChunk, segmentOf } from "../strings/chunks.ts";
+import { inputRowsOf } from "../stored_edit.ts";
 
 export type Collection = Exclude<Head, StringHead>;
 
@@ -112,6 +113,7 @@ export class Audit {
   readonly #groups = new Balance();
   readonly #ttls = { count: 0, firstMs: Infinity, lastMs: 0 };
   #elements = 0;
+  #inputRows = 0;
   #ones = 0;
   #chunksEnd = 0;
   #malformed = 0;
@@ -133,6 +135,7 @@ export class Audit {
     this.#indexes.expect(indexKeyOf(head, row));
     if (isIndex(kind)) this.#indexes.find(sortKey);
     else if (kind === "tail") this.#tails.find(sortKey);
+    else if (kind === "input") this.#inputRows++;
     else if (kind === "chunk") {
       const segment = segmentOf(row);
       this.#ones += countOnes(segment.bytes);
@@ -177,6 +180,9 @@ export class Audit {
       if (this.#chunksEnd > head.length) return "it has chunks beyond its length";
       if (this.#ones === head.ones) return undefined;
       return `its bit count is recorded as ${head.ones}, but its chunks have ${this.#ones}`;
+    }
+    if (this.#inputRows !== inputRowsOf(head.unfinished)) {
+      return "the arguments of its unfinished command are incomplete";
     }
     const size = declaredSize(head);
     if (size !== this.#elements) {

@@ -31,6 +31,8 @@ export function toBasicEncoding(key: StoredKey, layout: RedisLayout): StoredKey 
   if (head === undefined || !isInline(head)) return undefined;
   const { inline: _, ...inRows } = head;
   const expanded = new StoredKey(hashKey, name, headRow(inRows, row));
-  for (const field of inlineRows(head)) expanded.add({ ...field, expireTs: 0 });
+  for (const field of [...inlineRows(head), ...key.members]) {
+    expanded.add({ ...field, expireTs: 0 });
+  }
   return expanded;
 }

@@ -7,7 +7,6 @@ import {
   type CollectionHead,
   entryNameFrom,
   generationOf,
-  isInline,
   isPlainString,
   kindOf,
   type ListHead,
@@ -33,6 +32,7 @@ import { type Collection, ELEMENT_KINDS, indexKeyOf, isIndex, isWellFormed } fro
 import { headRow } from "./head_row.ts";
 import { type KeyRow, StoredKey } from "./stored_key.ts";
 import { countOnes, endOf, segmentOf } from "../strings/chunks.ts";
+import { inputRowsOf } from "../stored_edit.ts";
 
 /** A row to write, or the sort key of a row to delete. */
 export type RowChange = KeyRow | { readonly sortKey: Uint8Array; readonly value?: undefined };
@@ -42,22 +42,26 @@ type Contents = readonly [head: Collection, rows: readonly KeyRow[]];
 
 /** The consistent form of a key whose members were kept; `undefined` if it has no element left. */
 export function repaired(key: StoredKey): StoredKey | undefined {
-  const { hashKey, head, name } = key;
-  if (head === undefined) return key;
-  if (isPlainString(head) || isInline(head)) {
-    return new StoredKey(hashKey, name, headRow(head, key.row));
-  }
-  const usable = usableRows(head, key);
-  const [next, rows] = head.type === "list"
+  const { hashKey, name } = key;
+  if (key.head === undefined) return key;
+  if (isPlainString(key.head)) return new StoredKey(hashKey, name, headRow(key.head, key.row));
+  const usable = usableRows(key.head, key);
+  const [head, input] = repairEdit(key.head, usable);
+  const hasFields: boolean = "inline" in head;
+  const [next, rows]: Contents = hasFields
+    ? [head, []]
+    : head.type === "list"
     ? repairList(head, usable)
     : head.type === "stream"
     ? repairStream(head, usable)
     : head.type === "string"
     ? repairString(head, usable)
     : repairMembers(withoutRankIndex(head), usable);
-  if (rows.length === 0 && next.type !== "stream" && next.type !== "string") return undefined;
+  if (rows.length === 0 && !hasFields && next.type !== "stream" && next.type !== "string") {
+    return undefined;
+  }
   const result = new StoredKey(hashKey, name, headRow(next, key.row));
-  for (const row of rows) {
+  for (const row of [...rows, ...input]) {
     result.add({ ...row, expireTs: 0 });
     const sortKey = indexKeyOf(next, row);
     if (sortKey !== undefined) result.add({ sortKey, value: EMPTY, expireTs: 0 });
@@ -81,6 +85,13 @@ function bySortKey(a: KeyRow, b: KeyRow): number {
 
 function ofKind(rows: readonly KeyRow[], kind: MemberKind): KeyRow[] {
   return rows.filter(({ sortKey }) => kindOf(sortKey) === kind);
+}
+
+/** An edit that has lost a part of its input cannot continue, so it ends where it is. */
+function repairEdit(head: Collection, rows: readonly KeyRow[]): Contents {
+  const { unfinished, ...plain } = head;
+  const input = ofKind(rows, "input");
+  return input.length === inputRowsOf(unfinished) ? [head, input] : [plain, []];
 }
 
 function repairString(head: ChunkedHead, rows: readonly KeyRow[]): Contents {
@@ -198,6 +209,10 @@ function* listSteps(head: ListHead, key: StoredKey, after: StoredKey): Generator
   for (const row of key.members) if (!isWellFormed(head, row)) yield [{ sortKey: row.sortKey }];
   const old = ofKind(usableRows(head, key), "element").values();
   for (const row of after.members) {
+    if (kindOf(row.sortKey) === "input") {
+      yield [row];
+      continue;
+    }
     const { sortKey, expireTs } = old.next().value!;
     if (!equalBytes(sortKey, row.sortKey)) yield [{ sortKey }, row];
     else if (expireTs !== 0) yield [row];

@@ -107,7 +107,14 @@ export class KeyRewriter {
   #changed(head: Head): Head {
     const expireMs = this.#time(head.expireMs);
     if (isPlainString(head)) return { ...head, expireMs };
-    const common = { expireMs, generation: this.#generation(head.generation) };
+    // The ID of an edit is the generation of its input rows.
+    const unfinished = head.unfinished &&
+      { ...head.unfinished, id: this.#generation(head.unfinished.id) };
+    const common = {
+      expireMs,
+      generation: this.#generation(head.generation),
+      ...unfinished && { unfinished },
+    };
     if (head.type === "list" || head.type === "string") return { ...head, ...common };
     if (head.type === "stream") {
       const groups = head.groups.map(({ name, life }) => ({ name, life: this.#generation(life) }));

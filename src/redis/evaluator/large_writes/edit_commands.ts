@@ -3,21 +3,14 @@
 
 import { EMPTY, utf8 } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
-import { decode, encode } from "../../../schema/codec/codec.ts";
-import {
-  bytes as bytesField,
-  list,
-  type Of,
-  str,
-  struct,
-  u32,
-} from "../../../schema/codec/field.ts";
+import { encode } from "../../../schema/codec/codec.ts";
 import {
   type Args,
   type Command,
   type CommandCall,
   commandsOf,
   type KeyView,
+  Refusal,
   type Scene,
   sceneOver,
   type StoredRow,
@@ -39,23 +32,16 @@ import {
 } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { EDIT_STARTS } from "./edit_starts.ts";
-import { EDIT_STEPS, NO_PROGRESS, storedProgress } from "./edit_steps.ts";
+import { EDIT_STEPS } from "./edit_steps.ts";
 import { storedHead } from "../key_rows/head_row.ts";
+import { leaseKey } from "../leases.ts";
+import { editOf, NO_PROGRESS, type StoredEdit, storedEdit } from "../stored_edit.ts";
+import { applyInput, LEASE_LOST, storeInput } from "./edit_input.ts";
+import { LIST_SYNTAX, type ListCommand } from "./element_lists.ts";
 
 const RESULT_TTL_MS = 3_600_000;
 /** Every step writes the arguments again, and must still have room for the largest element (E6). */
 const ARGUMENT_BYTES_MAX = 4 * 1024 * 1024;
-
-const storedEdit = struct({
-  /** A key of {@link EDIT_STEPS}. */
-  name: str,
-  /** The arguments after the key. */
-  args: list(bytesField, 100),
-  progress: storedProgress,
-  /** The result pages that have been written. */
-  pages: u32,
-});
-type StoredEdit = Of<typeof storedEdit>;
 
 function resultKey(id: bigint, page: number): Uint8Array {
   return memberKey(id, "control", positionBytes(BigInt(page)));
@@ -96,23 +82,32 @@ class EditedView implements KeyView {
 
 /** Takes one step, and stores its progress (E3) or its result (E5). @returns The bytes that it has read, or nil after the last step. */
 function advance(
+  table: CommandTable,
   scene: Scene,
   key: Uint8Array,
-  { id, timeMs, plain }: Omit<Mark, "edit"> & { readonly plain: Uint8Array },
+  { id, timeMs, plain }: Omit<Mark, "edit"> & { readonly plain: Uint8Array | undefined },
   edit: StoredEdit,
   size: number,
 ): Reply {
   const hashKey = hashKeyFor(key, scene.rules);
   const rows = scene.view(hashKey);
-  const expireTs = rowExpiryOf(storedHead({ value: plain, expireTs: 0 })!.expireMs);
-  const view = new EditedView(rows, { value: plain, expireTs });
-  const { items = [], result } = EDIT_STEPS[edit.name]!({
+  const view = new EditedView(
+    rows,
+    plain && {
+      value: plain,
+      expireTs: rowExpiryOf(storedHead({ value: plain, expireTs: 0 })!.expireMs),
+    },
+  );
+  const step = {
     scene: sceneOver(scene, { nowMs: timeMs, view: () => view }),
     key,
     args: edit.args,
     progress: edit.progress,
     size,
-  });
+  };
+  const { items = [], result, input } = edit.input === undefined
+    ? { ...EDIT_STEPS[edit.name]!(step), input: undefined }
+    : applyInput(table.evaluate, step, id, edit);
   const store = (page: number, items: readonly Reply[]): void =>
     rows.put(
       resultKey(id, page),
@@ -125,7 +120,7 @@ function advance(
   if (result === undefined) {
     rows.put(
       EMPTY,
-      withMark(head!.value, { id, timeMs, edit: encode(storedEdit, { ...edit, pages }) }),
+      withMark(head!.value, { id, timeMs, edit: encode(storedEdit, { ...edit, pages, input }) }),
       0,
     );
     return integer(view.bytes);
@@ -135,16 +130,15 @@ function advance(
     if (head === undefined) recording.view(hashKey).remove(EMPTY);
     else recording.view(hashKey).put(EMPTY, head.value, head.expireTs);
     return OK;
-  }, () => result > 0 ? [edit.name, ...head === undefined ? ["del"] : []] : []);
+  }, () => input?.events ?? (result > 0 ? [edit.name, ...head === undefined ? ["del"] : []] : []));
   return NIL;
 }
 
-function step(scene: Scene, [key, size]: Args): Reply {
+function step(table: CommandTable, scene: Scene, [key, size]: Args): Reply {
   const row = scene.view(hashKeyFor(key!, scene.rules)).get(EMPTY);
   const mark = row && markOf(row.value);
   if (!mark?.edit.length) return NIL;
-  const edit = decode(storedEdit, mark.edit, "an edit");
-  return advance(scene, key!, mark, edit, intArg(size!));
+  return advance(table, scene, key!, mark, editOf(mark), intArg(size!));
 }
 
 /** @returns A page of the result, or nil if the key was replaced before the edit had finished. */
@@ -170,24 +164,56 @@ function begin(table: CommandTable, name: string, scene: Scene, [id, ...args]: A
   const reply = start === undefined ? run(args) : start.reply ?? NIL;
   if (reply.kind === "error") return reply;
   if (start === undefined) return array([NIL, reply]);
-  if (start.args.reduce((sum, { length }) => sum + length, 0) > ARGUMENT_BYTES_MAX) {
-    return refusal("ERR the arguments are too long for a command that runs in steps");
+  commit(table, scene, start.key, getBigU64BE(id!, 0), {
+    name: start.name,
+    args: [...start.args],
+    input: undefined,
+  });
+  return array([bytes(start.key), reply]);
+}
+
+/** Commits an edit whose elements are in input rows, which the mark protects from then on (I2). */
+function beginList(
+  table: CommandTable,
+  name: string,
+  scene: Scene,
+  [key, idBytes, rows, ...args]: Args,
+): Reply {
+  const [view, id] = [scene.view(hashKeyFor(key!, scene.rules)), getBigU64BE(idBytes!, 0)];
+  const exists = new StructureKey(scene, key!).head() !== undefined;
+  if (!scene.rules.formats?.mayExtend || view.get(leaseKey(id)) === undefined) return LEASE_LOST;
+  view.remove(leaseKey(id));
+  const input = { rows: intArg(rows!), applied: 0, result: 0, events: [] };
+  const run = (inner: Scene): Reply => (commit(table, inner, key!, id, { name, args, input }), OK);
+  // This records the event "new". The last step records the others.
+  return exists ? run(scene) : withEvents(scene, run, () => []);
+}
+
+function commit(
+  table: CommandTable,
+  scene: Scene,
+  key: Uint8Array,
+  id: bigint,
+  command: Pick<StoredEdit, "name" | "args" | "input">,
+): void {
+  if (command.args.reduce((sum, { length }) => sum + length, 0) > ARGUMENT_BYTES_MAX) {
+    throw new Refusal("ERR the arguments are too long for a command that runs in steps");
   }
-  const { key } = start;
   const edited = new StructureKey(scene, key);
+  const head = edited.head();
   // This waits for a hold, or removes one that has expired.
-  edited.put(edited.head()!);
-  const plain = scene.view(hashKeyFor(key, scene.rules)).get(EMPTY)!.value;
-  const edit = { name: start.name, args: [...start.args], progress: { ...NO_PROGRESS }, pages: 0 };
+  if (head !== undefined) edited.put(head);
+  const plain = head && scene.view(hashKeyFor(key, scene.rules)).get(EMPTY)!.value;
+  const edit = { ...command, progress: { ...NO_PROGRESS }, pages: 0 };
   // A first step checks the arguments while the command can still be refused.
-  advance(scene, key, { id: getBigU64BE(id!, 0), timeMs: scene.nowMs, plain }, edit, 1);
-  return array([bytes(key), reply]);
+  advance(table, scene, key, { id, timeMs: scene.nowMs, plain }, edit, 1);
 }
 
 export function editCommands(table: CommandTable): readonly Command[] {
   const command = commandsOf("generic");
   return [
-    command("edit step", 3, "write", step),
+    command("edit step", 3, "write", (scene, args) => step(table, scene, args)),
+    command("edit input", -5, "write", storeInput),
     // It counts as a write so that a user who may only write can learn the result of XTRIM.
     command("edit result", 3, "write", (scene, [key, id]) => readResult(scene, key!, id!, 0)),
     command("edit page", 4, "read", (scene, [key, id, page]) => {
@@ -197,6 +223,9 @@ export function editCommands(table: CommandTable): readonly Command[] {
       command(`edit ${name}`, -3, "write", (scene, args) => begin(table, name, scene, args), {
         findKeys: ([, ...args]) => table.keysOf({ name, args }),
       })
+    ),
+    ...[...LIST_SYNTAX.keys()].map((name) =>
+      command(`edit ${name}`, -4, "write", (scene, args) => beginList(table, name, scene, args))
     ),
   ].map((one) => ({ ...one, recordsOwnEvents: true }));
 }
@@ -208,6 +237,15 @@ export function canEdit(name: string): boolean {
 /** The call that commits a command as an edit. */
 export function beginCall({ name, args }: CommandCall, id: bigint): CommandCall {
   return { name: `edit ${name}`, args: [positionBytes(id), ...args] };
+}
+
+/** The same for a command whose list is stored in a number of input rows. */
+export function beginListCall(
+  { name, key, options }: ListCommand,
+  id: bigint,
+  rows: number,
+): CommandCall {
+  return { name: `edit ${name}`, args: [key, positionBytes(id), utf8(String(rows)), ...options] };
 }
 
 /** Page 0 has the count of the command and the number of further pages. */

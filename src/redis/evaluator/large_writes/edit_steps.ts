@@ -2,14 +2,6 @@
 // the head, and the progress names no generation. docs/internals/redis-large-writes.md, "Edits".
 
 import { EMPTY, equalBytes } from "../../../base/bytes.ts";
-import {
-  bool,
-  bytes as bytesField,
-  type Of,
-  optional,
-  struct,
-  u53,
-} from "../../../schema/codec/field.ts";
 import { type Args, orRefusal, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
 import { behind, entryNameBytes, entryNameFrom, restOf, scoreIndex } from "../heads.ts";
 import { type List, listOf, put, take } from "../lists.ts";
@@ -37,39 +29,12 @@ import { Group } from "../streams/groups.ts";
 import { trimPage } from "../streams/references.ts";
 import { trimOf } from "../streams/streams.ts";
 import { StructureKey } from "../structure_key.ts";
+import type { Progress } from "../stored_edit.ts";
 
 /** A step that changes nothing examines this many times more elements. */
 const SEARCH_FACTOR = 5;
 
-export const storedProgress = struct({
-  /** The elements that have been removed. */
-  removed: u53,
-  /** The elements that the current phase has passed. */
-  passed: u53,
-  /** The name at which the next step continues. */
-  cursor: optional(bytesField),
-  /** The search in a list: whether it is over, the number of matches, and their lowest and highest index. */
-  isSearched: bool,
-  matches: u53,
-  low: u53,
-  high: u53,
-});
-
-type Progress = {
-  -readonly [Field in keyof Of<typeof storedProgress>]: Of<typeof storedProgress>[Field];
-};
-
-export const NO_PROGRESS: Readonly<Progress> = {
-  removed: 0,
-  passed: 0,
-  cursor: undefined,
-  isSearched: false,
-  matches: 0,
-  low: 0,
-  high: 0,
-};
-
-interface Step {
+export interface Step {
   readonly scene: Scene;
   /** It exists, and has the type of the command. */
   readonly key: Uint8Array;
@@ -80,7 +45,7 @@ interface Step {
   readonly size: number;
 }
 
-interface Outcome {
+export interface Outcome {
   /** The next items of the reply. */
   readonly items?: readonly Reply[];
   /** Set by the last step: the integer reply, or the number of popped elements. */

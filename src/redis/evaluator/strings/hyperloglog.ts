@@ -7,6 +7,7 @@ import { ALL_KEYS, type Args, type Command, commandsOf, Refusal, type Scene } fr
 import { integer, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { stringValue } from "./string_value.ts";
+import type { Work } from "../paging.ts";
 
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
@@ -144,6 +145,20 @@ function registerOf(element: Uint8Array): { readonly index: number; readonly run
     run++;
   }
   return { index, run };
+}
+
+/** At most one element for each register. PFADD has the same effect and reply with them as with all elements. */
+export function* decisiveElements(elements: Args): Work<Args> {
+  const runs = new Uint8Array(REGISTERS);
+  const best = new Map<number, Uint8Array>();
+  for (const [i, element] of elements.entries()) {
+    if (i % 256 === 0) yield [];
+    const { index, run } = registerOf(element);
+    if (runs[index]! >= run) continue;
+    runs[index] = run;
+    best.set(index, element);
+  }
+  return [...best.values()];
 }
 
 /** Adds elements without decoding the other registers. @returns `undefined` if nothing changes. */

@@ -17,9 +17,9 @@ import {
 import { endArg, isClock } from "../expiry.ts";
 import { removeKeys } from "../keys.ts";
 import { countArg, decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
-import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
-import { held, StructureKey } from "../structure_key.ts";
-import { PAGED } from "../paging.ts";
+import { bytes, integer, NIL, OK, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { lookupReply, PAGED } from "../paging.ts";
 import {
   openPart,
   openString,
@@ -28,6 +28,7 @@ import {
   type StringValue,
   stringValue,
 } from "./string_value.ts";
+import { KeyBusy } from "../marks.ts";
 
 /** What SET does beside setting. */
 class SetOptions {
@@ -124,11 +125,17 @@ function get(scene: Scene, args: Args): Reply {
 
 /** Other types than strings have no value. */
 function getAll(scene: Scene, names: Args): Reply {
-  return array(names.map((name) => {
+  return lookupReply(scene, names, (name) => {
     const key = new StructureKey(scene, name);
-    const head = key.head();
-    return bytes(held(scene, head?.type === "string" ? stringValue(key, head) : undefined));
-  }));
+    try {
+      const head = key.head();
+      return head?.type === "string" ? stringReply(key, head) : NIL;
+    } catch (error) {
+      // A reply that is being streamed cannot wait for an edit, and only collections have one.
+      if (error instanceof KeyBusy && scene.pager !== undefined) return NIL;
+      throw error;
+    }
+  });
 }
 
 function pairsOf(args: Args, name: string): [key: Uint8Array, value: Uint8Array][] {
@@ -281,7 +288,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   command("getdel", 2, "write fast", getAndDelete),
   command("getex", -2, "write fast", getAndExpire),
   command("strlen", 2, "read fast", (scene, [name]) => integer(openPart(scene, name!).length)),
-  command("mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
+  command("mget", -2, "read fast", getAll, { ...PAGED, ...ALL_KEYS, joining: "concat" }),
   command("mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
   command("msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
   command("msetex", -4, "write denyoom", setAllWithOptions, {

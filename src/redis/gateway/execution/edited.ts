@@ -7,7 +7,7 @@ import { type CommandCall, Refusal } from "../../evaluator/command.ts";
 import { keysOfCall } from "../../evaluator/command_table.ts";
 import { beginCall, resultCall } from "../../evaluator/large_writes/edit_commands.ts";
 import { DeferredReply, type ListKind, type Pages } from "../../evaluator/paging.ts";
-import { array, type Reply } from "../../evaluator/reply.ts";
+import { array, integer, type Reply } from "../../evaluator/reply.ts";
 import { partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
@@ -43,26 +43,38 @@ export async function runEdited(
   if (begun.kind !== "array") return undefined;
   const [key, reply] = begun.items as [Reply, Reply];
   if (key.kind !== "bytes") return reply;
-  const read = (page: number): ResultRead => readResult(keyspace, resultCall(key.value, id, page));
-  const summary = read(0);
-  let step = await summary.next();
-  while (step.done !== true) step = await summary.next();
-  const [count, pages] = step.value as Extract<Reply, { kind: "integer" }>[];
+  const { count, pages } = await awaitEdit(keyspace, key.value, id);
   const kind = POPS[call.name];
-  if (kind === undefined) return reply.kind === "nil" ? count! : reply;
+  if (kind === undefined) return reply.kind === "nil" ? integer(count) : reply;
   const items = async function* (): AsyncGenerator<readonly Reply[]> {
-    for (let page = 1; page <= pages!.value; page++) {
-      const found = yield* read(page);
-      yield call.name === "zmpop" ? paired(found) : found;
-    }
+    for await (const found of pages()) yield call.name === "zmpop" ? paired(found) : found;
   };
   const source = new AwaitedPages(() => {});
   const list = new DeferredReply({
     kind,
     pages: (): Pages<Reply> => source.of(items()),
-    length: Number(count!.value) * (kind === "pairs" ? 2 : 1),
+    length: count * (kind === "pairs" ? 2 : 1),
   });
   return new StreamedReply(call.name.endsWith("mpop") ? array([key, list]) : list, source);
+}
+
+/** Waits for the last step of a committed edit. @returns Its count, and the items of its reply. */
+export async function awaitEdit(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  id: bigint,
+): Promise<{ readonly count: number; pages(): AsyncGenerator<readonly Reply[]> }> {
+  const read = (page: number): ResultRead => readResult(keyspace, resultCall(key, id, page));
+  const summary = read(0);
+  let step = await summary.next();
+  while (step.done !== true) step = await summary.next();
+  const [count, pages] = step.value as Extract<Reply, { kind: "integer" }>[];
+  return {
+    count: Number(count!.value),
+    async *pages() {
+      for (let page = 1; page <= pages!.value; page++) yield yield* read(page);
+    },
+  };
 }
 
 function paired(items: readonly Reply[]): Reply[] {

@@ -12,6 +12,7 @@ import {
   mayComputeKeys,
   type PendingCommand,
   placementOf,
+  takesList,
 } from "./plan.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
 import { runAtomically, transactionFailure } from "./transaction.ts";
@@ -21,6 +22,8 @@ import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
 import { runDrafted, transferDrafted } from "./drafted.ts";
 import { runEdited } from "./edited.ts";
 import { KeyBusy } from "../../evaluator/marks.ts";
+import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
+import { runLongList } from "./long_lists.ts";
 
 /** @returns Possibly a {@link StreamedReply}. @throws {StoreError | Refusal} */
 export async function runLarge(
@@ -36,7 +39,10 @@ export async function runLarge(
       if (areColocated(keys, placementOf(keyspace))) throw error;
       return transactionFailure(error, command.access === "write");
     });
-  if (pageRows === undefined) return await runWhole();
+  if (pageRows === undefined || keys.length > TRANSACTION_KEYS_MAX) return await runWhole();
+  if (takesList(command)) {
+    return await runLongList(keyspace, call, pageRows, suspend) ?? await runWhole();
+  }
   if (canEdit(command.name)) return await runEdited(keyspace, call, suspend) ?? await runWhole();
   const readsOthers = mayComputeKeys(command, args);
   // Only a transaction validates the keys that patterns name, so it is preferred as long as they fit into one.

@@ -14,13 +14,14 @@ import { sendPublished } from "../messages.ts";
 import {
   ABANDONED,
   completeListing,
+  hasLongList,
   isTooLarge,
   type PendingCommand,
   type Step,
   type Target,
 } from "./plan.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
-import { needsPaging } from "../../evaluator/row_budget.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
 import { StreamedReply } from "../streamed_reply.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
@@ -83,6 +84,8 @@ interface Request {
   bytes: number;
   isFull: boolean;
   isWrite: boolean;
+  /** Its only command has too many arguments to be sent. */
+  isLarge: boolean;
 }
 
 /** See the file comment. */
@@ -124,7 +127,7 @@ export class PartitionBatch {
   add(command: KeyedCommand): void {
     this.#isCheap &&= isCheap(command.command);
     command.wantsAge = this.#mode === "snapshot";
-    if (command.whole === undefined) command.rowsMax = this.#target.rowsMax;
+    command.rowsMax = this.#target.rowsMax;
     this.#window.push(command);
   }
 
@@ -211,7 +214,14 @@ export class PartitionBatch {
         // A split may have divided the commands of one partition.
         if (this.#mode === "sequential" && requests.size > 0) break;
         if (requests.size === requestsMax) continue;
-        request = { partition, commands: [], bytes: 0, isFull: false, isWrite: false };
+        request = {
+          partition,
+          commands: [],
+          bytes: 0,
+          isFull: false,
+          isWrite: false,
+          isLarge: false,
+        };
         requests.set(partition, request);
       }
       if (!request.isFull) this.#fill(request, command, parts);
@@ -230,12 +240,15 @@ export class PartitionBatch {
     for (const arg of args) bytes += arg.length;
     // An older server lets a command compute key names only relative to the first key of the request.
     const mustBeFirst = !takesPipelines && (isScript || command.name.startsWith("sort"));
+    const isLarge = next.rowsMax !== undefined && hasLongList(next, bytes, next.rowsMax);
     request.isFull = commands.length > 0 &&
-      (mustBeFirst || request.bytes + bytes > REQUEST_BYTES_MAX);
+      (isLarge || mustBeFirst || request.bytes + bytes > REQUEST_BYTES_MAX);
     if (request.isFull) return;
     request.bytes += bytes;
     request.isWrite ||= command.access === "write";
-    request.isFull = commands.push(next) >= (this.#limits?.get(partition) ?? REQUEST_COMMANDS_MAX);
+    request.isFull =
+      commands.push(next) >= (this.#limits?.get(partition) ?? REQUEST_COMMANDS_MAX) || isLarge;
+    request.isLarge = isLarge;
   }
 
   async #send(request: Request, parts: Parts): Promise<void> {
@@ -244,6 +257,7 @@ export class PartitionBatch {
     if (this.#target.unavailable?.has(partition) === true) {
       return commands.forEach((one) => one.answer(UNAVAILABLE));
     }
+    if (request.isLarge) return await this.#runLarge(commands[0]!);
     const isShared = this.#limits === undefined && this.#isCheap && parts.takesPipelines;
     // A single command that shares nothing is an ordinary request, which waits for locks.
     const isPipeline = commands.length > 1;
@@ -298,6 +312,8 @@ export class PartitionBatch {
   }
 
   async #runLarge(command: KeyedCommand): Promise<void> {
+    // A scattered command is paged as a whole.
+    if (command.whole !== undefined) return command.answer(NEEDS_PAGING);
     if (command.command.access === "write") this.#leaveSlot();
     // Its snapshot is newer than the start of the batch.
     command.answer(await this.#target.runLarge(command), true);

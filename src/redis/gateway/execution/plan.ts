@@ -4,7 +4,7 @@ import { EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { placingPart } from "../../../schema/key_format.ts";
 import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
-import { type Command, Refusal, wordOf } from "../../evaluator/command.ts";
+import { type Command, Refusal, TOGETHER_MAX, wordOf } from "../../evaluator/command.ts";
 import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
 import { hashKeyFor } from "../../evaluator/heads.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
@@ -13,6 +13,14 @@ import { wrongArity } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
+import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
+import { LIST_SYNTAX } from "../../evaluator/large_writes/element_lists.ts";
+
+/** One write is faster than steps, so a command may have this many arguments for each row of its budget. */
+const ARGUMENTS_PER_ROW = 10;
+/** Upper bounds for the rows that an argument changes, and for their size besides the key and the argument. */
+const ROWS_PER_ARGUMENT = 3;
+const ROW_OVERHEAD_BYTES = 32;
 
 /** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag or prefix. */
 export type Placement = "table" | "slot" | "tag" | KeyPlacement;
@@ -84,6 +92,23 @@ export function isTooLarge({ isPaged }: Command, error: unknown): boolean {
     ? error.code === Err.INVALID_DATA
     : error instanceof Refusal;
   return isPaged === true && isLimit;
+}
+
+/** Whether a write can be divided by its elements (long_lists.ts). */
+export function takesList({ name }: Command): boolean {
+  return name === "pfadd" || LIST_SYNTAX.has(name);
+}
+
+/** Whether a command runs as a large one from the start, because of its arguments. @param bytes Their total length */
+export function hasLongList(
+  { command, args }: PendingCommand,
+  bytes: number,
+  rowsMax: number,
+): boolean {
+  const isLong = args.length > Math.min(LIST_MAX, ARGUMENTS_PER_ROW * rowsMax);
+  if (command.access === "read") return isLong && command.isPaged === true;
+  const rowBytes = bytes + args.length * (args[0]!.length + ROW_OVERHEAD_BYTES);
+  return (isLong || ROWS_PER_ARGUMENT * rowBytes > TOGETHER_MAX.changedBytes) && takesList(command);
 }
 
 export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {

@@ -1,19 +1,23 @@
 // Commands that are split by key, such as MGET and EXISTS. Each key becomes a command of a partition batch.
 // Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
-// values are bounded like the reply of any other command.
+// values are bounded, and beyond that bound the reply is NEEDS_PAGING.
 
 import { TOGETHER_MAX } from "../../evaluator/command.ts";
 import { keysOf } from "../../evaluator/command_table.ts";
-import { TOO_LONG } from "../../evaluator/context.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
 import { array, integer, OK, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { PendingCommand, Target } from "./plan.ts";
 
 /** Executes a command without atomicity, where no transaction is possible. */
-export function runKeyByKey(target: Target, pending: PendingCommand): Promise<void> {
+export async function runKeyByKey(target: Target, pending: PendingCommand): Promise<void> {
+  const { command, args } = pending;
+  let reply!: Reply;
+  const onReply = (combined: Reply): void => void (reply = combined);
   const batch = new PartitionBatch(target);
-  batch.addAll(new Scatter(pending, keysOf(pending.command, pending.args)).parts());
-  return batch.run();
+  batch.addAll(new Scatter({ command, args, onReply }, keysOf(command, args)).parts());
+  await batch.run();
+  pending.onReply(needsPaging(reply) ? await target.runLarge(pending) : reply);
 }
 
 /** See the file comment. */
@@ -58,7 +62,7 @@ export class Scatter {
     const hadFailed = this.hasFailed;
     const isTooLong = reply.kind === "array" &&
       (this.#bytes += replyBytesOf(reply.items[0]!)) > TOGETHER_MAX.answerBytes;
-    const result = isTooLong ? TOO_LONG : reply;
+    const result = isTooLong ? NEEDS_PAGING : reply;
     if (result.kind === "error") {
       this.#failure ??= result;
       this.#items = [];

@@ -6,6 +6,7 @@ import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { Step, Target } from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 import { discard } from "../streamed_reply.ts";
+import { needsPaging } from "../../evaluator/row_budget.ts";
 
 /** Executes a prefix of some reads. @returns Its length, which is 0 only if the first read has keys in several partitions. */
 export async function readInOrder(target: Target, steps: readonly Step[]): Promise<number> {
@@ -15,6 +16,7 @@ export async function readInOrder(target: Target, steps: readonly Step[]): Promi
   let delivered = 0;
   const take = (at: number, reply: Reply, hasChanged = false): void => {
     replies[at] = reply;
+    if (needsPaging(reply)) end = Math.min(end, at);
     // A read of one partition is valid at its own time, but the reads after it may have been evaluated earlier.
     if (hasChanged) end = Math.min(end, steps[at]!.plan.kind === "partition" ? at + 1 : at);
     for (; delivered < end && replies[delivered] !== undefined; delivered++) {
@@ -32,5 +34,7 @@ export async function readInOrder(target: Target, steps: readonly Step[]): Promi
   }
   await batch.run();
   replies.forEach(discard);
-  return delivered;
+  if (!needsPaging(replies[delivered])) return delivered;
+  steps[delivered]!.onReply(await target.runLarge(steps[delivered]!));
+  return delivered + 1;
 }

@@ -132,11 +132,11 @@ export class TransactionBatch {
         }
         return;
       }
-      if (isTooLarge(commands[0]!.command, error)) {
-        return commands[0]!.onReply(await this.#target.runLarge(commands[0]!));
-      }
       if (runsKeyByKey(commands[0]!, error, this.#policy)) {
         return await runKeyByKey(this.#target, commands[0]!);
+      }
+      if (isTooLarge(commands[0]!.command, error)) {
+        return commands[0]!.onReply(await this.#target.runLarge(commands[0]!));
       }
       replies = Array<Reply>(commands.length).fill(transactionFailure(error, isWrite));
     }

@@ -5,6 +5,7 @@ import { EMPTY, fromHex, utf8 } from "../../../../src/base/bytes.ts";
 import { StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
 import {
   beginCall,
+  beginListCall,
   resultCall,
 } from "../../../../src/redis/evaluator/large_writes/edit_commands.ts";
 import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
@@ -14,6 +15,16 @@ import { rounds } from "../../../support/soak.ts";
 import { TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { LargeScene } from "./large_scene.ts";
 import { MapScene } from "./map_scene.ts";
+import { toBasicEncoding } from "../../../../src/redis/evaluator/key_rows/encodings.ts";
+import { repaired } from "../../../../src/redis/evaluator/key_rows/repair.ts";
+import { KeyRewriter } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
+import {
+  inputCalls,
+  inputSlices,
+  LEASE_LOST,
+} from "../../../../src/redis/evaluator/large_writes/edit_input.ts";
+import { divideCall } from "../../../../src/redis/evaluator/large_writes/element_lists.ts";
+import { isGarbage, leaseKey } from "../../../../src/redis/evaluator/leases.ts";
 
 const [KEY, ID] = [utf8("k"), 2n ** 63n];
 
@@ -33,10 +44,15 @@ function sceneWith(lines: string[]): MapScene {
 
 /** What the row tools find wrong with the key. */
 function problemOf(scene: MapScene) {
+  const key = storedKey(scene);
+  return key.problem ?? key.expiryProblem;
+}
+
+function storedKey(scene: MapScene) {
   const rows = scene.rows.get("6b");
   const key = StoredKey.of({ hashKey: KEY, sortKey: EMPTY, ...rows.get("") });
   for (const [sortKey, row] of rows) key.add({ sortKey: fromHex(sortKey), ...row });
-  return key.problem ?? key.expiryProblem;
+  return key;
 }
 
 /** @returns The items of a pop, or the reply of another command. */
@@ -135,4 +151,58 @@ Deno.test("edits: the smallest step fits into one write, so that no key stays bu
       assert.ok(written <= TOGETHER_MAX.changedBytes, `${line} writes ${written} bytes`);
     }
   }
+});
+
+/** Stores the list of a command in input rows of two elements. @returns The call that commits it. */
+function stage(scene: MapScene, line: string) {
+  const divided = divideCall(callOf(line));
+  const slices = inputSlices(divided, 2);
+  for (const call of inputCalls(KEY, ID, slices)) assert.equal(scene.run(call).text, "OK");
+  return beginListCall(divided, ID, slices.length);
+}
+
+function sweep(scene: MapScene) {
+  const view = scene.view(KEY);
+  for (const sortKey of scene.rows.get("6b").keys().map(fromHex)) {
+    if (isGarbage(sortKey, (other) => view.get(other)?.value)) view.remove(sortKey);
+  }
+}
+
+Deno.test("edits: input rows pass the sweeper and the row tools, which notice a missing one", () => {
+  for (
+    const [fill, line] of [["hset k a 0", "hset k a 1 b 2 c 3 d 4 e 5"], [
+      "rpush k a",
+      "lpush k b c d e f",
+    ]]
+  ) {
+    const [scene, copy] = [sceneWith([fill]), sceneWith([])];
+    const begin = stage(scene, line);
+    sweep(scene);
+    assert.equal(scene.run(begin).text, "OK");
+    sweep(scene);
+    const key = repaired(toBasicEncoding(storedKey(scene), {}) ?? storedKey(scene));
+    const rewriter = new KeyRewriter(key, { salt: 1n << 40n });
+    const members = Array.from(key.members, (row) => rewriter.member(row));
+    for (const row of [rewriter.stagingHead(copy.nowMs + 9000), ...members, rewriter.head()]) {
+      copy.view(KEY).put(row.sortKey, row.value, row.expireTs);
+      sweep(copy);
+    }
+    while (copy.run(callOf("edit_step k 1")).kind === "integer") {
+      assert.equal(problemOf(copy), undefined);
+    }
+    assert.deepEqual(copy.run(callOf("dump k")), sceneWith([fill, line]).run(callOf("dump k")));
+
+    scene.view(KEY).remove([...key.members].at(-1).sortKey);
+    assert.match(problemOf(scene), /unfinished command/);
+    assert.equal(repaired(storedKey(scene)).problem, undefined);
+  }
+});
+
+Deno.test("edits: input rows whose lease has expired are swept, and cannot be committed", () => {
+  const scene = sceneWith([]);
+  const begin = stage(scene, "sadd k a b c");
+  scene.nowMs += 62_000;
+  assert.deepEqual(scene.run(begin), LEASE_LOST);
+  sweep(scene);
+  assert.deepEqual([...scene.rows.get("6b").keys()].map(fromHex), [leaseKey(ID)]);
 });

@@ -81,7 +81,7 @@ Deno.test("commands: what is larger than a write is read, refused and followed b
 
 Deno.test("commands: hostile ones end the stream with Redis' words", () => {
   const faults: readonly (readonly [string, string])[] = [
-    ["*1000000000\r\n", "invalid multibulk length"],
+    ["*3000000000\r\n", "invalid multibulk length"],
     ["*1x\r\n", "invalid multibulk length"],
     ["*1\r\n$-5\r\n", "invalid bulk length"],
     ["*1\r\n$99999999999\r\n", "invalid bulk length"],

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { OutBuffer } from "../../../../src/base/out_buffer.ts";
-import { TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
+import { Refusal, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { Conversation } from "../../../../src/redis/gateway/conversation.ts";
 import { Talk } from "./talk.ts";
 
@@ -91,13 +91,15 @@ async function withLargeValues() {
   let values = 0;
   const run = table.run.bind(table);
   table.run = (key, calls) => (values += calls.length, run(key, calls));
-  return { talk, valuesRead: () => values };
+  return { talk, table, valuesRead: () => values };
 }
 
-Deno.test("MGET stops reading when its reply is too long", async () => {
-  const { talk, valuesRead } = await withLargeValues();
+Deno.test("MGET stops gathering values when its reply is too long, and asks for a snapshot", async () => {
+  const { talk, table, valuesRead } = await withLargeValues();
+  talk.host.rowsMax = 10_000;
+  table.snapshot = () => Promise.reject(new Refusal("ERR no snapshot"));
   const said = await talk.say(`MGET ${"a b c d ".repeat(250).trim()}`, "STRLEN a");
-  assert.equal(said, `-ERR the reply is longer than ${TOGETHER_MAX.answerBytes} bytes :${LARGE}`);
+  assert.equal(said, `-ERR no snapshot :${LARGE}`);
   assert.ok(valuesRead() <= TOGETHER_MAX.answerBytes / LARGE + 8, `${valuesRead()} were read`);
 });
 

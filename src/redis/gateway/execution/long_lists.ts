@@ -1,0 +1,130 @@
+// Runs a write such as SADD whose elements do not fit into one request or mutation. It stores them as input rows, and commits the
+// command as an edit. docs/internals/redis-large-writes.md, "Edits".
+
+import { Err, StoreError } from "../../../base/errors.ts";
+import { threadScheduler } from "../../../runtime/scheduler.ts";
+import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
+import {
+  type Args,
+  type CommandCall,
+  EMPTY_SCENE,
+  orRefusal,
+  Refusal,
+} from "../../evaluator/command.ts";
+import { argumentProblem, evaluate } from "../../evaluator/command_table.ts";
+import { beginListCall } from "../../evaluator/large_writes/edit_commands.ts";
+import { inputCalls, inputSlices } from "../../evaluator/large_writes/edit_input.ts";
+import {
+  divideCall,
+  type DividedCall,
+  LIST_SYNTAX,
+  sliceCall,
+} from "../../evaluator/large_writes/element_lists.ts";
+import { DeferredReply, type Pages, type Work } from "../../evaluator/paging.ts";
+import { integer, OK, type Reply } from "../../evaluator/reply.ts";
+import { decisiveElements } from "../../evaluator/strings/hyperloglog.ts";
+import type { Keyspace, Suspend } from "../host.ts";
+import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
+import { isTransient, newWriteId } from "./drafted.ts";
+import { awaitEdit } from "./edited.ts";
+
+/** An input row, and therefore a step, has as many elements as the row budget, within these bounds. */
+const ROW_ELEMENTS_MAX = 1000;
+const ROW_ELEMENTS_MIN = 16;
+/** The lease expires if the commit has to wait for another large write for a minute. */
+const ATTEMPTS_MAX = 6;
+
+/** @returns `undefined` if the command cannot be divided in this table. Nothing was done then. @throws {StoreError | Refusal} */
+export async function runLongList(
+  keyspace: Keyspace,
+  call: CommandCall,
+  pageRows: number,
+  suspend: Suspend | undefined,
+): Promise<Reply | undefined> {
+  const key = call.args[0]!;
+  const run = async (one: CommandCall): Promise<Reply> =>
+    (await keyspace.run(key, [one], [], suspend))![0]!;
+  if (call.name === "pfadd") {
+    return await run({
+      ...call,
+      args: [key, ...await inTurns(decisiveElements(call.args.slice(1)))],
+    });
+  }
+  const divided = divideCall(call);
+  const fitsRequest = call.args.length <= LIST_MAX;
+  if (divided === undefined) return fitsRequest ? undefined : argumentProblem(call);
+  const slices = inputSlices(
+    divided,
+    Math.min(Math.max(pageRows, ROW_ELEMENTS_MIN), ROW_ELEMENTS_MAX),
+  );
+  const problem = await inTurns(problemIn(divided, slices));
+  // Only the server knows whether an error about the key takes precedence.
+  if (problem !== undefined) return fitsRequest ? undefined : problem;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const id = newWriteId();
+    let reply: Reply = OK;
+    try {
+      for (const one of inputCalls(key, id, slices)) {
+        if ((reply = await run(one)).kind !== OK.kind) break;
+      }
+    } catch (error) {
+      // A full disk may still accept a removal as one write.
+      if (fitsRequest && error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT) {
+        return undefined;
+      }
+      throw isTransient(error)
+        ? new Refusal(`TRYAGAIN the command was not executed: ${error.message}`)
+        : error;
+    }
+    if (reply.kind === "error") return undefined;
+    if (reply.kind === OK.kind) reply = await run(beginListCall(divided, id, slices.length));
+    if (reply.kind === "error") return reply;
+    if (reply.kind === OK.kind) return await replyOf(keyspace, divided, id);
+  }
+  throw new Refusal("TRYAGAIN the command was not executed: its key stays busy");
+}
+
+/** Finishes a computation, and lets other clients be served meanwhile. */
+async function inTurns<T>(work: Work<T>): Promise<T> {
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+    if (threadScheduler.leftMs("background") < 0) await threadScheduler.yield();
+  }
+}
+
+/** The error of the first invalid element, which a committed edit could no longer report (I1). */
+function* problemIn(divided: DividedCall, slices: readonly Args[]): Work<Reply | undefined> {
+  const { check } = LIST_SYNTAX.get(divided.name)!;
+  for (const slice of slices) {
+    const problem = argumentProblem(sliceCall(divided, slice)) ??
+      orRefusal(() => void slice.forEach((element) => check?.(element)));
+    if (problem !== undefined) return problem;
+    yield [];
+  }
+  return undefined;
+}
+
+async function replyOf(keyspace: Keyspace, divided: DividedCall, id: bigint): Promise<Reply> {
+  const { name, key, list } = divided;
+  const { count, pages } = await awaitEdit(keyspace, key, id);
+  const withoutKey = evaluate(
+    EMPTY_SCENE,
+    sliceCall(divided, list.slice(0, LIST_SYNTAX.get(name)!.width)),
+  );
+  if (withoutKey.kind !== "array") {
+    return withoutKey.kind === "integer" ? integer(count) : withoutKey;
+  }
+  const source = new AwaitedPages(() => {});
+  const items = function* (): Pages<Reply> {
+    yield* source.of(pages());
+    // The edit has ended early, because the key no longer exists.
+    for (let left = list.length - count; left > 0; left -= ROW_ELEMENTS_MAX) {
+      yield Array<Reply>(Math.min(left, ROW_ELEMENTS_MAX)).fill(withoutKey.items[0]!);
+    }
+  };
+  return new StreamedReply(
+    new DeferredReply({ kind: "array", pages: items, length: list.length }),
+    source,
+  );
+}
