@@ -52,4 +52,18 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
     ...checker("second master"),
     edits: [["if (belongsToPeer(replica, hashKey)) return;", ""]],
   },
+  {
+    name: "M921 an edit is committed without the lease of its input rows",
+    file: `${EVALUATOR}/large_writes/edit_commands.ts`,
+    test: "tests/unit/redis/evaluator/edits_test.ts",
+    filter: "lease has expired",
+    edits: [[" || view.get(leaseKey(id)) === undefined", ""]],
+  },
+  {
+    name: "M922 the sweeper removes the input rows of a committed edit",
+    file: `${EVALUATOR}/heads.ts`,
+    test: "tests/unit/redis/evaluator/edits_test.ts",
+    filter: "pass the sweeper",
+    edits: [["head.unfinished?.id === generation || ", ""]],
+  },
 ];
