@@ -15,6 +15,8 @@ import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
+import { utf8 } from "../../src/base/bytes.ts";
+import { inputCalls } from "../../src/redis/evaluator/large_writes/edit_input.ts";
 
 const COLOCATED = "-e redis.types=all,redis.colocate=rq:";
 const MEMBERS = Array.from({ length: 12_000 }, (_, i) => [i, `m${i}`]).flat();
@@ -61,7 +63,7 @@ async function startCluster(stack, dir, name, program) {
     await redis.multi().del("probe").hset("probe", "f", 1).exec();
     return !await isBasic("probe");
   };
-  return { meta, replica, restart, shell, connect, isBasic, inlines };
+  return { client, meta, replica, restart, shell, connect, isBasic, inlines };
 }
 
 function story(title, body) {
@@ -170,5 +172,78 @@ story(
     for (const master of [redis, follower]) {
       await waitFor("both fields", async () => (await master.hvals("h")).join() === "2,2");
     }
+  },
+);
+
+story(
+  "Released strings convert to chunks, and leases are written only between the upgrade and a rollback",
+  async (start, old) => {
+    const { client, meta, replica, restart, shell, connect, isBasic, inlines } = await start(
+      "one",
+      old,
+    );
+    await shell("create t -p 1 -r 1 -e redis.types=all");
+    const [earlier, redis] = await Promise.all([connect(old), connect(ROOT)]);
+    const [table, text] = [client.table("t"), "abc".repeat(100_000)];
+    // Each key is converted by another kind of command, and starts with or without a header.
+    const conversions = {
+      written: ["setrange", 1, "b"],
+      read: ["getbit", 1],
+      native: ["expire", 90_000],
+    };
+    const names = Object.keys(conversions);
+    await earlier.set("written", text);
+    await earlier.set("read", text, "EX", 90_000);
+    await table.set("native", "", text);
+    await earlier.zadd("scores", MEMBERS);
+    const convert = () =>
+      Promise.all(
+        Object.entries(conversions).map(async ([key, [name, ...args]]) => {
+          await redis.call(name, key, ...args);
+          return !await isBasic(key);
+        }),
+      );
+    /** The generation of a draft has its top bit set. */
+    const copiesByDraft = async () => {
+      assert.equal(await redis.copy("scores", "copy", "REPLACE"), 1);
+      return (await table.get("copy", ""))[11] >= 0x80;
+    };
+    /** Leaves a lease and an input row, as a gateway that dies before its commit does. */
+    const abandon = async () => {
+      const calls = [...inputCalls(utf8("scores"), 2n ** 63n, [[utf8("m0")]])];
+      return (await table.structure(utf8("scores"), calls))[0].kind !== "error";
+    };
+
+    await restart(ROOT, replica);
+    assert.deepEqual([await copiesByDraft(), await abandon()], [false, false]);
+    await restart(ROOT, meta);
+    await waitFor("a lease", abandon);
+    assert.ok(await copiesByDraft());
+    assert.equal(
+      await redis.zrem("copy", Array.from({ length: 100_001 }, (_, i) => `m${i + 11_000}`)),
+      1000,
+    );
+    assert.deepEqual(await convert(), [false, false, false]);
+    await shell("use t; set_app_envs redis.encodings compact");
+    await waitFor("chunks", async () => (await convert()).every(Boolean));
+    const check = async (gateway) => {
+      assert.ok((await gateway.mget(names)).every((value) => value === text));
+      assert.deepEqual(
+        await Promise.all(names.map(async (key) => await gateway.ttl(key) > 80_000)),
+        [false, true, true],
+      );
+      assert.equal((await gateway.zrange("scores", 0, -1)).length, 12_000);
+      assert.equal((await gateway.zrange("copy", 0, -1)).length, 11_000);
+    };
+    await check(redis);
+    await check(earlier);
+
+    assert.ok(await abandon());
+    await shell("use t; set_app_envs redis.encodings basic");
+    await waitFor("the setting", async () => !await inlines(redis));
+    await shell("use t; check_redis_keys --repair");
+    await restart(old, replica, meta);
+    await check(earlier);
+    assert.equal((await table.get("native", "")).length, 11 + text.length);
   },
 );
