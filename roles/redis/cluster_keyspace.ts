@@ -62,7 +62,7 @@ const AHEAD_MS = 1000;
 const KEY_COST = 200;
 /** What servers keep for their answer, when they wait for a key. */
 const WAIT_SLACK_MS = 500;
-/** DBSIZE counts so long, ms; then the last number is answered that there is, while counting goes on. */
+/** INFO reuses a count for at least this long. */
 const COUNT_MS = 1000;
 /** INFO has keys counted anew after so many times as long as that takes: a hundredth of a server's time at most. */
 const COUNT_SHARE = 100;
@@ -566,10 +566,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   async count(database = 0): Promise<number> {
     // A count that is already running may have passed a key that the caller has written since.
-    const counting = Promise.allSettled([this.#counting]).then(() => this.#countAnew());
-    const before = this.#counted;
-    if (before === undefined) return (await counting)[database]!.keys;
-    return (await withTimeout(counting, COUNT_MS) ?? before)[database]!.keys;
+    await Promise.allSettled([this.#counting]);
+    return (await this.#countAnew())[database]!.keys;
   }
 
   async size(waitMs: number, database = 0): Promise<TableSize | undefined> {

@@ -5,6 +5,7 @@ import { ClusterKeyspace, type OwnShard } from "../../../../roles/redis/cluster_
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../../src/client/mod.ts";
 import { shiftClock } from "../../../support/shifted_clock.ts";
+import { virtualTest } from "../../../support/virtual_time.ts";
 
 /**
  * Keys of a cluster whose answers about its replicas the test gives; `questions` are those without one.
@@ -171,7 +172,7 @@ Deno.test("A flush that fails has an unknown outcome if another partition has de
 });
 
 /** A table of one partition whose scans see the keys of their start. */
-function tableWith(names) {
+function tableWith(names, scan = turn) {
   return {
     routes: { tableId: 1, partitionCount: 1, isSlotted: false },
     loadRoutes: () => ({ routes: [{}] }),
@@ -180,7 +181,7 @@ function tableWith(names) {
     scanKnownPartitions: () => ({
       async *batches() {
         const rows = names.map((name) => ({ hashKey: utf8(name), sortKey: utf8("") }));
-        await turn();
+        await scan();
         yield rows;
       },
     }),
@@ -201,4 +202,13 @@ Deno.test("DBSIZE does not share a count that began before it", async () => {
   await turn();
   names.push("b");
   assertEquals(await Promise.all([first, keys.count()]), [1, 2]);
+});
+
+virtualTest("DBSIZE includes earlier writes however long counting takes", async () => {
+  const names = ["a"];
+  const slowScan = () => new Promise((resolve) => setTimeout(resolve, 60_000));
+  const keys = new ClusterKeyspace({}, tableWith(names, slowScan));
+  assertEquals(await keys.count(), 1);
+  names.push("b");
+  assertEquals(await keys.count(), 2);
 });
