@@ -10,9 +10,10 @@ import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
 import { diskFiles, isDirLocked } from "../../storage/fs/disk_files.ts";
-import { type Engine, EngineError } from "../../storage/engine/engine.ts";
+import { type Database, type Engine, EngineError } from "../../storage/engine/engine.ts";
 import { LazyEngine } from "../../storage/engine/lazy_engine.ts";
 import { describeLevel, openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { LINK_SUFFIX } from "../../storage/leveldb/table_links.ts";
 import { RecordKind } from "../../storage/wal/log.ts";
 import { decodeBallot, RECONCILE_END_NONE } from "../../storage/wal/log_format.ts";
 import { readSegment } from "../../storage/wal/log_reader.ts";
@@ -52,7 +53,9 @@ function bytesIn(dir: string): number {
   let bytes = 0;
   try {
     for (const entry of Deno.readDirSync(dir)) {
-      if (entry.isFile) bytes += Deno.statSync(`${dir}/${entry.name}`).size;
+      if (entry.isFile && !entry.name.endsWith(LINK_SUFFIX)) {
+        bytes += Deno.statSync(`${dir}/${entry.name}`).size;
+      }
     }
   } catch (error) {
     // A running server may remove files while they are counted.
@@ -132,7 +135,7 @@ export function shownIn(given: string): (key: Uint8Array) => boolean {
  * @param holdsLock The caller has locked the data directory.
  * @throws {Error} If a server has it open
  */
-export async function openOffline(given: string, holdsLock = false): Promise<Engine> {
+export async function openOffline(given: string, holdsLock = false): Promise<Database> {
   const open = (dir: string) => openLevelEngine(dir, { createIfMissing: false });
   return isUnmade(given)
     ? new LazyEngine(() => open(given))

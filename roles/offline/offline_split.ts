@@ -22,6 +22,7 @@ import { appliedOp, formatOp, readApplied, sessionsOp } from "../../storage/rows
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { verifyDatabase } from "../../storage/leveldb/table_links.ts";
 import { listSegments, segmentPath } from "../../storage/wal/log_segments.ts";
 import {
   listReplicas,
@@ -210,6 +211,8 @@ async function splitOne(
   const parts = new Map<number, Part>();
   let rows: number;
   try {
+    // The new files would have valid checksums, whatever they were made from.
+    await Array.fromAsync(verifyDatabase(engine));
     const applied = readApplied(engine);
     for (const manifest of manifestsOf(source, applied, request)) {
       const dir = await ReplicaDir.create(diskFiles, scratch, manifest);

@@ -576,6 +576,8 @@ export type ReplicaMachine =
   & {
     /** The exactly-once window as of `applied`. */
     readonly sessionsImage: Uint8Array;
+    /** The corruption that was reported to this replica (§13). @default none */
+    readonly damage?: string | undefined;
     /** Bytes of the mutations in memory. @default 0 */
     readonly heldBytes?: number;
     /** Whether a mutation that alone exceeds `inflightBytesMax` is uncommitted. No write follows it until then. @default false */

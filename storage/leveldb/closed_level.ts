@@ -12,6 +12,7 @@ import {
 } from "./level_manifest.ts";
 import { type Version, versionsInTable } from "./level_versions.ts";
 import type { RowCheck } from "./row_checksum.ts";
+import type { TableLinks } from "./table_links.ts";
 
 /** While a database opens or closes, it replaces its manifest and may compact, so a file can vanish under a reader. */
 const ATTEMPTS_MAX = 5;
@@ -20,16 +21,18 @@ const ATTEMPTS_MAX = 5;
 export class ClosedLevel implements ClosedDatabase {
   readonly #dir: string;
   readonly #check: RowCheck;
+  readonly #links: TableLinks;
   /** A compaction does not change the rows, so an outdated list gives the right result for as long as its files exist. */
   #tables: readonly LevelTable[] | undefined;
 
-  constructor(dir: string, check: RowCheck) {
+  constructor(dir: string, check: RowCheck, links: TableLinks) {
     this.#dir = dir;
     this.#check = check;
+    this.#links = links;
   }
 
   get damage(): string | undefined {
-    return this.#check.damage;
+    return this.#check.damage ?? this.#links.damage;
   }
 
   get isUnsealed(): boolean {

@@ -17,9 +17,8 @@ import {
 } from "./level_manifest.ts";
 import { newestStored } from "./closed_level.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
+import { compactedLinks, LINKS_AT_ONCE } from "./table_links.ts";
 
-/** Links made at a time: each takes 50 us in a thread, and the event loop turns in between. */
-export const LINKS_AT_ONCE = 32;
 /** Tables may be compacted away between reading the manifest and linking; so often it is read again. */
 const LOOKS_MAX = 100;
 /** Where links are not possible, tables are copied: on another disk, or without support for links. */
@@ -27,7 +26,8 @@ const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
 
 /**
  * Links the tables that a database has now into `to`, so that {@link freezeLevel} has little left to do. What is compacted
- * away meanwhile stays there until the copy is opened.
+ * away meanwhile stays there until the copy is opened. The copy also gets the links of compacted files that are corrupt or
+ * not verified yet, because it has their rows.
  */
 export async function linkTables(from: string, to: string): Promise<LevelVersion> {
   const there = new Set(diskFiles.list(to));
@@ -36,7 +36,10 @@ export async function linkTables(from: string, to: string): Promise<LevelVersion
     const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
       !there.has(name)
     );
-    await inParallel(missing, LINKS_AT_ONCE, async (name) => {
+    const compacted = compactedLinks(diskFiles.list(from), version.tables).filter((name) =>
+      !there.has(name) && parseInt(name) < version.nextFile
+    );
+    await inParallel([...missing, ...compacted], LINKS_AT_ONCE, async (name) => {
       if (await linkTable(from, to, name)) there.add(name);
     });
     if (missing.every((name) => there.has(name))) return version;

@@ -6,7 +6,8 @@ import { inParallel, sleep } from "../../src/base/async.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import type { Database } from "../engine/engine.ts";
-import { LINKS_AT_ONCE, linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
+import { LINKS_AT_ONCE } from "./table_links.ts";
+import { linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
 import {
   type LevelTable,
   levelTableEntry,

@@ -1,7 +1,7 @@
-// What a database needs to reopen on a full disk. A compaction that runs out of space leaves its output behind, and
-// LevelDB deletes that only after it has opened again, which itself needs space. docs/internals/storage.md, "Full disks".
+// The output of an interrupted compaction. LevelDB deletes it only after it has opened again, which needs space that a full
+// disk lacks. It can also be a sign of corruption. docs/internals/storage.md, "Full disks" and "Corruption detection".
 
-import { readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { takeInventory } from "./level_inventory.ts";
 
 /** For a new manifest and log. */
@@ -27,6 +27,22 @@ export function bytesToReopen(dir: string, laterBytes = 0): number {
   } catch {
     return Infinity;
   }
+}
+
+/**
+ * Notes whether the last run of a closed database ended during a compaction, and returns true if the run before it did too.
+ * LevelDB aborts the process when it compacts keys that corruption has put out of order, and does so again after every restart.
+ */
+export function noteInterruption(dir: string): boolean {
+  const marker = `${dir}/INTERRUPTED`;
+  try {
+    if (unlistedTables(dir).length === 0) rmSync(marker, { force: true });
+    else if (existsSync(marker)) return true;
+    else writeFileSync(marker, "");
+  } catch {
+    // The database is new, or opening it reports the error.
+  }
+  return false;
 }
 
 /** Deletes the table files that LevelDB would delete after opening. The database must be closed. @returns Whether there were any */

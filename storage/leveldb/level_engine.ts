@@ -23,7 +23,7 @@ import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import { removeLeftovers } from "./leftovers.ts";
+import { noteInterruption, removeLeftovers } from "./leftovers.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
 import { ClassicLevel } from "./addon/level_library.ts";
@@ -31,6 +31,7 @@ import { LevelMoment } from "./level_moment.ts";
 import { findDamage } from "./level_tables.ts";
 import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
+import { TableLinks } from "./table_links.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
@@ -111,12 +112,13 @@ export async function openLevelEngine(
   options: LevelOptions = {},
 ): Promise<ClosableDatabase> {
   const { memory, manifestBytesMax = 16 * 1024 * 1024 } = options;
-  const db = await openDb(dir, options).catch((error) => {
+  const links = new TableLinks(dir);
+  const db = await openDb(dir, options, links).catch((error) => {
     memory?.release();
     throw error;
   });
   try {
-    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory);
+    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory, links);
   } catch (error) {
     memory?.release();
     await db.close();
@@ -132,11 +134,14 @@ function hasChecksums(db: Db): boolean {
   return db.getSync(FORMAT_KEY)?.length !== 1;
 }
 
-async function openDb(dir: string, options: LevelOptions): Promise<Db> {
-  const damage = options.isInUse === true ? undefined : await findDamage(dir);
+async function openDb(dir: string, options: LevelOptions, links: TableLinks): Promise<Db> {
+  const damage = options.isInUse === true
+    ? undefined
+    : await findDamage(dir, noteInterruption(dir) ? Infinity : undefined);
   if (damage !== undefined) {
     throw new EngineError("corruption", `Cannot open the database in "${dir}": ${damage}`);
   }
+  await links.open();
   const sizes = options.memory ?? options;
   const db: Db = new ClassicLevel<Uint8Array, Uint8Array>(dir, {
     ...VIEWS,
@@ -166,11 +171,13 @@ async function openDb(dir: string, options: LevelOptions): Promise<Db> {
 export async function describeLevel(
   dir: string,
 ): Promise<{ readonly stats: string; readonly tables: string }> {
-  const db = await openDb(dir, { createIfMissing: false });
+  const links = new TableLinks(dir);
+  const db = await openDb(dir, { createIfMissing: false }, links);
   try {
     return { stats: db.getProperty("leveldb.stats"), tables: db.getProperty("leveldb.sstables") };
   } finally {
     await db.close();
+    await links.close();
   }
 }
 
@@ -202,6 +209,8 @@ class LevelEngine implements ClosableDatabase {
   readonly #moment: LevelMoment<DbSnapshot>;
   readonly #cold: ColdReads;
   readonly #log: LogWriteBack;
+  readonly #links: TableLinks;
+  readonly #tableFiles = (): string[] => this.tableFiles();
   /** End of the chain of writes; never rejects. */
   #tail: Promise<void> = Promise.resolve();
   /** Batches since the database was opened, which empties its log, and how many of them are known to be in SST files. */
@@ -225,7 +234,9 @@ class LevelEngine implements ClosableDatabase {
     hasChecksums: boolean,
     manifestBytesMax: number,
     memory: EngineLease | undefined,
+    links: TableLinks,
   ) {
+    this.#links = links;
     this.#memory = memory;
     this.#cachedRowBytesMax = CACHED_ROW_PART * (memory?.cacheBytes ?? Infinity);
     // It fails only on a closed database. LevelDB reports a failed flush with the next write.
@@ -249,7 +260,7 @@ class LevelEngine implements ClosableDatabase {
   }
 
   get damage(): string | undefined {
-    return this.#check.damage;
+    return this.#check.damage ?? this.#links.damage;
   }
 
   get isUnsealed(): boolean {
@@ -367,6 +378,8 @@ class LevelEngine implements ClosableDatabase {
     const added = this.#addedBytes;
     this.#addedBytes = 0;
     try {
+      const backlog = this.#links.beforeWrite(this.#tableFiles);
+      if (backlog !== undefined) await backlog;
       const admitted = this.#memory?.admit();
       if (admitted !== undefined) await admitted;
       await this.#moment.write(() => batch.native.write());
@@ -417,7 +430,9 @@ class LevelEngine implements ClosableDatabase {
 
   tick(now: number): Promise<unknown> | undefined {
     this.#cold.tick();
-    return this.#closing === undefined ? this.#log.look(now) : undefined;
+    if (this.#closing !== undefined) return undefined;
+    this.#links.poll(this.#tableFiles);
+    return this.#log.look(now);
   }
 
   makeFiles(): Promise<void> {
@@ -459,7 +474,7 @@ class LevelEngine implements ClosableDatabase {
   closedReader(): ClosedDatabase | undefined {
     const isInUse = this.#running.size > 0 || this.#iterators.size > 0 || this.#moment.isHeld;
     if (isInUse || this.#flushedBatches !== this.#batches) return undefined;
-    return new ClosedLevel(this.#dir, this.#check);
+    return new ClosedLevel(this.#dir, this.#check, this.#links);
   }
 
   #flushMemtable(): Promise<void> {
@@ -472,7 +487,10 @@ class LevelEngine implements ClosableDatabase {
     // next one is made to span the range.
     await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
     await this.#native("Cannot compact", () => this.#rewrite([start, end]));
+    await this.#links.update(this.#tableFiles);
     await this.#native("Cannot compact", () => this.#db.compactRange(start, end));
+    // The space is free only when the links are gone.
+    await this.#links.update(this.#tableFiles);
   }
 
   /** Writes keys again as they are, present or absent, between two other writes. */
@@ -508,6 +526,7 @@ class LevelEngine implements ClosableDatabase {
       } finally {
         this.#memory?.release();
       }
+      await this.#links.close();
       await this.#log.write();
     })();
     return this.#closing;

@@ -3,10 +3,12 @@
 // wrong bytes pass. Here every block and every row is proven by its checksum, and nothing is written. Only the newest
 // version of a row counts; where that was in a block that is gone, the one before it is seen again, or none.
 
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { compareBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import { EngineError, type Entry, META_KEY_PREFIX } from "../engine/engine.ts";
+import { corruptionIn } from "./level_tables.ts";
+import { compactedLinks } from "./table_links.ts";
 import { takeInventory } from "./level_inventory.ts";
 import { type Report, type Version, versionsInLog, versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
@@ -41,6 +43,9 @@ export class LevelRescue {
     const { tables, problem } = takeInventory(dir);
     if (problem !== "") this.#report(`${problem}: all SST files are read, including obsolete ones`);
     this.#tables = tables;
+    for (const link of compactedLinks(names, new Set(tables.map((name) => parseInt(name))))) {
+      this.#verifyCompacted(link);
+    }
     this.#logs = names.filter((name) => name.endsWith(".log"))
       .map((name) => versionsInLog(`${dir}/${name}`, this.#report));
     // Whether rows have checksums is told by one of them, as in level_engine.ts.
@@ -48,6 +53,17 @@ export class LevelRescue {
     const format = own.find(({ key }) => equalBytes(key, FORMAT_KEY))?.stored;
     this.#check = new RowCheck(format?.length !== 1);
     this.#own = new Map(this.#proven(own).map(([key, value]) => [toHex(key), value]));
+  }
+
+  #verifyCompacted(link: string): void {
+    try {
+      const reason = corruptionIn(readFileSync(`${this.#dir}/${link}`));
+      if (reason !== undefined) this.#report(`Compacted SST file ${link}: ${reason}`);
+    } catch (error) {
+      // A running server removes the link when it has verified the file.
+      if ((error as { code?: unknown }).code === "ENOENT") return;
+      this.#report(`Compacted SST file ${link}: ${String(error)}`);
+    }
   }
 
   /** A row of the replica itself. */

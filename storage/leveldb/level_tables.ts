@@ -4,6 +4,7 @@
 // bound, so that large databases open as fast as small ones. Page: docs/internals/storage.md, "Engine".
 
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
+import { blocks } from "../../src/base/block_pool.ts";
 import { crc32c } from "../../src/base/crc.ts";
 import { EngineError } from "../engine/engine.ts";
 import { kindOf } from "./level_files.ts";
@@ -120,10 +121,36 @@ export function corruptionIn(table: Uint8Array): string | undefined {
   }
 }
 
+/**
+ * Verifies a file without blocking on the disk, and yields the size of each piece that it has read.
+ *
+ * @throws {Damage | RangeError} Or an error of the file system.
+ */
+export async function* verifyTable(path: string, pieceBytes: number): AsyncGenerator<number, void> {
+  using file = await Deno.open(path);
+  const check = tableCheck((await file.stat()).size, pieceBytes);
+  for (let step = check.next(); !step.done;) {
+    const { offset, length, isRows } = step.value;
+    const buffer = isRows ? blocks.take(length) : new Uint8Array(length);
+    file.seekSync(offset, Deno.SeekMode.Start);
+    let filled = 0;
+    while (filled < length) {
+      const read = await file.read(buffer.subarray(filled, length));
+      if (read === null) break;
+      filled += read;
+    }
+    step = check.next(buffer.subarray(0, filled));
+    if (isRows) blocks.give(buffer);
+    yield length;
+  }
+}
+
 /** A piece of a table file that a check wants to see. */
 export interface TablePiece {
   readonly offset: number;
   readonly length: number;
+  /** It consists of blocks of rows, whose bytes the check does not keep. */
+  readonly isRows: boolean;
 }
 
 /**
@@ -140,11 +167,15 @@ export function* tableCheck(
   pieceBytes: number,
   rowBytesMax = Infinity,
 ): Generator<TablePiece, number, Uint8Array> {
-  function* read(offset: number, length: number): Generator<TablePiece, Uint8Array, Uint8Array> {
+  function* read(
+    offset: number,
+    length: number,
+    isRows = false,
+  ): Generator<TablePiece, Uint8Array, Uint8Array> {
     if (offset < 0 || length < 0 || offset + length > size) {
       throw new Damage(`a block of ${length} bytes at ${offset}, in a file of ${size}`);
     }
-    const bytes = yield { offset, length };
+    const bytes = yield { offset, length, isRows };
     if (bytes.length !== length) throw new Damage(`the file ends at ${offset + bytes.length}`);
     return bytes;
   }
@@ -163,7 +194,7 @@ export function* tableCheck(
     const first = piece[0]!.offset;
     const last = piece.at(-1)!;
     if (checked + last.offset + last.size - first > rowBytesMax) break;
-    const bytes = yield* read(first, last.offset + last.size + TRAILER_BYTES - first);
+    const bytes = yield* read(first, last.offset + last.size + TRAILER_BYTES - first, true);
     for (const { offset, size } of piece) {
       checkBlock(bytes.subarray(offset - first, offset - first + size + TRAILER_BYTES), offset);
       checked += size;

@@ -38,6 +38,9 @@ const IMAGE_CHUNK_BYTES = 256 * 1024;
 /** Rows after which a chunk ends, however small they are: 1 ms at either end. */
 const CHUNK_ROWS_MAX = 1000;
 
+/** After the last row, chunks are empty, and each stands for this many verified bytes. No request therefore takes long. */
+const CHUNK_VERIFIED_BYTES = 2 * 1024 * 1024;
+
 /** Rows fetched at a time. */
 const BLOCK_ROWS = 1000;
 
@@ -78,6 +81,8 @@ export interface ImageOptions {
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** Leaves out result rows, for a learner of a build that would reject them. @default false */
   readonly omitsResults?: boolean;
+  /** Verifies the engine's files after the rows were read, and yields the bytes of each step. @default none */
+  readonly verification?: AsyncGenerator<number, void> | undefined;
 }
 
 /** The giving side: the rows of one moment, read once from the first row to the last, and let go there. Close it always. */
@@ -90,6 +95,7 @@ export class ImageExport {
   readonly #chunkBytesMax: number;
   readonly #shows: ImageOptions["shows"];
   readonly #omitsResults: boolean;
+  readonly #verification: ImageOptions["verification"];
   /** Row that opens chunk 0. */
   readonly #sessions: Uint8Array;
   /** Rows of the newest chunk and of the one before, which may still be on its way out. */
@@ -111,6 +117,7 @@ export class ImageExport {
     options: ImageOptions = {},
   ) {
     this.#shows = options.shows;
+    this.#verification = options.verification;
     this.#omitsResults = options.omitsResults ?? false;
     this.#chunkBytesMax = options.chunkBytesMax ?? IMAGE_CHUNK_BYTES;
     const moment = engine.snapshot();
@@ -152,6 +159,7 @@ export class ImageExport {
       await this.#newest?.chunk.catch(() => {
         // The caller that asked for the chunk knows.
       });
+      await this.#verification?.return();
       await this.#release();
     })();
     return this.#closing;
@@ -160,6 +168,16 @@ export class ImageExport {
   /** An open iterator keeps tables and rows in memory that the engine would have given up. */
   #release(): Promise<void> {
     return this.#releasing ??= this.#iterator.close();
+  }
+
+  /** Does one chunk's share of the verification. @returns Whether it is complete. */
+  async #verify(): Promise<boolean> {
+    for (let bytes = 0; bytes < CHUNK_VERIFIED_BYTES;) {
+      const step = await this.#verification?.next();
+      if (step === undefined || step.done) return true;
+      bytes += step.value;
+    }
+    return false;
   }
 
   async #read(position: number): Promise<ImageChunk> {
@@ -174,7 +192,7 @@ export class ImageExport {
     while (left > 0 && rowsLeft > 0) {
       const entries = await this.#iterator.next(Math.min(rowsLeft, BLOCK_ROWS), left);
       if (entries.length === 0) {
-        this.#done = true;
+        this.#done = await this.#verify();
         break;
       }
       for (const [key, value] of entries) {

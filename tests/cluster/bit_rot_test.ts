@@ -6,6 +6,7 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { pathsOf } from "../../roles/tools/onebox/processes.ts";
+import { flipAfter } from "../support/corruptible_level.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -47,13 +48,11 @@ class Story {
 
   /** Flips a bit of every row that is in a table of the server. @returns How many. */
   async rot(name: string): Promise<number> {
-    const replica = `${pathsOf(this.cluster.dir, name).dataDir}/replicas/${await this
-      .#partition()}`;
-    const data = [...Deno.readDirSync(replica)].find((entry) => entry.name.startsWith("data."))!;
+    const dir = await this.#engineDir(name);
     let rows = 0;
-    for (const entry of Deno.readDirSync(`${replica}/${data.name}`)) {
+    for (const entry of Deno.readDirSync(dir)) {
       if (!entry.name.endsWith(".ldb")) continue;
-      const path = `${replica}/${data.name}/${entry.name}`;
+      const path = `${dir}/${entry.name}`;
       using file = Deno.openSync(path, { write: true });
       const text = new TextDecoder("latin1").decode(Deno.readFileSync(path));
       for (let at = text.indexOf(MARK); at >= 0; at = text.indexOf(MARK, at + 1)) {
@@ -63,6 +62,21 @@ class Story {
       }
     }
     return rows;
+  }
+
+  /** Turns the row with this sort key into a tombstone, if it is in a table that the server has linked. */
+  async hide(name: string, sortKey: string): Promise<boolean> {
+    const dir = await this.#engineDir(name);
+    return [...Deno.readDirSync(dir)].some((entry) =>
+      entry.name.endsWith(".link") && flipAfter(`${dir}/${entry.name}`, sortKey)
+    );
+  }
+
+  async #engineDir(name: string): Promise<string> {
+    const { dataDir } = pathsOf(this.cluster.dir, name);
+    const replica = `${dataDir}/replicas/${await this.#partition()}`;
+    const data = [...Deno.readDirSync(replica)].find((entry) => entry.name.startsWith("data."))!;
+    return `${replica}/${data.name}`;
   }
 
   async #partition(): Promise<string> {
@@ -96,6 +110,21 @@ async function foundByReads(story: Story): Promise<void> {
   await story.check();
   await story.learnedAgain(primary);
   await story.check();
+}
+
+/** A compaction drops a row without a trace in the new files, and the row still comes back. */
+async function foundAfterCompaction(story: Story): Promise<void> {
+  const primary = await story.member("primary");
+  const before = story.condemned(primary);
+  const table = story.client.table("t");
+  await table.set("victim", "a hidden row", "value");
+  await waitFor("the row in a table", () => story.hide(primary, "a hidden row"));
+  const now = String(Math.floor(Date.now() / 1000));
+  await story.client.admin.updateEnvs("t", { set: { "manual_compact.once.trigger_time": now } });
+  await waitFor(`${primary} to give way`, () => story.condemned(primary) > before);
+  assert.match(story.cluster.outputOf(primary), /\.ldb\.link: wrong checksum/);
+  await story.cluster.waitForTable("t", 3);
+  assert.equal(fromUtf8(await table.get("victim", "a hidden row")), "value");
 }
 
 /** Without reads: a secondary finds the damage by itself. */
@@ -133,6 +162,7 @@ Deno.test("Flipped bits under running servers never reach a client, and are heal
     try {
       await story.write();
       await foundByReads(story);
+      await foundAfterCompaction(story);
       await foundBySearch(story);
     } finally {
       await story.client.close();

@@ -8,6 +8,7 @@ import { SILENT } from "../../src/observe/logger.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
 import type { LearnFetch } from "../../src/schema/messages/replica_rpc.ts";
 import type { ResponseOf } from "../../src/schema/messages/rpc.ts";
+import { CorruptibleLevel } from "../support/corruptible_level.ts";
 import { engineOf } from "../unit/roles/replica/reads_fixture.ts";
 
 type Chunk = ResponseOf<typeof LearnFetch>;
@@ -21,6 +22,9 @@ class Story {
   applied = 7;
   readable = true;
   isShared = false;
+  engine;
+  secondaries = ["r2"];
+  readonly events = [];
   readonly pauses: number[] = [];
   readonly source = new TransferSource({ now: () => ({ mono: this.mono, wall: 0 }) }, SILENT, {
     isShared: () => this.isShared,
@@ -33,7 +37,7 @@ class Story {
 
   /** Asks for a chunk. @returns It, or an error code. */
   ask(partition: number, learner: string, position = 0, image = 0): Promise<Chunk | number> {
-    const engine = engineOf(
+    const engine = this.engine ?? engineOf(
       ...Array.from({ length: 3 }, (_, i) => `h/${i}=${"x".repeat(900_000)}`),
     );
     const driver = {
@@ -42,10 +46,12 @@ class Story {
       guard: { hasForeignRows: false },
       core: {
         learnerSignature: () => 7,
+        config: { secondaries: this.secondaries },
         applied: this.applied,
         readable: this.readable,
         sessionsImage: new Uint8Array(0),
       },
+      deliver: ({ kind }) => this.events.push(kind),
       whenQuiescent: (take: () => void) => take(),
     } as unknown as ReplicaDriver;
     const head = { partition, from: learner, signature: 7, source: "image" as const };
@@ -162,4 +168,20 @@ Deno.test("TransferSource rests between chunks of the log only while the learner
   assert.deepEqual(await pausesAfter(1), [4, 4]);
   assert.deepEqual(await pausesAfter(8), [4], "the first of these does not know of the writes yet");
   assert.deepEqual(await pausesAfter(8), []);
+});
+
+Deno.test("TransferSource completes no image of corrupt files, unless they are the last copy", async () => {
+  await using level = await CorruptibleLevel.create({ valueBytes: 15_000 });
+  const story = new Story();
+  story.engine = level.engine;
+  await story.copy(1, "r1");
+  assert.deepEqual(story.events, []);
+  level.hide(199);
+  const lost = { message: `Error ${Err.LEARN_SOURCE_LOST}` };
+  await assert.rejects(story.copy(1, "r1"), lost);
+  await level.compact();
+  await assert.rejects(story.copy(1, "r1"), lost);
+  story.secondaries = [];
+  await story.copy(1, "r1");
+  assert.deepEqual(story.events, ["damaged", "damaged", "damaged"]);
 });

@@ -10,6 +10,8 @@ export function fileBytes(root: string, pattern: RegExp): number {
     try {
       const stats = statSync(`${root}/${path}`);
       if (stats.isDirectory()) return sum(`${path}/`);
+      // An SST file in use has two names.
+      if (path.endsWith(".link") && stats.nlink > 1) return 0;
       return pattern.test(path) ? stats.size : 0;
     } catch (error) {
       if (error.code === "ENOENT") return 0;

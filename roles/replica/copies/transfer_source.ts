@@ -16,6 +16,8 @@ import type { Logger } from "../../../src/observe/logger.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import type { LearnFetch } from "../../../src/schema/messages/replica_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
+import { type Database, EngineError } from "../../../storage/engine/engine.ts";
+import { verifyDatabase } from "../../../storage/leveldb/table_links.ts";
 import { ImageExport } from "../../../storage/rows/image.ts";
 import { restMs } from "../driver/long_work.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
@@ -50,6 +52,25 @@ export interface Sharing {
   readonly isShared: () => boolean;
   /** Resolves after so many ms. */
   readonly pause: (ms: number) => Promise<void>;
+}
+
+/**
+ * Row checksums do not show that a row is missing, or that a deleted one is back, so an image needs verified files. The last
+ * member reports its corruption and continues, because there is no better copy (§13).
+ */
+async function* verifySource(
+  driver: ReplicaDriver,
+  engine: Database,
+): AsyncGenerator<number, void> {
+  try {
+    yield* verifyDatabase(engine);
+  } catch (error) {
+    const isCorrupt = error instanceof EngineError && error.kind === "corruption";
+    if (!isCorrupt || driver.engine !== engine) throw error;
+    const isLast = driver.core.config?.secondaries.length === 0;
+    driver.deliver({ kind: "damaged", reason: error.message });
+    if (!isLast) throw error;
+  }
 }
 
 /** See the file comment. One per shard. */
@@ -119,7 +140,8 @@ export class TransferSource {
     try {
       const shows = guard.hasForeignRows ? guard.shownRows() : undefined;
       const omitsResults = request.takesResults !== true;
-      rows = new ImageExport(engine, core.sessionsImage, { shows, omitsResults });
+      const verification = verifySource(driver, engine);
+      rows = new ImageExport(engine, core.sessionsImage, { shows, omitsResults, verification });
     } catch (error) {
       return this.#onFailed(error, call);
     }

@@ -10,9 +10,11 @@ import {
   type PartitionId,
 } from "../../../../src/base/ids.ts";
 import type { ObjectRef } from "../../../../src/schema/backup_records.ts";
+import { EngineError } from "../../../../storage/engine/engine.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { appliedIn, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
 import { readLevelTable, tableFileName } from "../../../../storage/leveldb/level_manifest.ts";
+import { compactedLinks, corruptionOf } from "../../../../storage/leveldb/table_links.ts";
 import { readRecord, recordText } from "../../../../storage/objects/record_text.ts";
 
 /** A table as it was linked. */
@@ -112,6 +114,13 @@ export class PartFolder {
     for (const name of diskFiles.list(this.path)) {
       // Compacted away while the others were linked.
       if (name.endsWith(".ldb") && !needed.has(name)) diskFiles.remove(`${this.path}/${name}`);
+    }
+    for (const link of compactedLinks(diskFiles.list(this.path), version.tables)) {
+      const reason = await corruptionOf(`${this.path}/${link}`);
+      if (reason !== undefined) {
+        throw new EngineError("corruption", `A compacted SST file was corrupt. ${reason}`);
+      }
+      diskFiles.remove(`${this.path}/${link}`);
     }
     const { decree, timestampUs } = appliedIn(this.path, version);
     const tables: FrozenTable[] = [];

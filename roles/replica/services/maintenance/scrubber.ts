@@ -1,15 +1,14 @@
 // Looks for damage in what the engines of a shard store: all tables of all members are read again at a low rate,
 // from the start of the shard on and then at intervals, so that rows that clients do not ask for are not found to be damaged
 // only when their last good copy is gone. Also tells a replica what its reads ran into. What follows from damage the
-// core decides. Invariant: a table is judged only while the database has it in use: an unfinished or removed one is
-// no damage. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
+// core decides. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
 // docs/internals/storage.md, "Corruption detection".
 
 import { TokenBucket } from "../../../../src/base/token_bucket.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
-import type { Engine } from "../../../../storage/engine/engine.ts";
-import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
+import { type Engine, EngineError } from "../../../../storage/engine/engine.ts";
+import { verifyDatabase } from "../../../../storage/leveldb/table_links.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import type { Replica } from "../../replica.ts";
 
@@ -31,14 +30,10 @@ export interface ScrubCounters {
   damaged: number;
 }
 
-/** Bytes checked in one turn of the event loop: 0.2 ms. */
-const PIECE_BYTES = 128 * 1024;
 /** Replicas are asked for damage that was found so often: all of them each time. */
 const TELL_MS = 1000;
 /** An unused rate is saved up for so long. */
 const CREDIT_SECONDS_MAX = 0.5;
-/** EIO: the disk does not give the bytes back to any reader. */
-const UNREADABLE = /\(os error 5\)/;
 
 /** Starts the search of a shard. */
 export function startScrubber(host: ShardHost): ShardService {
@@ -108,7 +103,7 @@ export class Scrubber implements ShardService {
     for (const driver of drivers.values()) {
       const { engine, partition } = driver;
       if (engine === undefined) continue;
-      const reason = engine.damage ?? this.#found.get(engine);
+      const reason = engine.damage ?? this.#found.get(engine) ?? driver.core.damage;
       if (reason === undefined) continue;
       if (!this.#told.has(engine)) {
         this.#told.add(engine);
@@ -152,35 +147,17 @@ export class Scrubber implements ShardService {
     const engine = driver?.engine;
     if (driver === undefined || engine === undefined) return;
     const isCurrent = () => !this.#closed && driver.engine === engine && isMember(driver);
-    for (const path of isCurrent() ? engine.tableFiles() : []) {
-      if (!isCurrent()) return;
-      const damage = await this.#check(path, isCurrent);
-      // A table that was merged into others and removed meanwhile is none of ours.
-      if (damage === undefined || !isCurrent() || !engine.tableFiles().includes(path)) continue;
-      this.#found.set(engine, `Table ${path.slice(path.lastIndexOf("/") + 1)}: ${damage}`);
-      return;
-    }
-  }
-
-  /** @returns What is wrong with the table, if it was read to its end. */
-  async #check(path: string, isCurrent: () => boolean): Promise<string | undefined> {
+    if (!isCurrent()) return;
     try {
-      using file = await Deno.open(path);
-      const check = tableCheck((await file.stat()).size, PIECE_BYTES);
-      let step = check.next();
-      while (!step.done && isCurrent()) {
-        const { offset, length } = step.value;
-        const bytes = await readAt(file, offset, length);
-        this.counters.bytes += bytes.length;
-        step = check.next(bytes);
-        await this.#pace(length);
+      for await (const bytes of verifyDatabase(engine)) {
+        this.counters.bytes += bytes;
+        await this.#pace(bytes);
+        if (!isCurrent()) return;
       }
-      return undefined;
     } catch (error) {
-      if (isTableDamage(error)) return error.message;
-      if (error instanceof Deno.errors.NotFound) return "it is missing";
-      if (error instanceof Error && UNREADABLE.test(error.message)) return error.message;
-      throw error;
+      if (!isCurrent()) return;
+      if (!(error instanceof EngineError) || error.kind !== "corruption") throw error;
+      this.#found.set(engine, error.message);
     }
   }
 }
@@ -188,17 +165,4 @@ export class Scrubber implements ShardService {
 /** Others have the data of a member, and meta counts on it; what is stored besides may be a last copy. */
 function isMember({ core }: Replica): boolean {
   return core.status === "primary" || core.status === "secondary";
-}
-
-/** Up to `length` bytes; fewer at the end of the file. */
-async function readAt(file: Deno.FsFile, offset: number, length: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(length);
-  await file.seek(offset, Deno.SeekMode.Start);
-  let at = 0;
-  while (at < length) {
-    const got = await file.read(bytes.subarray(at));
-    if (got === null) break;
-    at += got;
-  }
-  return bytes.subarray(0, at);
 }
