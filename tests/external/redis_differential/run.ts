@@ -32,6 +32,31 @@ export const PATHS: readonly string[] = [
 /** These also get the large keys that change their encoding, which take a few seconds on each path. */
 const THRESHOLD_PATHS = ["separate-several", "cluster-slots"];
 
+/** Crosses the thresholds that random commands do not reach, in both directions. "$" is the prefix of the keys. */
+function distantThresholds(): string[] {
+  const numbers = (length: number, step: number) =>
+    Array.from({ length }, (_, i) => Math.floor(i * step)).join(" ");
+  return [
+    // The result of BITOP is chunked above 16 KiB, and a draft above 16 MiB.
+    ...[16_384, 16_385, 2 ** 24 + 1, 16_384].flatMap((length) => [
+      "del $a",
+      `setrange $a ${length - 1} x`,
+      "bitop not $b $a",
+      "bitcount $b",
+      "bitpos $b 0",
+      "getrange $b -9 -1",
+    ]),
+    // A command of more than 100,000 arguments is a large one.
+    `zadd $z ${numbers(100_002, 0.5)}`,
+    "zrank $z 40000",
+    `zmscore $z ${numbers(100_001, 3)}`,
+    "zremrangebyrank $z 100 -100",
+    "zrank $z 50000",
+    `pfadd $h ${numbers(100_001, 1)}`,
+    "pfcount $h",
+  ];
+}
+
 /** No command may time out, and no server may be declared dead, because the machine is busy. */
 const SETTINGS = {
   "redis-listen": "127.0.0.1:0",
@@ -183,6 +208,10 @@ class PathRun implements Disposable {
       if (this.#step % 100 === 0) log(`${this.path}: step ${this.#step} of ${steps}`);
     }
     if (THRESHOLD_PATHS.includes(this.path)) await this.#crossThresholds();
+    for (const line of this.path === "separate-slots" ? distantThresholds() : []) {
+      const words = line.replaceAll("$", `${this.path}:`).split(" ");
+      await this.#compare({ batches: [{ client: 0, commands: [{ words }] }], keys: [] });
+    }
     if (this.#gateway !== "cluster") {
       const commands = [{ words: ["keys", `${this.path}:*`] }];
       await this.#compare({ batches: [{ client: 0, commands }], keys: [] });
