@@ -32,6 +32,12 @@ export const PROGRAMS = {
     apt: "libfaketime",
   },
   "git": { files: ["git"], apt: "git" },
+  "hadoop": inOwnPrefix("python=3.7 pyspark=2.4.6 openjdk=17", "java", "hadoop"),
+  "jersey": {
+    files: ["jersey1-core", "jersey1-server", "jersey1-servlet", "jsr311-api", "asm"]
+      .map((name) => `/usr/share/java/${name}.jar`),
+    apt: "libjersey1-servlet-java libasm-java",
+  },
   "kerberos": {
     files: ["krb5kdc", "kdb5_util", "kadmin.local", "kinit"],
     apt: "krb5-kdc krb5-admin-server krb5-user",
