@@ -39,6 +39,10 @@ const KINDS: Readonly<Record<string, StoreProblemKind>> = {
   SecurityException: "denied",
   InvalidToken: "denied",
   AuthorizationException: "denied",
+  ParentNotDirectoryException: "denied",
+  FileAlreadyExistsException: "denied",
+  PathComponentTooLongException: "denied",
+  MaxDirectoryItemsExceededException: "full",
   DSQuotaExceededException: "full",
   NSQuotaExceededException: "full",
   QuotaExceededException: "full",
@@ -82,7 +86,8 @@ export class WebHdfsStore implements ObjectStore {
     const temporary = `${NEW}/${crypto.randomUUID()}`;
     try {
       const answer = await this.#carry(what, "CREATE", temporary, { overwrite: "true" }, body);
-      if (answer.status !== 201 && answer.status !== 200) throw problemOf(what, answer);
+      if (answer.status !== 201 && answer.status !== 200) throw this.#problem(what, answer);
+      await this.#checkStored(what, temporary, body.length);
       if (!this.#isTidy) await this.#removeLeftOvers(temporary);
       this.#isTidy = true;
       await this.#rename(what, temporary, name, body.length);
@@ -101,10 +106,11 @@ export class WebHdfsStore implements ObjectStore {
     const answer = await this.#carry(what, "OPEN", name, query);
     if (answer.status === 200) return answer.body.subarray(0, range?.length);
     // A range that begins at the end is an error there.
-    const isBeyond = range !== undefined && exceptionOf(answer) === "IOException" &&
+    const isBeyond = range !== undefined &&
+      ["IOException", "EOFException"].includes(exceptionOf(answer)) &&
       range.offset >= (await this.#look(what, name)).length;
     if (isBeyond) return new Uint8Array();
-    throw problemOf(what, answer);
+    throw this.#problem(what, answer);
   }
 
   async *list(prefix: string, after = ""): AsyncIterable<ListedObject> {
@@ -129,6 +135,16 @@ export class WebHdfsStore implements ObjectStore {
     }
   }
 
+  /** A DataNode of Hadoop 2.7 responds with "201 Created" even if it could not write the last blocks. */
+  async #checkStored(what: string, name: string, bytes: number): Promise<void> {
+    const { length } = await this.#look(what, name);
+    if (length === bytes) return;
+    throw new StoreProblem(
+      "full",
+      `Cannot ${what}: HDFS stored only ${length} of ${bytes} bytes; check the space quota and the DataNodes`,
+    );
+  }
+
   /** Gives a file its name, in place of one that has it. */
   async #rename(what: string, from: string, to: string, bytes: number): Promise<void> {
     const folder = to.slice(0, Math.max(0, to.lastIndexOf("/")));
@@ -136,7 +152,7 @@ export class WebHdfsStore implements ObjectStore {
     for (let tries = 1;; tries++) {
       if (!this.#folders.has(folder)) {
         const made = await this.#tell(what, "PUT", "MKDIRS", folder);
-        if (made.status !== 200 || saysFalse(made)) throw problemOf(what, made);
+        if (made.status !== 200 || saysFalse(made)) throw this.#problem(what, made);
         this.#folders.add(folder);
       }
       const answer = await this.#tell(what, "PUT", "RENAME", from, query);
@@ -144,14 +160,14 @@ export class WebHdfsStore implements ObjectStore {
       this.#folders.delete(folder);
       const isRefused = answer.status !== 200;
       if (isRefused && exceptionOf(answer) !== "FileNotFoundException") {
-        throw problemOf(what, answer);
+        throw this.#problem(what, answer);
       }
       // HttpFS does not know how to replace, and a rename whose answer was lost is not done twice. An object has one
       // content for ever, so the one there will do.
       const there = await this.#look(what, to).catch(() => undefined);
       if (there?.length === bytes) return await this.#delete(what, from);
       if (there !== undefined && !isRefused) await this.#delete(what, to);
-      if (tries === RENAMES_MAX) throw problemOf(what, answer);
+      if (tries === RENAMES_MAX) throw this.#problem(what, answer);
     }
   }
 
@@ -159,20 +175,20 @@ export class WebHdfsStore implements ObjectStore {
   async #delete(what: string, name: string, triesMax?: number): Promise<void> {
     const query = { recursive: "false" };
     const answer = await this.#tell(what, "DELETE", "DELETE", name, query, triesMax);
-    if (answer.status !== 200 && answer.status !== 404) throw problemOf(what, answer);
+    if (answer.status !== 200 && kindOf(answer) !== "absent") throw this.#problem(what, answer);
   }
 
   async #look(what: string, name: string): Promise<FileStatus> {
     const answer = await this.#tell(what, "GET", "GETFILESTATUS", name);
-    if (answer.status !== 200) throw problemOf(what, answer);
+    if (answer.status !== 200) throw this.#problem(what, answer);
     return (jsonOf(answer) as { FileStatus: FileStatus }).FileStatus;
   }
 
   /** Entries of a folder, as {@link walkNames} wants them. */
   async #read(what: string, folder: string) {
     const answer = await this.#tell(what, "GET", "LISTSTATUS", folder.replace(/\/$/, ""));
-    if (answer.status === 404) return [];
-    if (answer.status !== 200) throw problemOf(what, answer);
+    if (answer.status === 404 && kindOf(answer) === "absent") return [];
+    if (answer.status !== 200) throw this.#problem(what, answer);
     const { FileStatuses } = jsonOf(answer) as { FileStatuses: { FileStatus: FileStatus[] } };
     // Of a file it gives the file itself, without a name.
     return FileStatuses.FileStatus.filter(({ pathSuffix: name }) =>
@@ -266,6 +282,18 @@ export class WebHdfsStore implements ObjectStore {
     );
   }
 
+  #problem(what: string, answer: Answer): StoreProblem {
+    const exception = exceptionOf(answer);
+    const detail = answer.status === 404 && exception === ""
+      ? `${this.#place.endpoint} does not serve WebHDFS; use the NameNode's HTTP port, such as 9870`
+      : detailOf(answer, this.#place.token);
+    const status = `HTTP status ${answer.status} ${exception}`.trimEnd();
+    return new StoreProblem(
+      kindOf(answer),
+      `Cannot ${what} in the repository: ${status}${detail && `: ${detail}`}`,
+    );
+  }
+
   #question(method: string, op: string, name: string, query: Query): Question {
     const { endpoint, folder, user, token } = this.#place;
     const url = new URL(`${endpoint}/webhdfs/v1${folder}${name === "" ? "" : `/${pathOf(name)}`}`);
@@ -303,18 +331,20 @@ function exceptionOf(answer: Answer): string {
   return /^\w{1,80}$/.exec(String(RemoteException?.exception ?? ""))?.[0] ?? "";
 }
 
-/** The text of an exception may repeat the address, which holds the token: only its name is told. */
-function problemOf(what: string, answer: Answer): StoreProblem {
-  const { status } = answer;
+/** The first line of an exception's message, before the stack trace. It is dropped if it could reveal the token. */
+function detailOf(answer: Answer, token: string): string {
+  const { RemoteException } = jsonOf(answer) as { RemoteException?: { message?: unknown } };
+  const message = String(RemoteException?.message ?? "");
+  if (token !== "" && (message.includes(token) || message.includes("delegation="))) return "";
+  return /^\P{C}{0,300}/u.exec(message)![0];
+}
+
+function kindOf(answer: Answer): StoreProblemKind {
   const exception = exceptionOf(answer);
-  const byStatus = status === 404
-    ? "absent"
-    : status === 401 || status === 403
-    ? "denied"
-    : "wrong";
-  const said = exception === "" ? String(status) : `${status} ${exception}`;
-  return new StoreProblem(
-    KINDS[exception] ?? byStatus,
-    `Cannot ${what} in the repository: HTTP status ${said}`,
-  );
+  const known = KINDS[exception];
+  if (known !== undefined) return known;
+  // Hadoop responds with 403 to every I/O error, and a DataNode reports safe mode as a plain RemoteException.
+  if (answer.status === 403 && exception !== "") return "busy";
+  // A 404 without FileNotFoundException comes from a wrong port or a proxy, so the file may well exist.
+  return [401, 403, 404].includes(answer.status) ? "denied" : "wrong";
 }

@@ -74,7 +74,7 @@ Deno.test("WebHDFS store: unfinished uploads are deleted after a day on the name
   // The stand-in shares this process's clock, so it gets the dates of its files from before the step.
   const now = Date.now();
   const set = server.nodes.set.bind(server.nodes);
-  server.nodes.set = (path, node) => set(path, { ...node, modifiedAt: now });
+  server.nodes.set = (path, node) => set(path, Object.assign(node, { modifiedAt: now }));
   using _step = shiftClock(Date, 48 * 3_600_000);
   await put(store, "a/b", utf8("x"));
   const left = [...server.nodes.keys()].filter((path) => path.startsWith(`${folder}/`));
@@ -124,6 +124,32 @@ Deno.test("WebHDFS store: quota, safe mode and standby are what callers can act 
   await refuses("busy", () => store.get("a"));
   server.failures.push(() => new Response(null, { status: 503 }));
   assertEquals(await store.get("a"), utf8("x"));
+});
+
+Deno.test("WebHDFS store: an acknowledged upload that was not stored replaces nothing", async () => {
+  await using opened = openHdfs();
+  const { server, store } = opened;
+  await put(store, "a", utf8("x"));
+  server.isOverQuota = true;
+  for (const name of ["a", "b"]) {
+    assertMatch(await refuses("full", () => put(store, name, utf8("x"))), /only 0 of 1 bytes/);
+  }
+  assertEquals(await names(store, ""), ["a"]);
+  assertEquals(await store.get("a"), utf8("x"));
+});
+
+Deno.test("WebHDFS store: the status alone does not make an object forbidden or absent", async () => {
+  await using opened = openHdfs();
+  const { server, store } = opened;
+  await put(store, "empty", new Uint8Array());
+  assertEquals(await store.get("empty", { offset: 5, length: 1 }), new Uint8Array());
+  server.isInSafeMode = true;
+  assertMatch(await refuses("busy", () => put(store, "a", utf8("x"))), /is in safe mode\.$/);
+  await refuses("busy", () => store.remove(["empty"]));
+  for (const action of [() => names(store, ""), () => store.get("a"), () => store.remove(["a"])]) {
+    server.failures.push(() => new Response("This is a Hadoop IPC port", { status: 404 }));
+    assertMatch(await refuses("denied", action), /HTTP port/);
+  }
 });
 
 Deno.test("WebHDFS store: files of others are all listed, or the one that cannot be is named", async () => {

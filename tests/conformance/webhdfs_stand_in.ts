@@ -1,8 +1,10 @@
-// Stands in for a Hadoop cluster, which Debian does not have: WebHDFS as its documentation describes it, and HttpFS as
+// Stands in for a Hadoop cluster: WebHDFS as it is documented, with the failures of tests/external/hdfs_test.ts, and HttpFS as
 // HttpFSServer.java and HttpFSExceptionProvider.java of Hadoop 3.2 and 3.3 answer. A namenode and a datanode on loopback
 // ports of their own; files in memory.
 
 import { concatBytes } from "../../src/base/bytes.ts";
+
+const SAFE_MODE = "Name node is in safe mode.";
 
 interface Node {
   /** Absent: a folder. */
@@ -31,6 +33,9 @@ export class WebHdfsStandIn implements AsyncDisposable {
   readonly lostAnswers = new Set<string>();
   /** Host that bodies are sent to. */
   datanodeHost = "127.0.0.1";
+  /** Uploads are acknowledged, but their files stay empty, as in Hadoop 2.7. */
+  isOverQuota = false;
+  isInSafeMode = false;
   readonly #options: Options;
   readonly #name: Deno.HttpServer<Deno.NetAddr>;
   readonly #data: Deno.HttpServer<Deno.NetAddr>;
@@ -78,6 +83,9 @@ export class WebHdfsStandIn implements AsyncDisposable {
   }
 
   #meta({ request, url, path, op, query }: Question): Response | Promise<Response> {
+    if (this.isInSafeMode && request.method !== "GET" && op !== "CREATE") {
+      throw new Refusal(403, "SafeModeException", SAFE_MODE);
+    }
     switch (`${request.method} ${op}`) {
       case "PUT CREATE":
         return this.#redirect(url);
@@ -118,16 +126,23 @@ export class WebHdfsStandIn implements AsyncDisposable {
     if (request.method === "GET") {
       const body = this.#file(path);
       const offset = Number(query.get("offset") ?? 0);
+      if (!this.#options.isHttpFs && offset > body.length) {
+        throw new Refusal(403, "EOFException", "Cannot seek after EOF");
+      }
       const part = body.slice(offset, offset + Number(query.get("length") ?? body.length));
       return new Response(part, { headers: { "content-type": "application/octet-stream" } });
     }
     if (request.headers.get("content-type") !== "application/octet-stream") {
       throw new Refusal(400, "IllegalArgumentException", "Data upload needs an octet-stream");
     }
+    if (this.isInSafeMode) {
+      throw new Refusal(403, "RemoteException", `${SAFE_MODE}\n\tat org.apache`);
+    }
     this.#makeFolders(parentOf(path));
     const node: Node = { body: new Uint8Array(), modifiedAt: Date.now() };
     this.nodes.set(path, node);
     for await (const part of request.body ?? []) node.body = concatBytes([node.body!, part]);
+    if (this.isOverQuota) node.body = new Uint8Array();
     return new Response(null, { status: 201 });
   }
 
