@@ -1,4 +1,4 @@
-// An Apache Hadoop NameNode and DataNodes for tests, on the loopback address only. Neither Debian nor conda-forge packages
+// An Apache Hadoop NameNode and DataNode for tests, on the loopback address only. Neither Debian nor conda-forge packages
 // Hadoop, but PySpark 2.4 includes its server jars, and Debian has the Jersey 1 that WebHDFS needs.
 
 import { reserveAddress } from "./ports.ts";
@@ -46,7 +46,7 @@ export class TestHdfs {
       "dfs.datanode.http.address": ANY_PORT,
       "dfs.blocksize": 1 << 20,
       "dfs.heartbeat.interval": 1,
-      "dfs.replication": 2,
+      "dfs.replication": 1,
     }).map(([name, value]) => `<property><name>${name}</name><value>${value}</value></property>`);
     for (const file of ["core-site.xml", "hdfs-site.xml"]) {
       const text = `<configuration>${settings.join("\n")}</configuration>`;
@@ -59,28 +59,41 @@ export class TestHdfs {
     }
     await this.#run("server.namenode.NameNode", "-format");
     this.#servers.set("namenode", this.#spawn("server.namenode.NameNode"));
-    await this.#waitFor("the NameNode", () => this.request("GET", "/", "LISTSTATUS"));
+    await this.#waitFor(
+      "the NameNode",
+      () => this.request("GET", "/", "LISTSTATUS").then(() => true),
+    );
   }
 
-  /** Starts a DataNode, or restarts the one with this name. */
-  async startDataNode(name) {
-    const address = reserveAddress();
-    const flags = [
-      `-Ddfs.datanode.data.dir=${this.#dir}/${name}`,
-      `-Ddfs.datanode.http.address=${address}`,
-    ];
-    this.#servers.set(name, this.#spawn("server.datanode.DataNode", ...flags));
+  async startDataNode() {
+    this.#servers.set("datanode", this.#spawn("server.datanode.DataNode"));
     await this.#waitFor("the DataNode", async () => {
       const url = `http://${this.address}/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo`;
       const { beans } = await (await fetch(url)).json();
       const nodes = Object.values(JSON.parse(beans[0].LiveNodes));
-      return nodes.some((node) => node.infoAddr === address && node.capacity > 0);
+      return nodes.some((node) => node.capacity > 0);
     });
   }
 
-  async kill(name) {
+  async stop(name) {
     await this.#servers.get(name)[Symbol.asyncDispose]();
     this.#servers.delete(name);
+  }
+
+  /**
+   * Encodes the paths of this process's DataNode requests once more. PySpark replaces Hadoop's Netty with version 4.1, which
+   * decodes a path before Hadoop 2.7 does, so this DataNode decodes it twice.
+   */
+  compensateForNetty() {
+    const original = fetch;
+    globalThis.fetch = (input, init) => {
+      const url = new URL(input);
+      if (url.searchParams.has("namenoderpcaddress")) {
+        url.pathname = url.pathname.replaceAll("%", "%25");
+      }
+      return original(url, init);
+    };
+    return { [Symbol.dispose]: () => void (globalThis.fetch = original) };
   }
 
   /** Runs `hdfs dfsadmin`. */
@@ -88,17 +101,16 @@ export class TestHdfs {
     return this.#run("tools.DFSAdmin", ...args);
   }
 
-  /** Sends a WebHDFS request as the superuser, and returns the response body. */
+  /** Sends a WebHDFS request as the superuser. */
   async request(method, path, op, query = {}) {
     const search = new URLSearchParams({ op, "user.name": SUPERUSER, ...query });
     const response = await fetch(`http://${this.address}/webhdfs/v1${path}?${search}`, { method });
     const text = await response.text();
     if (!response.ok) throw new Error(`${op} ${path}: ${text}`);
-    return text;
   }
 
   async [Symbol.asyncDispose]() {
-    await Promise.all([...this.#servers.keys()].map((name) => this.kill(name)));
+    await Promise.all([...this.#servers.keys()].map((name) => this.stop(name)));
     Deno.removeSync(this.#dir, { recursive: true });
   }
 
