@@ -131,7 +131,7 @@ Deno.test("commands that wait for a busy key are dropped with their connection",
     running++;
     return Promise.resolve(run()).finally(() => running--);
   });
-  const leave = async () => {
+  const leave = (pipelines) => async () => {
     const leaving = await Promise.all(pipelines.map(() => gateway.connect()));
     await Promise.all(leaving.map((one, i) => one.send(...pipelines[i])));
     await waitFor("all commands to wait", () => running === 1 + leaving.length);
@@ -140,7 +140,12 @@ Deno.test("commands that wait for a busy key are dropped with their connection",
     await waitFor("only the connected client to wait", () => running === 1);
     return true;
   };
-  assert.deepEqual(await whileBusy(gateway, 1, ["RPUSH busy 10"], leave), [":10"]);
+  assert.deepEqual(await whileBusy(gateway, 1, ["RPUSH busy 10"], leave(pipelines)), [":10"]);
+  // The draft of a stream with a group needs a hold of its own.
+  await client.say("DEL busy");
+  for (let id = 1; id < 10; id++) await client.say(`XADD busy ${id} f v`);
+  await client.say("XGROUP CREATE busy g 0");
+  await whileBusy(gateway, 1, ["XADD busy * f v"], leave([["COPY busy a"], ["RENAME busy b"]]));
   assert.equal(await client.say("KEYS *"), "*1 $4 busy");
 });
 

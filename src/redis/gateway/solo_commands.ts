@@ -16,7 +16,6 @@ import { partlyApplied } from "./errors.ts";
 import { mayList, runListing } from "./script_listings.ts";
 import { payloadPieces } from "../evaluator/dump/payload.ts";
 import { newWriteId, runDrafted } from "./execution/drafted.ts";
-import type { Keyspace } from "./host.ts";
 
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */
 const SMALL_PAYLOAD_BYTES = 16 * 1024;
@@ -35,10 +34,13 @@ export function soloRunOf(
   return undefined;
 }
 
-async function restore({ keyspace, host: { rowsMax } }: Client, args: Args): Promise<Reply> {
+async function restore(client: Client, args: Args): Promise<Reply> {
+  const { keyspace, host: { rowsMax }, whileConnected } = client;
   const call = { name: "restore", args };
-  const reply = isLarge(args[2]!, rowsMax) ? await runDrafted(keyspace, call, rowsMax) : undefined;
-  return reply ?? await restoreInBatches(keyspace, args, rowsMax);
+  const reply = isLarge(args[2]!, rowsMax)
+    ? await runDrafted(keyspace, call, rowsMax, whileConnected)
+    : undefined;
+  return reply ?? await restoreInBatches(client, args);
 }
 
 function isLarge(payload: Uint8Array, rowsMax: number): boolean {
@@ -53,8 +55,10 @@ function isLarge(payload: Uint8Array, rowsMax: number): boolean {
 }
 
 /** For a value with few elements, or a table that cannot have drafts. */
-async function restoreInBatches(keyspace: Keyspace, args: Args, rowsMax: number): Promise<Reply> {
-  const run = async (call: CommandCall) => (await keyspace.run(args[0]!, [call]))![0]!;
+async function restoreInBatches(client: Client, args: Args): Promise<Reply> {
+  const { keyspace, host: { rowsMax }, whileConnected } = client;
+  const run = async (call: CommandCall) =>
+    (await keyspace.run(args[0]!, [call], [], whileConnected))![0]!;
   const [first, ...rest] = planRestore(args, newWriteId);
   if (rest.length === 0) return await run(first!);
   // The first batch would remove an old value, so it is sent without REPLACE.
@@ -62,7 +66,7 @@ async function restoreInBatches(keyspace: Keyspace, args: Args, rowsMax: number)
   let reply = await run({ ...first!, args: creating });
   const replaces = reply.kind === "error" && creating.length < args.length;
   if (replaces) {
-    const drafted = await runDrafted(keyspace, { name: "restore", args }, rowsMax);
+    const drafted = await runDrafted(keyspace, { name: "restore", args }, rowsMax, whileConnected);
     if (drafted !== undefined) return drafted;
     const whole = await run({ name: "restore", args }).catch((error) => {
       if (!(error instanceof StoreError) || error.code !== Err.INVALID_DATA) throw error;

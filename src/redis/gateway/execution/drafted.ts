@@ -12,7 +12,7 @@ import { KeyBusy } from "../../evaluator/marks.ts";
 import { DeferredReply } from "../../evaluator/paging.ts";
 import { COUNTED_ROWS_MAX } from "../../evaluator/ranks.ts";
 import type { Reply } from "../../evaluator/reply.ts";
-import type { DatabaseCall, DatabaseWatch, Keyspace } from "../host.ts";
+import type { DatabaseCall, DatabaseWatch, Keyspace, Suspend } from "../host.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { eventsOf } from "../../evaluator/events/command_events.ts";
 import { storedHead } from "../../evaluator/key_rows/head_row.ts";
@@ -32,6 +32,8 @@ interface DraftedCommand {
   /** Whether it reads keys that it does not name. The commit does not check those. */
   readonly readsOthers: boolean;
   readonly pageRows: number;
+  /** Applies while an attempt waits for another large write before it starts. */
+  readonly suspend: Suspend | undefined;
   /** @param scenes One for each place. */
   evaluate(scenes: readonly Scene[]): Reply;
   /** The keyspace events of a key that it has changed. */
@@ -54,12 +56,14 @@ export function runDrafted(
   keyspace: Keyspace,
   { name, args }: CommandCall,
   pageRows: number,
+  suspend?: Suspend,
 ): Promise<Reply | undefined> {
   const command = COMMANDS.get(name)!;
   return runAttempts({
     places: [{ keyspace, keys: keysOf(command, args) }],
     readsOthers: mayComputeKeys(command, args),
     pageRows,
+    suspend,
     evaluate: ([scene]) => command.evaluate(scene!, args),
     events({ name: key, head }) {
       const after = head ? storedHead(head) : undefined;
@@ -79,6 +83,7 @@ export function transferDrafted(
   keyspace: Keyspace,
   transfer: NonNullable<DatabaseCall["transfer"]>,
   pageRows: number,
+  suspend?: Suspend,
 ): Promise<Reply | undefined> {
   return runAttempts({
     places: [{ keyspace, keys: [transfer.from] }, {
@@ -87,6 +92,7 @@ export function transferDrafted(
     }],
     readsOthers: false,
     pageRows,
+    suspend,
     evaluate: ([here, there]) => transferKey(here!, there!, transfer),
     events: ({ head }) => [head === null ? "move_from" : transfer.removes ? "move_to" : "copy_to"],
   });
@@ -100,6 +106,8 @@ async function runAttempts(command: DraftedCommand): Promise<Reply | undefined> 
     try {
       return await attempt.run(toHold);
     } catch (error) {
+      // The wait for another large write has been given up.
+      if (error instanceof StoreError && error.code === Err.KEY_BUSY) throw error;
       if (error instanceof DraftConflict) toHold = attempt.sources;
       else if (!(error instanceof KeyBusy)) {
         if (!isTransient(error) || (attempt.isCommitting && error.outcome !== "not done")) {
@@ -170,7 +178,8 @@ class Attempt {
   /** @param toHold The {@link sources} of an attempt that had a conflict. */
   async run(toHold: readonly boolean[]): Promise<Reply | undefined> {
     await this.#hold(this.#keys.filter((_, i) => toHold[i]));
-    await Promise.all(this.#keys.map(async (one) => one.seen = await versionOf(one)));
+    const { suspend } = this.#command;
+    await Promise.all(this.#keys.map(async (one) => one.seen = await versionOf(one, suspend)));
     const reply = await this.#evaluate(toHold.length > 0);
     if (reply === undefined || reply.kind === "error") return reply;
     await this.#store(true);
@@ -183,7 +192,8 @@ class Attempt {
   async #hold(keys: readonly Participant[]): Promise<void> {
     if (keys.length === 0) return;
     try {
-      const replies = await this.#transact(keys.map((one) => this.#call("hold", one)));
+      const calls = keys.map((one) => this.#call("hold", one));
+      const replies = await this.#transact(calls, [], this.#command.suspend);
       keys.forEach((one, i) => one.isHeld = isOne(replies![i]));
     } catch (error) {
       // The source of COPY may be in a table that cannot be written.
@@ -329,7 +339,8 @@ function claimsOf({ isHeld, draft }: Participant): number {
 /** The version of a key, after any edit of it has finished. */
 async function versionOf(
   { keyspace, draft: { name } }: Participant,
+  suspend?: Suspend,
 ): Promise<Uint8Array | undefined> {
-  await keyspace.run(name, [{ name: "exists", args: [name] }]);
+  await keyspace.run(name, [{ name: "exists", args: [name] }], [], suspend);
   return (await keyspace.watch(name, true)).seen;
 }

@@ -50,7 +50,7 @@ export async function runLarge(
   if (whole.kind !== "error") return whole;
   // With one key, SORT and GEORADIUS store nothing.
   if (command.access === "write" && keys.length > 1) {
-    return await runDrafted(keyspace, call, pageRows) ?? await runWhole();
+    return await runDrafted(keyspace, call, pageRows, suspend) ?? await runWhole();
   }
   const rows = await trySnapshot(keyspace, keys, readsOthers);
   if (rows === undefined) return await runWhole();
@@ -103,6 +103,6 @@ export async function runTransfer(
     (await keyspace.transactAcross([{ ...call, rowsMax }], [], suspend))![0]!;
   const reply = await orPaging(COMMANDS.get(name)!, run(rowsMax));
   return needsPaging(reply)
-    ? await transferDrafted(keyspace, transfer!, rowsMax) ?? await run()
+    ? await transferDrafted(keyspace, transfer!, rowsMax, suspend) ?? await run()
     : reply;
 }
