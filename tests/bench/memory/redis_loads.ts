@@ -135,6 +135,14 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     reads: "strings",
     run: each(10, () => command("MGET", ...times(1000, (j) => `m${j}`))),
   },
+  "long-list": {
+    // The most arguments that fit into a command.
+    run: each(
+      1,
+      () =>
+        Buffer.from(`*1500002\r\n$4\r\nSADD\r\n$4\r\nlong\r\n${"$1\r\nx\r\n".repeat(1_500_000)}`),
+    ),
+  },
   scripts: { reads: "strings", run: clients(3, (client) => inSequence(client, SCRIPTS)) },
   "long-scripts": {
     run: each(60, (i) => command("EVAL_RO", "for i = 1, 1e7 do local t = { i .. '' } end", 1, i)),
