@@ -6,6 +6,7 @@ import { takeInventory } from "./level_inventory.ts";
 
 /** For a new manifest and log. */
 const OPEN_BYTES = 256 * 1024;
+const MARKER = "INTERRUPTED";
 
 /** Table files that the manifest does not list. There are none if the manifest itself is in doubt. */
 function unlistedTables(dir: string): string[] {
@@ -34,7 +35,7 @@ export function bytesToReopen(dir: string, laterBytes = 0): number {
  * LevelDB aborts the process when it compacts keys that corruption has put out of order, and does so again after every restart.
  */
 export function noteInterruption(dir: string): boolean {
-  const marker = `${dir}/INTERRUPTED`;
+  const marker = `${dir}/${MARKER}`;
   try {
     if (unlistedTables(dir).length === 0) rmSync(marker, { force: true });
     else if (existsSync(marker)) return true;
@@ -43,6 +44,16 @@ export function noteInterruption(dir: string): boolean {
     // The database is new, or opening it reports the error.
   }
   return false;
+}
+
+/** Closing a database interrupts its compaction too, which must not count as the second crash. */
+export function noteCleanClose(dir: string): void {
+  const marker = `${dir}/${MARKER}`;
+  try {
+    if (existsSync(marker) && unlistedTables(dir).length > 0) rmSync(marker);
+  } catch {
+    // The next open only takes longer.
+  }
 }
 
 /** Deletes the table files that LevelDB would delete after opening. The database must be closed. @returns Whether there were any */

@@ -23,7 +23,7 @@ import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import { noteInterruption, removeLeftovers } from "./leftovers.ts";
+import { noteCleanClose, noteInterruption, removeLeftovers } from "./leftovers.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
 import { ClassicLevel } from "./addon/level_library.ts";
@@ -526,6 +526,7 @@ class LevelEngine implements ClosableDatabase {
       } finally {
         this.#memory?.release();
       }
+      noteCleanClose(this.#dir);
       await this.#links.close();
       await this.#log.write();
     })();

@@ -70,7 +70,7 @@ Deno.test("A scrub, a copy, a backup and a rescue all report compacted corruptio
   await level.compact();
   await assert.rejects(Array.fromAsync(verifyDatabase(level.engine)), CORRUPT);
   assert.match([...new LevelRescue(level.dir).damage].join(), CORRUPT);
-  const folder = new PartFolder(level.dir, 1, 1);
+  const folder = new PartFolder({ dataDir: level.dir, backup: 1, partition: 1 });
   await assert.rejects(folder.freeze(level.dir, 1, { attempt: 1, store: "s" }), CORRUPT);
   Deno.mkdirSync(`${level.dir}/child`);
   await freezeLevel(level.dir, `${level.dir}/child`);
@@ -97,4 +97,14 @@ Deno.test("Writes wait while many compacted files are not verified", async () =>
   while (level.links.length >= 40) await Deno.stat(level.dir);
   await links.beforeWrite(files);
   assert.deepEqual(level.links, [`${level.path}.link`]);
+});
+
+Deno.test("Clean shutdowns during compactions do not make an open read the whole database", async () => {
+  // The row is beyond the 16 MiB that every open verifies, so only a whole read would meet it.
+  await using level = await CorruptibleLevel.create({ valueBytes: 100_000 });
+  level.hide(199);
+  for (let restart = 0; restart < 3; restart++) {
+    Deno.writeTextFileSync(`${level.dir}/000999.ldb`, "unfinished output");
+    await assert.doesNotReject(level.reopen());
+  }
 });
