@@ -116,6 +116,18 @@ const STORIES = {
     }
   },
 
+  async "refuse an option in place of a number, also at the start of an input row"({ open }) {
+    const client = await open();
+    for (const [name, ...invalid] of [["ZADD", "nx", "ch"], ["GEOADD", "nx", "nx", "ch"]]) {
+      const valid = range(32, (i) => invalid.map(() => i));
+      const [reply] = await client.connection.send([
+        [name, "bad", ...valid, ...invalid, ...valid].map(String),
+      ]);
+      assert.match(reply.text ?? "accepted", /not a valid float/);
+      assert.equal(await client.one("EXISTS", "bad"), "0");
+    }
+  },
+
   async "ZRANDMEMBER draws more members than a script may"({ open }) {
     const [, drawn] = await (await open()).all(["ZADD drawn 1 a", "ZRANDMEMBER drawn -100001"]);
     assert.equal(drawn.length, 100_001);

@@ -2,6 +2,7 @@
 
 import { utf8 } from "../../../base/bytes.ts";
 import { type Args, type CommandCall, wordOf } from "../command.ts";
+import { doubleArg } from "../numbers.ts";
 import { addOptionsOf } from "../sorted_sets.ts";
 import { EDIT_ARGUMENTS_MAX } from "../stored_edit.ts";
 import { nameArg } from "../streams/entries.ts";
@@ -19,21 +20,24 @@ interface ListSyntax {
   readonly indivisible?: RegExp;
   /** The integer reply is that of the last slice, instead of the sum of all. */
   readonly repliesWithLast?: boolean;
-  /** Validates an element that the command ignores if its key is missing. */
-  readonly check?: (element: Uint8Array) => unknown;
+  /** Validates what the command would overlook in a slice on a missing key. */
+  readonly check?: (slice: Args) => unknown;
 }
+
+/** The command would take a word such as NX at the start of a slice for an option. */
+const checkFirstNumber = ([first]: Args): number => doubleArg(first!);
 
 export const LIST_SYNTAX: ReadonlyMap<string, ListSyntax> = new Map(
   Object.entries<ListSyntax>({
     "sadd srem zrem hdel xdel": { width: 1 },
     "lpush rpush lpushx rpushx": { width: 1, repliesWithLast: true },
     "hset hmset": { width: 2 },
-    "zadd": { width: 2, hasAddOptions: true, indivisible: /^INCR$/ },
-    "geoadd": { width: 3, hasAddOptions: true },
+    "zadd": { width: 2, hasAddOptions: true, indivisible: /^INCR$/, check: checkFirstNumber },
+    "geoadd": { width: 3, hasAddOptions: true, check: checkFirstNumber },
     "hexpire hpexpire hexpireat hpexpireat": { width: 1, fixed: 1, keyword: "FIELDS" },
     "hpersist hgetex hgetdel": { width: 1, keyword: "FIELDS" },
     "hsetex": { width: 2, keyword: "FIELDS", indivisible: /^F?[NX]X$/, repliesWithLast: true },
-    "xack": { width: 1, fixed: 1, check: nameArg },
+    "xack": { width: 1, fixed: 1, check: (ids) => ids.map((id) => nameArg(id)) },
     "xdelex": { width: 1, keyword: "IDS" },
     "xackdel": { width: 1, fixed: 1, keyword: "IDS" },
   }).flatMap(([names, syntax]) => names.split(" ").map((name) => [name, syntax] as const)),

@@ -98,7 +98,7 @@ function* problemIn(divided: DividedCall, slices: readonly Args[]): Work<Reply |
   const { check } = LIST_SYNTAX.get(divided.name)!;
   for (const slice of slices) {
     const problem = argumentProblem(sliceCall(divided, slice)) ??
-      orRefusal(() => void slice.forEach((element) => check?.(element)));
+      orRefusal(() => void check?.(slice));
     if (problem !== undefined) return problem;
     yield [];
   }
