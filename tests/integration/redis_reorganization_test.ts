@@ -7,6 +7,7 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import { getU32BE } from "../../src/base/integers.ts";
 import { isRankRoot, memberKey } from "../../src/redis/evaluator/heads.ts";
 import { nodeRowName, ROOT } from "../../src/redis/evaluator/rank_nodes.ts";
+import { array, integer } from "../../src/redis/evaluator/reply.ts";
 import { KEYSPACE_EVENTS_ENV } from "../../src/schema/table_envs.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { SortedSetModel, StringModel } from "../support/redis_large_keys.ts";
@@ -253,4 +254,30 @@ test("a draft is committed without an index if a step exceeds the limits of the 
   const refuse = () => Promise.reject(new StoreError(Err.INVALID_DATA));
   const send = drafting(client, ({ name }, run) => name === "draft index" ? refuse() : run());
   assert.deepEqual([await send("rename z a"), await send("zrank a 1050")], ["OK", 1050]);
+});
+
+test("a late batch of copied rank nodes cannot overwrite an index step", async ({ client, other, first }) => {
+  const rows = async () =>
+    (await Array.fromAsync(other.table("t").scan("b"))).map(({ value }) => value.join()).join(" ");
+  let [late, batches, isOverwritten] = [undefined, 0, false];
+  const send = drafting(client, async ({ name, args }, run) => {
+    const [replies, isCopy] = [await run(), fromUtf8(args[0]) === "b"];
+    // The source is left with an incomplete index.
+    if (name === "draft index" && !isCopy) return [array([replies[0].items[0], integer(0)])];
+    if (name === "draft index") {
+      const before = await rows();
+      await late();
+      isOverwritten ||= before !== await rows();
+    } else if (name === "draft rows" && isCopy && args.length > 3 && batches++ % 2 === 1) {
+      late = run;
+      throw new StoreError(Err.TIMEOUT);
+    }
+    return replies;
+  });
+  await first(["zadd", "z", ...numbers(9000)]);
+  await send("zrangestore a z 0 -1");
+  assert.equal(await send("copy a b"), 1);
+  assert.ok(late !== undefined);
+  assert.equal(isOverwritten, false);
+  assert.equal(await send("zrank b 8900"), 8900);
 });

@@ -157,6 +157,8 @@ class Attempt {
   readonly #command: DraftedCommand;
   readonly #keys: readonly Participant[];
   #isCommitted = false;
+  /** A batch has failed, and may still arrive. */
+  #hasLateBatch = false;
   #renewedAt = performance.now();
   /** One batch is stored while the next one is computed. */
   #storing: Promise<void> | undefined;
@@ -237,7 +239,11 @@ class Attempt {
         await this.#storing;
         const { batches, looksUpMembers } = one.draft;
         const call = this.#call("rows", one, batches - 1, batch, Number(looksUpMembers));
-        const send = (): Promise<void> => this.#require(call);
+        const send = (): Promise<void> =>
+          this.#require(call).catch((error) => {
+            this.#hasLateBatch = true;
+            throw error;
+          });
         this.#storing = batches > 1 && !looksUpMembers ? retrying(send) : send();
         // The failure is thrown where the promise is awaited.
         this.#storing.catch(() => {});
@@ -250,6 +256,8 @@ class Attempt {
     const { draft } = one;
     const head = draft.head && storedHead(draft.head);
     if (head?.type !== "zset" || head.members <= COUNTED_ROWS_MAX) return;
+    // A late batch of copied nodes would undo a part of a step (D5).
+    if (this.#hasLateBatch && head.rankIndex !== undefined) return;
     for (let hasMore = true; hasMore; await this.#renewIfDue()) {
       const call = this.#call("index", one, draft.head!.value);
       const reply = await retrying(() => runStep(call)).catch((error) => {
