@@ -7,9 +7,11 @@ import { background } from "../../../../src/observe/background.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { splitName, storedName } from "../../../../src/redis/evaluator/databases.ts";
 import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
-import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { KeyBusy, markOf } from "../../../../src/redis/evaluator/marks.ts";
+import { SpaceNeed, spaceNeedOf } from "../../../../src/redis/evaluator/removing_commands.ts";
+import { editOf } from "../../../../src/redis/evaluator/stored_edit.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import { clusterIdOf } from "../../../../src/schema/value_format.ts";
+import { clusterIdOf, userDataOf } from "../../../../src/schema/value_format.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import type { Admission } from "../../requests/admission.ts";
 import { proposeCommand } from "./own_command.ts";
@@ -62,7 +64,8 @@ export class EditRunner {
     const hashKey = hashKeyFor(key, replica.guard.envs);
     if (belongsToPeer(replica, hashKey)) return;
     for (let size: number = STEP.first;;) {
-      const call = { name: "edit step", args: [key, utf8(String(size))] };
+      const name = needsSpace(replica, hashKey) ? "edit grow" : "edit step";
+      const call = { name, args: [key, utf8(String(size))] };
       const reply = await this.#slots.run(() =>
         proposeCommand(replica, hashKey, call, evaluate, this.#admission.longEvaluations)
       );
@@ -74,6 +77,14 @@ export class EditRunner {
       else throw new Error(`A large Redis command cannot be finished: ${reply.text}`);
     }
   }
+}
+
+/** Whether the edit stores a long list, which could use up the space that a full disk keeps for deletes (E8). */
+function needsSpace({ engine }: Replica, hashKey: Uint8Array): boolean {
+  const head = engine?.get(encodeKey(hashKey, EMPTY));
+  const mark = head && markOf(userDataOf(head));
+  const edit = mark?.edit.length ? editOf(mark) : undefined;
+  return edit?.input !== undefined && spaceNeedOf(edit) !== SpaceNeed.DELETE;
 }
 
 /** Whether another master is taking the steps (E7). A table can get a second master in the middle of an edit. */

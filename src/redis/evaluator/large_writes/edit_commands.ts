@@ -213,6 +213,8 @@ export function editCommands(table: CommandTable): readonly Command[] {
   const command = commandsOf("generic");
   return [
     command("edit step", 3, "write", (scene, args) => step(table, scene, args)),
+    // The same step under a name that a full disk refuses (E8).
+    command("edit grow", 3, "write", (scene, args) => step(table, scene, args)),
     command("edit input", -5, "write", storeInput),
     // It counts as a write so that a user who may only write can learn the result of XTRIM.
     command("edit result", 3, "write", (scene, [key, id]) => readResult(scene, key!, id!, 0)),

@@ -25,6 +25,11 @@ import {
 } from "../../../../src/redis/evaluator/large_writes/edit_input.ts";
 import { divideCall } from "../../../../src/redis/evaluator/large_writes/element_lists.ts";
 import { isGarbage, leaseKey } from "../../../../src/redis/evaluator/leases.ts";
+import { EditRunner } from "../../../../roles/replica/services/redis/edit_runner.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import { SpaceNeed, spaceNeedOf } from "../../../../src/redis/evaluator/removing_commands.ts";
+import { array, encodeReply } from "../../../../src/redis/evaluator/reply.ts";
+import { encodeValue } from "../../../../src/schema/value_format.ts";
 
 const [KEY, ID] = [utf8("k"), 2n ** 63n];
 
@@ -205,4 +210,31 @@ Deno.test("edits: input rows whose lease has expired are swept, and cannot be co
   assert.deepEqual(scene.run(begin), LEASE_LOST);
   sweep(scene);
   assert.deepEqual([...scene.rows.get("6b").keys()].map(fromHex), [leaseKey(ID)]);
+});
+
+Deno.test("edits: a full disk pauses a long list that adds elements, but not one that removes them", async () => {
+  const scene = sceneWith([]);
+  const runSteps = async (isFull) => {
+    const replica = {
+      isPrimary: true,
+      guard: { envs: scene.rules, writesGoTo: [], denies: () => undefined },
+      engine: { fetch() {}, get: () => encodeValue(scene.view(KEY).get(EMPTY).value, 0, 0, 0) },
+      propose({ commands: [call] }) {
+        if (isFull && spaceNeedOf(call) === SpaceNeed.STORE) {
+          throw new StoreError(Err.DISK_INSUFFICIENT);
+        }
+        return { result: encodeReply(array([scene.run(call)])) };
+      },
+    };
+    new EditRunner({ driverOf: () => replica }).start(1, KEY);
+    // With this replica, all steps are microtasks.
+    await new Promise((resolve) => setTimeout(resolve));
+  };
+  scene.run(stage(scene, "sadd k a b c d e"));
+  await runSteps(true);
+  assert.throws(() => scene.run(callOf("scard k")), KeyBusy);
+  await runSteps(false);
+  scene.run(stage(scene, "srem k a b c"));
+  await runSteps(true);
+  assert.equal(scene.run(callOf("scard k")).value, 2);
 });
