@@ -261,8 +261,8 @@ for (const [direction, ms] of [["ahead", CENTURY_MS], ["behind", -CENTURY_MS / 1
   });
 }
 
-testUnder("a server reports an earlier version and has no snapshots", async ({ cluster, draw }) => {
-  const [{ network }, { id }] = [cluster.env, draw.pick(cluster.machines)];
+/** Makes a server report an earlier version, and refuse the requests for snapshots. */
+async function rollBack({ env: { network } }, id) {
   const send = network.send.bind(network);
   network.send = (from, to, envelope) => {
     const { rpc, body } = envelope;
@@ -282,6 +282,17 @@ testUnder("a server reports an earlier version and has no snapshots", async ({ c
     );
   };
   await sleep(3000);
+}
+
+testUnder(
+  "a server reports an earlier version and has no snapshots",
+  ({ cluster, draw }) => rollBack(cluster, draw.pick(cluster.machines).id),
+);
+
+test("a draft starts again if the server of its snapshot is rolled back", async (world) => {
+  const isDue = ({ rpc }) => rpc.name === "snapshot_read";
+  const fault = (server) => rollBack(world.cluster, server);
+  assert.deepEqual(await world.run([DRAFTS[0]], () => ({ isDue, fault }), false), [true]);
 });
 
 test("a large read survives a page that times out", async (world) => {

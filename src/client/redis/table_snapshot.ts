@@ -259,6 +259,8 @@ export class TableSnapshot {
         if (rows === undefined) break;
         return { items: unpackBytes(new Uint8Array(rows)), next: next && new Uint8Array(next) };
       } catch (error) {
+        // The server has been rolled back to a build without snapshots.
+        if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) break;
         const mayPass = error instanceof StoreError && adviceOf(error.code) !== "never";
         // A slow server still has the snapshot, and starting again would lose all the work so far.
         const isSlow = mayPass && (error.code === Err.TIMEOUT || error.code === Err.BUSY);
