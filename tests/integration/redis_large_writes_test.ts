@@ -325,6 +325,29 @@ test("a stalled gateway loses its holds and its lease", async (world) => {
   }
 });
 
+test("a hold lets a draft succeed although its source is written before every commit", async (world) => {
+  await world.client.say("rpush", "l", ...Array(50).fill("old"));
+  const host = {
+    ...frontOf(openProgram(world.cluster.env, "copier:1", 5000), "t"),
+    rowsMax: ROWS_MAX,
+  };
+  const keyspace = host.anyone.database(0);
+  const transact = keyspace.transactAcross.bind(keyspace);
+  const writes = [];
+  keyspace.transactAcross = async (calls, watched) => {
+    if (calls.some(({ name }) => name === "draft publish")) {
+      writes.push(world.connect().pipeline([["rpush", "l", "new"]]));
+      await sleep(500);
+    }
+    return await transact(calls, watched);
+  };
+  assert.deepEqual(await new FrontClient(host).pipeline([["copy", "l", "c"], ["llen", "c"]]), [
+    1,
+    51,
+  ]);
+  assert.deepEqual(await Promise.all(writes), [[51], [52]]);
+});
+
 test("WATCH sees the keys that change, and a source that expires is not renamed", async (world) => {
   const { client } = world;
   const members = Array.from({ length: 50 }, (_, i) => String(i));

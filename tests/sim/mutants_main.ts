@@ -60,11 +60,11 @@ async function copyTree(to: string): Promise<void> {
   Deno.symlinkSync(`${ROOT}node_modules`, `${to}/node_modules`);
 }
 
-/** Names of mutants whose text is not in the tree any more. */
+/** Names of mutants whose text is missing, or occurs twice, so that the bug could be planted in the wrong place. */
 function outOfDate(chosen: readonly Mutant[]): string[] {
   const isIn = ({ file, edits }: Planting) => {
     const text = Deno.readTextFileSync(`${ROOT}${file}`);
-    return edits.every(([from]) => text.includes(from));
+    return edits.every(([from], i) => planted(text, edits.slice(0, i)).split(from).length === 2);
   };
   return chosen.filter((mutant) => !plantingsOf(mutant).every(isIn)).map(({ name }) => name);
 }
@@ -197,7 +197,7 @@ async function main(): Promise<void> {
   }
   const old = outOfDate(chosen);
   if (old.length > 0) {
-    console.error(`Out of date, their text is not in the tree: ${old.join("; ")}`);
+    console.error(`Out of date, their text is missing or ambiguous: ${old.join("; ")}`);
     Deno.exit(2);
   }
   const errors = await invalidCode(chosen);

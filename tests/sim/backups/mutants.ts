@@ -39,8 +39,8 @@ export const BACKUP_MUTANTS = [
     file: "src/backup/runs/run.ts",
     backups: true,
     edits: [[
-      'if (part.state === "copied" && !part.mayBeOver) part.decree = NOT_CUT;',
-      'if (part.state === "copied") continue;',
+      'if (part.state === "copied" && !part.mayBeOver) part.decree = NOT_CUT;\n    else',
+      'if (part.state === "copied") continue;\n    else',
     ]],
   },
   {

@@ -32,6 +32,6 @@ export const ENCODING_MUTANTS: readonly Mutant[] = [
     file: `${EVALUATOR}/strings/string_value.ts`,
     test: "tests/unit/redis/evaluator/chunked_strings_test.ts",
     filter: "several masters",
-    edits: [["key.scene.rules.formats?.isMultiMaster === true", "false"]],
+    edits: [[" || key.scene.rules.formats?.isMultiMaster === true", ""]],
   },
 ];

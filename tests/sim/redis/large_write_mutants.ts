@@ -43,7 +43,7 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "M826 a hold does not delay writes",
     file: `${EVALUATOR}/marks.ts`,
-    ...checker("all the time"),
+    ...checker("before every commit"),
     edits: [["return nowMs < timeMs &&", "return false &&"]],
   },
   {

@@ -90,6 +90,31 @@ Deno.test("recoverShard condemns rather than lose or invent after bit rot", asyn
   assert.ok(condemned > 20 && clean > 100 && torn > 20, counts);
 });
 
+Deno.test("recoverShard condemns a replica whose last record was in a lost shared segment", async () => {
+  const prng = seeded("lost segment");
+  const files = new MemoryFiles();
+  await createReplicas(files, 2);
+  const [shard] = await openShard(files, 1, prng);
+  const { sharedLog, replicas: [, other] } = shard;
+  const append = (record) =>
+    new Promise((resolve) => {
+      sharedLog.onDurable = resolve;
+      sharedLog.append(record);
+    });
+  await append(mutationRecord(1));
+  // Only the tables of the later segments show that this record existed.
+  for (let sequence = 1; sequence <= 10; sequence++) {
+    const record = mutationRecord(sequence, { partition: PARTITION + 1, bytes: 2000 });
+    other.privateLog.append(record);
+    await append(record);
+  }
+  await other.privateLog.sync();
+  await crash(files, [shard], prng);
+  files.remove(`/logs/shared.0/${files.list("/logs/shared.0")[0]}`);
+  const [{ condemned }] = await openShard(files, 2, prng);
+  assert.deepEqual(condemned.map(({ partition }) => partition), [PARTITION]);
+});
+
 Deno.test("recoverShard makes durable what a process that ended left in the page cache", async () => {
   const manifest = {
     ...{ partition: PARTITION, generation: 1, ballot: 0, durable: 0, syncedSequence: 0 },
