@@ -19,14 +19,40 @@ const EXPIRY_UNITS = new Map([["ttl", 1000], ["pttl", 1], ["expiretime", 1000], 
 /** The servers execute a command at different times. Relative TTLs differ from each other by far more than this. */
 const CLOCK_TOLERANCE_MS = 600_000;
 
+/** XREADGROUP creates its consumer even if it finds no entry, as in Redis 8 but not in 7.0. This tracks those consumers. */
+export class IdleConsumers {
+  readonly #byStream = new Map<string, Set<string>>();
+
+  /** Must see every command, with the reply of Redis. @returns Whether it creates a consumer that only the cluster may have. */
+  explains(words: readonly string[], redis: Reply): boolean {
+    const of = (key) => this.#byStream.get(key) ?? new Set();
+    if (words[0] === "xreadgroup" && redis.text === null && redis.items === undefined) {
+      this.#byStream.set(words.at(-2), of(words.at(-2)).add(`${words[2]} ${words[3]}`));
+    } else if (/^(rename|copy)/.test(words[0]) && ["OK", "1"].includes(redis.text)) {
+      this.#byStream.set(words[2], new Set(of(words[1])));
+    }
+    return words[0] === "xgroup" && redis.type === ":" &&
+      of(words[2]).delete(`${words[3]} ${words[4]}`) &&
+      words[1] === "createconsumer";
+  }
+}
+
 /** @returns Where the replies differ; `undefined` if they agree. */
-export function differenceOf(command: Command, ours: Reply, redis: Reply): string | undefined {
+export function differenceOf(
+  command: Command,
+  ours: Reply,
+  redis: Reply,
+  consumers: IdleConsumers,
+): string | undefined {
   const { words: [name], inner } = command;
   if (inner !== undefined && ours.items?.length === inner.length && redis.items !== undefined) {
     for (const [i, one] of inner.entries()) {
-      const difference = differenceOf(one, ours.items[i]!, redis.items[i]!);
+      const difference = differenceOf(one, ours.items[i]!, redis.items[i]!, consumers);
       if (difference !== undefined) return `${difference}\n  inside ${name}`;
     }
+    return undefined;
+  }
+  if (consumers.explains(command.words, redis) && ours.type === ":" && ours.text === "0") {
     return undefined;
   }
   // A command with both an invalid argument and a key of the wrong type may report either.

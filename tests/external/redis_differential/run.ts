@@ -5,7 +5,7 @@ import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { Front } from "../../support/redis_front.ts";
 import { findProgram } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
-import { differenceOf, show } from "./comparison.ts";
+import { differenceOf, IdleConsumers, show } from "./comparison.ts";
 import { Connection } from "./connection.ts";
 import { type Batch, type Command, Generator, type Step } from "./generator.ts";
 import { GROUPS, type KeyType } from "./grammar.ts";
@@ -174,6 +174,7 @@ class PathRun implements Disposable {
   readonly #owners = new Map<string, string>();
   readonly #history: Command[] = [];
   readonly #differences: string[] = [];
+  readonly #consumers = new IdleConsumers();
   readonly #gateway: string;
   readonly #database: number;
   #step = 0;
@@ -295,7 +296,7 @@ class PathRun implements Disposable {
     if (pauseMs !== undefined) await new Promise((resolve) => setTimeout(resolve, pauseMs));
     this.#replies += commands.length;
     for (const [i, command] of commands.entries()) {
-      const difference = differenceOf(command, ours![i]!, redis![i]!);
+      const difference = differenceOf(command, ours![i]!, redis![i]!, this.#consumers);
       this.#history.push(command);
       if (difference !== undefined) return difference;
     }
