@@ -373,6 +373,24 @@ test("WATCH sees the keys that change, and a source that expires is not renamed"
   assert.deepEqual(await client.pipeline([["scard", "d"]]), [50]);
 });
 
+test("LREM and LINSERT abort a WATCH only if they find their element", async (world) => {
+  const { client } = world;
+  await client.say("rpush", "l", ...Array.from({ length: 50 }, (_, i) => String(i)));
+  const replies = {
+    "lrem l 0 x": 0,
+    "lrem l -1 x": 0,
+    "linsert l after x y": -1,
+    "lrem l -1 0": 1,
+    "linsert l after 49 y": 50,
+  };
+  for (const [line, reply] of Object.entries(replies)) {
+    await client.say("watch", "l");
+    assert.deepEqual(await world.connect().pipeline([line.split(" ")]), [reply], line);
+    const [, , results] = await client.pipeline([["multi"], ["set", "x", "1"], ["exec"]]);
+    assert.equal(results === null, reply > 0, line);
+  }
+});
+
 test("a large read waits for an edit that its snapshot finds unfinished", async (world) => {
   const elements = Array.from({ length: 100 }, (_, i) => String(i));
   await world.client.say("rpush", "l", ...elements);

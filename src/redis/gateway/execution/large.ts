@@ -24,6 +24,7 @@ import { runEdited } from "./edited.ts";
 import { KeyBusy } from "../../evaluator/marks.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { runLongList } from "./long_lists.ts";
+import { replyWithoutMatch } from "./list_search.ts";
 
 /** @returns Possibly a {@link StreamedReply}. @throws {StoreError | Refusal} */
 export async function runLarge(
@@ -43,7 +44,10 @@ export async function runLarge(
   if (takesList(command)) {
     return await runLongList(keyspace, call, pageRows, suspend) ?? await runWhole();
   }
-  if (canEdit(command.name)) return await runEdited(keyspace, call, suspend) ?? await runWhole();
+  if (canEdit(command.name)) {
+    return await replyWithoutMatch(keyspace, call, pageRows) ??
+      await runEdited(keyspace, call, suspend) ?? await runWhole();
+  }
   const readsOthers = mayComputeKeys(command, args);
   // Only a transaction validates the keys that patterns name, so it is preferred as long as they fit into one.
   const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;

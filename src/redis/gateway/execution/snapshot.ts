@@ -56,8 +56,12 @@ export class Snapshot implements PageSource {
   }
 
   /** Runs a function that reads a bounded number of rows. @throws {StoreError | Refusal} */
-  async read<T>(read: (scene: Scene) => T): Promise<T> {
-    const work: Work<T> = loaded(this.scene, () => read(this.scene));
+  read<T>(read: (scene: Scene) => T): Promise<T> {
+    return this.finish(loaded(this.scene, () => read(this.scene)));
+  }
+
+  /** Runs a computation to its end, and loads the rows that it needs. @throws {StoreError | Refusal} */
+  async finish<T>(work: Work<T>): Promise<T> {
     for (;; await this.load()) {
       const step = work.next();
       if (step.done === true) return step.value;
