@@ -37,14 +37,14 @@ export function releasesMissing(): string | undefined {
   return "This clone lacks the previous releases. Fetch them with: git fetch --unshallow";
 }
 
-/** Its files below `dir`, with the packages of this one. */
+/** Unpacks a release into `dir`, and installs its packages. */
 export async function checkOut(commit: string, dir: string): Promise<void> {
   const { success, stdout } = await git(["archive", "--format=tar", commit]);
   assert.ok(success, "git archive");
   Deno.writeFileSync(`${dir}/all.tar`, stdout);
   const tar = new Deno.Command("tar", { args: ["-xf", "all.tar"], cwd: dir });
   assert.ok((await tar.output()).success, "tar");
-  Deno.symlinkSync(`${ROOT}/node_modules`, `${dir}/node_modules`);
+  // The release gets its own node_modules, because Deno would remove the packages of other tests from a shared one.
   // One process compiles the sources, rather than every server of the first cluster.
   await new Deno.Command(Deno.execPath(), { args: ["cache", "--quiet", "roles/main.ts"], cwd: dir })
     .output();
