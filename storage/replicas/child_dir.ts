@@ -169,17 +169,37 @@ export function listChildren(files: Files, dataDir: string): UnbornChild[] {
   return found;
 }
 
-/** Gives a child its plain name. @returns False if there is none, or its place is taken. */
-export async function bearChild(
+/** A child was renamed but could not be opened. From then on it is a closed replica like any other. */
+export class UnopenedChildError extends Error {
+  override readonly name = "UnopenedChildError";
+  readonly manifest: Manifest;
+
+  constructor(manifest: Manifest, cause: unknown) {
+    super(String(cause), { cause });
+    this.manifest = manifest;
+  }
+}
+
+/**
+ * Gives a child the name of a replica. {@link syncBirth} makes that durable.
+ *
+ * @returns Its manifest, or `undefined` if there is no child or the name is taken.
+ */
+export function bearChild(
   files: Files,
   dataDir: string,
   partition: PartitionId,
-): Promise<boolean> {
+): Manifest | undefined {
   const place = replicaPath(dataDir, partition);
-  if (!files.exists(`${place}${SUFFIX}`) || files.exists(place)) return false;
+  if (!files.exists(`${place}${SUFFIX}`) || files.exists(place)) return undefined;
+  const manifest = readManifest(files, `${place}${SUFFIX}/manifest`);
   files.rename(`${place}${SUFFIX}`, place);
-  await files.syncDir(replicasDir(dataDir));
-  return true;
+  return manifest;
+}
+
+/** Makes the name of a child durable before it is first opened. It does nothing for other replicas. */
+export async function syncBirth(files: Files, dir: ReplicaDir): Promise<void> {
+  if (files.exists(`${dir.path}/${BORN}`)) await files.syncDir(replicasDir(dir.dataDir));
 }
 
 /** Removes a child that came to nothing. */

@@ -190,6 +190,7 @@ export interface ReplicaStores {
    * Makes a child a replica and opens it; `undefined` if there is none.
    *
    * @param isNewborn This process has cut it.
+   * @throws {UnopenedChildError} If it has become a closed replica. After any other error it is still a child.
    */
   bear(partition: PartitionId, isNewborn: boolean): Promise<OpenedReplica | undefined>;
   /** Removes a child that came to nothing. */

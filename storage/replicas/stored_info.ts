@@ -8,6 +8,7 @@ import { readTable, tableValue } from "../../src/schema/table_record.ts";
 import type { ReplicaReport, TableInfo } from "../../src/schema/types.ts";
 import type { RecoveredReplica } from "./recover_shard.ts";
 import type { Manifest } from "./replica_dir.ts";
+import { type ReplayResult, ReplicaReplay } from "./replay.ts";
 
 /** Replicas a table has if nothing else is known. */
 export const REPLICA_COUNT_UNKNOWN = 3;
@@ -87,7 +88,15 @@ export function withImageBallot(info: unknown, imageBallot: Ballot): unknown {
 export function reportOf(
   { dir, recovery }: RecoveredReplica,
 ): Omit<ReplicaReport, "disk" | "foreignRows"> {
-  const { partition, durable, info } = dir.manifest;
+  return reportOfManifest(dir.manifest, recovery);
+}
+
+/** @param recovery What the replica's logs hold. By default they are empty. */
+export function reportOfManifest(
+  manifest: Manifest,
+  recovery: ReplayResult = new ReplicaReplay(manifest).result(),
+): Omit<ReplicaReport, "disk" | "foreignRows"> {
+  const { partition, durable, info } = manifest;
   const { ballot, committed, mutations } = recovery;
   let lastPrepared = durable;
   for (const { decree } of mutations) if (decree === lastPrepared + 1) lastPrepared++;
@@ -101,7 +110,7 @@ export function reportOf(
     ...decrees,
     mutationBallot,
     restarted: true,
-    count: dir.manifest.ownCount ?? 0,
+    count: manifest.ownCount ?? 0,
     splitProblem: "",
     bytes: 0,
   };

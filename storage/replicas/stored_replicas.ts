@@ -23,7 +23,9 @@ import {
   finishBirth,
   listChildren,
   removeChild,
+  syncBirth,
   type UnbornChild,
+  UnopenedChildError,
 } from "./child_dir.ts";
 import { waitingLoads } from "./part_dir.ts";
 import type { RecoveredReplica } from "./recover_shard.ts";
@@ -35,6 +37,7 @@ import {
   LayoutError,
   moveReplicaAside,
   ReplicaDir,
+  replicaPath,
   savedLogOf,
 } from "./replica_dir.ts";
 import {
@@ -83,6 +86,11 @@ export class StoredReplicas implements ReplicaStores {
 
   async create(partition: PartitionId, table: TableInfo | undefined): Promise<OpenedReplica> {
     const { files, disks, generations } = this.#options;
+    // A quarantine or removal that failed has left a directory, which would block every retry.
+    const left = disks.locate(partition);
+    if (left !== undefined && files.exists(replicaPath(left.path, partition))) {
+      await this.moveAside(partition, "err");
+    }
     const { path: dataDir } = disks.choose(partition);
     const maxReplicaCount = table?.maxReplicaCount ?? REPLICA_COUNT_UNKNOWN;
     // At once: others are placed meanwhile.
@@ -103,8 +111,8 @@ export class StoredReplicas implements ReplicaStores {
       throw error;
     });
     const store = await this.#openNew(dir).catch(async (error) => {
-      disks.forget(partition);
       await dir.remove();
+      disks.forget(partition);
       throw error;
     });
     return { store, recovered: NEW_REPLICA, maxReplicaCount };
@@ -116,6 +124,7 @@ export class StoredReplicas implements ReplicaStores {
     if (place === undefined) return undefined;
     const dir = ReplicaDir.open(files, place.path, partition);
     if (this.#late.has(partition)) return await this.#openLate(dir);
+    await syncBirth(files, dir);
     const bytes = this.#options.streamedReplay?.keptBytesMax ?? Infinity;
     const recovery = new ReplicaReplay(dir.manifest, { bytes });
     const opened = await this.#openLog(dir, recovery);
@@ -141,10 +150,13 @@ export class StoredReplicas implements ReplicaStores {
   ): Promise<OpenedReplica | undefined> {
     const { files, disks, generations } = this.#options;
     for (const path of disks.paths) {
-      if (!await bearChild(files, path, partition)) continue;
+      const manifest = bearChild(files, path, partition);
+      if (manifest === undefined) continue;
       disks.put(partition, path);
-      generations.pass(ReplicaDir.open(files, path, partition).manifest.generation);
-      const opened = await this.reopen(partition, isNewborn);
+      generations.pass(manifest.generation);
+      const opened = await this.reopen(partition, isNewborn).catch((error: unknown) => {
+        throw new UnopenedChildError(manifest, error);
+      });
       if (opened === undefined || !isNewborn) return opened;
       return { ...opened, recovered: { ...opened.recovered, newborn: true } };
     }

@@ -25,6 +25,8 @@ import {
 import { NEW, ReplicaTurns, STORED } from "./replica_turns.ts";
 import { newestTables } from "../link/control_link.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
+import { UnopenedChildError } from "../../../storage/replicas/child_dir.ts";
+import { reportOfManifest, tableOfManifest } from "../../../storage/replicas/stored_info.ts";
 
 /** What the replicas of a shard need of it. */
 export interface ShardReplicasOptions {
@@ -212,24 +214,32 @@ export class ShardReplicas {
   /** Opens a child of a partition that became two; then hands it the event. */
   bear(partition: PartitionId, isNewborn: boolean, event: ReplicaEvent<never>): void {
     if (this.#stopping || this.holds(partition)) return;
-    const { stores, logger } = this.#options;
+    const { stores } = this.#options;
     const done = this.#inTurn(this.#turns, partition, () =>
       stores.bear(partition, isNewborn).then(
         (replica) => {
           this.#onOpened(partition, replica);
           this.#options.onChange();
         },
-        (error) => {
-          this.#opening.delete(partition);
-          logger.error("Cannot open a child replica", {
-            ...nameOf(partition),
-            error: String(error),
-          });
-          // It has its plain name: from now on it is stored like any other.
-          this.#options.onChange();
-        },
+        (error) => this.#onChildNotOpened(partition, error, event),
       ));
     this.#opening.set(partition, { events: [event], done, isBirth: true });
+  }
+
+  #onChildNotOpened(partition: PartitionId, error: unknown, event: ReplicaEvent<never>): void {
+    const { logger, onChange, pause } = this.#options;
+    if (!(error instanceof UnopenedChildError)) {
+      this.#opening.delete(partition);
+      logger.error("Cannot open a child replica", { ...nameOf(partition), error: String(error) });
+      return void pause(ROOM_MS).then(() => this.bear(partition, false, { kind: "tick" }));
+    }
+    const { manifest } = error;
+    const report = reportOfManifest(manifest);
+    const table = tableOfManifest(manifest);
+    this.#closed.set(partition, { report, table, generation: manifest.generation });
+    this.#begun.set(partition, report.committed);
+    this.#onNotOpened(partition, error.cause, event);
+    onChange();
   }
 
   /** Opens a replica when it is its turn; at the end of the server it stays as it is. */

@@ -596,3 +596,35 @@ Deno.test("A consumer continues at the end of a log that retention has deleted e
   assert.deepEqual(await read({ decree: 60, timestampUs: 60 }), { kind: "gone", oldest: end });
   await replica.store.close();
 });
+
+Deno.test("A replica can be created after the quarantine of its predecessor has failed", async () => {
+  const files = emptyDisk();
+  const partition = partitionId(1, 0);
+  const openEngine = () => Promise.resolve(new MemoryEngine());
+  const stores = new StoredReplicas({ ...optionsOf(files), openEngine }, () => 0);
+  await (await stores.create(partition, undefined)).store.close();
+  files.rename = () => {
+    delete files.rename;
+    throw new FilesError("io", "Cannot rename");
+  };
+  await assert.rejects(stores.moveAside(partition, "err"), /Cannot rename/);
+  await (await stores.create(partition, undefined)).store.close();
+  assert.deepEqual(files.list("/data/replicas").sort(), ["1.0", "1.0.err.0"]);
+});
+
+Deno.test("A child whose rename cannot be synced is a closed replica, and opens only after a sync", async () => {
+  const files = emptyDisk();
+  const partition = partitionId(1, 0);
+  await (await newStore(files)).close();
+  await files.writeFileAtomic("/data/replicas/1.0/born", new Uint8Array(0));
+  files.rename("/data/replicas/1.0", "/data/replicas/1.0.child");
+  const openEngine = () => Promise.resolve(new MemoryEngine());
+  const stores = new StoredReplicas({ ...optionsOf(files), openEngine }, () => 0);
+  const syncDir = files.syncDir.bind(files);
+  files.syncDir = (path) =>
+    path === "/data/replicas" ? Promise.reject(new FilesError("io", "Cannot sync")) : syncDir(path);
+  await assert.rejects(stores.bear(partition, true), { name: "UnopenedChildError" });
+  await assert.rejects(stores.reopen(partition), /Cannot sync/);
+  files.syncDir = syncDir;
+  await (await stores.reopen(partition)).store.close();
+});

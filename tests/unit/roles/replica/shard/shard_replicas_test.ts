@@ -17,6 +17,7 @@ import type {
 } from "../../../../../storage/replicas/replica_store.ts";
 import { FakeStore, NO_CHILDREN } from "../fake_store.ts";
 import { turn, World } from "../driver/driver_world.ts";
+import { UnopenedChildError } from "../../../../../storage/replicas/child_dir.ts";
 
 const keepAll: ReplicaStores["keepLogs"] = (lost) => {
   return Promise.resolve({ kept: lost.map((one) => ({ ...one, path: "kept" })), bytes: 1 });
@@ -368,3 +369,32 @@ Deno.test("ShardReplicas quarantines a replica whose log does not verify after a
   await attempt("corrupt");
   assert.deepEqual([opened, world.aside], [[], ["err"]]);
 });
+
+for (const kind of ["io", "noSpace"]) {
+  Deno.test(`A child that fails to open (${kind}) is reported to meta and opened later`, async () => {
+    const shard = new ReplicasWorld({ isEmpty: true });
+    const { replicas, partition, store } = shard;
+    const cause = new FilesError(kind, "Cannot sync");
+    shard.bear = () => Promise.reject(cause);
+    replicas.bear(partition, true, { kind: "tick" });
+    for (let i = 0; i < 3; i++) await turn();
+    assert.equal(replicas.holds(partition), false, "The directory has not been renamed");
+
+    const manifest = {
+      partition,
+      generation: 1,
+      ballot: 4,
+      durable: 9,
+      syncedSequence: 0,
+      info: {},
+    };
+    shard.bear = () => Promise.reject(new UnopenedChildError(manifest, cause));
+    await shard.retry();
+    const [{ status, ballot, committed }] = replicas.reports();
+    assert.deepEqual([status, ballot, committed, shard.told], ["inactive", 4, 9, 1]);
+
+    shard.reopen = () => Promise.resolve({ store, recovered: NEW_REPLICA, maxReplicaCount: 3 });
+    await shard.retry();
+    assert.deepEqual([replicas.drivers.has(partition), shard.aside], [true, []]);
+  });
+}
