@@ -234,16 +234,39 @@ function testUnder(title, begin) {
   });
 }
 
-testUnder("no meta server can be reached", async (world) => {
+/** Also fails the host that is serving a command under the condition. @param begin May return a function that ends it. */
+function testWithHostFailure(title, begin) {
+  testUnder(title, begin);
+  for (const [kind, commands] of [["a draft", DRAFTS], ["an edit", EDITS]]) {
+    test(`${title}, and a host fails during ${kind}`, async (world) => {
+      let recovery;
+      const fault = async (address) => {
+        const end = await begin(world);
+        const { machines } = world.cluster;
+        const machine = machines.find(({ id }) => id === address);
+        machine.crash("power");
+        recovery = sleep(8000).then(() => (end?.(), machine.start(), sleep(15_000)));
+      };
+      await world.run([world.draw.pick(commands)], () => ({ isDue: isHalfway(), fault }));
+      assert.ok(recovery);
+      await recovery;
+      assert.deepEqual(await world.run([world.draw.pick(commands)]), [true]);
+    });
+  }
+}
+
+testWithHostFailure("no meta server can be reached", async (world) => {
   const { network, metas } = world.cluster.env;
   const send = network.send.bind(network);
+  let isOver = false;
   network.send = (from, to, envelope) => {
-    if (!metas.includes(from) && !metas.includes(to)) send(from, to, envelope);
+    if (isOver || (!metas.includes(from) && !metas.includes(to))) send(from, to, envelope);
   };
   await sleep(3000);
+  return () => isOver = true;
 });
 
-testUnder("a server is excluded", async ({ cluster, admin, draw }) => {
+testWithHostFailure("a server is excluded", async ({ cluster, admin, draw }) => {
   const { id } = draw.pick(cluster.machines);
   await admin.exclude(id, true);
   const primaries = async () => (await admin.listNodes()).find(({ node }) => node === id).primaries;
@@ -251,14 +274,17 @@ testUnder("a server is excluded", async ({ cluster, admin, draw }) => {
 });
 
 for (const [direction, ms] of [["ahead", CENTURY_MS], ["behind", -CENTURY_MS / 10]]) {
-  testUnder(`the clocks of a server and the gateways are years ${direction}`, async (world) => {
-    world.draw.pick(world.cluster.machines).clock.step(ms);
-    // Simulated servers do not read this clock, and the simulator restores it.
-    const { now } = Date;
-    Date.now = () => now() + ms;
-    await sleep(1500);
-    world.cluster.sweep("t");
-  });
+  testWithHostFailure(
+    `the clocks of a server and the gateways are years ${direction}`,
+    async (world) => {
+      world.draw.pick(world.cluster.machines).clock.step(ms);
+      // Simulated servers do not read this clock, and the simulator restores it.
+      const { now } = Date;
+      Date.now = () => now() + ms;
+      await sleep(1500);
+      world.cluster.sweep("t");
+    },
+  );
 }
 
 /** Makes a server report an earlier version, and refuse the requests for snapshots. */
