@@ -218,7 +218,9 @@ export class Network {
       const late = i > 0 && this.#chance.chance(0.3) ? between(this.#chance, 100, 4000) : 0;
       const delay = clogged + late + this.#slowness(from, to) + lineMs +
         this.#delayMs(this.#rates.delayMaxMs);
-      const deliver = () => this.#deliver(from, to, envelope);
+      const deliver = () => {
+        if (late === 0 || !this.losesLate) this.#deliver(from, to, envelope);
+      };
       this.#scheduler.after(delay, "net", undefined, deliver, to);
     }
   }
