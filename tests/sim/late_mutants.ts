@@ -41,6 +41,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M155 what was evicted from the window may be done again",
     file: "src/replication/window/session_window.ts",
+    test: "tests/unit/replication/window/session_window_test.ts",
     edits: [[
       "      this.#forgetBelow(session, oldest + 1);",
       "      const { result } = session.outcomes.get(oldest)!;\n      session.outcomes.delete(oldest);\n" +
@@ -50,6 +51,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M156 images of the window do not say what is over",
     file: "src/replication/window/session_window.ts",
+    test: "tests/unit/replication/window/session_window_test.ts",
     edits: [["      out.uint(floor);\n", "      out.uint(Math.min(1, floor));\n"]],
   },
   {
@@ -100,6 +102,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M163 half of the members are enough to lead after an outage",
     file: "src/meta/partitions/successors.ts",
+    often: "olderDiskMs",
     edits: [[
       "if (2 * alive.length <= members.length) {",
       "if (2 * alive.length < members.length) {",

@@ -82,6 +82,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M8 the lease counts from the answer",
     file: "src/replication/node/node.ts",
+    test: "tests/unit/replication/node/node_test.ts",
     edits: [[
       "if (!this.#lease.acknowledge(sent.now)) return;",
       "if (!this.#lease.acknowledge(now)) return;",
@@ -98,6 +99,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M10 meta acknowledges beacons without proof of its reign",
     file: "src/meta/state/meta_state.ts",
+    often: "sleepingLeaderMs",
     edits: [[
       "return s.reign !== undefined && s.now.mono < s.leaderUntil;",
       "return s.reign !== undefined;",
@@ -167,6 +169,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M39 a primary that is cut off takes its members out",
     file: "src/meta/partitions/cut_off.ts",
+    often: "cutOffMs",
     edits: [[
       'if (others.length > 1) return "passOn";',
       'if (others.length > 1) return "granted";',
@@ -177,6 +180,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M36 a restarted member counts by the length of its log alone",
     file: "src/replication/rejoin.ts",
+    often: "forgottenMs",
     edits: [[
       "return message.mutationBallot >= committedBallot;",
       "return committedBallot >= 0;",
@@ -210,6 +214,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M20 config sync answers while a removal is being stored",
     file: "src/meta/servers/config_sync.ts",
+    often: "returnMs",
     edits: [[
       "if (inFlight?.node === name || isLeaving) {",
       'if (inFlight?.node === name && isLeaving && name === "") {',
@@ -248,6 +253,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M25 a learner is promoted while it still executes",
     file: "src/replication/learner.ts",
+    test: "tests/unit/replication/learn_test.ts",
     edits: [["  if (s.applied + 1 < learner.prepareStart) return;\n", ""]],
   },
   {
@@ -313,6 +319,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M34 a replica that is gone is made anew, and leads",
     file: "roles/replica/shard/shard_inbox.ts",
+    often: "lostCopyMs",
     edits: [[
       "if (empty || isNew || this.replicas.isClosed(partition)) {",
       "if (empty || isNew !== undefined || this.replicas.isClosed(partition)) {",
@@ -358,6 +365,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M32 a meta leader that slept trusts its monotonic clock",
     file: "src/base/clock.ts",
+    often: "sleepingLeaderMs",
     edits: [["  return ms < SLEEP_MS_MIN ? 0 : ms;", "  return ms < SLEEP_MS_MIN ? 0 : 0 * ms;"]],
   },
   {
@@ -380,8 +388,8 @@ export const MUTANTS: readonly Mutant[] = [
     file: "src/meta/recovery/doubt.ts",
     often: "olderStoreMs",
     edits: [[
-      "return named.intersection(agreeing).size * 2 > named.size;",
-      "return named.intersection(agreeing).size >= 0;",
+      "if (agreeing.size * 2 <= named.size) return false;",
+      "if (agreeing.size >= 0) return true;",
     ]],
   },
   {

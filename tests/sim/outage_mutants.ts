@@ -64,6 +64,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "M407 a restart ends a secondary's promises",
     file: STANDING,
+    test: "tests/unit/replication/group_lease_test.ts",
     often,
     edits: [["return hadOthers && now < outage.forgottenUntil;", "return false;"]],
     also: NO_REPRIEVE,

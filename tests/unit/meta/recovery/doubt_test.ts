@@ -57,6 +57,15 @@ Deno.test("An old copy of the store changes nothing, whichever server comes firs
   assert.equal(w.beacon(w.node(old.primary)).response!.allowed, false);
 });
 
+Deno.test("New servers do not count towards the majority that confirms the store", () => {
+  const { w, copy, removed } = removedWorld();
+  restart(w, [removed]);
+  goBack(w, copy);
+  for (const name of ["n8:1", "n9:1"]) w.addNode(name);
+  w.run(10_000);
+  assert.equal(w.ask("createTable", CREATE)!.error, Err.SERVICE_NOT_ACTIVE);
+});
+
 Deno.test("The newest store is known again after an old copy of it was in its place", () => {
   const { w, id, copy } = removedWorld();
   const newest = new Map(w.tree);

@@ -69,8 +69,12 @@ Deno.test("SessionWindow never runs a forgotten write again", () => {
   const window = new SessionWindow(10, 3);
   apply(window, 1, opened(1));
   for (let i = 1; i <= 10; i++) apply(window, 1 + i, outcome(1, i));
-  for (let i = 1; i <= 7; i++) assert.equal(find(window, 1, i).kind, "expired", `${i}`);
-  for (let i = 8; i <= 10; i++) assert.equal(find(window, 1, i).kind, "done", `${i}`);
+  const copy = new SessionWindow(10, 3);
+  copy.load(window.image(), 11);
+  for (const held of [window, copy]) {
+    for (let i = 1; i <= 7; i++) assert.equal(find(held, 1, i).kind, "expired", `${i}`);
+    for (let i = 8; i <= 10; i++) assert.equal(find(held, 1, i).kind, "done", `${i}`);
+  }
 });
 
 Deno.test("SessionWindow forgets the oldest results when they hold too many bytes, and tells its copies", () => {
