@@ -190,7 +190,30 @@ export class ScriptedMeta implements MetaSide {
     if (sameConfig(current, config)) return answer(Err.OK, current);
     if (config.ballot !== current.ballot + 1) return answer(Err.INVALID_VERSION, current);
     if (this.#inflight.has(config.partition)) return;
+    if (this.#keepsClosed(current, request)) return answer(Err.STATE_FREEZED, current);
     this.#store(config, node, () => answer(Err.OK, config));
+  }
+
+  /** A closed replica does not leave a single unverified member behind (meta.md, "After an outage"). */
+  #keepsClosed(
+    current: PartitionConfig,
+    { config, node, closed }: RequestOf<typeof UpdateConfig>,
+  ): boolean {
+    const [other = this.#lastLeaders.get(config.partition), third] = membersOf(config);
+    if (closed === undefined || other === undefined || third !== undefined) return false;
+    if (config.primary !== "") {
+      this.#propose("DOWNGRADE_TO_INACTIVE", node, current);
+      return true;
+    }
+    const held = this.#report(other, config.partition);
+    if (held === undefined) return true;
+    if (config.secondaries.length === 0 && !held.restarted) return true;
+    if (held.restarted) {
+      return (held.mutationBallot - closed.mutationBallot ||
+        held.maxPrepared - closed.maxPrepared) < 0;
+    }
+    if (!this.#lastLeaders.has(config.partition)) this.#lastLeaders.set(config.partition, node);
+    return false;
   }
 
   /** Persists, then makes visible. */

@@ -634,8 +634,8 @@ export class NodeDriver {
   #updateConfig(report: Extract<ShardReport, { kind: "updateConfig" }>): void {
     if (this.#stopped) return;
     const { client, node: from, incarnation } = this.#options;
-    const { partition, attempt, change, node, config, silent } = report;
-    const request = { change, node, from, incarnation, config, silent: [...silent] };
+    const { partition, attempt, change, node, config, silent, closed } = report;
+    const request = { change, node, from, incarnation, config, silent: [...silent], closed };
     client.start(
       this.#core.leader,
       UpdateConfig,

@@ -179,6 +179,8 @@ export class ReplicaDriver implements Replica {
   /** Applies in flight; two only while an apply of a replaced engine is still returning. */
   #applying = 0;
   #readable = true;
+  /** It had finished its takeover when it was closed, so no write above its committed decree was acknowledged. */
+  closedAsPrimary = false;
   #closed = false;
   /** For want of space the database did not take a checkpoint: from then on it takes nothing until it is opened anew. */
   #flushRefused = false;
@@ -401,7 +403,9 @@ export class ReplicaDriver implements Replica {
 
   /** Ends the replica from outside of its core: callers that wait for a write are answered first. */
   finish(reason: string, fate: Fate): void {
-    if (!this.#closed) answerAll(this.core, this.#host.clock.now());
+    if (this.#closed) return;
+    this.closedAsPrimary = this.core.readable;
+    answerAll(this.core, this.#host.clock.now());
     this.#end(reason, fate);
   }
 

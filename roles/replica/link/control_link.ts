@@ -49,7 +49,10 @@ export type ShardCommand =
 /** From a shard to the control part. */
 export type ShardReport =
   /** Effects of a replica's core that the shard passes on. */
-  | Extract<ReplicaEffect, { kind: "updateConfig" }> & { readonly partition: PartitionId }
+  | Extract<ReplicaEffect, { kind: "updateConfig" }> & {
+    readonly partition: PartitionId;
+    readonly closed?: ReplicaReport | undefined;
+  }
   | Extract<ReplicaEffect, { kind: "requestConfigSync" | "outlived" }>
   /** A child was cut that belongs to another shard. */
   | { readonly kind: "birth"; readonly partition: PartitionId; readonly isNewborn: boolean }

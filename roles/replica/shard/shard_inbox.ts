@@ -668,7 +668,12 @@ export class ShardInbox implements ReplicaDriverHost {
     const committedHint = Math.max(config.committedHint, this.replicas.history(partition) ?? 0);
     const next = { ...withoutMember(config, node), committedHint };
     const request = { attempt: 0, change, node, config: next, silent: [] } as const;
-    report({ kind: "updateConfig", partition, ...request });
+    report({
+      kind: "updateConfig",
+      partition,
+      ...request,
+      closed: this.replicas.reopening(partition),
+    });
   }
 
   /** Opens a stored replica or creates an empty one; the caller knows that this is allowed. */

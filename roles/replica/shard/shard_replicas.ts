@@ -63,6 +63,8 @@ interface Closed {
   report: ClosedReport;
   readonly table: TableInfo;
   readonly generation: number;
+  /** It is known that no write above its committed decree was acknowledged. */
+  readonly isSettled?: boolean;
 }
 
 /** A replica that is being opened. */
@@ -172,6 +174,16 @@ export class ShardReplicas {
   /** Whether the replica is stored but not open. */
   isClosed(partition: PartitionId): boolean {
     return this.#closed.has(partition);
+  }
+
+  /** The report of a closed replica that will reopen by itself when its disk works, up to the last write that may be acknowledged. */
+  reopening(partition: PartitionId): ReplicaReport | undefined {
+    const { report, isSettled } = this.#closed.get(partition) ?? {};
+    const isRetried = this.#failed.has(partition) || this.#retrying.has(partition) ||
+      this.#opening.has(partition);
+    if (report?.status !== "inactive" || !isRetried) return undefined;
+    const maxPrepared = isSettled ? report.committed : report.maxPrepared;
+    return { ...report, maxPrepared, foreignRows: false, disk: this.stores.locate(partition) };
   }
 
   /** Whether it is closed because its data is damaged. */
@@ -372,7 +384,11 @@ export class ShardReplicas {
   /** The replica is stored, unless its directory was given up. */
   #keep(driver: ReplicaDriver, report: ClosedReport): void {
     if (this.#options.stores.locate(driver.partition) === "") return;
-    this.#closed.set(driver.partition, { report, ...lifeOf(driver) });
+    this.#closed.set(driver.partition, {
+      report,
+      ...lifeOf(driver),
+      isSettled: driver.closedAsPrimary,
+    });
   }
 
   #keepFailed(driver: ReplicaDriver, report: ClosedReport): void {

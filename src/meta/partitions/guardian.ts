@@ -26,7 +26,13 @@ import {
 } from "../state/failure_detector.ts";
 import type { MetaSettings } from "../state/io.ts";
 import { isHandedOver, isHeld, isNextParent, knowsNoSplits } from "./split.ts";
-import { type Candidates, haveReported, lacksCommitted, successorsOf } from "./successors.ts";
+import {
+  type Candidates,
+  formerLeaderOf,
+  haveReported,
+  lacksCommitted,
+  successorsOf,
+} from "./successors.ts";
 
 /** What to do next. */
 export type Cure =
@@ -335,7 +341,7 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     // Another one could lead when the dead primary was taken out, and has ended before it did. One that has not
     // reported yet may have gone on, or have nothing left and leave.
     const { config } = p;
-    const node = p.lastLeader === NO_NODE ? p.leftLast : p.lastLeader;
+    const node = formerLeaderOf(p);
     // A new leader of meta believes for a while that everybody is alive.
     const isAlive = c.detector.isAlive(node) && c.detector.incarnation(node) !== 0;
     const isBack = isAlive && !isMember(config, node) && haveReported(c.detector, config);

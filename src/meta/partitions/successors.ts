@@ -61,6 +61,45 @@ export function leftLastOf({ primary, secondaries, lastDrops }: PartitionConfig)
   return primary === NO_NODE && secondaries.length === 1 ? lastDrops.at(-1) ?? NO_NODE : NO_NODE;
 }
 
+/** The decision about a member that asks to leave because its replica is temporarily closed. */
+export type ClosedVerdict =
+  | "leaves"
+  /** It leaves, but counts like a dead primary if the other member turns out to have restarted. */
+  | "remembered"
+  /** It leaves as the last member, and {@link formerLeaderOf} leads next. */
+  | "replaced"
+  /** The primary must ask for the removal, which shows that it is running. */
+  | "throughPrimary"
+  | "stays";
+
+/** A single remaining replica leads without a comparison, so a closed one does not leave if that may have been rolled back. */
+export function judgeClosed(
+  detector: FailureDetector,
+  partition: Candidates,
+  node: NodeId,
+  closed: ReplicaReport,
+): ClosedVerdict {
+  const { config, reports } = partition;
+  const others = membersOf(config).filter((member) => member !== node);
+  const other = others[0] ?? formerLeaderOf(partition);
+  if (others.length > 1 || other === NO_NODE) return "leaves";
+  if (other === config.primary) return "throughPrimary";
+  const held = reports.get(other);
+  if (!detector.get(other)?.collected || held === undefined || held.status === "error") {
+    return "stays";
+  }
+  const isComplete = isEqual(held, closed) || compareHeld(held, closed, 0) > 0;
+  // Only an open replica adopts the current ballot.
+  if (others.length === 0) return isComplete && held.ballot >= config.ballot ? "replaced" : "stays";
+  if (!held.restarted) return "remembered";
+  return isComplete ? "leaves" : "stays";
+}
+
+/** The server that is taken back if the members cannot lead without it, or NO_NODE. */
+export function formerLeaderOf({ lastLeader, leftLast }: Candidates): NodeId {
+  return lastLeader === NO_NODE ? leftLast : lastLeader;
+}
+
 /** Whether every secondary that is alive has said what it holds. */
 export function haveReported(detector: FailureDetector, { secondaries }: PartitionConfig): boolean {
   return secondaries.every((node) =>

@@ -23,6 +23,7 @@ import { levelNow, type MetaState, note, type Reign, reply, write } from "../sta
 import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
 import { type SplitStep, splitStep } from "./split.ts";
+import { formerLeaderOf, judgeClosed } from "./successors.ts";
 
 /** Accepted at every level: nothing can be lost by it, and a healthy primary commits nothing until it is answered. */
 const TAKES_NOBODY_OUT: ReadonlySet<ConfigChange> = new Set([
@@ -79,6 +80,7 @@ export function onUpdateConfig(
   }
   const mayChange = allows(levelNow(s, reign), "steady") || TAKES_NOBODY_OUT.has(change);
   if (!mayChange) return answer(s, token, Err.STATE_FREEZED, config);
+  if (keepsClosed(s, reign, found, request)) return answer(s, token, Err.STATE_FREEZED, config);
   const verdict = judgeRemoval(reign, partition, request, {
     now: s.now.mono,
     graceMs: s.settings.graceMs,
@@ -91,6 +93,35 @@ export function onUpdateConfig(
     return refuse(s, reign, found, request, token, "the requester is unreachable", then);
   }
   begin(s, reign, table, partition, { change, node: about, from, next, request, token });
+}
+
+/** Acts on {@link judgeClosed}. @returns Whether the request is refused. */
+function keepsClosed(
+  s: MetaState,
+  reign: Reign,
+  { table, partition }: Place,
+  { change, node, from, closed }: MetaBody<"updateConfig">,
+): boolean {
+  const { config } = partition;
+  switch (closed === undefined ? "leaves" : judgeClosed(reign.detector, partition, node, closed)) {
+    case "leaves":
+      return false;
+    case "remembered":
+      partition.leftLast = node;
+      return false;
+    case "replaced":
+      partition.lastLeader = formerLeaderOf(partition);
+      return false;
+    case "throughPrimary":
+      sendProposal(s, reign, table, config, { change, node, target: config.primary });
+      return true;
+    case "stays": {
+      const reason = "its replica is closed, but no other is known to hold all of its writes";
+      const name = formatPartition(partition.partition);
+      note(s, "refusedChange", { partition: name, change, node, from, reason });
+      return true;
+    }
+  }
 }
 
 /** Whether a partition has been fully replicated for so long that its other replicas are garbage. */

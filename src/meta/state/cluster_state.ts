@@ -102,7 +102,7 @@ export class PartitionState implements Reported {
   lastLeader: NodeId = NO_NODE;
   /**
    * The server that was lost last of a partition that this leader of meta found with a single member and no leader: perhaps the
-   * dead primary, which may hold more. NO_NODE otherwise.
+   * dead primary, which may hold more. Or one whose closed replica has left a single member behind. NO_NODE otherwise.
    */
   leftLast: NodeId = NO_NODE;
   /** Why no server can lead it now, as last noted; "" otherwise. */

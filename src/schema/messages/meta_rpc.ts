@@ -240,6 +240,8 @@ export const UpdateConfig = defineRpc({
     config: partitionConfig,
     /** Members and learners that the asker, as primary, hears nothing of. */
     silent: withDefault(list(str, 64), []),
+    /** The sender leaves because its replica is closed for now, and that replica holds this. Earlier builds ignore it. */
+    closed: optional(replicaReport),
   },
   response: {
     /** OK, INVALID_VERSION, STATE_FREEZED, ... */

@@ -7,6 +7,7 @@ import { Coverage, unreached } from "../../sim/coverage.ts";
 import { Scheduler } from "../../sim/scheduler.ts";
 import { type RunResult, runSeed } from "../../sim/world.ts";
 import { SEED } from "../../support/seed.ts";
+import { bend } from "../../sim/shrink.ts";
 
 function explain(result: RunResult): string {
   const replay = `npx -y deno@2.9.6 task sim --seed ${result.seed}`;
@@ -124,4 +125,23 @@ Deno.test("NodeClock stands still while suspended, its wall does not", () => {
   assert.deepEqual(clock.now(), { mono: 120, wall: 1070, suspended: 50 });
   clock.step(-500);
   assert.deepEqual(clock.now(), { mono: 120, wall: 570, suspended: 50 });
+});
+
+Deno.test("I/O errors together with a rolled-back disk or a split lose no write and no replica", async () => {
+  const both = ["olderDiskMs", "ioErrorsMs"];
+  const seeds = {
+    371: ["olderDiskMs"],
+    1142: both,
+    1432: both,
+    1739: both,
+    63000364: [],
+    63000987: [],
+  };
+  for (const [seed, often] of Object.entries(seeds)) {
+    const result = await runSeed({
+      seed,
+      adjust: (drawn) => bend(drawn, { without: [], often, clients: 0, events: 0 }),
+    });
+    assert.equal(result.failure, undefined, explain(result));
+  }
 });

@@ -687,3 +687,58 @@ Deno.test("MetaCore asks a server for a few new partitions at a time, and for th
     assert.equal(w.stored(id, i).secondaries.length, 2, `partition ${i}`);
   }
 });
+
+Deno.test("A closed replica leaves a single member behind only if that member lacks nothing", () => {
+  const cases = [
+    { other: { restarted: true, maxPrepared: 49 }, leaves: false },
+    { other: { restarted: true, maxPrepared: 60, mutationBallot: 1 }, leaves: false },
+    { other: { restarted: true, maxPrepared: 50 }, leaves: true },
+    { other: { restarted: true, maxPrepared: 51 }, leaves: true },
+    { other: { restarted: false, maxPrepared: 49 }, leaves: true },
+    { other: { restarted: true, maxPrepared: 49 }, replicas: 3, leaves: true },
+  ];
+  for (const one of cases) {
+    const w = new World(3);
+    const id = w.table("temp", 1, one.replicas ?? 2);
+    const config = w.stored(id);
+    const { partition, ballot, primary, secondaries: [secondary] } = config;
+    const reportOf = (values) =>
+      w.report(partition, ballot, { mutationBallot: 2, status: "inactive", ...values });
+    w.node(secondary).reports.set(partition, reportOf(one.other));
+    w.sync(w.node(secondary));
+    const closed = reportOf({ restarted: true, maxPrepared: 50 });
+    const request = w.request(config, "DOWNGRADE_TO_INACTIVE", primary, primary);
+    const { error } = w.ok("updateConfig", { ...request, closed });
+    assert.equal(error, one.leaves ? Err.OK : Err.STATE_FREEZED, JSON.stringify(one));
+    assert.equal(w.stored(id).ballot > ballot, one.leaves);
+  }
+});
+
+for (const role of ["primary", "secondary"]) {
+  Deno.test(`A closed ${role} is not given up for a member whose crash meta has not noticed`, () => {
+    for (const hasCrashed of [false, true]) {
+      const w = new World(2);
+      const id = w.table("temp", 1, 2);
+      const config = w.stored(id);
+      const { partition, ballot, primary, secondaries: [secondary] } = config;
+      const [leaver, other] = role === "primary" ? [primary, secondary] : [secondary, primary];
+      const reportOf = (values) =>
+        w.report(partition, ballot, { mutationBallot: 2, status: "inactive", ...values });
+      w.node(other).reports.set(partition, reportOf({ restarted: false }));
+      w.sync(w.node(other));
+      w.node(other).up = w.node(other).obeys = !hasCrashed;
+      const request = w.request(config, "DOWNGRADE_TO_INACTIVE", leaver, leaver);
+      w.ok("updateConfig", { ...request, closed: reportOf({ maxPrepared: 50 }) });
+      if (!hasCrashed) {
+        assert.ok(w.stored(id).ballot > ballot, "It has left at once");
+        assert.equal(w.stored(id).primary, other);
+        continue;
+      }
+      w.node(other).reports.set(partition, reportOf({ restarted: true, maxPrepared: 49 }));
+      w.node(other).incarnation++;
+      w.node(other).up = true;
+      w.run(3000);
+      assert.ok([w.stored(id).primary, ...w.stored(id).secondaries].includes(leaver));
+    }
+  });
+}
