@@ -54,6 +54,8 @@ function startLearning(s: ReplicaState, message: GroupCheckMessage): void {
     adoptBallot(s, message.ballot);
     return becomeInactive(s, "another primary leads");
   }
+  // The engine may already hold recovered commits, so they must not be dropped with the tail.
+  if (s.restarted) followCommit(s, true);
   const { committed, committedBallot } = s.list;
   if (committed > Math.max(message.committed, message.reconcileEnd)) {
     // It came from the primary of this very ballot: the message is older than that, and a newer one follows.

@@ -252,3 +252,17 @@ for (const [where, more] of [["less", 1], ["memory", 10], ["the log", 60]] as co
     assert.equal(sources.includes('"log"'), where === "the log", sources);
   });
 }
+
+Deno.test("A replica that starts learning right after a restart keeps its committed log entries", () => {
+  const group = halfCommitted();
+  const { committed } = group.core("B");
+  group.crash("B");
+  group.open("B", true);
+  const { body } = checkOf(group, committed);
+  hears(group, "B", { kind: "groupCheck", body: { ...body, role: "learner", signature: 99 } });
+  group.run();
+  assert.equal(
+    group.member("B").log.findLast(({ kind }) => kind === "ballot").reconcileEnd,
+    committed,
+  );
+});
