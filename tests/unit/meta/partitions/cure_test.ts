@@ -742,3 +742,23 @@ for (const role of ["primary", "secondary"]) {
     }
   });
 }
+
+Deno.test("The last closed secondary stays until the dead primary is back with as much", () => {
+  for (const maxPrepared of [49, 50]) {
+    const w = new World(5);
+    const id = w.table("temp", 1, 2);
+    const { partition, primary, secondaries: [secondary] } = w.stored(id);
+    w.node(secondary).obeys = w.node(primary).up = false;
+    w.event({ kind: "ended", node: primary, incarnation: 1, ranAt: w.mono });
+    const config = w.stored(id);
+    const closed = w.report(partition, config.ballot, { maxPrepared: 50, status: "inactive" });
+    const request = w.request(config, "DOWNGRADE_TO_INACTIVE", secondary, secondary);
+    assert.equal(w.ok("updateConfig", { ...request, closed }).error, Err.STATE_FREEZED);
+    w.node(primary).reports.set(partition, { ...closed, maxPrepared, restarted: true });
+    w.node(primary).incarnation++;
+    w.node(primary).up = true;
+    w.run(2000);
+    w.ok("updateConfig", { ...request, closed });
+    assert.equal(w.stored(id).primary, maxPrepared === 50 ? primary : "");
+  }
+});

@@ -392,6 +392,7 @@ for (const kind of ["io", "noSpace"]) {
     await shard.retry();
     const [{ status, ballot, committed }] = replicas.reports();
     assert.deepEqual([status, ballot, committed, shard.told], ["inactive", 4, 9, 1]);
+    assert.equal(replicas.reopening(partition).maxPrepared, 9);
 
     shard.reopen = () => Promise.resolve({ store, recovered: NEW_REPLICA, maxReplicaCount: 3 });
     await shard.retry();
