@@ -420,6 +420,9 @@ export function onPrepareAck(s: ReplicaState, ack: PrepareAckMessage): void {
         ack.signature === 0 ? "secondary" : "learner",
         ack.signature,
       );
+    case Err.VERSION_OUTDATED:
+      // The receiver has this ballot, so it has refused a delayed prepare of an earlier one.
+      return;
     case Err.TRY_AGAIN:
     case Err.INACTIVE_STATE:
     case Err.CAPACITY_EXCEEDED:

@@ -266,3 +266,27 @@ Deno.test("A replica that starts learning right after a restart keeps its commit
     committed,
   );
 });
+
+Deno.test("A delayed prepare of an earlier ballot does not get a healthy member removed", () => {
+  const group = halfCommitted();
+  const { ballot } = group.config;
+  const mutation = encodeMutation({
+    ballot: ballot - 1,
+    decree: 1,
+    lastCommitted: 0,
+    timestampUs: 1,
+    body: new Uint8Array(0),
+  });
+  const body = {
+    ...fromA(group),
+    ballot: ballot - 1,
+    role: "secondary",
+    signature: 0,
+    committed: 0,
+    mutation,
+  };
+  hears(group, "B", { kind: "prepare", body });
+  assert.equal(group.inbox.at(-1).message.body.error, Err.VERSION_OUTDATED);
+  group.run();
+  assert.deepEqual([group.config.ballot, group.core("A").status], [ballot, "primary"]);
+});
