@@ -180,7 +180,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M36 a restarted member counts by the length of its log alone",
     file: "src/replication/rejoin.ts",
-    often: "forgottenMs",
+    test: "tests/scenario/scenario_test.ts",
     edits: [[
       "return message.mutationBallot >= committedBallot;",
       "return committedBallot >= 0;",
@@ -240,6 +240,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M23 a client repeats a bare write",
     file: "src/client/calls/operation.ts",
+    test: "tests/unit/client/calls/operation_test.ts",
     edits: [['  if (op.kind === "bare") return finish(op, code);\n', ""]],
   },
   {
@@ -312,8 +313,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M49 a successor that started again does not wait for the dead primary",
     file: "src/meta/partitions/successors.ts",
+    test: "tests/unit/meta/partitions/cure_test.ts",
     edits: [["[...membersOf(config), lastLeader, leftLast]", "[...membersOf(config)]"]],
-    ends: true,
   },
   // Needs a partition whose only copy is gone for good: no server may lead it again before an operator has decided.
   {
@@ -486,7 +487,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M60 a child is opened as soon as its configuration comes",
     file: "roles/replica/shard/children.ts",
-    splits: true,
+    test: "tests/unit/roles/replica/shard/children_test.ts",
     edits: [["if (isOurs && isDecided) ", "if (isOurs) "]],
   },
   {

@@ -37,6 +37,7 @@ const COPIED = [
   "roles",
   "tests/support",
   "tests/sim",
+  "tests/scenario",
   "tests/unit",
   "tests/integration",
   "tests/conformance",
