@@ -417,6 +417,11 @@ test("LREM and LINSERT abort a WATCH only if they find their element", async (wo
   }
 });
 
+test("LTRIM aborts a WATCH even if it removes nothing", async ({ client }) => {
+  await client.pipeline([["rpush", "l", "a"], ["watch", "l"], ["ltrim", "l", "0", "-1"]]);
+  assert.equal((await client.pipeline([["multi"], ["llen", "l"], ["exec"]]))[2], null);
+});
+
 test("a large read waits for an edit that its snapshot finds unfinished", async (world) => {
   const elements = Array.from({ length: 100 }, (_, i) => String(i));
   await world.client.say("rpush", "l", ...elements);

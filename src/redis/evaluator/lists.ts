@@ -266,8 +266,9 @@ function trim(scene: Scene, [name, start, stop]: Args): Reply {
   const list = listOf(scene, name!);
   if (list === undefined) return OK;
   const [from, to] = rangeIn(list, first, last);
+  // As in Redis, it counts as a write for WATCH even if it removes nothing.
   if (from >= to) list.key.remove();
-  else if (to - from < list.length) list.resize(from, to);
+  else list.resize(from, to);
   return OK;
 }
 
