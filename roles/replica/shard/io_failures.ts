@@ -12,6 +12,8 @@ const RELAPSE_MS = 60_000;
 /** A replica keeps failing if it has had this many errors of its own within the window. */
 const ERRORS_MAX = 3;
 const WINDOW_MS = 600_000;
+/** Longer than RELAPSE_MS and RETRY_MAX_MS together, so that a reopening interrupts reads only briefly. */
+const READ_ONLY_MS = 80_000;
 
 /** Paces the recovery from I/O errors. */
 export class IoFailures {
@@ -37,6 +39,12 @@ export class IoFailures {
 
   keepsFailing(partition: PartitionId, now: number): boolean {
     return now - (this.#errors.get(partition)?.at(-ERRORS_MAX) ?? -Infinity) < WINDOW_MS;
+  }
+
+  /** Whether a last member with a failed engine should serve reads for now, instead of being reopened. */
+  defersReopening(partition: PartitionId, now: number): boolean {
+    return this.keepsFailing(partition, now) &&
+      now - this.#errors.get(partition)!.at(-1)! < READ_ONLY_MS;
   }
 
   /** The replica's files are no longer used. */

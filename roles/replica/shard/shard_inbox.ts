@@ -539,7 +539,7 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   keepsFailing({ partition }: ReplicaDriver): boolean {
-    return this.replicas.keepsFailing(partition);
+    return this.replicas.ioFailures.defersReopening(partition, this.clock.now().mono);
   }
 
   noSpace({ partition }: ReplicaDriver, error: unknown): void {
