@@ -134,7 +134,13 @@ function tooLate(): Group {
       kind: "groupCheck",
       body: {
         ...{ partition, ballot, from: "A", incarnation: 1, role: "learner" },
-        ...{ signature: 1e9, reconcileEnd: 0, committed: 0, sent: 0, ...NO_CUT },
+        ...{
+          signature: 1e9,
+          reconcileEnd: group.core("A").reconcileEnd,
+          committed: 0,
+          sent: 0,
+          ...NO_CUT,
+        },
       },
     },
   });
