@@ -273,6 +273,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M33 an expired session is replaced after an unsure attempt",
     file: "src/client/calls/operation.ts",
+    test: "tests/unit/client/calls/operation_test.ts",
     edits: [["  if (op.maybeDone) return finish(op, Err.SESSION_EXPIRED);\n", ""]],
   },
   {
