@@ -69,13 +69,14 @@ export interface Fellow {
 }
 
 /**
- * Whether a partition of a table with one master has had all rows from before clusters had ids. They come with the first
- * copy alone: the next master may have got only a part of them.
+ * Whether a partition of a table with one master has received all rows that predate it, including those without a cluster ID.
+ * Only comparisons bring such rows, and a forced master may have received just a part of them.
  */
-export function hasHadOld(others: readonly Fellow[]): boolean {
+export function hasHadOld(others: readonly Fellow[], isMaster: boolean): boolean {
   return others.every(({ begin, heard }) => {
-    // A cluster that is known to hold everything that is here gave the first copy.
-    if (heard === undefined) return begin !== "log";
+    // `log` marks the cluster that gave the initial copy. A follower also waits for the others, which may hold rows that it
+    // has lost. A master does not, because its followers may be unable to connect to it.
+    if (heard === undefined) return isMaster && begin !== "log";
     return heard.every(({ walks }) => walks > 0);
   });
 }
@@ -128,6 +129,8 @@ export interface Standing {
   readonly walks: number;
   /** What is as old as this the source may have lost. */
   readonly keepsUs: number;
+  /** The source's cluster ID, and when its partition first logged a role, or 0 if it did not say. */
+  readonly source: { readonly cluster: number; readonly sinceUs: number };
   /** The place is worth a write although nothing differs. */
   readonly saves: boolean;
 }
@@ -229,13 +232,17 @@ export class RangeJudge {
   }
 
   #deleted(lacking: readonly StoredRow[]): StoredRow[] {
-    const { isFollower, walk, walks, keepsUs } = this.#standing;
+    const { isFollower, walk, walks, keepsUs, source } = this.#standing;
     const { seen } = this.#question;
     // Rows from before clusters had ids: at first the target may have had some of its own, later both have the same ones.
     const hasSameOld = walks > 0 || (isFollower && walk > 1);
     const deleted = lacking.filter(({ value }) => {
       if (timestampUsOf(value) <= keepsUs) return false;
-      const cluster = clusterIdOf(value);
+      // A row of the source's cluster that is older than its partition was written by a lost predecessor. Like a row
+      // without a cluster ID, the source can have it only through a comparison.
+      const isInherited = clusterIdOf(value) === source.cluster &&
+        timestampUsOf(value) < source.sinceUs;
+      const cluster = isInherited ? 0 : clusterIdOf(value);
       const seenUs = seen.find((one) => one.cluster === cluster)?.us ?? 0;
       return timestampUsOf(value) <= seenUs && (cluster !== 0 || hasSameOld);
     });

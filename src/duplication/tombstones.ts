@@ -110,7 +110,7 @@ export function seenUntil(
     begin: dups.find((dup) => dup.cluster === cluster)?.begin ?? "log",
     heard: clusters.includes(cluster) ? rowsOf(cluster) : undefined,
   }));
-  return [...seen, { cluster: 0, us: hasHadOld(others) ? appliedUs : 0 }];
+  return [...seen, { cluster: 0, us: hasHadOld(others, masters.includes(self)) ? appliedUs : 0 }];
 }
 
 /** The sources that belong to a cluster's most recently created table. */

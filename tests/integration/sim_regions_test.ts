@@ -22,3 +22,10 @@ for (const kind of KINDS) {
     assert.fail(`No write was replicated in ${SEEDS_MAX} seeds`);
   });
 }
+
+Deno.test("sim: clusters converge after a brief read error of the log, and after a partition is lost during a forced switch", async () => {
+  for (const [kind, number] of [["split", 590425], ["trio", 590608]]) {
+    const { failure } = await runRegions({ seed: `${kind}-${number}`, kind });
+    assert.equal(failure, undefined, `${kind}-${number}: ${failure}`);
+  }
+});

@@ -232,7 +232,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     name: "M120 half a first copy counts as a whole one",
     file: "src/duplication/target.ts",
     test: "tests/unit/duplication/trio_test.ts",
-    edits: [['return begin !== "log";', "return true;"]],
+    edits: [['return isMaster && begin !== "log";', "return true;"]],
   },
   {
     name: "M121 streams leave out rows of partitions that a copy does not have yet",

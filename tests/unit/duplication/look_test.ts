@@ -26,7 +26,8 @@ function look(west: StoredRow[], east: StoredRow[], confirmedUs = 1000, since = 
     ...{ walk: LOOK, count: range.living, sum: sumOf(versions.subarray(0, 8 * range.living)) },
     ...{ versions, rows: [], isComplete: false, until: EMPTY, seen: [], nowSeconds: 10 },
   };
-  const standing = { isFollower: true, walk: 1, walks: 1, keepsUs: 0, saves: true };
+  const from = { cluster: WEST, sinceUs: 0 };
+  const standing = { isFollower: true, walk: 1, walks: 1, keepsUs: 0, source: from, saves: true };
   const first = new RangeJudge({ ...question, step: "sum" }, standing);
   first.add(east);
   if (first.verdict.isEqual) return "equal";

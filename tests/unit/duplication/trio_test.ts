@@ -2,7 +2,8 @@
 // kept: in the end all have the rows that clients wrote last.
 
 import assert from "node:assert/strict";
-import { hasHadOld, seenBySource } from "../../../src/duplication/target.ts";
+import { EMPTY } from "../../../src/base/bytes.ts";
+import { hasHadOld, RangeJudge, seenBySource } from "../../../src/duplication/target.ts";
 import { toRange } from "../../../src/duplication/walk.ts";
 import { encodeTombstone, encodeValue } from "../../../src/schema/value_format.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
@@ -80,10 +81,32 @@ async function run(seed: string) {
 Deno.test("hasHadOld() believes who began the table, and a copy that has got everything", () => {
   const [running, ended] = [{ walks: 0 }, { walks: 1 }];
   const other = { begin: "rows", heard: undefined } as const;
-  assert.equal(hasHadOld([other, { begin: "rows", heard: [ended] }]), true);
-  assert.equal(hasHadOld([other, { begin: "log", heard: undefined }]), false);
-  assert.equal(hasHadOld([other, { begin: "log", heard: [ended, running] }]), false);
-  assert.equal(hasHadOld([other, { begin: "log", heard: [ended, ended] }]), true);
+  assert.equal(hasHadOld([other, { begin: "rows", heard: [ended] }], true), true);
+  assert.equal(hasHadOld([other, { begin: "log", heard: undefined }], true), false);
+  assert.equal(hasHadOld([other, { begin: "log", heard: [ended, running] }], true), false);
+  assert.equal(hasHadOld([other, { begin: "log", heard: [ended, ended] }], true), true);
+});
+
+Deno.test("A follower claims to have all old rows only after a comparison from every other cluster", () => {
+  const ended = { begin: "rows", heard: [{ walks: 1 }] } as const;
+  assert.equal(hasHadOld([ended, { begin: "rows", heard: undefined }], false), false);
+  assert.equal(hasHadOld([ended, ended], false), true);
+});
+
+Deno.test("A recreated partition does not delete its predecessor's rows before it has received them", () => {
+  const rows = [50, 150].map((us) => ({
+    key: Uint8Array.of(us),
+    value: encodeValue(EMPTY, 0, us, 1),
+  }));
+  const deletedWhen = (oldUs: number) => {
+    const seen = [{ cluster: 1, us: 200 }, { cluster: 0, us: oldUs }];
+    const question = { walk: 2, step: "rows", rows: [], isComplete: true, seen, nowSeconds: 10 };
+    const source = { cluster: 1, sinceUs: 100 };
+    const judge = new RangeJudge(question, { walk: 2, walks: 1, keepsUs: 0, source });
+    return judge.add(rows).map(({ value }) => value);
+  };
+  assert.deepEqual(deletedWhen(0), [encodeTombstone(150, 1)]);
+  assert.deepEqual(deletedWhen(200), [encodeTombstone(50, 1), encodeTombstone(150, 1)]);
 });
 
 Deno.test("A follower tells another follower how far it has applied the master's writes", () => {

@@ -383,8 +383,10 @@ export class Side {
     const seen = others.flatMap(({ cluster, heard }) =>
       heard === undefined ? [] : [{ cluster, us: Math.min(...heard.map(({ seenUs }) => seenUs)) }]
     );
-    if (readRole(partition.engine)!.masters.length > 1) return seen;
-    return [...seen, { cluster: 0, us: hasHadOld(others) ? partition.newest.timestampUs : 0 }];
+    const { self, masters } = readRole(partition.engine)!;
+    if (masters.length > 1) return seen;
+    const hasOld = hasHadOld(others, masters.includes(self));
+    return [...seen, { cluster: 0, us: hasOld ? partition.newest.timestampUs : 0 }];
   }
 
   get others(): Side[] {
@@ -619,6 +621,7 @@ class Stream {
           walk: from?.walk ?? 0,
           walks: from?.walks ?? 0,
           keepsUs: from?.keepsUs ?? 0,
+          source: { cluster: source.cluster, sinceUs: from?.sinceUs ?? 0 },
           saves: this.chance.chance(0.2),
         });
         let dropped = 0;

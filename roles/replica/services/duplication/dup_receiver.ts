@@ -260,6 +260,7 @@ export class DupReceiver {
       walk: from?.walk ?? 0,
       walks: from?.walks ?? 0,
       keepsUs: from?.keepsUs ?? 0,
+      source: { cluster: source.cluster, sinceUs: from?.sinceUs ?? 0 },
       saves: this.#isSaveDue(driver.partition),
     });
     const seen = this.#host.seenOf(driver.partition, source).filter((one) =>

@@ -103,6 +103,8 @@ const LOOK_BYTES = 1024 * 1024;
 /** Of a message without rows. */
 const MESSAGE_BYTES = 200;
 const RETRY_MS = 200;
+/** A log that cannot be read for this long counts as lost, and rows are compared instead. */
+const UNREADABLE_MS = 30_000;
 const WAITS_FOR_LOAD =
   "The comparison waits until the rows of a bulk load are in the log, or removed";
 /** Least time between two empty mutations. */
@@ -128,8 +130,8 @@ export class StreamLink {
   #isStepping = false;
   #beatAt = 0;
   #isClosed = false;
-  /** The target is another partition than that which was heard here. */
-  #isAnother = false;
+  /** When the target partition first logged a role, as it last reported. A recreated partition has another time. */
+  #targetSinceUs = 0;
   /** The target is waiting for its initial copy from here. `isFirst` is lost if the duplication is removed and added again. */
   #wantsAll = false;
   /** The next range of the walk has rows of a load that no log has yet. */
@@ -235,6 +237,8 @@ export class StreamLink {
   }
 
   async #perform(effect: StreamEffect): Promise<void> {
+    const { clock, pause } = this.#options;
+    const since = clock.now().mono;
     for (;;) {
       const way: Way = {};
       try {
@@ -244,10 +248,10 @@ export class StreamLink {
         if (event.kind === "shipped") this.tick();
         return;
       } catch (error) {
-        const event = failureOf(effect, error);
+        const event = failureOf(effect, error, clock.now().mono - since);
         if (event !== undefined) return this.#take({ ...event, ...way });
-        // The own engine is being replaced, or rows of a load are not in the log yet.
-        await this.#options.pause(RETRY_MS);
+        // The engine is being replaced, the disk has failed briefly, or bulk-loaded rows are not in the log yet.
+        await pause(RETRY_MS);
         if (this.#isClosed) return;
       }
     }
@@ -403,9 +407,8 @@ export class StreamLink {
       this.#beatAt = mono + BEAT_MS;
       this.#options.beat();
     }
-    const heard = this.#options.heard();
-    this.#isAnother = isAnother(target.sinceUs, heard);
-    return { ...target, isNew: hasLost(target.sinceUs, heard) };
+    this.#targetSinceUs = target.sinceUs;
+    return { ...target, isNew: hasLost(target.sinceUs, this.#options.heard()) };
   }
 
   /** Waits until so many bytes may be sent. */
@@ -458,9 +461,10 @@ export class StreamLink {
     if (role === undefined) throw new StoreError(Err.INVALID_STATE);
     const known = this.#options.heard();
     // What was heard of another partition says nothing of this one's rows.
-    const heard = known !== undefined && this.#isAnother ? { ...known, seenUs: 0 } : known;
-    // Who gave the first copy ends it: the next master may have got its rows too late to pass them on.
-    const origin = isFellow(role, to) && !isFirst && !this.#wantsAll ? role.self : undefined;
+    const heard = known && isAnother(this.#targetSinceUs, known) ? { ...known, seenUs: 0 } : known;
+    // After a forced switch, the master may lack rows that only this follower can give to a new or recreated partition.
+    const sendsAll = isFirst || this.#wantsAll || hasLost(this.#targetSinceUs, known);
+    const origin = isFellow(role, to) && !sendsAll ? role.self : undefined;
     const ownUs = readAppliedTimestamp(engine);
     const seen = seenBySource(role, ownUs, to, heard, this.#options.seen());
     const nowSeconds = secondsSince2016(clock.now().wall);
@@ -489,14 +493,15 @@ export class StreamLink {
   }
 }
 
-/** What the core hears of a failure; `undefined` = nothing, for it is only tried again. */
-function failureOf(effect: StreamEffect, error: unknown): StreamEvent | undefined {
+/** The event for an effect that has failed `ms` after its first attempt, or `undefined` if it is retried. */
+function failureOf(effect: StreamEffect, error: unknown, ms: number): StreamEvent | undefined {
   const detail = error instanceof StoreError ? error.detail : String(error);
   switch (effect.kind) {
     case "newest":
     case "readRange":
       return undefined;
     case "read":
+      if (ms < UNREADABLE_MS) return undefined;
       return {
         kind: "lost",
         after: effect.after,

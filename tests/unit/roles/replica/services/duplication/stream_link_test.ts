@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../../../../../src/base/bytes.ts";
 import { BytePace } from "../../../../../../src/base/byte_pace.ts";
+import { FilesError } from "../../../../../../src/base/files.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
-import { DupAsk, DupCompare } from "../../../../../../src/schema/messages/dup_rpc.ts";
+import { DupAsk, DupCompare, DupShip } from "../../../../../../src/schema/messages/dup_rpc.ts";
 import type { RequestOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { encodeMutation } from "../../../../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../../../../src/schema/mutation_body.ts";
@@ -25,7 +26,10 @@ const settled = () => new Promise((resolve) => setTimeout(resolve, 0));
  * A stream that stands at the mutation 2. `sent`: codes of the messages with rows, which are never answered, except that an
  * empty target responds to a checksum. `copied`: the origins of the rows that were sent.
  */
-function linkOf(isComparing: boolean, { isEmpty = false, wantsAll = false } = {}) {
+function linkOf(
+  isComparing: boolean,
+  { isEmpty = false, wantsAll = false, heard = undefined } = {},
+) {
   const engine = new MemoryEngine();
   const core = {
     status: "primary",
@@ -46,8 +50,9 @@ function linkOf(isComparing: boolean, { isEmpty = false, wantsAll = false } = {}
   const sent: number[] = [];
   const copied: number[] = [];
   const none = { rows: 0, rawBytes: 0, packedBytes: 0, retries: 0, skipped: 0, breaks: 0 };
+  const now = { mono: 1, wall: 1 };
   const link = new StreamLink({
-    clock: { now: () => ({ mono: 1, wall: 1 }) },
+    clock: { now: () => ({ ...now }) },
     driver,
     source: { cluster: 1, table: 1, index: 0, count: 1 },
     peer: {
@@ -71,7 +76,7 @@ function linkOf(isComparing: boolean, { isEmpty = false, wantsAll = false } = {}
       ...{ self: 1, index: 0, count: 1, begin: "rows", failMode: "slow", sinceUs: 1 },
       isRepeating: false,
     },
-    heard: () => undefined,
+    heard: () => heard,
     seen: () => [],
     pause: async () => void await settled(),
     pace: new BytePace(Infinity),
@@ -79,7 +84,7 @@ function linkOf(isComparing: boolean, { isEmpty = false, wantsAll = false } = {}
     bringBack: () => Promise.resolve(),
     beat: () => {},
   });
-  return { link, engine, core, driver, sent, copied };
+  return { link, engine, core, driver, sent, copied, now };
 }
 
 /** A stream that follows, when a client has written the next mutation. @returns Batches that leave */
@@ -100,6 +105,29 @@ async function shippedWhen(ownCount: number): Promise<number> {
 Deno.test("StreamLink sends nothing after a split in the name of the whole partition: the other half is told elsewhere", async () => {
   assert.equal(await shippedWhen(1), 1);
   assert.equal(await shippedWhen(2), 0);
+});
+
+Deno.test("StreamLink retries a failed read of the log, and compares rows only if the failure lasts", async () => {
+  for (const [failsMs, breaks] of [[2000, 0], [60_000, 1]]) {
+    const { link, core, sent, now } = linkOf(false);
+    link.tick();
+    await settled();
+    const { mutation } = core;
+    core.committed = 3;
+    core.mutation = () => {
+      throw new FilesError("io", "Input/output error");
+    };
+    link.tick();
+    await settled();
+    now.mono += failsMs;
+    for (let i = 0; i < 10; i++) await settled();
+    core.mutation = mutation;
+    for (let i = 0; i < 10; i++) await settled();
+    link.close();
+    await settled();
+    assert.equal(link.view.breaks, breaks);
+    if (breaks === 0) assert.deepEqual(sent, [DupShip.code]);
+  }
 });
 
 Deno.test("StreamLink compares no row of a load that no log has: a forced switch would remove it here only", async () => {
@@ -124,9 +152,18 @@ Deno.test("StreamLink compares no row of a load that no log has: a forced switch
   }
 });
 
-Deno.test("StreamLink sends another follower only its own rows, unless that follower asks for its initial copy", async () => {
-  for (const [wantsAll, origins] of [[false, [1]], [true, [0, 1, 3]]] as const) {
-    const { link, engine, driver, copied } = linkOf(true, { isEmpty: true, wantsAll });
+Deno.test("StreamLink sends another follower only its own rows, unless that follower is new or was recreated", async () => {
+  const heard = { timestampUs: 5, keepsUs: 0, sinceUs: 1 };
+  for (
+    const [target, origins] of [
+      [{}, [1]],
+      [{ heard }, [1]],
+      [{ wantsAll: true }, [0, 1, 3]],
+      [{ heard: { ...heard, sinceUs: 7 } }, [0, 1, 3]],
+      [{ heard: { ...heard, keepsUs: 5 } }, [0, 1, 3]],
+    ]
+  ) {
+    const { link, engine, driver, copied } = linkOf(true, { isEmpty: true, ...target });
     Object.assign(driver.guard, { ownsKey: () => true });
     const role = { term: 131, self: 1, masters: [3] };
     engine.writeNow([
