@@ -50,6 +50,8 @@ export interface MetaSide {
   readonly areWell: boolean;
   /** The meta server that leads, if one does. */
   leading(): NodeId | undefined;
+  /** How often a meta server has yielded the leadership since it started. */
+  resignationsOf(id: NodeId): number;
   /** A file of an embedded store is damaged. */
   rotStore(chance: Prng): void;
   /** How many partitions the table has as soon as everything that was begun is over. */

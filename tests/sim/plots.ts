@@ -46,7 +46,7 @@ export interface Stage {
   leadingMeta(): NodeId | undefined;
   metasAreWell(): boolean;
   readonly machines: readonly Machine[];
-  readonly meta: Pick<MetaSide, "copyStore" | "ageStore" | "isStoreOld">;
+  readonly meta: Pick<MetaSide, "copyStore" | "ageStore" | "isStoreOld" | "resignationsOf">;
   /** Another plot wants nothing else to happen. */
   readonly isQuiet: () => boolean;
 }
@@ -511,7 +511,6 @@ export function refuseMember(stage: Stage, chance: Prng): void {
 const GIVES_WAY_MS = 5000;
 /** A leader that has given way so often hesitates for longer than that (docs/internals/meta.md, "Deaf leaders"). */
 const PATIENT_AFTER = 2;
-const gaveWay = new WeakMap<Env, Map<NodeId, number>>();
 
 /**
  * The leader of the metas reaches its store and no replica server, and nothing else goes wrong: another one must lead long
@@ -524,9 +523,7 @@ export function deafLeader(stage: Stage): void {
   if (!stage.isCalm() || !stage.metasAreWell()) return;
   // A server that answers later than that is in touch with no other.
   if (env.network.roundTripMs >= env.swarm.server.beaconTimeoutMs) return;
-  const times = gaveWay.get(env) ?? new Map<NodeId, number>();
-  gaveWay.set(env, times);
-  if ((times.get(leader) ?? 0) >= PATIENT_AFTER) return;
+  if (stage.meta.resignationsOf(leader) >= PATIENT_AFTER) return;
   const servers = [...env.watch.machines.keys()];
   stage.cut(
     servers.flatMap((node): [NodeId, NodeId][] => [[leader, node], [node, leader]]),
@@ -537,10 +534,7 @@ export function deafLeader(stage: Stage): void {
   const look = (leftMs: number) => {
     const now = stage.leadingMeta();
     hasGivenWay ||= now !== undefined && now !== leader;
-    if (hasGivenWay) {
-      times.set(leader, (times.get(leader) ?? 0) + 1);
-      return env.coverage.hit("plot.deafLeader");
-    }
+    if (hasGivenWay) return env.coverage.hit("plot.deafLeader");
     if (leftMs > 0) return stage.later(LOOK_MS, () => look(leftMs - LOOK_MS));
     if (!env.healed) {
       throw new Violation("liveness", "A deaf leader of the metas stays", { leader });

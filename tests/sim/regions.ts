@@ -40,8 +40,8 @@ const LOG_BYTES_MAX = [4000, 1e9] as const;
 const IDLE_MS = 60_000;
 const IDLE_MUTATIONS = 80;
 const LOG_CHECK_MS = 100;
-/** Clusters share their table before so much has happened, whatever fails. */
-const UNSHARED_EVENTS = 2_000_000;
+/** `add_dup` needs two meta leaders that stay for seconds. If it has not succeeded by this time, faults pause until it has. */
+const UNSHARED_MS = 180_000;
 /** What nothing disturbs ends within so long, ms. */
 const CALM_MS = 300_000;
 /** A stream that has nothing to send asks its target within so long, ms. */
@@ -192,7 +192,11 @@ class Clusters {
     const isShared = () => this.#shared.coverage.get("regions.shared") > 0;
     while (waits && !isShared()) {
       await this.#next();
-      if (scheduler.events > UNSHARED_EVENTS) {
+      if (scheduler.now < UNSHARED_MS) continue;
+      for (const { env } of this.#regions) {
+        env.quietUntil = Math.max(env.quietUntil, scheduler.now + 1000);
+      }
+      if (scheduler.now > UNSHARED_MS + CALM_MS) {
         throw new Violation("liveness", "The table is not shared in time", { now: scheduler.now });
       }
     }

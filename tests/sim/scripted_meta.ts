@@ -106,6 +106,7 @@ export class ScriptedMeta implements MetaSide {
   ageStore(): void {}
 
   readonly areWell = false;
+  readonly resignationsOf = (): number => 0;
 
   leading(): undefined {}
 

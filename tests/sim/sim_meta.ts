@@ -63,6 +63,8 @@ class MetaProcess {
   readonly #countsTold = new Map<PartitionId, number>();
   /** With how many servers it is in touch, as it said last. */
   #told = 0;
+  /** How often this process has yielded the leadership to one that reaches more servers. */
+  resignations = 0;
 
   constructor(
     env: Env,
@@ -188,6 +190,7 @@ class MetaProcess {
           (servers) => this.deliver({ kind: "rivals", servers }),
         );
       case "giveWay":
+        this.resignations++;
         // As the coordinator: the reign is over before the store hears of it.
         this.#store.leave(this.#session);
         this.#reconnect();
@@ -446,6 +449,10 @@ export class SimMetas implements MetaSide {
     return this.#processes.size === metas.length && this.#held.size === 0 &&
       this.#store.lossy === 0 && this.#store.slowMs === 0 &&
       metas.every((id) => !network.isCut(id, STORE_ID) && !network.isCut(STORE_ID, id));
+  }
+
+  resignationsOf(id: NodeId): number {
+    return this.#processes.get(id)?.resignations ?? 0;
   }
 
   leading(): NodeId | undefined {
