@@ -74,11 +74,17 @@ export function clearLine(editor: Interface): void {
   editor.write(null, { ctrl: true, name: "u" });
 }
 
-/** Makes Ctrl-R search the history of an editor, which has seen every key before this does. */
-export function searchHistory(keys: KeySource, editor: Interface): void {
-  // The list is not in the declared interface; without it Ctrl-R does nothing.
-  const historyOf = () =>
-    (editor as unknown as { readonly history?: readonly string[] }).history ?? [];
+/**
+ * Makes Ctrl-R search the history of an editor, which has seen every key before this does.
+ *
+ * @param history The lines that the editor was created with, newest first.
+ */
+export function searchHistory(
+  keys: KeySource,
+  editor: Interface,
+  history: readonly string[],
+): void {
+  editor.on("history", (lines: readonly string[]) => history = lines);
   let search: HistorySearch | undefined;
   let prompt = "";
   const show = (line: string) => {
@@ -92,7 +98,7 @@ export function searchHistory(keys: KeySource, editor: Interface): void {
     if (search === undefined) {
       if (meaning !== "older") return;
       prompt = editor.getPrompt();
-      search = new HistorySearch(historyOf(), editor.line);
+      search = new HistorySearch(history, editor.line);
     } else if (meaning === "older") search.older();
     else if (meaning === "erase") search.erase();
     else if (meaning === "type") search.type(text!);

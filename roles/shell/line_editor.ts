@@ -22,10 +22,11 @@ export async function runPrompt(runner: Runner): Promise<void> {
   let names: Omit<KnownNames, "clusters"> = { tables: [], nodes: [] };
   const learnNames = () => void runner.names().then((found) => names = found);
   learnNames();
+  const history = readHistory(historyFile);
   const editor = createInterface({
     input: process.stdin,
     output: screen,
-    history: readHistory(historyFile),
+    history,
     historySize: HISTORY_LINES_MAX,
     removeHistoryDuplicates: true,
     completer: (line: string): [string[], string] => {
@@ -40,7 +41,7 @@ export async function runPrompt(runner: Runner): Promise<void> {
   const typed = new TypedLines(editor);
   runner.ask = (question) => typed.next(question);
   runner.askSecret = (question) => typed.secret(question);
-  searchHistory(process.stdin, editor);
+  searchHistory(process.stdin, editor, history);
   runner.screen = readerScreen();
   runner.state.usesPager ??= wantsPager();
   editor.on("SIGINT", () => {

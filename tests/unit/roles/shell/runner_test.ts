@@ -1,11 +1,13 @@
 // What the runner does around commands: confirmation, files, watching, Ctrl-C, several clusters.
 
 import assert from "node:assert/strict";
+import { createInterface } from "node:readline";
+import { PassThrough } from "node:stream";
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { Connections, readClusters } from "../../../../roles/shell/connections.ts";
-import { HistorySearch } from "../../../../roles/shell/history_search.ts";
+import { HistorySearch, searchHistory } from "../../../../roles/shell/history_search.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { Runner } from "../../../../roles/shell/runner.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
@@ -291,6 +293,18 @@ virtualTest("HistorySearch walks back through the history while its needle is ty
   assert.deepEqual([search.found, search.needle, search.isMatch], ["get a b", "get a", true]);
   assert.equal(new HistorySearch(lines, "temp").found, "use temp", "what stood there begins it");
   assert.equal(new HistorySearch([], "temp").found, "temp");
+});
+
+Deno.test("Ctrl-R finds both saved lines and lines that were typed since", () => {
+  const [input, output] = [new PassThrough(), new PassThrough().resume()];
+  const history = ["get saved"];
+  const editor = createInterface({ input, output, terminal: true, history: [...history] });
+  searchHistory(input, editor, history);
+  const lines = [];
+  editor.on("line", (line) => lines.push(line));
+  for (const key of "\x12sav\rset typed\r\x12typ\r") input.emit("data", key);
+  editor.close();
+  assert.deepEqual(lines, ["get saved", "set typed", "set typed"]);
 });
 
 virtualTest("a misspelt table gets a suggestion", async () => {
