@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { isLeftOver, isPlainString } from "../../../../src/redis/evaluator/heads.ts";
 import { repairSteps } from "../../../../src/redis/evaluator/key_rows/repair.ts";
 import { KeyRewriter } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
+import { countOnes } from "../../../../src/redis/evaluator/strings/chunks.ts";
 import {
   ALL_FORMATS,
   BASIC_FORMATS,
@@ -20,6 +21,18 @@ import { LargeScene } from "./large_scene.ts";
 
 const LAST_BIT = 2 ** 32 - 1;
 const isPlain = (scene, name = "s") => isPlainString(scene.key(name).head());
+
+Deno.test("countOnes() counts the bits of any part of a buffer", () => {
+  const random = seeded("bits");
+  const bytes = Uint8Array.from({ length: 40 }, (_, i) => i < 12 ? 0xff : random.below(256));
+  for (let from = 0; from < 5; from++) {
+    for (let to = from; to <= bytes.length; to++) {
+      const part = bytes.subarray(from, to);
+      const digits = Array.from(part, (byte) => byte.toString(2)).join("");
+      assert.equal(countOnes(part), digits.replaceAll("0", "").length);
+    }
+  }
+});
 
 Deno.test("A string equals a buffer through every change of its encoding", () => {
   const random = seeded("string model");
