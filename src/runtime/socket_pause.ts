@@ -1,4 +1,4 @@
-// Backpressure for node:net sockets. This is the only use of a private member of the runtime: Deno 2.9 has no public way to stop
+// Backpressure for node:net sockets. It uses a private member of the runtime, because Deno 2.9 has no public way to stop
 // reading a TLS socket. Without the member nothing is called, and tests/unit/rpc/paused_wire_test.ts fails if that matters.
 // The one public alternative, TLS over a Duplex whose source is paused, also bounds the input, but takes 1.4 to 1.6 times the CPU
 // time per small round trip on Deno 2.9.6.

@@ -81,7 +81,7 @@ export type JoinProblem =
 
 /** With more levels in use a database is merged before it takes tables in: until then some of level 0 will come. */
 const LEVELS_MAX = 3;
-/** Tables of one slice, and the pause behind it: LevelDB has one thread for all databases of a process. */
+/** Tables of one slice, and the pause behind it: all databases of a shard share one compaction thread. */
 const SLICE_TABLES = 16;
 const SLICE_PAUSE_MS = 100;
 

@@ -10,7 +10,7 @@ export interface Source {
 
 const FUNCTION_LINES_MAX = 70;
 
-/** Rooms of features. An engineer who changes the servers' other files need not know them (docs/ARCHITECTURE.md, "Seams"). */
+/** Rooms of features. An engineer who changes the servers' other files need not know them (docs/ARCHITECTURE.md, "Extension points"). */
 const FEATURE_ROOMS: readonly string[] = [
   "roles/tools/bulk/",
   "roles/meta/backup/",
@@ -44,7 +44,7 @@ const NAMING_FEATURES: Readonly<Record<string, string>> = {
   "roles/meta/tasks.ts": "the list of what meta's leader does beside its core",
 };
 
-// docs/ARCHITECTURE.md, "Floors".
+// docs/ARCHITECTURE.md, "Layers".
 const FLOORS: readonly (readonly [string, number])[] = [
   ["src/base/", 0],
   ["src/runtime/stack_trace.ts", 0],
