@@ -1,9 +1,8 @@
-// The cost of ordered pipelines and atomic commands: redis-benchmark against one cluster, through gateways of an ordered table, of
-// a concurrent table, and of the last release without either. The results are in docs/reference/benchmarks.md, "Ordered pipelines".
+// The cost of ordered pipelines: redis-benchmark against one cluster, through the gateways of an ordered table and of a concurrent
+// one. The results are in docs/reference/benchmarks.md, "Ordered pipelines".
 
 import { flagsOrExit } from "../support/flags.ts";
 import { withCluster } from "../support/harness.ts";
-import { RELEASES, withPrevious } from "../support/previous_version.ts";
 import { Front } from "../support/redis_front.ts";
 import { cpuUs } from "./cpu_time.ts";
 
@@ -58,42 +57,31 @@ const median = (values: number[]) =>
   Math.round(values.sort((a, b) => a - b)[values.length >> 1]).toLocaleString("en-US");
 
 const settings = { "log-level": "warn", "lease": "10s", "grace": "12s" };
-await withPrevious((_, old) =>
-  withCluster({ settings }, async (cluster) => {
-    const sides: Front[][] = [];
-    await using _gateways = {
-      [Symbol.asyncDispose]: () =>
-        Promise.all(sides.flat().map((one) => one[Symbol.asyncDispose]())),
-    };
-    for (const table of ["ordered", "concurrent", "released"]) {
-      const isOld = table === "released";
-      await cluster.probe.createTable(
-        table,
-        8,
-        3,
-        new Map(isOld ? [] : [["redis.pipelines", table]]),
-      );
-      await cluster.waitForTable(table, 3);
-      const main = isOld ? `${old}/roles/main.ts` : undefined;
-      const start = () =>
-        new Front(cluster, [`--redis-tables=${table}`, "--log-level=warn"], {}, main)
-          .start();
-      sides.push([await start(), await start()]);
-    }
-    const servers = ["r1", "r2", "r3"].map((name) => cluster.pidOf(name));
-    console.log(
-      "| Commands | Ordered | Concurrent | Gateway of aee07ef4 |\n| --- | --: | --: | --: |",
-    );
-    for (const workload of WORKLOADS) {
-      const results = sides.map(() => []);
-      for (let round = 0; round <= Number(flags.get("--rounds") ?? 3); round++) {
-        for (const [i, side] of sides.entries()) {
-          results[i].push(await measure(workload, side, servers));
-        }
+await withCluster({ settings }, async (cluster) => {
+  const sides: Front[][] = [];
+  await using _gateways = {
+    [Symbol.asyncDispose]: () => Promise.all(sides.flat().map((one) => one[Symbol.asyncDispose]())),
+  };
+  for (const table of ["ordered", "concurrent"]) {
+    await cluster.probe.createTable(table, 8, 3, new Map([["redis.pipelines", table]]));
+    await cluster.waitForTable(table, 3);
+    const start = () =>
+      new Front(cluster, [`--redis-tables=${table}`, "--log-level=warn"])
+        .start();
+    sides.push([await start(), await start()]);
+  }
+  const servers = ["r1", "r2", "r3"].map((name) => cluster.pidOf(name));
+  console.log("| Commands | Ordered | Concurrent |\n| --- | --: | --: |");
+  for (const workload of WORKLOADS) {
+    const results = sides.map(() => []);
+    for (let round = 0; round <= Number(flags.get("--rounds") ?? 3); round++) {
+      for (const [i, side] of sides.entries()) {
+        results[i].push(await measure(workload, side, servers));
       }
-      const cells = results.map(([, ...all]) =>
-        `${median(all.map(({ rate }) => rate))}/s, ${median(all.map(({ us }) => us))} µs`
-      );
-      console.log(`| ${workload.title} | ${cells.join(" | ")} |`);
     }
-  }), RELEASES[4]);
+    const cells = results.map(([, ...all]) =>
+      `${median(all.map(({ rate }) => rate))}/s, ${median(all.map(({ us }) => us))} µs`
+    );
+    console.log(`| ${workload.title} | ${cells.join(" | ")} |`);
+  }
+});
