@@ -90,13 +90,13 @@ export function assemble(segments: Iterable<Segment>, from: number, to: number):
   return result;
 }
 
-/** The number of bits that are set. Counting by words takes 8 ms for 10 MB, and a table lookup per byte takes 30 ms. */
+/** The number of bits that are set. On 10 MB, counting by words was four times as fast as a table lookup per byte. */
 export function countOnes(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const tail = bytes.length & ~3;
   let ones = 0;
-  let at = 0;
-  for (; at + 4 <= bytes.length; at += 4) ones += onesInWord(view.getInt32(at, true));
-  for (; at < bytes.length; at++) ones += onesInWord(bytes[at]!);
+  for (let at = 0; at < tail; at += 4) ones += onesInWord(view.getInt32(at, true));
+  for (let at = tail; at < bytes.length; at++) ones += onesInWord(bytes[at]!);
   return ones;
 }
 
