@@ -179,14 +179,14 @@ Deno.test("stream: a partition that is older than what it had shipped gets the n
     const chance = seeded(`older/more/${i}`);
     now.ms += 10_000;
     // Nothing is deleted: what a lost history deleted may be back.
-    for (let write = 0; write < 20; write++) west.write(chance, 1_000_000);
+    for (let write = 0; write < 20; write++) west.write(chance, Infinity);
     await follow();
     const before = await west.shown();
     now.ms += 10_000;
     await restore();
     assert.notEqual(await west.shown(), before);
     for (const stream of streams) stream.takeOver();
-    if (i % 3 === 0) west.write(chance, 1_000_000);
+    if (i % 3 === 0) west.write(chance, Infinity);
     await follow();
     // A stream that has nothing to send hears of it when it asks, after 10 s.
     await follow(300);

@@ -243,7 +243,8 @@ export class Side {
   /**
    * Sets or deletes some rows of a hash key, perhaps the same one twice.
    *
-   * @param lifeSeconds Most rows end after so long at most, and none is deleted; 0 = none ends.
+   * @param lifeSeconds Most rows end after so long at most, and none is deleted; 0 = none ends. With `Infinity`, no
+   * row expires or is deleted.
    */
   write(chance: Prng, lifeSeconds = 0): number {
     const hashKey = utf8(`h${chance.below(HASH_KEYS)}`);
@@ -253,7 +254,7 @@ export class Side {
       const isRemoved = lifeSeconds === 0 && chance.chance(0.4);
       if (isRemoved) return { kind: "remove", keys: [key], returnCount: false };
       const value = utf8(`${this.id}/${chance.below(1000)}`);
-      const ends = lifeSeconds > 0 && chance.chance(0.7);
+      const ends = lifeSeconds > 0 && lifeSeconds < Infinity && chance.chance(0.7);
       const life = ends ? 1 + chance.below(lifeSeconds) : 0;
       const expireTs = ends ? secondsSince2016(this.partitions[index]!.wall()) + life : 0;
       return { kind: "put", rows: [{ key, value, expireTs }] };
