@@ -259,9 +259,9 @@ export class WholeProcess implements SimProcess, WholeHome {
     };
     const end = () => {
       close().catch((error) => {
-        // A disk that fails meanwhile leaves the rest to the end of the process.
-        if (this.#dead || this.isDamaged) return;
-        if (this.#ioErrors === undefined) this.#env.fatal ??= error;
+        // The operator restarts a server with a failed disk. Any other exits, as a real one does after a failed shutdown.
+        if (this.#dead || this.disk.poisoned) return;
+        if (this.#ioErrors === undefined && !this.isDamaged) this.#env.fatal ??= error;
         else onEnd();
       });
     };

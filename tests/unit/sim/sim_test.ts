@@ -127,7 +127,7 @@ Deno.test("NodeClock stands still while suspended, its wall does not", () => {
   assert.deepEqual(clock.now(), { mono: 120, wall: 570, suspended: 50 });
 });
 
-Deno.test("Partitions recover from I/O errors that recur, or coincide with a rolled-back disk or a split", async () => {
+Deno.test("Partitions recover from I/O errors that recur, or coincide with a rolled-back disk, a split or a shutdown", async () => {
   const both = ["olderDiskMs", "ioErrorsMs"];
   const seeds = {
     371: ["olderDiskMs"],
@@ -136,6 +136,7 @@ Deno.test("Partitions recover from I/O errors that recur, or coincide with a rol
     1739: both,
     63000364: [],
     63000987: [],
+    71300618: [],
     74202185: [],
   };
   for (const [seed, often] of Object.entries(seeds)) {
