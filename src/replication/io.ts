@@ -320,6 +320,7 @@ export type ReplicaEffect =
     readonly config: PartitionConfig;
     /** Members and learners that this primary hears nothing of. */
     readonly silent: readonly NodeId[];
+    readonly withdrawn?: true | undefined;
   }
   /** Others have heard of a later start of this server: the next one must have a larger number (§12.2). */
   | { readonly kind: "outlived"; readonly incarnation: number }

@@ -2,7 +2,7 @@
 // coming back after a restart. Rules: docs/internals/replication.md, "Status machine" (§3), "Reconfiguration" (§9), "Restart" (§12).
 
 import { Err } from "../base/errors.ts";
-import { NO_NODE } from "../base/ids.ts";
+import { NO_NODE, type NodeId } from "../base/ids.ts";
 import type { RemoveReplicaMessage } from "../schema/messages/replica_rpc.ts";
 import { sameMembers } from "../schema/partition_config.ts";
 import type { PartitionConfig } from "../schema/types.ts";
@@ -270,6 +270,19 @@ export function onMetaContact(s: ReplicaState, connected: boolean): void {
   } else failQueue(s, Err.INVALID_STATE);
 }
 
+/**
+ * Marks the pending removal of a silent member as unnecessary, because the member is reachable again. The request stays pending,
+ * since meta may already have stored it.
+ */
+export function withdrawRemoval(s: ReplicaState, node: NodeId): void {
+  const asked = s.reconfiguration;
+  if (asked?.node !== node || !asked.silent.includes(node)) return;
+  // A member that always responds too late would otherwise block writes forever.
+  if (s.withdrawnAt === s.list.committed) return;
+  s.withdrawnAt = s.list.committed;
+  asked.withdrawn = true;
+}
+
 /** Resends what meta or the primary has not answered. */
 export function tickMembership(s: ReplicaState): void {
   const asked = s.reconfiguration;
@@ -277,8 +290,8 @@ export function tickMembership(s: ReplicaState): void {
     if (s.now - asked.sentAt < s.settings.reconfigureResendMs) return;
     asked.sentAt = s.now;
     asked.inDoubt++;
-    const { attempt, change, node, config, silent } = asked;
-    s.out.push({ kind: "updateConfig", attempt, change, node, config, silent });
+    const { attempt, change, node, config, silent, withdrawn } = asked;
+    s.out.push({ kind: "updateConfig", attempt, change, node, config, silent, withdrawn });
   } else if (s.restarted && s.transient && s.connected && s.primaryNode !== NO_NODE) {
     if (s.now - s.rejoinAt >= s.settings.prepareResendMs) askToRejoin(s);
   }

@@ -64,6 +64,7 @@ import {
   onProposal,
   onRemoveReplica,
   tickMembership,
+  withdrawRemoval,
 } from "./membership.ts";
 import { continueHandOver } from "./standing.ts";
 import { encodedOf, PrepareList } from "./window/prepare_list.ts";
@@ -431,6 +432,7 @@ function onMessage(s: ReplicaState, message: PeerMessage): void {
     s.answersHeard.delete(from);
     onRestartOf(s, from);
   }
+  withdrawRemoval(s, from);
   switch (message.kind) {
     case "prepare":
       return onPrepare(s, message.body);
@@ -498,6 +500,7 @@ function onConnection(
 }
 
 function onPeerReconnected(s: ReplicaState, node: NodeId): void {
+  withdrawRemoval(s, node);
   if (s.status !== "primary") return;
   const { secondaries, refused } = s.primary!;
   refused.delete(node);

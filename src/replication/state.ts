@@ -98,6 +98,8 @@ export interface Reconfiguration {
   readonly config: PartitionConfig;
   /** Members and learners that this primary hears nothing of. */
   readonly silent: readonly NodeId[];
+  /** The silent member whose removal this requests has responded since. */
+  withdrawn?: true;
   /** From this decree on reads go on meanwhile (§9.1); Infinity if it does not lead before and after. */
   readonly readableFrom: Decree;
   /** No other can have led since it asked: only then they do. */
@@ -403,6 +405,8 @@ export interface ReplicaState {
   abandonedSignature: number;
   reconfiguration: Reconfiguration | undefined;
   attemptCounter: number;
+  /** The committed decree when a removal was last withdrawn. */
+  withdrawnAt?: Decree;
   rejoinAt: number;
 
   queue: WriteRequest[];

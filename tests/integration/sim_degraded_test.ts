@@ -3,6 +3,7 @@
 import {
   checkFault,
   checkLookalike,
+  checkStallOfLastSecondary,
   checkTrailingWithoutMeta,
   FAULTS,
   LOOKALIKES,
@@ -22,3 +23,6 @@ Deno.test("a server that lags because it is busy is not excluded", () =>
   checkLookalike(LOOKALIKES["a server that lags because it is busy"], 3, "1"));
 
 Deno.test("an excluded server trails during a meta outage", () => checkTrailingWithoutMeta("1"));
+
+Deno.test("writes resume with the last secondary as soon as its link recovers", () =>
+  checkStallOfLastSecondary("1"));

@@ -222,6 +222,38 @@ export function checkTrailingWithoutMeta(seed: string): Promise<void> {
   });
 }
 
+/** While one of three servers is down, the link between the others stalls for a little longer than the prepare timeout. */
+export function checkStallOfLastSecondary(seed: string): Promise<void> {
+  return run(seed, 3, async (env, machines, runFor) => {
+    const { network, scheduler, swarm, watch } = env;
+    await runFor(5000);
+    machines[0]!.crash("process");
+    await runFor(10_000);
+    const stallMs = swarm.replica.prepareTimeoutMs + 1000;
+    const end = scheduler.now + stallMs;
+    network.lineMs = (from, to) =>
+      from.startsWith("r") && to.startsWith("r") ? Math.max(0, end - scheduler.now) : 0;
+    await runFor(stallMs);
+    const stalled = [...watch.ghosts].filter(([id, { newestConfig }]) =>
+      machines.find((one) => one.id === newestConfig!.primary)!.process!.replica(id)!.core
+        .status !== "primary"
+    ).map(([, ghost]) => ({
+      ghost,
+      ballot: ghost.newestConfig!.ballot,
+      committed: ghost.committedMax,
+    }));
+    assert.notEqual(stalled.length, 0, "No primary has requested a removal");
+    await runFor(swarm.replica.reconfigureResendMs + 500);
+    for (const { ghost, ballot, committed } of stalled) {
+      assert.ok(ghost.committedMax > committed, "Writes have not resumed");
+      assert.deepEqual([ghost.newestConfig!.ballot, ghost.newestConfig!.secondaries.length], [
+        ballot + 1,
+        1,
+      ]);
+    }
+  });
+}
+
 /** The condition excludes no server. */
 export function checkLookalike(condition: Condition, servers: number, seed: string): Promise<void> {
   return run(seed, servers, async (env, machines, runFor) => {

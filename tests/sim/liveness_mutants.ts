@@ -127,4 +127,11 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
       "true",
     ]],
   },
+  {
+    name: "M658 writes wait for the removal of a last secondary that responds again",
+    file: "src/meta/partitions/cut_off.ts",
+    test: "tests/integration/sim_degraded_test.ts",
+    filter: "as soon as its link recovers",
+    edits: [["stopsWrites && withdrawn", "false"]],
+  },
 ];

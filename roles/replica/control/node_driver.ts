@@ -634,8 +634,9 @@ export class NodeDriver {
   #updateConfig(report: Extract<ShardReport, { kind: "updateConfig" }>): void {
     if (this.#stopped) return;
     const { client, node: from, incarnation } = this.#options;
-    const { partition, attempt, change, node, config, silent, closed } = report;
-    const request = { change, node, from, incarnation, config, silent: [...silent], closed };
+    const { partition, attempt, change, node, config, closed, withdrawn } = report;
+    const silent = [...report.silent];
+    const request = { change, node, from, incarnation, config, silent, closed, withdrawn };
     client.start(
       this.#core.leader,
       UpdateConfig,

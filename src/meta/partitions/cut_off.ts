@@ -18,6 +18,8 @@ export type Verdict =
   | "passOn"
   /** It would not let writes resume, and this may last. */
   | "useless"
+  /** The last secondary responds again, so writes resume sooner if it stays. */
+  | "withdrawn"
   /** Not now: the asker repeats it. */
   | "later";
 
@@ -25,7 +27,7 @@ export type Verdict =
 export function judgeRemoval(
   reign: Reign,
   partition: PartitionState,
-  { change, node, from, silent }: MetaBody<"updateConfig">,
+  { change, node, from, silent, withdrawn }: MetaBody<"updateConfig">,
   { now, graceMs, probeRoundMs }: {
     readonly now: number;
     readonly graceMs: number;
@@ -40,6 +42,7 @@ export function judgeRemoval(
   const report = probeRoundMs > 0 ? health.reportOf(from) : undefined;
   const stopsWrites = report !== undefined && others.length === 1 && others[0] === node &&
     (report.minMembers || minMembers(partition.config.maxReplicaCount)) > 1;
+  if (stopsWrites && withdrawn) return "withdrawn";
   const isCut = stopsWrites && silent.includes(node) && health.isLinkDown(from, node);
   // The one that remains is the only possible primary, and needs a new member. An exclusion may have blamed the wrong end.
   if (isCut && !health.reachesPeer(from)) {

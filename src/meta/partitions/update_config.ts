@@ -88,6 +88,9 @@ export function onUpdateConfig(
   });
   if (verdict === "later") return;
   if (verdict === "useless") return answer(s, token, Err.STATE_FREEZED, config);
+  if (verdict === "withdrawn") {
+    return refuse(s, reign, found, request, token, "the member responds again");
+  }
   if (verdict === "passOn") {
     const then = () => passOn(s, reign, table, partition);
     return refuse(s, reign, found, request, token, "the requester is unreachable", then);

@@ -242,6 +242,8 @@ export const UpdateConfig = defineRpc({
     silent: withDefault(list(str, 64), []),
     /** The sender leaves because its replica is closed for now, and that replica holds this. Earlier builds ignore it. */
     closed: optional(replicaReport),
+    /** The silent member has responded since the first transmission of this removal. Earlier builds ignore it. */
+    withdrawn: optional(bool),
   },
   response: {
     /** OK, INVALID_VERSION, STATE_FREEZED, ... */

@@ -334,6 +334,39 @@ Deno.test("ReplicaCore that is cut off names a member silent that had acknowledg
   assert.deepEqual(asked[0], ["B", "C"]);
 });
 
+Deno.test("ReplicaCore withdraws the removal of a member that reconnects, once until the next commit", () => {
+  const group = formed();
+  let request;
+  group.update = (_from, effect) => request = effect;
+  const isWithdrawnBy = (node) => {
+    group.step("A", { kind: "peerReconnected", node });
+    group.pass(2 * SETTINGS.reconfigureResendMs);
+    assert.deepEqual([request.node, request.config.ballot], ["B", group.config.ballot + 1]);
+    return request.withdrawn === true;
+  };
+  const refuse = () => {
+    group.config = { ...group.config, ballot: request.config.ballot };
+    const reply = { attempt: request.attempt, error: Err.INVALID_VERSION, config: group.config };
+    group.step("A", { kind: "configReply", ...reply });
+    group.pass(1.5 * SETTINGS.prepareTimeoutMs);
+  };
+  const stall = (write) => {
+    group.drop = (to) => to === "B";
+    group.put("A", write, "k", "v");
+    group.pass(1.5 * SETTINGS.prepareTimeoutMs);
+  };
+  stall("w1");
+  assert.equal(isWithdrawnBy("C"), false);
+  assert.equal(isWithdrawnBy("B"), true);
+  refuse();
+  assert.equal(isWithdrawnBy("B"), false);
+  group.drop = () => false;
+  refuse();
+  assert.equal(group.reply("w1")?.error, Err.OK);
+  stall("w2");
+  assert.equal(isWithdrawnBy("B"), true);
+});
+
 Deno.test("ReplicaCore that is refused by everybody takes no member out before it has waited", () => {
   const group = formed();
   const asked: (readonly string[])[] = [];
