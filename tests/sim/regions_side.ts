@@ -115,8 +115,9 @@ export class Region {
   /** Members whose logs were seen to have all that the other cluster needs, and what it had then. */
   readonly #complete = new Map<string, number>();
   readonly #begunAt = new Map<string, number>();
-  /** Members that do not have it yet, though another one has. */
-  readonly #lackingSince = new Map<string, number>();
+  /** How long each replica has lacked the older log while it was a running member, and when that was last checked. */
+  readonly #lacking = new Map<string, { readonly ms: number; readonly at: number }>();
+  #logsCheckedAt = 0;
   /** Partitions that wait for an operator. */
   beginning = 0;
 
@@ -356,6 +357,7 @@ export class Region {
       );
       for (const member of members) this.#checkLog(member, reached, whole);
     }
+    this.#logsCheckedAt = this.env.scheduler.now;
   }
 
   /** The servers that are members and know it. */
@@ -377,7 +379,7 @@ export class Region {
     if (whole.includes(member)) {
       // That its log is needed may reach a member late.
       if (now >= this.#begunAt.get(name)! + TOLD_MS) this.#complete.set(name, reached);
-      return void this.#lackingSince.delete(name);
+      return void this.#lacking.delete(name);
     }
     const { firstDecree, older: { until } } = store;
     const details = { node, partition, status, firstDecree, reached, committed, until };
@@ -387,10 +389,11 @@ export class Region {
     // Who learned from an image gets it from the others, if one of them has it.
     const isGiven = firstDecree === until.decree + 1 &&
       whole.some((other) => network.isReachable(node, other.node));
-    if (!isGiven) return void this.#lackingSince.delete(name);
-    const since = this.#lackingSince.get(name) ?? now;
-    this.#lackingSince.set(name, since);
-    if (now < since + GIVEN_MS) return;
+    if (!isGiven) return void this.#lacking.delete(name);
+    const last = this.#lacking.get(name) ?? { ms: 0, at: now };
+    const ms = last.ms + (last.at === this.#logsCheckedAt ? now - last.at : 0);
+    this.#lacking.set(name, { ms, at: now });
+    if (ms < GIVEN_MS) return;
     throw new Violation("D3", "A member does not get log that others have", details);
   }
 
