@@ -96,7 +96,8 @@ export function onPropose(
     : { ...partition, reports: partition.reports, config: dead.next };
   if (!isPossible(contextOf(s, reign), table, seen, action)) {
     const text = `${change} of "${node}" by "${target}" is impossible in the current configuration`;
-    return fail(s, token, Err.INVALID_ARGUMENT, text);
+    const advice = change === "UPGRADE_TO_PRIMARY" ? promotionAdvice(reign, partition) : "";
+    return fail(s, token, Err.INVALID_ARGUMENT, text + advice);
   }
   if (partition.actions.length > 0 && !force) {
     return fail(s, token, Err.BUSY, "The partition has a pending proposal; force replaces it");
@@ -107,6 +108,16 @@ export function onPropose(
     drop();
   } else startActions(s, reign, table, partition, [action]);
   reply<"propose">(s, token, {});
+}
+
+/** Explains which members a partition without a primary can promote, as a suffix for an error message. */
+function promotionAdvice({ detector }: Reign, partition: PartitionState): string {
+  const { primary, secondaries } = partition.config;
+  if (primary !== NO_NODE || secondaries.length === 0) return "";
+  const successors = successorsOf(detector, partition);
+  return "nodes" in successors
+    ? `: the candidates are ${successors.nodes.join(", ")}`
+    : `: ${successors.reason}. ASSIGN_PRIMARY overrides this, but can lose acknowledged writes`;
 }
 
 /** A dead member, or a former member, that may serve the partition under an outage lease (replication.md, §21). */

@@ -103,7 +103,7 @@ export function isPossible(
     case "UPGRADE_TO_PRIMARY":
       if (target !== node || config.primary !== NO_NODE) return false;
       return config.secondaries.includes(node) && !isOutdated(table, p, node) &&
-        (action.source === "operator" || mayLead(c, p, node));
+        mayLead(c, p, node);
     case "ADD_SECONDARY":
     case "ADD_SECONDARY_FOR_LB": {
       const extra = change === "ADD_SECONDARY_FOR_LB" ? 1 : 0;

@@ -217,6 +217,19 @@ Deno.test("Of copies that hold the same, a member has the least loss, and can be
   assert.equal(w.stored(id).primary, primary);
 });
 
+Deno.test("UPGRADE_TO_PRIMARY does not promote a member that may lack acknowledged writes", () => {
+  for (const force of [false, true]) {
+    const w = new World(6);
+    const { id, partition, primary, successor } = waitForSuccessor(w);
+    const request = { partition, change: "UPGRADE_TO_PRIMARY", target: "", node: primary };
+    const { error, detail } = w.ask("propose", { ...request, force, empty: false });
+    assert.equal(error, Err.INVALID_ARGUMENT);
+    assert.match(detail, new RegExp(`${successor}.*ASSIGN_PRIMARY`));
+    w.run(1000);
+    assert.equal(w.stored(id).primary, "");
+  }
+});
+
 Deno.test("A member that is back and waits for others does not stand in an operator's way", () => {
   for (const empty of [false, true]) {
     const w = new World(6);
