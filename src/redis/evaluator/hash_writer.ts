@@ -142,7 +142,8 @@ export class HashWriter {
   }
 
   #changeTtl(name: Uint8Array, oldMs: number, newMs: number): void {
-    if (oldMs === newMs) return;
+    // Setting the same expiry time again is a write, as in Redis: it causes the event "hexpire" and aborts a WATCH.
+    if (oldMs === 0 && newMs === 0) return;
     const [key, { generation }] = [this.#key, this.#inRows()];
     let { count, firstMs, lastMs } = this.#ttls;
     if (oldMs !== 0) {
