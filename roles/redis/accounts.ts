@@ -7,7 +7,7 @@ import { createHmac } from "node:crypto";
 import { sleep } from "../../src/base/async.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
-import { DATABASES } from "../../src/redis/evaluator/databases.ts";
+import { DATABASES } from "../../src/redis/evaluator/values/databases.ts";
 import type { Account, Keyspace, ListedUser } from "../../src/redis/gateway/host.ts";
 import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
 import { type Prover, randomPlain } from "../../src/rpc/identity/scram.ts";

@@ -3,7 +3,7 @@
 import { sleep } from "../../src/base/async.ts";
 import { backoffMs } from "../../src/base/clock.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
-import { KeyBusy } from "../../src/redis/evaluator/marks.ts";
+import { KeyBusy } from "../../src/redis/evaluator/formats/marks.ts";
 import type { Suspend } from "../../src/redis/gateway/host.ts";
 
 const WAIT_MS_MAX = 600_000;

@@ -24,8 +24,6 @@ import type {
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
 import { NEEDS_TRANSACTION, versionFrom } from "../../src/client/redis/structures.ts";
-// Loaded up front, so that no command waits for the import.
-import "../../src/client/redis/modules.ts";
 import { readyCount, type RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
@@ -34,18 +32,18 @@ import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { isSamePolicy, LEGACY_POLICY } from "../../src/schema/redis_policy.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
-import { type CommandCall, Refusal } from "../../src/redis/evaluator/command.ts";
-import { COMMANDS, keysOfCall } from "../../src/redis/evaluator/command_table.ts";
+import type { CommandCall } from "../../src/redis/evaluator/values/arguments.ts";
+import { OK, Refusal, type Reply } from "../../src/redis/evaluator/values/reply.ts";
+import { COMMANDS, keysOfCall } from "../../src/redis/evaluator/commands/command_table.ts";
 import {
   callIn,
   databaseOfName,
   DATABASES,
   keyOfName,
   storedName,
-} from "../../src/redis/evaluator/databases.ts";
-import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
-import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
-import { OK, type Reply } from "../../src/redis/evaluator/reply.ts";
+} from "../../src/redis/evaluator/values/databases.ts";
+import { isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
+import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
 import { extraTimeoutMs } from "../../src/client/transactions/groups.ts";
 import { isRejected } from "../../src/redis/gateway/execution/transaction.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
@@ -53,6 +51,8 @@ import { TableNotifications } from "./table_notifications.ts";
 import { metaOrServers } from "./without_meta.ts";
 import type { ServedTable } from "../../src/client/routes/known_servers.ts";
 import { whenFree } from "./busy_keys.ts";
+// Loaded up front, so that no command waits for the import.
+import "../../src/client/redis/modules.ts";
 
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 const PAGE = 1000;

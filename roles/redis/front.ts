@@ -4,7 +4,7 @@
 import { randomBytes } from "node:crypto";
 import nodeProcess from "node:process";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
-import { DATABASES } from "../../src/redis/evaluator/databases.ts";
+import { DATABASES } from "../../src/redis/evaluator/values/databases.ts";
 import { Arrivals } from "../../src/redis/gateway/arrivals.ts";
 import { type CommandMetrics, Counts } from "../../src/redis/gateway/counts.ts";
 import { Cursors } from "../../src/redis/gateway/cursors.ts";

@@ -2,9 +2,9 @@
 // docs/internals/redis-format.md, "Databases".
 
 import { memoize } from "../../src/base/memoize.ts";
-import type { CommandCall } from "../../src/redis/evaluator/command.ts";
-import { callIn, keyOfName, storedName } from "../../src/redis/evaluator/databases.ts";
-import type { Reply } from "../../src/redis/evaluator/reply.ts";
+import type { CommandCall } from "../../src/redis/evaluator/values/arguments.ts";
+import { callIn, keyOfName, storedName } from "../../src/redis/evaluator/values/databases.ts";
+import type { Reply } from "../../src/redis/evaluator/values/reply.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type {
   DatabaseCall,

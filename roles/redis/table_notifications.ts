@@ -1,5 +1,5 @@
 // The keyspace notifications of a table: its flags are a table variable, and its events come from the change feed. Redis commands
-// record the names of their events in rows (src/redis/evaluator/events). The events of other writes, such as a plain SET, a write by
+// record the names of their events in rows (src/redis/evaluator/view/event_recorder.ts). The events of other writes, such as a plain SET, a write by
 // another protocol or the removal of an expired key, follow from the old and the new head.
 
 import { sleep } from "../../src/base/async.ts";
@@ -8,11 +8,8 @@ import { type Change, type Cluster, Err, StoreError, type Table } from "../../sr
 import type { KeyEvent, Keyspace, Notifications } from "../../src/redis/gateway/host.ts";
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import { KEYSPACE_EVENTS_ENV, parseTableEnvs } from "../../src/schema/table_envs.ts";
-import {
-  foundRowsIn,
-  storedRowsCall,
-} from "../../src/redis/evaluator/cross_partition/stored_rows.ts";
-import { decodeEvents, isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
+import { foundRowsIn, storedRowsCall } from "../../src/redis/evaluator/commands/stored_rows.ts";
+import { decodeEvents, isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
 import {
   decodeHead,
   hasExpired,
@@ -21,7 +18,7 @@ import {
   isPlainString,
   keyFrom,
   STAGING_EXPIRE_MS,
-} from "../../src/redis/evaluator/heads.ts";
+} from "../../src/redis/evaluator/formats/heads.ts";
 import { metaOrServers } from "./without_meta.ts";
 
 type RowChange = Extract<Change, { readonly hashKey: Uint8Array }>;

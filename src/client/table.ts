@@ -3,7 +3,7 @@
 // repeated in docs/develop/client-typescript.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
 // returns a promise never throws.
 
-import type { KeyTransfer } from "../redis/evaluator/keys.ts";
+import type { KeyTransfer } from "../redis/evaluator/commands/keys.ts";
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";

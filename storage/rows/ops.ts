@@ -16,8 +16,8 @@ import {
 } from "./evaluate.ts";
 import * as fingerprints from "./fingerprint.ts";
 import type { TransactionPart } from "../../src/schema/messages/transaction_records.ts";
-import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
-import { SpaceNeed, spaceNeedOf } from "../../src/redis/evaluator/removing_commands.ts";
+import { isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
+import { SpaceNeed, spaceNeedOf } from "../../src/redis/evaluator/commands/removing_commands.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./redis/structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";

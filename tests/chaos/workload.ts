@@ -8,7 +8,7 @@ import { Prng } from "../../src/base/prng.ts";
 import { type Cluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { type ModelOp, type Operation, show } from "../sim/linearizability.ts";
 import type { HistoryEntry } from "../sim/history.ts";
-import type { Reply } from "../../src/redis/evaluator/reply.ts";
+import type { Reply } from "../../src/redis/evaluator/values/reply.ts";
 import { PARTITIONS, TABLE } from "./cluster.ts";
 import { Deliveries } from "../sim/redis/deliveries.ts";
 import { frontOf } from "../sim/redis/front_client.ts";

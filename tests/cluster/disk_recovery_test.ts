@@ -15,7 +15,7 @@ import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { waitFor, waitForSuccess } from "../support/wait.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 
 const SERVERS = ["r1", "r2", "r3"];
 const MIB = 1024 * 1024;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
 import { withCluster } from "../support/harness.ts";
 

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { respOf, wordsOf } from "../unit/redis/evaluator/resp.ts";
 import { makeStore, restore } from "../support/backup_store.ts";

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { WAIT_MS } from "../support/counting.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { withCluster } from "../support/harness.ts";

@@ -16,7 +16,7 @@ import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { inputCalls } from "../../src/redis/evaluator/large_writes/edit_input.ts";
+import { inputCalls } from "../../src/redis/evaluator/commands/large_writes/edit_input.ts";
 
 const COLOCATED = "-e redis.types=all,redis.colocate=rq:";
 const MEMBERS = Array.from({ length: 12_000 }, (_, i) => [i, `m${i}`]).flat();

@@ -6,10 +6,10 @@ import { Redis } from "ioredis";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { IS_SOAK } from "../support/soak.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { markOf } from "../../src/redis/evaluator/marks.ts";
+import { markOf } from "../../src/redis/evaluator/formats/marks.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 
 const MIB = 1024 * 1024;

@@ -13,7 +13,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
 import { withProxy } from "../support/proxy.ts";
-import { INLINE_BYTES_MAX } from "../../src/redis/evaluator/inline_fields.ts";
+import { INLINE_BYTES_MAX } from "../../src/redis/evaluator/formats/inline_fields.ts";
 
 const MIB = 1024 * 1024;
 const count = (snapshot) => Object.keys(snapshot).length;

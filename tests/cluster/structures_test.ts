@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
-import type { Reply } from "../../src/redis/evaluator/reply.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
+import type { Reply } from "../../src/redis/evaluator/values/reply.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { atFullSpeed, pace } from "../support/pace.ts";

@@ -6,7 +6,7 @@ import { withTimeout } from "../../src/base/async.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { Table } from "../../src/client/table.ts";
-import { draftCall } from "../../src/redis/evaluator/large_writes/draft_commands.ts";
+import { draftCall } from "../../src/redis/evaluator/commands/large_writes/draft_commands.ts";
 import { Conversation } from "../../src/redis/gateway/conversation.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { WAIT_MS, waitFor } from "../support/wait.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readKey } from "../../roles/shell/redis/key_reader.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { SimCluster } from "../sim/together/cluster.ts";
 import { openProgram } from "../sim/together/users.ts";

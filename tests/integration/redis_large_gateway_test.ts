@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { concatBytes, latin, utf8 } from "../../src/base/bytes.ts";
 import { redisCrc64 } from "../../src/base/crc.ts";
-import { lengthBytes } from "../../src/redis/evaluator/dump/dump_writer.ts";
-import { beginCall } from "../../src/redis/evaluator/large_writes/edit_commands.ts";
-import { markOf } from "../../src/redis/evaluator/marks.ts";
+import { lengthBytes } from "../../src/redis/evaluator/commands/dump/dump_writer.ts";
+import { beginCall } from "../../src/redis/evaluator/commands/large_writes/edit_commands.ts";
+import { markOf } from "../../src/redis/evaluator/formats/marks.ts";
 import { Client } from "../external/redis_migration/support.ts";
 import { waitFor } from "../support/wait.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";

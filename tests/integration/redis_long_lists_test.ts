@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
-import { hashKeyFor, kindOf } from "../../src/redis/evaluator/heads.ts";
-import { LIST_SYNTAX } from "../../src/redis/evaluator/large_writes/element_lists.ts";
+import { hashKeyFor, kindOf } from "../../src/redis/evaluator/formats/heads.ts";
+import { LIST_SYNTAX } from "../../src/redis/evaluator/commands/large_writes/element_lists.ts";
 import { Client } from "../external/redis_migration/support.ts";
 import { seeded } from "../support/seed.ts";
 import { waitFor } from "../support/wait.ts";

@@ -19,13 +19,13 @@ import {
   StructureRead,
   StructureWait,
 } from "../../src/schema/messages/structure_rpc.ts";
-import { hashKeyFor, memberKey } from "../../src/redis/evaluator/heads.ts";
-import { decodeReply, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { hashKeyFor, memberKey } from "../../src/redis/evaluator/formats/heads.ts";
+import { decodeReply, type Reply } from "../../src/redis/evaluator/values/reply.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type { EngineIterator, RangeOptions } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
-import { MapScene } from "../unit/redis/evaluator/map_scene.ts";
+import { MapContext } from "../unit/redis/evaluator/map_context.ts";
 import { randomCommand } from "../unit/redis/evaluator/random_commands.ts";
 import { respOf, wordsOf } from "../unit/redis/evaluator/resp.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
@@ -608,8 +608,8 @@ async function compareWithMap(makeEngine: () => MemoryEngine, numRuns: number): 
   await fc.assert(
     fc.asyncProperty(fc.array(burst, { minLength: 5, maxLength: 12 }), async (bursts) => {
       const shard = await start(undefined, undefined, makeEngine());
-      const scene = new MapScene();
-      scene.nowMs = shard.now.wall;
+      const context = new MapContext();
+      context.nowMs = shard.now.wall;
       const { decree: session } = await shard.must(OpenSession, {});
       let sequence = 1;
       for (const requests of bursts) {
@@ -617,7 +617,7 @@ async function compareWithMap(makeEngine: () => MemoryEngine, numRuns: number): 
           lines.map(([name, ...args]) => ({ name: name!, args: args.map(utf8) }))
         );
         const expected = commands.map((calls) =>
-          calls.map((call) => respOf(scene.run(call), 2).trim())
+          calls.map((call) => respOf(context.run(call), 2).trim())
         );
         const asked = commands.map((calls) => ({ keys: KEYS, commands: calls }));
         assert.deepEqual(await inOrder(shard, session, sequence, asked), expected);
@@ -689,7 +689,7 @@ Deno.test("structures: a script that changes and reads in turn pays for what eac
 
 Deno.test("structures: elements of a long list are found by value, also those that the same mutation has changed", async () => {
   const shard = await start();
-  const model = new MapScene();
+  const model = new MapContext();
   const elements = Array.from({ length: 2000 }, (_, i) => i % 700 === 5 ? "x" : `e${i}`);
   const groups = [
     [`rpush l ${elements.join(" ")}`],

@@ -121,6 +121,30 @@ export function checkFloors(source: Source): string[] {
   return problems;
 }
 
+const EVALUATOR = "src/redis/evaluator/";
+/** The layers of the Redis evaluator, lowest first. docs/ARCHITECTURE.md, "The Redis evaluator". */
+const EVALUATOR_LAYERS = [
+  "lua",
+  "values",
+  "formats",
+  "view",
+  "types",
+  "commands",
+  "evaluation",
+  "key_rows",
+];
+
+/** Every file of the Redis evaluator is in a layer, and imports no higher one. */
+export function checkEvaluatorLayers(source: Source): string[] {
+  if (!source.path.startsWith(EVALUATOR)) return [];
+  const layerOf = (path: string) =>
+    EVALUATOR_LAYERS.findIndex((layer) => path.startsWith(`${EVALUATOR}${layer}/`));
+  const own = layerOf(source.path);
+  if (own < 0) return [`${source.path}: is in no layer of the evaluator`];
+  return filesOf(source, importsOf(source)).filter((target) => layerOf(target) > own)
+    .map((target) => `${source.path}: imports "${target}", which is in a higher layer`);
+}
+
 /** Floors 0 to 2 take time, chance and effects from their callers. */
 export function checkPurity(source: Source): string[] {
   const own = floorOf(source.path);

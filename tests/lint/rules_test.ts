@@ -7,6 +7,7 @@ import {
   checkAnchors,
   checkCircles,
   checkDisabledTests,
+  checkEvaluatorLayers,
   checkExports,
   checkFeatures,
   checkFloors,
@@ -57,6 +58,15 @@ function assertNone(problems: readonly string[]): void {
 
 Deno.test("house rules: imports point down", () => {
   assertNone(SOURCES.flatMap(checkFloors));
+});
+
+Deno.test("house rules: the Redis evaluator imports only its lower layers", () => {
+  assertNone(PRODUCT.flatMap(checkEvaluatorLayers));
+  const check = (path: string, text: string) =>
+    checkEvaluatorLayers({ path: `src/redis/evaluator/${path}`, text }).join();
+  assert.match(check("formats/a.ts", 'import "../types/b.ts";'), /in a higher layer/);
+  assert.match(check("a.ts", ""), /in no layer/);
+  assert.equal(check("types/a.ts", 'import "../formats/b.ts";'), "");
 });
 
 Deno.test("house rules: no circle of files or rooms", () => {

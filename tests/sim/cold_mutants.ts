@@ -20,7 +20,7 @@ export const COLD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M205 members that are on the disk count as missing",
-    file: "src/redis/evaluator/context.ts",
+    file: "src/redis/evaluator/evaluation/evaluation_context.ts",
     test: "tests/integration/structures_test.ts",
     filter: "while rows have to be fetched from the disk",
     edits: [[

@@ -204,8 +204,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M248 the last of the entries that are looked at ends a walk over them",
-    file: "src/redis/evaluator/streams/pending.ts",
-    test: "tests/unit/redis/evaluator/groups_test.ts",
+    file: "src/redis/evaluator/commands/streams/pending.ts",
+    test: "tests/unit/redis/evaluator/commands/groups_test.ts",
     edits: [["NAME_MAX, attempts + 1);", "NAME_MAX, attempts);"]],
   },
   {

@@ -49,7 +49,7 @@ export const RETRY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M631 the text of a script keeps its evicted code",
-    file: "src/redis/evaluator/scripts/scripts.ts",
+    file: "src/redis/evaluator/commands/scripts/scripts.ts",
     test: "tests/unit/redis/gateway/cache_memory_test.ts",
     edits: [["scripts.set(name, script,", "scripts.set(name, text.script = script,"]],
   },

@@ -5,7 +5,7 @@
 
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
-import { isLeftOver } from "../../src/redis/evaluator/heads.ts";
+import { isLeftOver } from "../../src/redis/evaluator/formats/heads.ts";
 import { decodeKey, encodeKey, isUserKey } from "../../src/schema/key_format.ts";
 import {
   isExpired,

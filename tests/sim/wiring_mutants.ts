@@ -165,7 +165,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M524 the copies of a rewritten value are not reported",
-    file: "src/redis/evaluator/context.ts",
+    file: "src/redis/evaluator/evaluation/evaluation_context.ts",
     edits: [["this.memory.budget?.allocated(value.length);", ""]],
     test: "tests/integration/structures_test.ts",
     filter: "memory pressure",

@@ -27,7 +27,7 @@ import {
 } from "./scan_flags.ts";
 import { alternative } from "./common.ts";
 import { setRow } from "./set_row.ts";
-import { withExpiry } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { withExpiry } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { layoutOf } from "../redis/key_reader.ts";
 import { CollectionNotice } from "../redis/key_report.ts";
 import { clearKeys, copyKeys } from "./copy_keys.ts";

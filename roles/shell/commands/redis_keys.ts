@@ -3,8 +3,8 @@
 import { EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { counted } from "../../../src/base/format.ts";
 import type { TableRow } from "../../../src/client/mod.ts";
-import { DATABASES } from "../../../src/redis/evaluator/databases.ts";
-import { globOf } from "../../../src/redis/evaluator/glob.ts";
+import { DATABASES } from "../../../src/redis/evaluator/values/databases.ts";
+import { globOf } from "../../../src/redis/evaluator/values/glob.ts";
 import { hashKeyIn, isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { DEFAULT_LAYOUT, redisLayoutOf } from "../../../src/schema/redis_layout.ts";

@@ -2,10 +2,10 @@
 // Redis clients see.
 
 import { concatBytes, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
-import { ROWS_READ_MAX } from "../../../src/redis/evaluator/command.ts";
-import { callIn, DATABASES } from "../../../src/redis/evaluator/databases.ts";
+import { ROWS_READ_MAX } from "../../../src/redis/evaluator/values/limits.ts";
+import { callIn, DATABASES } from "../../../src/redis/evaluator/values/databases.ts";
 import type { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
-import { doubleText, type Reply } from "../../../src/redis/evaluator/reply.ts";
+import { doubleText, type Reply } from "../../../src/redis/evaluator/values/reply.ts";
 import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import { argument, type Command, option } from "../declare.ts";

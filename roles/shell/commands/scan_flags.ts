@@ -14,7 +14,7 @@ import type { Context } from "../context.ts";
 import { type Args, argument, type Flag, option, type Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { containingName, isInternal, nameOf } from "../../../src/redis/evaluator/key_rows/names.ts";
-import { DATABASES } from "../../../src/redis/evaluator/databases.ts";
+import { DATABASES } from "../../../src/redis/evaluator/values/databases.ts";
 import { layoutOf } from "../redis/key_reader.ts";
 
 /** First sort key of a range. */

@@ -17,10 +17,7 @@ import {
 } from "../../../src/schema/redis_layout.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { hashKeyIn } from "../../../src/redis/evaluator/key_rows/names.ts";
-import {
-  foundRowsIn,
-  storedRowsCall,
-} from "../../../src/redis/evaluator/cross_partition/stored_rows.ts";
+import { foundRowsIn, storedRowsCall } from "../../../src/redis/evaluator/commands/stored_rows.ts";
 import { RowSpill } from "./row_spill.ts";
 import { COLOCATE_ENV } from "../../../src/schema/redis_colocation.ts";
 

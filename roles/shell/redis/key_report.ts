@@ -2,7 +2,7 @@
 
 import { counted } from "../../../src/base/format.ts";
 import type { Cluster } from "../../../src/client/mod.ts";
-import { hasMemberRows } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { hasMemberRows } from "../../../src/redis/evaluator/formats/head_row.ts";
 import type { KeyName } from "../../../src/redis/evaluator/key_rows/names.ts";
 import type { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { jsonBytes } from "../../rows/json_values.ts";

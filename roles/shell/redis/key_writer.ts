@@ -4,7 +4,7 @@
 import { inParallel, Semaphore } from "../../../src/base/async.ts";
 import { EMPTY, latin } from "../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../src/client/mod.ts";
-import { isStaging } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { isStaging } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { hashKeyIn, isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import {
   isGuardRow,
@@ -23,10 +23,10 @@ import { TRANSACTION_BYTES_MAX, WRITE_BYTES_MAX } from "../../../src/schema/mess
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { readKey } from "./key_reader.ts";
-import { LEASE_MS } from "../../../src/redis/evaluator/leases.ts";
+import { LEASE_MS } from "../../../src/redis/evaluator/formats/leases.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
-import { CONVERT_KEY } from "../../../src/redis/evaluator/basic_encodings.ts";
-import { keyFrom } from "../../../src/redis/evaluator/heads.ts";
+import { CONVERT_KEY } from "../../../src/redis/evaluator/commands/basic_encodings.ts";
+import { keyFrom } from "../../../src/redis/evaluator/formats/heads.ts";
 import {
   needsBasicEncoding,
   toBasicEncoding,

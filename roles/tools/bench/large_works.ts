@@ -3,7 +3,7 @@
 import { sleep } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../src/client/mod.ts";
-import { hashKeyFor } from "../../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../../src/redis/evaluator/formats/heads.ts";
 import { makeSet } from "../bulk/make_set.ts";
 import { removeFrom, setFolder, type StoreFolder } from "../bulk/places.ts";
 import {

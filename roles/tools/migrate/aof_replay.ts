@@ -2,8 +2,8 @@
 // independent buckets on disk, which are replayed in memory one at a time. docs/internals/redis-migration.md, "Append-only files".
 
 import { concatBytes, EMPTY, hashBytes, latin, utf8 } from "../../../src/base/bytes.ts";
-import { type Args, wordOf } from "../../../src/redis/evaluator/command.ts";
-import { COMMANDS } from "../../../src/redis/evaluator/command_table.ts";
+import { type Args, wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
+import { COMMANDS } from "../../../src/redis/evaluator/commands/command_table.ts";
 import { CommandReader } from "./aof_commands.ts";
 import { IGNORED, withoutHints } from "./change_set.ts";
 import { byName } from "./libraries.ts";
@@ -14,7 +14,7 @@ import { encodeRequests, type Request } from "./resp.ts";
 import type { Dataset } from "./snapshot.ts";
 import { type ByteFile, Spool } from "../../process/spool.ts";
 import { commandsFor, keyExpiry } from "./value_commands.ts";
-import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/commands/dump/dump_reader.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 
 const BUCKET_BYTES = 2 * 1024 * 1024;

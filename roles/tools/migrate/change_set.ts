@@ -6,7 +6,7 @@
 
 import { hashBytes, latin } from "../../../src/base/bytes.ts";
 import { RecentMap } from "../../../src/base/recent_map.ts";
-import { wordOf } from "../../../src/redis/evaluator/command.ts";
+import { wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
 import type { StreamCommand } from "./replication.ts";
 import type { Request, Response } from "./resp.ts";
 

@@ -2,10 +2,10 @@
 // any size can be compared in constant memory.
 
 import { EMPTY, hashBytes, utf8 } from "../../../src/base/bytes.ts";
-import { scoreBytes } from "../../../src/redis/evaluator/heads.ts";
+import { scoreBytes } from "../../../src/redis/evaluator/formats/heads.ts";
 import type { Part } from "./rdb_file.ts";
 import { fieldExpiry } from "./value_commands.ts";
-import { trimZeros } from "../../../src/redis/evaluator/strings/chunks.ts";
+import { trimZeros } from "../../../src/redis/evaluator/formats/chunks.ts";
 
 const SEEDS = [0x811c9dc5 | 0, 0x2545f491] as const;
 

@@ -1,7 +1,7 @@
 // Applies the replication stream to the target in rounds. After each round the target has every command up to the link's offset.
 
 import { EMPTY } from "../../../src/base/bytes.ts";
-import { wordOf } from "../../../src/redis/evaluator/command.ts";
+import { wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
 import { ChangeSet, idOf, type KeyName } from "./change_set.ts";
 import { RETRYABLE } from "./connection.ts";
 import { KeyWriter } from "./key_writer.ts";

@@ -1,6 +1,6 @@
 // Writes keys to the target in pipelines of bounded size, and finds out for each key whether that has worked.
 
-import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
+import { NOT_ENABLED } from "../../../src/redis/evaluator/types/structure_key.ts";
 import { type Change, type KeyName, showsLoss, type TrackedKey } from "./change_set.ts";
 import { NoDatabase, RETRYABLE } from "./connection.ts";
 import type { KeyValue } from "./rdb_file.ts";

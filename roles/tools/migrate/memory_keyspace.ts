@@ -2,16 +2,20 @@
 // expires, because a later command may extend the TTL: the clock stays at 0.
 
 import { EMPTY, fromUtf8, latin } from "../../../src/base/bytes.ts";
+import { type Args, wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
 import {
-  type Args,
-  EMPTY_SCENE,
-  orRefusal,
+  type CommandContext,
+  deriveContext,
+  EMPTY_CONTEXT,
   type Pager,
-  type Row,
-  type Scene,
-  wordOf,
-} from "../../../src/redis/evaluator/command.ts";
-import { COMMANDS, evaluate, keysOfCall } from "../../../src/redis/evaluator/command_table.ts";
+} from "../../../src/redis/evaluator/view/context.ts";
+import { orRefusal, type Reply } from "../../../src/redis/evaluator/values/reply.ts";
+import type { Row } from "../../../src/redis/evaluator/formats/rows.ts";
+import {
+  COMMANDS,
+  evaluate,
+  keysOfCall,
+} from "../../../src/redis/evaluator/commands/command_table.ts";
 import {
   behind,
   generationOf,
@@ -19,20 +23,23 @@ import {
   keyFrom,
   type MemberKind,
   restOf,
-} from "../../../src/redis/evaluator/heads.ts";
-import { Collection } from "../../../src/redis/evaluator/members.ts";
-import type { Reply } from "../../../src/redis/evaluator/reply.ts";
-import { ofMemberRow } from "../../../src/redis/evaluator/sorted_ranges.ts";
-import { memoryOf } from "../../../src/redis/evaluator/evaluation_memory.ts";
+} from "../../../src/redis/evaluator/formats/heads.ts";
+import { Collection } from "../../../src/redis/evaluator/types/members.ts";
+import { ofMemberRow } from "../../../src/redis/evaluator/types/sorted_ranges.ts";
+import { memoryOf } from "../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
-import { decodeFields, NAME_MAX, rowName } from "../../../src/redis/evaluator/streams/entries.ts";
-import { Group } from "../../../src/redis/evaluator/streams/groups.ts";
-import { StructureKey } from "../../../src/redis/evaluator/structure_key.ts";
+import {
+  decodeFields,
+  NAME_MAX,
+  rowName,
+} from "../../../src/redis/evaluator/types/stream_entries.ts";
+import { Group } from "../../../src/redis/evaluator/types/stream_groups.ts";
+import { StructureKey } from "../../../src/redis/evaluator/types/structure_key.ts";
 import { fromLatin, MemoryRows } from "./memory_rows.ts";
 import type { KeyValue, Part } from "./rdb_file.ts";
-import { openString } from "../../../src/redis/evaluator/strings/string_value.ts";
-import { collect, DeferredReply, finish } from "../../../src/redis/evaluator/paging.ts";
-import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { openString } from "../../../src/redis/evaluator/types/string_value.ts";
+import { collect, DeferredReply, finish } from "../../../src/redis/evaluator/view/paging.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/commands/dump/dump_reader.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import { BASIC_FORMATS } from "../../../src/schema/redis_formats.ts";
 
@@ -77,11 +84,11 @@ export class MemoryKeyspace {
   readonly #nowMs: number;
   #selected: Database = new Map();
   #generation = 0n;
-  readonly #scene: Scene = {
-    ...EMPTY_SCENE,
+  readonly #context: CommandContext = {
+    ...EMPTY_CONTEXT,
     memory: memoryOf(threadMemory),
     // Chunks let a bitmap have any length, and make each SETBIT cheap.
-    rules: { ...EMPTY_SCENE.rules, formats: { ...BASIC_FORMATS, mayReencode: true } },
+    rules: { ...EMPTY_CONTEXT.rules, formats: { ...BASIC_FORMATS, mayReencode: true } },
     isWhole: true,
     nextGeneration: () => ++this.#generation,
     view: (hashKey) => {
@@ -151,7 +158,7 @@ export class MemoryKeyspace {
 
   /** Frees the members of a collection if a command has replaced it. */
   #sweep(key: Uint8Array, rows: MemoryRows, previous: bigint): void {
-    const head = new StructureKey(this.#scene, key).head();
+    const head = new StructureKey(this.#context, key).head();
     if (head === undefined || isPlainString(head) || head.generation <= previous) return;
     this.#selected.set(latin(key), rows.copy((sortKey) => generationOf(sortKey)! > previous));
   }
@@ -173,18 +180,20 @@ export class MemoryKeyspace {
 
   /** BITOP is paged, because only then can it invert a string of any length. */
   #evaluate(name: string, args: Args): Reply {
-    const scene = name === "BITOP" ? { ...this.#scene, pager: PAGER } : this.#scene;
-    const reply = evaluate(scene, { name, args });
+    const context = name === "BITOP"
+      ? deriveContext(this.#context, { mode: { kind: "paged", pager: PAGER } })
+      : this.#context;
+    const reply = evaluate(context, { name, args });
     const content = reply instanceof DeferredReply ? reply.content : undefined;
     return content?.kind === "computed" ? orRefusal(() => finish(content.work)) : reply;
   }
 
   /** Runs a command at the real time, while its key has no TTL. */
   #withClock(name: string, args: Args): Reply {
-    const key = () => new StructureKey(this.#scene, args[0]!);
+    const key = () => new StructureKey(this.#context, args[0]!);
     const head = key().head();
     if (head?.expireMs) key().put({ ...head, expireMs: 0 });
-    const reply = evaluate({ ...this.#scene, nowMs: this.#nowMs }, { name, args });
+    const reply = evaluate({ ...this.#context, nowMs: this.#nowMs }, { name, args });
     if (head?.expireMs) key().put({ ...key().head()!, expireMs: head.expireMs });
     return reply;
   }
@@ -199,9 +208,9 @@ export class MemoryKeyspace {
           yield { db, key, expireMs: 0, parts: [{ type: "unmovable", reason: value }] };
           continue;
         }
-        const head = new StructureKey(this.#scene, key).head();
+        const head = new StructureKey(this.#context, key).head();
         if (head !== undefined) {
-          yield { db, key, expireMs: head.expireMs, parts: partsOf(this.#scene, key) };
+          yield { db, key, expireMs: head.expireMs, parts: partsOf(this.#context, key) };
         }
       }
     }
@@ -229,8 +238,8 @@ const MEMBER_KINDS = {
   stream: "entry",
 } as const;
 
-function* stringParts(scene: Scene, name: Uint8Array): Generator<Part> {
-  const string = openString(scene, name);
+function* stringParts(context: CommandContext, name: Uint8Array): Generator<Part> {
+  const string = openString(context, name);
   const { length } = string;
   if (length <= REDIS_VALUE_BYTES_MAX) {
     return yield { type: "string", value: string.read(0, length) };
@@ -241,10 +250,10 @@ function* stringParts(scene: Scene, name: Uint8Array): Generator<Part> {
   }
 }
 
-function* partsOf(scene: Scene, name: Uint8Array): Generator<Part> {
-  const key = new StructureKey(scene, name);
+function* partsOf(context: CommandContext, name: Uint8Array): Generator<Part> {
+  const key = new StructureKey(context, name);
   const head = key.head()!;
-  if (head.type === "string") return yield* stringParts(scene, name);
+  if (head.type === "string") return yield* stringParts(context, name);
   const { type } = head;
   for (const rows of pagesOf(key, head.generation, MEMBER_KINDS[type])) {
     if (type === "set") yield { type, items: rows.map(({ sortKey }) => restOf(sortKey)) };
@@ -252,14 +261,14 @@ function* partsOf(scene: Scene, name: Uint8Array): Generator<Part> {
     else if (type === "zset") yield { type, items: rows.map(ofMemberRow) };
     else if (type === "hash") {
       const items = rows.flatMap((row) => [restOf(row.sortKey), row.value]);
-      yield { type, items, expiries: new Collection(scene, name, type).expiries(rows) };
+      yield { type, items, expiries: new Collection(context, name, type).expiries(rows) };
     } else {yield {
         type: "entries",
         entries: rows.map((row) => ({ name: rowName(row), fields: decodeFields(row.value) })),
       };}
   }
   if (head.type !== "stream") return;
-  const groups = Group.all(scene, key, head).map((group) => ({
+  const groups = Group.all(context, key, head).map((group) => ({
     ...group.state,
     name: group.name,
     consumers: collect(group.consumerPages()),

@@ -2,7 +2,8 @@
 
 import { Buffer } from "node:buffer";
 import { latin, plainBytes } from "../../../src/base/bytes.ts";
-import type { KeyView, Row, StoredRow } from "../../../src/redis/evaluator/command.ts";
+import type { KeyView } from "../../../src/redis/evaluator/view/context.ts";
+import type { Row, StoredRow } from "../../../src/redis/evaluator/formats/rows.ts";
 
 const CHUNK_MAX = 512;
 

@@ -1,7 +1,7 @@
 // Opens the files of an import, and reads them completely before the target is changed.
 
 import { latin, toHex } from "../../../src/base/bytes.ts";
-import { wordOf } from "../../../src/redis/evaluator/command.ts";
+import { wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
 import { CommandReader, hasCommandsAt } from "./aof_commands.ts";
 import { findFiles, PART_NAME } from "./aof_manifest.ts";
 import { AofReplay, type Log } from "./aof_replay.ts";

@@ -2,15 +2,18 @@
 
 import { concatBytes, EMPTY, latin } from "../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../src/base/crc.ts";
-import { Refusal } from "../../../src/redis/evaluator/command.ts";
-import { DumpReader } from "../../../src/redis/evaluator/dump/dump_reader.ts";
-import { decodeLibraries, FOOTER_BYTES } from "../../../src/redis/evaluator/dump/payload.ts";
+import { Refusal } from "../../../src/redis/evaluator/values/reply.ts";
+import { DumpReader } from "../../../src/redis/evaluator/commands/dump/dump_reader.ts";
+import {
+  decodeLibraries,
+  FOOTER_BYTES,
+} from "../../../src/redis/evaluator/commands/dump/payload.ts";
 import {
   MODULE_TYPE,
   readValue,
   VALKEY_VERSION_MIN,
   type ValuePart,
-} from "../../../src/redis/evaluator/dump/value_parts.ts";
+} from "../../../src/redis/evaluator/commands/dump/value_parts.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import type { ByteFile } from "../../process/spool.ts";
 

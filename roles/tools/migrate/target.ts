@@ -2,7 +2,7 @@
 
 import { sleep } from "../../../src/base/async.ts";
 import { latin, utf8 } from "../../../src/base/bytes.ts";
-import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
+import { NOT_ENABLED } from "../../../src/redis/evaluator/types/structure_key.ts";
 import { type Endpoint, NoDatabase, Server } from "./connection.ts";
 import type { Report } from "./report.ts";
 import { infoField, textOf, TransientError } from "./resp.ts";

@@ -1,14 +1,14 @@
 // Reads a value that is too large for DUMP from the target, page by page.
 
 import { EMPTY } from "../../../src/base/bytes.ts";
-import type { GroupContent } from "../../../src/redis/evaluator/dump/stream_payload.ts";
-import { readDouble } from "../../../src/redis/evaluator/numbers.ts";
-import { nameArg } from "../../../src/redis/evaluator/streams/entries.ts";
+import type { GroupContent } from "../../../src/redis/evaluator/commands/dump/stream_payload.ts";
+import { readDouble } from "../../../src/redis/evaluator/values/numbers.ts";
+import { nameArg } from "../../../src/redis/evaluator/types/stream_entries.ts";
 import type { KeyName } from "./change_set.ts";
 import type { Part } from "./rdb_file.ts";
 import { ErrorReply, type Request, type Response, textOf } from "./resp.ts";
 import type { Target } from "./target.ts";
-import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/dump/dump_reader.ts";
+import { SUBSTRING_BYTES } from "../../../src/redis/evaluator/commands/dump/dump_reader.ts";
 
 const PAGE = 2000;
 

@@ -1,11 +1,11 @@
 // The commands that write a value, part by part. Each is small enough for one write, so a key of any size can be written.
 
-import type { ValuePart } from "../../../src/redis/evaluator/dump/value_parts.ts";
-import type { GroupContent } from "../../../src/redis/evaluator/dump/stream_payload.ts";
-import { doubleText } from "../../../src/redis/evaluator/reply.ts";
-import { nameText } from "../../../src/redis/evaluator/streams/entries.ts";
+import type { ValuePart } from "../../../src/redis/evaluator/commands/dump/value_parts.ts";
+import type { GroupContent } from "../../../src/redis/evaluator/commands/dump/stream_payload.ts";
+import { doubleText } from "../../../src/redis/evaluator/values/reply.ts";
+import { nameText } from "../../../src/redis/evaluator/types/stream_entries.ts";
 import type { Request, Word } from "./resp.ts";
-import { trimZeros } from "../../../src/redis/evaluator/strings/chunks.ts";
+import { trimZeros } from "../../../src/redis/evaluator/formats/chunks.ts";
 
 /** Of the rows that one command writes. Each row repeats the key, and an element has up to three rows. */
 const COMMAND_BYTES = 256 * 1024;

@@ -19,13 +19,14 @@ import {
   evaluateFetched,
   FetchedKey,
   FetchedRows,
-} from "../../redis/evaluator/cross_partition/fetched_rows.ts";
-import type { WantedRows } from "../../redis/evaluator/cross_partition/stored_rows.ts";
-import { type CommandCall, Refusal, type StructureRules } from "../../redis/evaluator/command.ts";
-import { isWriteCall } from "../../redis/evaluator/command_table.ts";
-import type { Reply } from "../../redis/evaluator/reply.ts";
+} from "../../redis/evaluator/evaluation/fetched_rows.ts";
+import type { WantedRows } from "../../redis/evaluator/commands/stored_rows.ts";
+import type { CommandCall } from "../../redis/evaluator/values/arguments.ts";
+import { Refusal, type Reply } from "../../redis/evaluator/values/reply.ts";
+import type { StructureRules } from "../../redis/evaluator/view/context.ts";
+import { isWriteCall } from "../../redis/evaluator/commands/command_table.ts";
 import type { TableState } from "../calls/call.ts";
-import { memoryOf } from "../../redis/evaluator/evaluation_memory.ts";
+import { memoryOf } from "../../redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows, nextHoldMs, type RowQuery } from "./row_fetch.ts";
@@ -37,7 +38,7 @@ import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import { type SnapshotClient, TableSnapshot } from "./table_snapshot.ts";
-import { needsPaging } from "../../redis/evaluator/row_budget.ts";
+import { needsPaging } from "../../redis/evaluator/view/row_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -418,8 +419,8 @@ export class ApartCommands {
         evaluateFetched(
           rows,
           calls,
-          (scene, call) =>
-            withinBudget(tables.evaluate(scene, tables.completed(call, rows), rulesOf)),
+          (context, call) =>
+            withinBudget(tables.evaluate(context, tables.completed(call, rows), rulesOf)),
           options,
         );
       const result = rows.bytes < LONG_READ_BYTES

@@ -1,7 +1,7 @@
 // Importing this file loads the client's Redis code. Applications do so on first use (loader.ts). The Redis gateway
 // imports it up front, so that no command waits for it.
 
-import { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import { SentTexts } from "../../redis/evaluator/commands/scripts/texts.ts";
 import * as structures from "./structures.ts";
 import { redisSupport } from "./support.ts";
 import { ApartCommands } from "./cross_partition.ts";

@@ -4,15 +4,14 @@
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { threadEvaluations } from "../../runtime/long_evaluations.ts";
-import { Refusal } from "../../redis/evaluator/command.ts";
-import { RANGE_MISSES_MAX } from "../../redis/evaluator/context.ts";
+import { decodeReply, Refusal } from "../../redis/evaluator/values/reply.ts";
+import { RANGE_MISSES_MAX } from "../../redis/evaluator/evaluation/evaluation_context.ts";
 import {
   type FoundRows,
   foundRowsIn,
   storedRowsCall,
   type WantedRows,
-} from "../../redis/evaluator/cross_partition/stored_rows.ts";
-import { decodeReply } from "../../redis/evaluator/reply.ts";
+} from "../../redis/evaluator/commands/stored_rows.ts";
 import { encodeKey, partitionIndexOf } from "../../schema/key_format.ts";
 import type { RequestOf } from "../../schema/messages/rpc.ts";
 import { PLAIN_READ, StructureRead } from "../../schema/messages/structure_rpc.ts";

@@ -1,7 +1,7 @@
 // What a table does with data structures: Redis' commands on keys that live together, and waiting for a key. Fronts of
 // Redis' protocol are built on it. docs/internals/redis-format.md.
 
-import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import type { SentTexts } from "../../redis/evaluator/commands/scripts/texts.ts";
 import type { CallSpec, Target } from "../calls/call.ts";
 import * as requests from "../calls/requests.ts";
 import type * as structures from "./structures.ts";
@@ -40,7 +40,7 @@ export abstract class StructureTable {
 
   /**
    * Where which keys are, if that is known for certain; else {@link loadRoutes} asks. The hash key of a Redis key depends on
-   * it (src/redis/evaluator/heads.ts).
+   * it (src/redis/evaluator/formats/heads.ts).
    * @internal
    */
   abstract get routes(): RouteMap | undefined;
@@ -57,9 +57,9 @@ export abstract class StructureTable {
 
   /**
    * Redis' commands on a key, in order, all in one write or at one moment. Their names and replies are Redis'
-   * (src/redis/evaluator/command_table.ts).
+   * (src/redis/evaluator/commands/command_table.ts).
    *
-   * @param hashKey Of the key (src/redis/evaluator/heads.ts).
+   * @param hashKey Of the key (src/redis/evaluator/formats/heads.ts).
    * @param watched Keys that must be as {@link watchStructure} saw them.
    * @param mayPublish Scripts may publish: the caller sends what the replies of kind "sending" have.
    * @param mayLeave The result is `NEEDS_TRANSACTION` if a command needs a key of another partition.

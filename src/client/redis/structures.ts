@@ -18,11 +18,11 @@ import {
   StructureWait,
 } from "../../schema/messages/structure_rpc.ts";
 import { STRUCTURE_BYTES_MAX, structureBytes } from "../../schema/messages/write_size.ts";
-import type { CommandCall } from "../../redis/evaluator/command.ts";
-import { commandOf, keysNamedBy } from "../../redis/evaluator/command_table.ts";
-import { hashKeyFor } from "../../redis/evaluator/heads.ts";
-import { type AgedReplies, decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
-import type { RequestForm } from "../../redis/evaluator/scripts/texts.ts";
+import type { CommandCall } from "../../redis/evaluator/values/arguments.ts";
+import { commandOf, keysNamedBy } from "../../redis/evaluator/commands/command_table.ts";
+import { hashKeyFor } from "../../redis/evaluator/formats/heads.ts";
+import { type AgedReplies, decodeReply, type Reply } from "../../redis/evaluator/values/reply.ts";
+import type { RequestForm } from "../../redis/evaluator/commands/scripts/texts.ts";
 import type { CallSpec } from "../calls/call.ts";
 import type { KeyPlacement } from "../../schema/redis_colocation.ts";
 

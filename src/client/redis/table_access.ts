@@ -1,9 +1,9 @@
 // What the commands of a cross-partition transaction need from a table, so that it asks for no further permission and fetches no
 // value in vain. docs/internals/transactions.md, "Redis commands".
 
-import { wordOf } from "../../redis/evaluator/command.ts";
-import { isWriteCall } from "../../redis/evaluator/command_table.ts";
-import { splitName } from "../../redis/evaluator/databases.ts";
+import { wordOf } from "../../redis/evaluator/values/arguments.ts";
+import { isWriteCall } from "../../redis/evaluator/commands/command_table.ts";
+import { splitName } from "../../redis/evaluator/values/databases.ts";
 import type { TableState } from "../calls/call.ts";
 import type { TableCall, TableSet, TableWatch } from "./table_set.ts";
 

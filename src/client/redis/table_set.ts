@@ -2,25 +2,24 @@
 // but the first has an alias.
 
 import { concatBytes } from "../../base/bytes.ts";
+import type { CommandCall } from "../../redis/evaluator/values/arguments.ts";
+import { orRefusal, type Reply } from "../../redis/evaluator/values/reply.ts";
 import {
-  type CommandCall,
-  orRefusal,
-  type Scene,
-  sceneOver,
+  type CommandContext,
+  deriveContext,
   type StructureRules,
-  TooManyRows,
-} from "../../redis/evaluator/command.ts";
-import { evaluate, keysOfCall } from "../../redis/evaluator/command_table.ts";
-import type { FetchedRows } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
-import { sceneIn } from "../../redis/evaluator/database_scene.ts";
-import { hashKeyFor } from "../../redis/evaluator/heads.ts";
-import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
-import type { Reply } from "../../redis/evaluator/reply.ts";
+} from "../../redis/evaluator/view/context.ts";
+import { TooManyRows } from "../../redis/evaluator/values/limits.ts";
+import { evaluate, keysOfCall } from "../../redis/evaluator/commands/command_table.ts";
+import type { FetchedRows } from "../../redis/evaluator/evaluation/fetched_rows.ts";
+import { contextIn } from "../../redis/evaluator/view/database_context.ts";
+import { hashKeyFor } from "../../redis/evaluator/formats/heads.ts";
+import { type KeyTransfer, transferKey } from "../../redis/evaluator/commands/keys.ts";
 import type { TableState } from "../calls/call.ts";
 import type { TableKey } from "../transactions/steps.ts";
 import type { WatchedKey } from "./structures.ts";
 import type { KeyPlacement } from "../../schema/redis_colocation.ts";
-import { NEEDS_PAGING, withRowBudget } from "../../redis/evaluator/row_budget.ts";
+import { NEEDS_PAGING, withRowBudget } from "../../redis/evaluator/view/row_budget.ts";
 
 /** A command of a transaction. Without `table`, it uses the first table. */
 export interface TableCall<T = TableState> extends CommandCall {
@@ -101,31 +100,34 @@ export class TableSet {
     return { ...call, args: [...call.args, ...more] };
   }
 
-  /** Evaluates a call in its table. @param scene The scene of the first table */
-  evaluate(scene: Scene, call: TableCall, rulesOf: (table: TableState) => StructureRules): Reply {
-    const sceneOf = (table = this.all[0]!): Scene => {
+  /** Evaluates a call in its table. @param context The context of the first table */
+  evaluate(
+    context: CommandContext,
+    call: TableCall,
+    rulesOf: (table: TableState) => StructureRules,
+  ): Reply {
+    const contextOf = (table = this.all[0]!): CommandContext => {
       const index = this.all.indexOf(table);
-      if (this.all.length === 1) return scene;
-      return sceneOver(scene, {
+      if (this.all.length === 1) return context;
+      return deriveContext(context, {
         rules: rulesOf(table),
-        mayPublish: scene.mayPublish === true,
-        view: (hashKey) => scene.view(this.#alias(index, hashKey)),
+        view: (hashKey) => context.view(this.#alias(index, hashKey)),
         writtenKeys: () =>
-          (scene.writtenKeys?.() ?? [])
+          context.writtenKeys()
             .map(({ hashKey, existed }) => ({ ...this.placeOf(hashKey), existed }))
             .filter((key) => key.table === table),
       });
     };
     const { table, transfer, databases } = call;
     if (databases !== undefined) {
-      const database = (number: number): Scene | undefined => {
+      const database = (number: number): CommandContext | undefined => {
         const place = databases.find((one) => one.number === number);
-        return place && sceneIn(place.database, sceneOf(place.table));
+        return place && contextIn(place.database, contextOf(place.table));
       };
-      return evaluate(sceneOver(sceneOf(table), { mayPublish: true, database }), call);
+      return evaluate(deriveContext(contextOf(table), { database }), call);
     }
-    if (transfer === undefined) return evaluate(sceneOf(table), call);
-    const [here, there] = [sceneOf(table), sceneOf(transfer.table)];
+    if (transfer === undefined) return evaluate(contextOf(table), call);
+    const [here, there] = [contextOf(table), contextOf(transfer.table)];
     const { rowsMax } = call;
     return orRefusal(() => {
       try {

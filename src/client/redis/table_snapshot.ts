@@ -5,13 +5,14 @@ import { sleep } from "../../base/async.ts";
 import { compareBytes, EMPTY } from "../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { partitionId } from "../../base/ids.ts";
-import type { Row, StructureRules } from "../../redis/evaluator/command.ts";
-import { hashKeyFor } from "../../redis/evaluator/heads.ts";
+import type { Row } from "../../redis/evaluator/formats/rows.ts";
+import type { StructureRules } from "../../redis/evaluator/view/context.ts";
+import { hashKeyFor } from "../../redis/evaluator/formats/heads.ts";
 import type {
   RangeLookup,
   RowLookup,
   SnapshotPager,
-} from "../../redis/evaluator/snapshot_scene.ts";
+} from "../../redis/evaluator/evaluation/snapshot_pager.ts";
 import { encodeKey, partitionIndexOf } from "../../schema/key_format.ts";
 import { slab } from "../../base/byte_slab.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";

@@ -4,9 +4,9 @@
 
 import { withTimeout } from "../../base/async.ts";
 import { latin } from "../../base/bytes.ts";
-import type { Command } from "../evaluator/command.ts";
-import { keysNamedBy } from "../evaluator/command_table.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import type { Command } from "../evaluator/commands/command.ts";
+import { keysNamedBy } from "../evaluator/commands/command_table.ts";
+import type { Reply } from "../evaluator/values/reply.ts";
 
 /** Commands that put something into a list or sorted set, by the place of its key. */
 const FILLED: ReadonlyMap<string, number> = new Map([

@@ -1,7 +1,7 @@
 // One client as its commands see it: who it is, which table it uses, how it wants its answers. docs/develop/redis.md.
 
-import type { Command } from "../evaluator/command.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import type { Command } from "../evaluator/commands/command.ts";
+import type { Reply } from "../evaluator/values/reply.ts";
 import type { Account, DatabaseCall, DatabaseWatch, Host, Keyspace, Suspend } from "./host.ts";
 import type { Unseen } from "./monitors.ts";
 import type { FrontReply, RespVersion } from "./reply_writer.ts";

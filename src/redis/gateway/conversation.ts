@@ -4,10 +4,11 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
-import { type Command, fitsArity } from "../evaluator/command.ts";
-import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/command_table.ts";
-import { cursorReply, placeArgs } from "../evaluator/members.ts";
-import { isNothing, OK, refusal, type Reply, textReply } from "../evaluator/reply.ts";
+import type { Command } from "../evaluator/commands/command.ts";
+import { fitsArity } from "../evaluator/values/arguments.ts";
+import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/commands/command_table.ts";
+import { cursorReply, placeArgs } from "../evaluator/types/members.ts";
+import { isNothing, OK, refusal, type Reply, textReply } from "../evaluator/values/reply.ts";
 import { findWord, useOf } from "./commands/catalogue.ts";
 import { denial } from "./commands/users.ts";
 import type { Client, QueuedCommand } from "./client.ts";

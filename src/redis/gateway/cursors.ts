@@ -3,7 +3,7 @@
 // may give keys twice, and never leaves one out that lived all the time. docs/develop/redis-compatibility.md, "Scans".
 
 import { RecentMap } from "../../base/recent_map.ts";
-import type { PlaceNumbers } from "../evaluator/members.ts";
+import type { PlaceNumbers } from "../evaluator/types/members.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 
 /** Where a scan of a table stands: a partition, and the last key it gave from there; absent = its beginning. */

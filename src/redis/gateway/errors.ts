@@ -2,9 +2,9 @@
 // docs/develop/redis-compatibility.md, "Errors".
 
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
-import { arityError, Refusal } from "../evaluator/command.ts";
-import { refusal, type Reply } from "../evaluator/reply.ts";
-import { KeyBusy } from "../evaluator/marks.ts";
+import { arityError } from "../evaluator/values/arguments.ts";
+import { Refusal, refusal, type Reply } from "../evaluator/values/reply.ts";
+import { KeyBusy } from "../evaluator/formats/marks.ts";
 
 export const SYNTAX_ERROR = refusal("ERR syntax error");
 export const NO_INTEGER = refusal("ERR value is not an integer or out of range");

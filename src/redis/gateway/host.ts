@@ -2,9 +2,10 @@
 // fail; nothing of it knows sockets or bytes of the protocol.
 
 import type { RedisPolicy } from "../../schema/redis_policy.ts";
-import type { CommandCall, StructureRules } from "../evaluator/command.ts";
-import type { KeyTransfer } from "../evaluator/keys.ts";
-import type { AgedReplies, Reply } from "../evaluator/reply.ts";
+import type { CommandCall } from "../evaluator/values/arguments.ts";
+import type { StructureRules } from "../evaluator/view/context.ts";
+import type { KeyTransfer } from "../evaluator/commands/keys.ts";
+import type { AgedReplies, Reply } from "../evaluator/values/reply.ts";
 import type { Arrivals } from "./arrivals.ts";
 import type { Counts } from "./counts.ts";
 import type { Cursors, ScanPlace } from "./cursors.ts";
@@ -12,7 +13,7 @@ import type { Monitors } from "./monitors.ts";
 import type { UserRules } from "./kept/rules.ts";
 import type { Pause } from "./pause.ts";
 import type { Refusals } from "./refusals.ts";
-import type { SnapshotPager } from "../evaluator/snapshot_scene.ts";
+import type { SnapshotPager } from "../evaluator/evaluation/snapshot_pager.ts";
 
 /** A key as a scan finds it. */
 export interface FoundKey {

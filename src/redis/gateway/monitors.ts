@@ -1,7 +1,7 @@
 // MONITOR: clients that see what others say, when that is answered. A user sees the commands of their own connections, an
 // administrator those of all; that is asked again while they look, so that a right that was taken away ends it.
 
-import type { Reply } from "../evaluator/reply.ts";
+import type { Reply } from "../evaluator/values/reply.ts";
 import { isFinal } from "./errors.ts";
 import type { FrontReply } from "./reply_writer.ts";
 

@@ -5,9 +5,9 @@
 import { sleep, withTimeout } from "../../base/async.ts";
 import { concatBytes, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { databaseOfName, keyOfName } from "../evaluator/databases.ts";
-import { isEnabled } from "../evaluator/events/event_format.ts";
-import { bytes, textReply } from "../evaluator/reply.ts";
+import { databaseOfName, keyOfName } from "../evaluator/values/databases.ts";
+import { isEnabled } from "../evaluator/formats/event_format.ts";
+import { bytes, textReply } from "../evaluator/values/reply.ts";
 import type { Client } from "./client.ts";
 import { isFinal } from "./errors.ts";
 import type { KeyEvent, Keyspace, Notifications } from "./host.ts";

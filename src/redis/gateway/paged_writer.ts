@@ -1,11 +1,15 @@
-// Writes a reply whose parts are produced page by page (src/redis/evaluator/paging.ts). Invariant: if the content differs from the
+// Writes a reply whose parts are produced page by page (src/redis/evaluator/view/paging.ts). Invariant: if the content differs from the
 // length that was sent before it, the writer throws while the reply is still incomplete, so a client never accepts a wrong reply.
 
 import { utf8 } from "../../base/bytes.ts";
 import { OutBuffer } from "../../base/out_buffer.ts";
-import { Refusal } from "../evaluator/command.ts";
-import { DeferredReply, type ListKind, type PagedContent, type Work } from "../evaluator/paging.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import { Refusal, type Reply } from "../evaluator/values/reply.ts";
+import {
+  DeferredReply,
+  type ListKind,
+  type PagedContent,
+  type Work,
+} from "../evaluator/view/paging.ts";
 import { head, isPaired, listHead, raw, type RespVersion, writeReply } from "./reply_writer.ts";
 
 const LINE_END = utf8("\r\n");

@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers";
 import type { MemoryAccount } from "../../base/memory_budget.ts";
 import { type Listed, RunningCalls } from "../../rpc/serving/running_calls.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
-import { COMMANDS } from "../evaluator/command_table.ts";
+import { COMMANDS } from "../evaluator/commands/command_table.ts";
 
 const MIB = 1024 * 1024;
 /** Commands whose estimate is at most this never wait. */

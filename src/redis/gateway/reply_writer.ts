@@ -3,8 +3,8 @@
 
 import { utf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
-import { doubleText, type Reply } from "../evaluator/reply.ts";
-import type { ListKind } from "../evaluator/paging.ts";
+import { doubleText, type Reply } from "../evaluator/values/reply.ts";
+import type { ListKind } from "../evaluator/view/paging.ts";
 
 /** Version of the protocol that a client speaks. */
 export type RespVersion = 2 | 3;

@@ -1,25 +1,28 @@
 // Runs scripts that call commands which only the gateway can answer, such as KEYS and SELECT. Such a call aborts the script and its
-// transaction without a change, and both run again with the reply (src/redis/evaluator/scripts/listings.ts).
+// transaction without a change, and both run again with the reply (src/redis/evaluator/commands/scripts/listings.ts).
 
 import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
 import { memoize } from "../../base/memoize.ts";
+import { type Args, fitsArity, wordOf } from "../evaluator/values/arguments.ts";
+import type { Command } from "../evaluator/commands/command.ts";
 import {
-  type Args,
-  type Command,
-  fitsArity,
+  array,
+  OK,
   Refusal,
-  TOGETHER_MAX,
-  wordOf,
-} from "../evaluator/command.ts";
-import { keysNamedBy } from "../evaluator/command_table.ts";
-import { array, OK, refusal, type Reply, replyBytesOf, textReply } from "../evaluator/reply.ts";
+  refusal,
+  type Reply,
+  replyBytesOf,
+  textReply,
+} from "../evaluator/values/reply.ts";
+import { TOGETHER_MAX } from "../evaluator/values/limits.ts";
+import { keysNamedBy } from "../evaluator/commands/command_table.ts";
 import {
   keysListed,
   type Listing,
   listingsArg,
   wantedListing,
-} from "../evaluator/scripts/listings.ts";
-import { KEYSPACE_CALLS, OWN_DATABASE } from "../evaluator/scripts/script_keyspace.ts";
+} from "../evaluator/commands/scripts/listings.ts";
+import { KEYSPACE_CALLS, OWN_DATABASE } from "../evaluator/commands/scripts/script_keyspace.ts";
 import type { Client, DataCommand } from "./client.ts";
 import { databaseOf, NO_DATABASE } from "./commands/connection.ts";
 import { allDatabases, probeWrite } from "./commands/keyspace.ts";

@@ -2,19 +2,14 @@
 // scripts with calls that the gateway answers, such as KEYS and SELECT, and RESTORE of a large value.
 
 import { Err, StoreError } from "../../base/errors.ts";
-import {
-  type Args,
-  type Command,
-  type CommandCall,
-  Refusal,
-  wordOf,
-} from "../evaluator/command.ts";
-import { planRestore } from "../evaluator/dump/staged_restore.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import { type Args, type CommandCall, wordOf } from "../evaluator/values/arguments.ts";
+import type { Command } from "../evaluator/commands/command.ts";
+import { Refusal, type Reply } from "../evaluator/values/reply.ts";
+import { planRestore } from "../evaluator/commands/dump/staged_restore.ts";
 import type { Client } from "./client.ts";
 import { partlyApplied } from "./errors.ts";
 import { mayList, runListing } from "./script_listings.ts";
-import { payloadPieces } from "../evaluator/dump/payload.ts";
+import { payloadPieces } from "../evaluator/commands/dump/payload.ts";
 import { newWriteId, runDrafted } from "./execution/drafted.ts";
 
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */

@@ -1,7 +1,7 @@
 // A reply that is produced while it is sent. Whoever holds one must send it or close it, because it keeps a snapshot open.
 
-import type { Pages } from "../evaluator/paging.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import type { Pages } from "../evaluator/view/paging.ts";
+import type { Reply } from "../evaluator/values/reply.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import type { Client } from "./client.ts";
 import { failureReply } from "./errors.ts";
@@ -23,7 +23,7 @@ export class StreamedReply {
   readonly kind = "error";
   readonly text = "ERR the reply is too large to be used here";
 
-  /** @param reply Has deferred parts (src/redis/evaluator/paging.ts). */
+  /** @param reply Has deferred parts (src/redis/evaluator/view/paging.ts). */
   constructor(readonly reply: Reply, readonly source: PageSource) {}
 }
 

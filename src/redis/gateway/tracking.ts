@@ -18,7 +18,7 @@ import {
   NIL,
   type Reply,
   textReply,
-} from "../evaluator/reply.ts";
+} from "../evaluator/values/reply.ts";
 import type { Client } from "./client.ts";
 import { isFinal } from "./errors.ts";
 import type { Keyspace } from "./host.ts";

@@ -1,5 +1,5 @@
 // Commands on data structures (docs/internals/redis-format.md), which the primary evaluates. Their names and arguments are Redis';
-// answers are replies of src/redis/evaluator/reply.ts, an array with one for each command. Added after version 1.
+// answers are replies of src/redis/evaluator/values/reply.ts, an array with one for each command. Added after version 1.
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { DATA_RIGHTS } from "../access.ts";
@@ -64,7 +64,7 @@ function requestBytes(
  */
 const mayLeave = optional(bool);
 
-/** The row budget of each command (src/redis/evaluator/row_budget.ts). A pipeline stops before one that exceeds it. Earlier servers ignore it. */
+/** The row budget of each command (src/redis/evaluator/view/row_budget.ts). A pipeline stops before one that exceeds it. Earlier servers ignore it. */
 const rowsMax = optional(u32);
 
 /** The client retries after KEY_BUSY, so a command may wait for a rank index instead of counting members. */
@@ -86,7 +86,7 @@ const TELLING = /^(get|incr)$/i;
 
 /** Whether the reply to a command reveals no stored value. */
 function readsNothing({ name, args }: { name: string; args: readonly Uint8Array[] }): boolean {
-  // A suffix names the database (src/redis/evaluator/databases.ts).
+  // A suffix names the database (src/redis/evaluator/values/databases.ts).
   const command = COUNTING.has(name) ? name : name.split("@", 1)[0]!.toLowerCase();
   if (command !== "set" && command !== "zadd") return COUNTING.has(command);
   // A value that looks like such an option needs the read permission too.
@@ -120,9 +120,9 @@ export const Structure = defineRpc({
     /** `version` as {@link StructureRead} gave it. */
     watched: list(struct({ key: bytes, version: u53 }), LIST_MAX),
     follows: writeTail.follows,
-    /** Scripts may publish: the client sends what their answers begin with (`sending` of src/redis/evaluator/reply.ts). */
+    /** Scripts may publish: the client sends what their answers begin with (`sending` of src/redis/evaluator/values/reply.ts). */
     mayPublish: withDefault(bool, false),
-    /** What commands name in place of texts (src/redis/evaluator/scripts/texts.ts). */
+    /** What commands name in place of texts (src/redis/evaluator/commands/scripts/texts.ts). */
     scripts: withDefault(list(struct({ name: str, text: bytes }), LIST_MAX), []),
     revision: writeTail.revision,
     isPipeline,

@@ -2,19 +2,19 @@
 // rewrite a value or log a large reply. Without a bound, a few of those would leave no space for deletes.
 // docs/operate/disk-space.md, "A disk is full".
 
-import type { Evaluate } from "../../../src/redis/evaluator/command.ts";
-import { fullDiskBytesMax } from "../../../src/redis/evaluator/removing_commands.ts";
-import { refusal, replyBytesOf } from "../../../src/redis/evaluator/reply.ts";
+import type { Evaluate } from "../../../src/redis/evaluator/view/context.ts";
+import { fullDiskBytesMax } from "../../../src/redis/evaluator/commands/removing_commands.ts";
+import { refusal, replyBytesOf } from "../../../src/redis/evaluator/values/reply.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { isTombstone, userDataOf } from "../../../src/schema/value_format.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
-import { decodeHead, isInline, kindOf } from "../../../src/redis/evaluator/heads.ts";
+import { decodeHead, isInline, kindOf } from "../../../src/redis/evaluator/formats/heads.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
 export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
-  return (scene, call) => {
+  return (context, call) => {
     const first = batch.count;
-    const reply = evaluate(scene, call);
+    const reply = evaluate(context, call);
     if (batch.count === first) return reply;
     let bytes = replyBytesOf(reply);
     for (let i = first; i < batch.count; i++) {

@@ -2,8 +2,8 @@
 // docs/internals/redis-format.md, "Format gate".
 
 import { EMPTY, latin } from "../../../src/base/bytes.ts";
-import { inlineRows, isInline } from "../../../src/redis/evaluator/heads.ts";
-import { storedHead } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { inlineRows, isInline } from "../../../src/redis/evaluator/formats/heads.ts";
+import { storedHead } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import type { TransactionPart } from "../../../src/schema/messages/transaction_records.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";

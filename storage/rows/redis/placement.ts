@@ -1,6 +1,6 @@
 // Keeps clients that do not know how a table places Redis keys from creating them in the wrong place.
 
-import { ignoresColocation } from "../../../src/redis/evaluator/heads.ts";
+import { ignoresColocation } from "../../../src/redis/evaluator/formats/heads.ts";
 import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { KeyPlacement } from "../../../src/schema/redis_colocation.ts";
 

@@ -7,11 +7,15 @@ import {
   isExpired,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import { decodeHead, headExpiryMs, isPlainString } from "../../../src/redis/evaluator/heads.ts";
+import {
+  decodeHead,
+  headExpiryMs,
+  isPlainString,
+} from "../../../src/redis/evaluator/formats/heads.ts";
 import type { LiveRow, RowLayout, WriteContext } from "../write_context.ts";
-import { keyExpireTs, withExpiry } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { keyExpireTs, withExpiry } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
-import { isGarbage } from "../../../src/redis/evaluator/leases.ts";
+import { isGarbage } from "../../../src/redis/evaluator/formats/leases.ts";
 import { withInlineFields } from "./inline_commits.ts";
 
 export const REDIS_LAYOUT: RowLayout = {

@@ -1,6 +1,8 @@
 // The write operation that carries Redis commands.
 
-import type { CommandCall, Evaluate, Pacing } from "../../../src/redis/evaluator/command.ts";
+import type { CommandCall } from "../../../src/redis/evaluator/values/arguments.ts";
+import type { Evaluate } from "../../../src/redis/evaluator/view/context.ts";
+import type { Pacing } from "../../../src/redis/evaluator/evaluation/evaluation_context.ts";
 import type { RowRange } from "../../../src/schema/row_span.ts";
 
 /** Raw keys of heads; a watched one has the timestamp of its row, microseconds, or 0 if there is none. */

@@ -5,20 +5,20 @@ import { RowsMissing, type Translation } from "../../../src/replication/io.ts";
 import type { StructureOp } from "../write_op.ts";
 import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
-import { array, encodeReply, NIL, NIL_ARRAY } from "../../../src/redis/evaluator/reply.ts";
+import { array, encodeReply, NIL, NIL_ARRAY } from "../../../src/redis/evaluator/values/reply.ts";
 import {
   EvaluationContext,
   OtherPartition,
   TooMuchWork,
-} from "../../../src/redis/evaluator/context.ts";
-import { memoryOf } from "../../../src/redis/evaluator/evaluation_memory.ts";
+} from "../../../src/redis/evaluator/evaluation/evaluation_context.ts";
+import { memoryOf } from "../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { WriteContext } from "../write_context.ts";
 import { INVALID } from "../evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
-import type { RowSource } from "../../../src/redis/evaluator/row_source.ts";
-import { rulesWith } from "../../../src/redis/evaluator/command.ts";
-import { KeyBusy } from "../../../src/redis/evaluator/marks.ts";
+import type { RowSource } from "../../../src/redis/evaluator/view/row_source.ts";
+import { rulesWith } from "../../../src/redis/evaluator/view/context.ts";
+import { KeyBusy } from "../../../src/redis/evaluator/formats/marks.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
@@ -31,30 +31,31 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   const isLocked = (key: Uint8Array) => !state.locks.isIdle && state.locks.isLocked(key);
   const source = writeSource(op, context, (key) => usesLockedKey ||= isLocked(key));
   const rules = rulesWith(state.envs, context.formats, state.defaultTtlSeconds);
-  const scene = new EvaluationContext(source, {
+  const evaluation = new EvaluationContext(source, {
     memory: memoryOf(threadMemory),
     rules,
     isWhole: state.isWhole(),
     timestampUs,
     nowMs: context.nowMs,
-    keys,
+    scope: { kind: "partition", keys, mayLeave: op.mayLeave === true },
     generation: state.generation,
     draw: op.draw,
     pacing: op.pacing,
     onRequest: op.onRequest,
     mayPublish: op.mayPublish,
-    mayLeave: op.mayLeave,
   });
   if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
   const evaluate = context.isDiskFull ? withinReserve(op.evaluate, batch) : op.evaluate;
   try {
-    const replies = op.pipelined === undefined ? scene.run(commands, evaluate) : scene.runPipeline(
-      commands,
-      Math.min(op.pipelined, unlockedCommands(op, isLocked)),
-      evaluate,
-    );
+    const replies = op.pipelined === undefined
+      ? evaluation.run(commands, evaluate)
+      : evaluation.runPipeline(
+        commands,
+        Math.min(op.pipelined, unlockedCommands(op, isLocked)),
+        evaluate,
+      );
     if (replies === undefined) throw new RowsMissing();
     for (let i = first; i < batch.count && !state.locks.isIdle; i++) {
       usesLockedKey ||= isLocked(batch.at(i).key());
@@ -65,8 +66,8 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     return {
       error: Err.OK,
       result: encodeReply(array(replies)),
-      bytes: scene.changedBytes,
-      isLong: scene.isLong,
+      bytes: evaluation.changedBytes,
+      isLong: evaluation.isLong,
     };
   } catch (error) {
     if (error instanceof OtherPartition) return { error: Err.OK, result: encodeReply(NIL) };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
-import { callIn } from "../../../src/redis/evaluator/databases.ts";
+import { callIn } from "../../../src/redis/evaluator/values/databases.ts";
 import { hashKeyIn } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { tooWide, withBrowser } from "../../support/browser.ts";
 import { withCluster } from "../../support/harness.ts";

@@ -2,7 +2,7 @@
 // indexed before any rank is requested.
 
 import assert from "node:assert/strict";
-import { storedHead } from "../../../src/redis/evaluator/key_rows/head_row.ts";
+import { storedHead } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 import { setUp } from "../redis_migration/support.ts";

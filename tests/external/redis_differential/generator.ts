@@ -10,7 +10,10 @@ import {
   TEMPLATES,
   VALUES,
 } from "./grammar.ts";
-import { INLINE_BYTES_MAX, INLINE_FIELDS_MAX } from "../../../src/redis/evaluator/inline_fields.ts";
+import {
+  INLINE_BYTES_MAX,
+  INLINE_FIELDS_MAX,
+} from "../../../src/redis/evaluator/formats/inline_fields.ts";
 
 export interface Command {
   readonly words: readonly string[];

@@ -3,8 +3,8 @@
 
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import type { Table } from "../../../src/client/mod.ts";
-import { hashKeyFor } from "../../../src/redis/evaluator/heads.ts";
-import type { Reply } from "../../../src/redis/evaluator/reply.ts";
+import { hashKeyFor } from "../../../src/redis/evaluator/formats/heads.ts";
+import type { Reply } from "../../../src/redis/evaluator/values/reply.ts";
 
 const STREAM = "stream";
 const GROUP = "group";

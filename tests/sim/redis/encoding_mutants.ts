@@ -8,30 +8,30 @@ const SIMULATED = "tests/integration/redis_reorganization_test.ts";
 export const ENCODING_MUTANTS: readonly Mutant[] = [
   {
     name: "M781 a transaction overwrites the counts of a leaf that was split meanwhile",
-    file: `${EVALUATOR}/cross_partition/fetched_rows.ts`,
+    file: `${EVALUATOR}/evaluation/fetched_rows.ts`,
     test: SIMULATED,
     filter: "WATCH",
     edits: [['kindOf(sortKey) === "rank"', "false"]],
   },
   {
     name: "M881 a transaction that only reads ranks conflicts with every split of a leaf",
-    file: `${EVALUATOR}/cross_partition/fetched_rows.ts`,
+    file: `${EVALUATOR}/evaluation/fetched_rows.ts`,
     test: SIMULATED,
     filter: "slow transaction",
     edits: [["sortKeys.some(needsCurrentIndex)", "true"]],
   },
   {
     name: "M782 a split counts the changes in the head twice",
-    file: `${EVALUATOR}/rank_index.ts`,
-    test: "tests/unit/redis/evaluator/rank_index_test.ts",
+    file: `${EVALUATOR}/types/rank_index.ts`,
+    test: "tests/unit/redis/evaluator/types/rank_index_test.ts",
     filter: "Single writes",
     edits: [["this.#withoutUncounted(children, leaf.to)", "[...children]"]],
   },
   {
     name: "M783 concurrent masters change chunks in place",
-    file: `${EVALUATOR}/strings/string_value.ts`,
-    test: "tests/unit/redis/evaluator/chunked_strings_test.ts",
+    file: `${EVALUATOR}/types/string_value.ts`,
+    test: "tests/unit/redis/evaluator/types/chunked_strings_test.ts",
     filter: "several masters",
-    edits: [[" || key.scene.rules.formats?.isMultiMaster === true", ""]],
+    edits: [[" || key.context.rules.formats?.isMultiMaster === true", ""]],
   },
 ];

@@ -15,7 +15,7 @@ import {
 /** In the order in which workers want them. They live together. */
 const LISTS: readonly string[] = ["high {jobs}", "low {jobs}"];
 const CHANNEL = "jobs";
-/** A job for each list that is named. The text is so long that servers keep it (src/redis/evaluator/scripts/texts.ts). */
+/** A job for each list that is named. The text is so long that servers keep it (src/redis/evaluator/commands/scripts/texts.ts). */
 const PUT = `-- ${"jobs ".repeat(50)}\n` +
   "for i, job in ipairs(ARGV) do\n" +
   "  redis.call('RPUSH', KEYS[i], job)\n" +

@@ -12,13 +12,13 @@ const checker = (filter: string) => ({
 export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "M821 the sweeper ignores the lease of a draft",
-    file: `${EVALUATOR}/leases.ts`,
+    file: `${EVALUATOR}/formats/leases.ts`,
     ...checker("sweeper"),
     edits: [["generation < CLIENT_BIT ||", "true ||"]],
   },
   {
     name: "M822 a draft is committed without its lease and holds",
-    file: `${EVALUATOR}/large_writes/draft_commands.ts`,
+    file: `${EVALUATOR}/commands/large_writes/draft_commands.ts`,
     ...checker("stalled"),
     edits: [["throw new DraftConflict();", "return OK;"]],
   },
@@ -30,19 +30,19 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M824 a write to a consumer group leaves an expired hold in place",
-    file: `${EVALUATOR}/structure_key.ts`,
+    file: `${EVALUATOR}/types/structure_key.ts`,
     ...checker("stalled"),
     edits: [["this.#view.put(EMPTY, mark.plain, row!.expireTs);", ""]],
   },
   {
     name: "M825 commands see a key in the middle of an edit",
-    file: `${EVALUATOR}/structure_key.ts`,
+    file: `${EVALUATOR}/types/structure_key.ts`,
     ...checker("backup"),
     edits: [["if (this.#wasHeld) refuseEdited(row.value, this.#name);", ""]],
   },
   {
     name: "M826 a hold does not delay writes",
-    file: `${EVALUATOR}/marks.ts`,
+    file: `${EVALUATOR}/formats/marks.ts`,
     ...checker("before every commit"),
     edits: [["return nowMs < timeMs &&", "return false &&"]],
   },
@@ -54,15 +54,15 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M921 an edit is committed without the lease of its input rows",
-    file: `${EVALUATOR}/large_writes/edit_commands.ts`,
-    test: "tests/unit/redis/evaluator/edits_test.ts",
+    file: `${EVALUATOR}/commands/large_writes/edit_commands.ts`,
+    test: "tests/unit/redis/evaluator/commands/edits_test.ts",
     filter: "lease has expired",
     edits: [[" || view.get(leaseKey(id)) === undefined", ""]],
   },
   {
     name: "M922 the sweeper removes the input rows of a committed edit",
-    file: `${EVALUATOR}/heads.ts`,
-    test: "tests/unit/redis/evaluator/edits_test.ts",
+    file: `${EVALUATOR}/formats/heads.ts`,
+    test: "tests/unit/redis/evaluator/commands/edits_test.ts",
     filter: "pass the sweeper",
     edits: [["head.unfinished?.id === generation || ", ""]],
   },

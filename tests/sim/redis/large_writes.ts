@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
-import { doubleText } from "../../../src/redis/evaluator/reply.ts";
-import { MapScene } from "../../unit/redis/evaluator/map_scene.ts";
+import { doubleText } from "../../../src/redis/evaluator/values/reply.ts";
+import { MapContext } from "../../unit/redis/evaluator/map_context.ts";
 
 /** The row budget of the gateways, far below the size of the keys. */
 export const ROWS_MAX = 5;
@@ -82,7 +82,7 @@ let trials = 0;
 export class Trial {
   readonly keys = { A: `a${++trials}`, B: `b${trials}` };
   readonly #type;
-  readonly #model = new MapScene();
+  readonly #model = new MapContext();
   readonly #history = [];
   readonly #large;
   #numbers = 0;

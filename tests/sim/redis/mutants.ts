@@ -31,14 +31,14 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
       ]],
     },
     edits: [[
-      "bytes: scene.changedBytes,",
-      "bytes: scene.changedBytes, kept: encodeReply(array(replies.map((one) => " +
+      "bytes: evaluation.changedBytes,",
+      "bytes: evaluation.changedBytes, kept: encodeReply(array(replies.map((one) => " +
       'one.kind === "sending" ? one.items[0]! : one))),',
     ]],
   },
   {
     name: "M232 what a consumer has is noted for its group alone",
-    file: "src/redis/evaluator/streams/groups.ts",
+    file: "src/redis/evaluator/types/stream_groups.ts",
     together: true,
     edits: [[
       '    this.key.putMember(this.#life, "owned", concatBytes([ownerOf(consumer), name]), EMPTY);\n',

@@ -4,7 +4,7 @@
 import { StoreError } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
-import type { Reply } from "../../../src/redis/evaluator/reply.ts";
+import type { Reply } from "../../../src/redis/evaluator/values/reply.ts";
 import { between } from "../chance.ts";
 import { type Env, Violation } from "../env.ts";
 import { Deliveries } from "../redis/deliveries.ts";

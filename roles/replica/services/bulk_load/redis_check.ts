@@ -3,7 +3,7 @@
 
 import { fromUtf8 } from "../../../../src/base/bytes.ts";
 import { SortedGrouper } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
-import { hasMemberRows } from "../../../../src/redis/evaluator/key_rows/head_row.ts";
+import { hasMemberRows } from "../../../../src/redis/evaluator/formats/head_row.ts";
 import { isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
 import { StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { decodeKey } from "../../../../src/schema/key_format.ts";

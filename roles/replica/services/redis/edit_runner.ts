@@ -4,12 +4,15 @@
 import { Semaphore } from "../../../../src/base/async.ts";
 import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
 import { background } from "../../../../src/observe/background.ts";
-import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
-import { splitName, storedName } from "../../../../src/redis/evaluator/databases.ts";
-import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
-import { KeyBusy, markOf } from "../../../../src/redis/evaluator/marks.ts";
-import { SpaceNeed, spaceNeedOf } from "../../../../src/redis/evaluator/removing_commands.ts";
-import { editOf } from "../../../../src/redis/evaluator/stored_edit.ts";
+import type { Evaluate } from "../../../../src/redis/evaluator/view/context.ts";
+import { splitName, storedName } from "../../../../src/redis/evaluator/values/databases.ts";
+import { hashKeyFor } from "../../../../src/redis/evaluator/formats/heads.ts";
+import { KeyBusy, markOf } from "../../../../src/redis/evaluator/formats/marks.ts";
+import {
+  SpaceNeed,
+  spaceNeedOf,
+} from "../../../../src/redis/evaluator/commands/removing_commands.ts";
+import { editOf } from "../../../../src/redis/evaluator/formats/stored_edit.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { clusterIdOf, userDataOf } from "../../../../src/schema/value_format.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
@@ -34,9 +37,9 @@ export class EditRunner {
 
   /** Wraps an evaluator so that every edit which makes a command wait is continued (E2). */
   resuming(partition: number, evaluate: Evaluate): Evaluate {
-    return (scene, call) => {
+    return (context, call) => {
       try {
-        return evaluate(scene, call);
+        return evaluate(context, call);
       } catch (error) {
         if (error instanceof KeyBusy && error.editedKey !== undefined) {
           const key = storedName(splitName(call.name)?.database ?? 0, error.editedKey);

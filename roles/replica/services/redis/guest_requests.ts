@@ -3,8 +3,8 @@
 // declared one. docs/internals/redis-gateway.md, "Guests".
 
 import { EMPTY, equalBytes, latin } from "../../../../src/base/bytes.ts";
-import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
-import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
+import type { CommandCall } from "../../../../src/redis/evaluator/values/arguments.ts";
+import { hashKeyFor } from "../../../../src/redis/evaluator/formats/heads.ts";
 import {
   FUNCTIONS,
   MESSAGES,

@@ -3,7 +3,7 @@
 
 import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
 import type { Ballot } from "../../../../src/base/ids.ts";
-import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/heads.ts";
+import { decodeHead, hasFieldTtls } from "../../../../src/redis/evaluator/formats/heads.ts";
 import { hashOfGroup } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";

@@ -2,8 +2,9 @@
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import type { CommandCall, Evaluate } from "../../../../src/redis/evaluator/command.ts";
-import { decodeReply, refusal, type Reply } from "../../../../src/redis/evaluator/reply.ts";
+import type { CommandCall } from "../../../../src/redis/evaluator/values/arguments.ts";
+import type { Evaluate } from "../../../../src/redis/evaluator/view/context.ts";
+import { decodeReply, refusal, type Reply } from "../../../../src/redis/evaluator/values/reply.ts";
 import type { LongEvaluations } from "../../../../src/runtime/long_evaluations.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import type { StructureOp } from "../../../../storage/rows/write_op.ts";

@@ -4,7 +4,7 @@
 import type { ShardHost, ShardService } from "../../service.ts";
 import type { ShardFront } from "./shard_front.ts";
 import { loadCommands, registerStructures } from "./structure_handlers.ts";
-import { keyFrom } from "../../../../src/redis/evaluator/heads.ts";
+import { keyFrom } from "../../../../src/redis/evaluator/formats/heads.ts";
 import type { ResumeEdit } from "../maintenance/sweeper.ts";
 import { EditRunner } from "./edit_runner.ts";
 

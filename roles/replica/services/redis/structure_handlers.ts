@@ -35,19 +35,20 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
-import { type Evaluate, rulesWith, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
-import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
-import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
+import { type Evaluate, rulesWith } from "../../../../src/redis/evaluator/view/context.ts";
+import { TOGETHER_MAX } from "../../../../src/redis/evaluator/values/limits.ts";
+import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/formats/heads.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
-import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/reply.ts";
-import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
+import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/values/reply.ts";
+import { KeptTexts } from "../../../../src/redis/evaluator/commands/scripts/texts.ts";
 import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
 import {
   EvaluationContext,
   KeyLocked,
   OtherPartition,
   TooMuchWork,
-} from "../../../../src/redis/evaluator/context.ts";
+} from "../../../../src/redis/evaluator/evaluation/evaluation_context.ts";
 import type { WriteCall } from "../../driver/write_calls.ts";
 import {
   type Admission,
@@ -64,10 +65,10 @@ import { isGuestRequest } from "./guest_requests.ts";
 import { Reorganizer } from "./reorganizer.ts";
 import { type KeyAges, ShardAges } from "./key_ages.ts";
 import type { RowRange } from "../../../../src/schema/row_span.ts";
-import type { RowSource } from "../../../../src/redis/evaluator/row_source.ts";
+import type { RowSource } from "../../../../src/redis/evaluator/view/row_source.ts";
 import { ReadView } from "../../../../src/schema/read_view.ts";
-import { NEEDS_PAGING } from "../../../../src/redis/evaluator/row_budget.ts";
-import { KeyBusy } from "../../../../src/redis/evaluator/marks.ts";
+import { NEEDS_PAGING } from "../../../../src/redis/evaluator/view/row_budget.ts";
+import { KeyBusy } from "../../../../src/redis/evaluator/formats/marks.ts";
 import { EditRunner } from "./edit_runner.ts";
 
 const MIB = 1024 * 1024;
@@ -119,7 +120,7 @@ const WAIT_MS_MAX = 10_000;
 /** So long before its deadline a request is answered, ms. */
 const ANSWER_MS = 500;
 
-type Commands = typeof import("../../../../src/redis/evaluator/command_table.ts");
+type Commands = typeof import("../../../../src/redis/evaluator/commands/command_table.ts");
 
 /** For the replies to reads. */
 const slab = new ByteSlab();
@@ -128,7 +129,7 @@ let known: Commands | undefined;
 
 /** The commands come with the first request: an idle server is 4 MB smaller without them. */
 export async function loadCommands(): Promise<Commands> {
-  return known = await import("../../../../src/redis/evaluator/command_table.ts");
+  return known = await import("../../../../src/redis/evaluator/commands/command_table.ts");
 }
 
 /** Registers the handlers. */
@@ -209,8 +210,8 @@ function budgeted(
   { rowsMax, isPipeline }: ReadRequest | WriteRequest,
 ): Evaluate {
   if (rowsMax === undefined) return evaluate;
-  return (scene, { name, args }) => {
-    const reply = evaluate(scene, { name, args, rowsMax });
+  return (context, { name, args }) => {
+    const reply = evaluate(context, { name, args, rowsMax });
     // As for a script that needs a transaction, the pipeline stops so that no later command overtakes this one.
     if (isPipeline && reply === NEEDS_PAGING) throw new OtherPartition();
     return reply;
@@ -286,9 +287,8 @@ class StructureDesk {
           rules: rulesWith(guard.envs, formats, guard.envs.defaultTtlSeconds),
           isWhole: guard.isWhole,
           mayPublish: false,
-          mayLeave: request.mayLeave,
+          scope: { kind: "partition", keys, mayLeave: request.mayLeave === true },
           timestampUs: Math.floor(now.wall * 1000),
-          keys,
           generation,
           draw,
           pacing: missing,
@@ -499,10 +499,10 @@ class ReadSource implements RowSource {
   aging(evaluate: Evaluate): Evaluate {
     if (this.#ages === undefined) return evaluate;
     const agesUs: number[] = this.agesUs = [];
-    return (scene, call) => {
+    return (context, call) => {
       const at = agesUs.push(0) - 1;
       this.#ageMs = AGE_MS_MAX;
-      const reply = evaluate(scene, call);
+      const reply = evaluate(context, call);
       agesUs[at] = Math.max(0, Math.floor(1000 * this.#ageMs));
       return reply;
     };

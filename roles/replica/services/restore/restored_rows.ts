@@ -2,7 +2,7 @@
 // without orphans. Invariant: a row is counted only if clients can read it.
 
 import { SortedGrouper, type Unit } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
-import { rowExpiryMs, withExpiry } from "../../../../src/redis/evaluator/key_rows/head_row.ts";
+import { rowExpiryMs, withExpiry } from "../../../../src/redis/evaluator/formats/head_row.ts";
 import { KeyRewriter, type TtlChange } from "../../../../src/redis/evaluator/key_rows/rewrite.ts";
 import { type FullRow, StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { decodeKey } from "../../../../src/schema/key_format.ts";

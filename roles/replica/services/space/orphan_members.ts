@@ -17,13 +17,13 @@ import {
   isPlainString,
   MEMBER_HEAD_BYTES,
   type StringHead,
-} from "../../../../src/redis/evaluator/heads.ts";
+} from "../../../../src/redis/evaluator/formats/heads.ts";
 import { REMOVED } from "../../../../src/schema/body_ops.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
-import { isGarbage, isLeaseRow } from "../../../../src/redis/evaluator/leases.ts";
-import { markOf } from "../../../../src/redis/evaluator/marks.ts";
-import { CHUNK_BYTES } from "../../../../src/redis/evaluator/strings/chunks.ts";
+import { isGarbage, isLeaseRow } from "../../../../src/redis/evaluator/formats/leases.ts";
+import { markOf } from "../../../../src/redis/evaluator/formats/marks.ts";
+import { CHUNK_BYTES } from "../../../../src/redis/evaluator/formats/chunks.ts";
 
 /** A hash key that has orphans. */
 export interface Orphans {

@@ -4,7 +4,7 @@
 import { concatBytes, EMPTY } from "../../../base/bytes.ts";
 import { crc32 } from "../../../base/crc.ts";
 import { counted } from "../../../base/format.ts";
-import type { Row } from "../command.ts";
+import type { Row } from "../formats/rows.ts";
 import {
   entryNameFrom,
   generationOf,
@@ -18,11 +18,11 @@ import {
   scoreOf,
   type StringHead,
   timeFrom,
-} from "../heads.ts";
-import { tailKeyOf } from "../long_names.ts";
-import { decodeConsumer, decodeDelivery, decodeState, ownerOf } from "../streams/groups.ts";
-import { countOnes, endOf, isValidChunk, segmentOf } from "../strings/chunks.ts";
-import { inputRowsOf } from "../stored_edit.ts";
+} from "../formats/heads.ts";
+import { tailKeyOf } from "../types/long_names.ts";
+import { decodeConsumer, decodeDelivery, decodeState, ownerOf } from "../types/stream_groups.ts";
+import { countOnes, endOf, isValidChunk, segmentOf } from "../formats/chunks.ts";
+import { inputRowsOf } from "../formats/stored_edit.ts";
 
 export type Collection = Exclude<Head, StringHead>;
 

@@ -1,9 +1,9 @@
 // Keys in an encoding that a table does not allow. docs/internals/redis-format.md, "Format gate".
 
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
-import { inlineRows, isInline, isPlainString } from "../heads.ts";
-import { markOf } from "../marks.ts";
-import { headRow } from "./head_row.ts";
+import { inlineRows, isInline, isPlainString } from "../formats/heads.ts";
+import { markOf } from "../formats/marks.ts";
+import { headRow } from "../formats/head_row.ts";
 import { StoredKey } from "./stored_key.ts";
 
 /** Whether a table must not take a key's rows as they are, because other protocols expect the basic encoding there. */

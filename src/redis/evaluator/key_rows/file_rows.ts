@@ -1,7 +1,7 @@
 // Turns a row of a file into the row that a Redis table stores. The file may come from a table with another layout.
 
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
-import { headFromFile, stringRow } from "./head_row.ts";
+import { headFromFile, stringRow } from "../formats/head_row.ts";
 import { hashKeyIn, isInternal, isMemberRow, nameOf } from "./names.ts";
 import type { FullRow } from "./stored_key.ts";
 

@@ -4,11 +4,11 @@
 import { equalBytes, startsWithBytes, utf8 } from "../../../base/bytes.ts";
 import { HASH_KEY_BYTES_MAX, type RowKey } from "../../../schema/key_format.ts";
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
-import { databaseOfName, DATABASES, keyOfName, storedName } from "../databases.ts";
-import { generationOf, hashKeyFor, keyFrom } from "../heads.ts";
+import { databaseOfName, DATABASES, keyOfName, storedName } from "../values/databases.ts";
+import { generationOf, hashKeyFor, keyFrom } from "../formats/heads.ts";
 import type { Filter } from "../../../schema/types.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
-import { colocatedName } from "../colocated_keys.ts";
+import { colocatedName } from "../values/colocated_keys.ts";
 
 /** A key as the application names it. The keys of a database that has its own table are in database 0 of that table. */
 export interface KeyName {

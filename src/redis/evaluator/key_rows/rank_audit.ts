@@ -1,9 +1,9 @@
 // Checks a rank index against the score rows of its set. It holds the index, which is about a thousandth of the set.
 
 import { EMPTY, latin } from "../../../base/bytes.ts";
-import type { Row } from "../command.ts";
-import { type CollectionHead, kindOf, restOf } from "../heads.ts";
-import { decodeChanges, netChange, nodeRowName, RankNode, ROOT } from "../rank_nodes.ts";
+import type { Row } from "../formats/rows.ts";
+import { type CollectionHead, kindOf, restOf } from "../formats/heads.ts";
+import { decodeChanges, netChange, nodeRowName, RankNode, ROOT } from "../formats/rank_nodes.ts";
 
 interface CountedLeaf {
   /** One character per byte. */

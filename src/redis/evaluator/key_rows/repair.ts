@@ -17,8 +17,8 @@ import {
   type StreamHead,
   timeFrom,
   withoutRankIndex,
-} from "../heads.ts";
-import { tailKeyOf } from "../long_names.ts";
+} from "../formats/heads.ts";
+import { tailKeyOf } from "../types/long_names.ts";
 import {
   type Consumer,
   decodeConsumer,
@@ -27,12 +27,12 @@ import {
   encodeConsumer,
   encodeState,
   NEW,
-} from "../streams/groups.ts";
+} from "../types/stream_groups.ts";
 import { type Collection, ELEMENT_KINDS, indexKeyOf, isIndex, isWellFormed } from "./audit.ts";
-import { headRow } from "./head_row.ts";
+import { headRow } from "../formats/head_row.ts";
 import { type KeyRow, StoredKey } from "./stored_key.ts";
-import { countOnes, endOf, segmentOf } from "../strings/chunks.ts";
-import { inputRowsOf } from "../stored_edit.ts";
+import { countOnes, endOf, segmentOf } from "../formats/chunks.ts";
+import { inputRowsOf } from "../formats/stored_edit.ts";
 
 /** A row to write, or the sort key of a row to delete. */
 export type RowChange = KeyRow | { readonly sortKey: Uint8Array; readonly value?: undefined };

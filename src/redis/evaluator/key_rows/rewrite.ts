@@ -3,7 +3,7 @@
 
 import { EMPTY } from "../../../base/bytes.ts";
 import { putBigU64BE } from "../../../base/integers.ts";
-import type { Row } from "../command.ts";
+import type { Row } from "../formats/rows.ts";
 import {
   generationOf,
   type Head,
@@ -15,10 +15,10 @@ import {
   timeBytes,
   timeFrom,
   withoutRankIndex,
-} from "../heads.ts";
-import { headRow } from "./head_row.ts";
+} from "../formats/heads.ts";
+import { headRow } from "../formats/head_row.ts";
 import type { KeyRow, StoredKey } from "./stored_key.ts";
-import { largeWriteId, leaseKey } from "../leases.ts";
+import { largeWriteId, leaseKey } from "../formats/leases.ts";
 
 /** A change to the TTLs of a key and its fields. */
 export interface TtlChange {

@@ -1,7 +1,7 @@
 // One Redis key, assembled from its rows. docs/internals/redis-format.md, "Row tools".
 
 import { RowBlock } from "../../../schema/codec/row_block.ts";
-import type { Row, StoredRow } from "../command.ts";
+import type { Row, StoredRow } from "../formats/rows.ts";
 import {
   generationOf,
   hasExpired,
@@ -10,14 +10,14 @@ import {
   isPlainString,
   kindOf,
   withoutRankIndex,
-} from "../heads.ts";
+} from "../formats/heads.ts";
 import { Audit, declaredSize } from "./audit.ts";
-import { hasExpiryConflict, headRow, storedHead, visibleHead } from "./head_row.ts";
+import { hasExpiryConflict, headRow, storedHead, visibleHead } from "../formats/head_row.ts";
 import { hashKeyIn, headName, type KeyName } from "./names.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
-import { assemble, segmentOf } from "../strings/chunks.ts";
+import { assemble, segmentOf } from "../formats/chunks.ts";
 import { RankAudit } from "./rank_audit.ts";
 import { slotOfHashKey } from "../../../schema/key_format.ts";
 

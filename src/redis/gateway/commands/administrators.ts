@@ -4,7 +4,7 @@
 import { Err, StoreError } from "../../../base/errors.ts";
 import type { Client } from "../client.ts";
 import type { Account } from "../host.ts";
-import { OK, type Reply } from "../../evaluator/reply.ts";
+import { OK, type Reply } from "../../evaluator/values/reply.ts";
 import type { Subcommand } from "./own_command.ts";
 
 /** Whether the user of a client is an administrator. Without authentication all are. @throws {StoreError} */

@@ -3,10 +3,11 @@
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
-import { type Args, NO_KEYS } from "../../evaluator/command.ts";
-import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
-import { BLOCKING_POPS, popStandIn, timeoutOf } from "../../evaluator/stand_ins.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import { NO_KEYS } from "../../evaluator/commands/command.ts";
+import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/commands/command_table.ts";
+import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { BLOCKING_POPS, popStandIn, timeoutOf } from "../../evaluator/commands/stand_ins.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { SYNTAX_ERROR } from "../errors.ts";

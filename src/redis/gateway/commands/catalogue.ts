@@ -2,19 +2,21 @@
 // the lists is unknown.
 
 import { equalBytes, fromUtf8, hashBytes, utf8 } from "../../../base/bytes.ts";
-import { type Args, type Command, fitsArity, NO_KEYS, orRefusal } from "../../evaluator/command.ts";
-import { COMMANDS, keysNamedBy, keysOf } from "../../evaluator/command_table.ts";
+import { type Args, fitsArity } from "../../evaluator/values/arguments.ts";
+import { type Command, NO_KEYS } from "../../evaluator/commands/command.ts";
 import {
   array,
   bytes,
   mapReply,
   NIL,
+  orRefusal,
   refusal,
   type Reply,
   setReply,
   simple,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
+import { COMMANDS, keysNamedBy, keysOf } from "../../evaluator/commands/command_table.ts";
 import { BLOCKING_COMMANDS } from "./blocking.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
@@ -29,7 +31,7 @@ import {
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { FUNCTION_COMMANDS } from "./functions.ts";
-import { globOf } from "../../evaluator/glob.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
 import { KEY_FACTS } from "./key_facts.ts";
 import { KEYSPACE_COMMANDS } from "./keyspace.ts";
 import type { Use } from "../kept/rules.ts";

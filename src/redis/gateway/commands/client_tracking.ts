@@ -1,7 +1,7 @@
 // CLIENT TRACKING and what belongs to it: which copies a client keeps, and where it hears that they are not true any more.
 
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   array,
   bytes,
@@ -12,7 +12,7 @@ import {
   type Reply,
   setReply,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import {

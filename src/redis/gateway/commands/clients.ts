@@ -2,8 +2,8 @@
 // client would notice is for administrators. docs/develop/redis.md, "Users".
 
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { Args } from "../../evaluator/command.ts";
-import { integer, NIL, OK, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import { integer, NIL, OK, refusal, type Reply, textReply } from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { describe, typeOf } from "../client_facts.ts";
 import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";

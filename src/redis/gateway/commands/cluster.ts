@@ -4,8 +4,9 @@
 
 import { hashBytes, utf8 } from "../../../base/bytes.ts";
 import { slotOf, SLOTS } from "../../../schema/key_slots.ts";
-import type { Args, Command } from "../../evaluator/command.ts";
-import { keysNamedBy } from "../../evaluator/command_table.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
+import { keysNamedBy } from "../../evaluator/commands/command_table.ts";
 import {
   array,
   bytes,
@@ -15,7 +16,7 @@ import {
   refusal,
   type Reply,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { CROSS_SLOT, NO_INTEGER } from "../errors.ts";
 import type { ServedSlots } from "../host.ts";

@@ -1,7 +1,14 @@
 // What COMMAND and ACL CAT tell of a command: clients route by its keys, and tools group by its categories.
 
-import type { Command, KeyPlaces } from "../../evaluator/command.ts";
-import { array, integer, mapReply, type Reply, simple, textReply } from "../../evaluator/reply.ts";
+import type { Command, KeyPlaces } from "../../evaluator/commands/command.ts";
+import {
+  array,
+  integer,
+  mapReply,
+  type Reply,
+  simple,
+  textReply,
+} from "../../evaluator/values/reply.ts";
 
 /** See the file comment. */
 export interface CommandFacts {

@@ -1,7 +1,7 @@
 // Commands about the connection itself: who the client is, and how it wants to be talked to.
 
 import { EMPTY, fromUtf8 } from "../../../base/bytes.ts";
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   array,
   bytes,
@@ -12,7 +12,7 @@ import {
   type Reply,
   simple,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
 import { NO_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";

@@ -3,10 +3,7 @@
 
 import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
-import { type Args, Refusal } from "../../evaluator/command.ts";
-import { decodeLibraries, encodeLibraries } from "../../evaluator/dump/payload.ts";
-import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
-import { globOf } from "../../evaluator/glob.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   array,
   bytes,
@@ -14,13 +11,17 @@ import {
   mapReply,
   NIL,
   OK,
+  Refusal,
   refusal,
   type Reply,
   setReply,
   simple,
   textReply,
-} from "../../evaluator/reply.ts";
-import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+} from "../../evaluator/values/reply.ts";
+import { decodeLibraries, encodeLibraries } from "../../evaluator/commands/dump/payload.ts";
+import { type FunctionFacts, readLibrary } from "../../evaluator/commands/scripts/functions.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
+import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../runtime/thread_memory.ts";
 import type { Client } from "../client.ts";
 import type { Keyspace } from "../host.ts";

@@ -6,7 +6,7 @@ import type { Client, SubscriptionKind } from "../client.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { wordOf } from "./own_command.ts";
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 
 type Section = Readonly<Record<string, string | number>>;
 

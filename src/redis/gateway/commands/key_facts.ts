@@ -2,7 +2,7 @@
 
 import { formatMib } from "../../../base/format.ts";
 import { utf8 } from "../../../base/bytes.ts";
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   double,
   integer,
@@ -11,8 +11,8 @@ import {
   OK,
   type Reply,
   textReply,
-} from "../../evaluator/reply.ts";
-import { keyFactStandIn } from "../../evaluator/stand_ins.ts";
+} from "../../evaluator/values/reply.ts";
+import { keyFactStandIn } from "../../evaluator/commands/stand_ins.ts";
 import type { Client } from "../client.ts";
 import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import {

@@ -1,32 +1,28 @@
 // Commands about all keys of a table. docs/develop/redis-compatibility.md, "Scans".
 
 import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { scanOptionsOf } from "../../evaluator/members.ts";
+import { scanOptionsOf } from "../../evaluator/types/members.ts";
 import {
   array,
   bytes,
   integer,
   OK,
+  orRefusal,
   refusal,
   type Reply,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { NO_INTEGER, partlyApplied, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
-import {
-  type Args,
-  type CommandCall,
-  FIRST_KEY,
-  orRefusal,
-  TOGETHER_MAX,
-  TWO_KEYS,
-} from "../../evaluator/command.ts";
-import { TOO_LONG } from "../../evaluator/context.ts";
-import type { KeyTransfer } from "../../evaluator/keys.ts";
-import { copyDatabaseAt } from "../../evaluator/scripts/script_keyspace.ts";
+import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
+import { FIRST_KEY, TWO_KEYS } from "../../evaluator/commands/command.ts";
+import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { TOO_LONG } from "../../evaluator/evaluation/evaluation_context.ts";
+import type { KeyTransfer } from "../../evaluator/commands/keys.ts";
+import { copyDatabaseAt } from "../../evaluator/commands/scripts/script_keyspace.ts";
 import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
-import { globOf } from "../../evaluator/glob.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
 import { ListingMemory } from "../listing_memory.ts";
@@ -42,7 +38,7 @@ import {
 import { runTransfer } from "../execution/large.ts";
 import { trySnapshot } from "../execution/snapshot.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
-import { DeferredReply, flatMapPages } from "../../evaluator/paging.ts";
+import { DeferredReply, flatMapPages } from "../../evaluator/view/paging.ts";
 import { keyIn } from "../kept/hidden_keys.ts";
 
 /** The most names that KEYS returns in a script or transaction. */

@@ -3,11 +3,10 @@
 // before it, and none of those after it. docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, latin, utf8 } from "../../../base/bytes.ts";
-import { Refusal } from "../../evaluator/command.ts";
-import { COMMANDS, keysNamedBy } from "../../evaluator/command_table.ts";
-import { globOf } from "../../evaluator/glob.ts";
-import { cursorReply } from "../../evaluator/members.ts";
-import { array, bytes, integer, OK, type Reply } from "../../evaluator/reply.ts";
+import { array, bytes, integer, OK, Refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { COMMANDS, keysNamedBy } from "../../evaluator/commands/command_table.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
+import { cursorReply } from "../../evaluator/types/members.ts";
 import type { Client, DataCommand, GatewayCommand, QueuedCommand } from "../client.ts";
 import type { Keyspace } from "../host.ts";
 import { mayComputeKeys } from "../execution/plan.ts";

@@ -3,14 +3,13 @@
 import { fromUtf8 } from "../../../base/bytes.ts";
 import {
   type Args,
-  type Command,
   type CommandCall,
   fitsArity,
-  type KeyPlaces,
   subcommandError,
-} from "../../evaluator/command.ts";
-import { array, refusal, type Reply, simple } from "../../evaluator/reply.ts";
-import type { StandIn } from "../../evaluator/stand_ins.ts";
+} from "../../evaluator/values/arguments.ts";
+import type { Command, KeyPlaces } from "../../evaluator/commands/command.ts";
+import { array, refusal, type Reply, simple } from "../../evaluator/values/reply.ts";
+import type { StandIn } from "../../evaluator/commands/stand_ins.ts";
 import type { Client, DataCommand } from "../client.ts";
 import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";

@@ -1,9 +1,17 @@
 // PUBLISH, SUBSCRIBE and their like. Channels are the same in all databases, as in Redis: they belong to the first table.
 
 import { latin, utf8 } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Args, FIRST_KEY } from "../../evaluator/command.ts";
-import { globOf } from "../../evaluator/glob.ts";
-import { array, bytes, integer, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
+import { ALL_KEYS, FIRST_KEY } from "../../evaluator/commands/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
+import {
+  array,
+  bytes,
+  integer,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/values/reply.ts";
 import type { Client, Subscription, SubscriptionKind } from "../client.ts";
 import { failureReply } from "../errors.ts";
 import { messagesIn } from "../messages.ts";

@@ -1,16 +1,23 @@
 // Scripts as clients send them: whole with EVAL, later by their SHA-1. Servers get each script once
-// (src/redis/evaluator/scripts/texts.ts); which name means which script is known to this process only, and a client that is told NOSCRIPT
+// (src/redis/evaluator/commands/scripts/texts.ts); which name means which script is known to this process only, and a client that is told NOSCRIPT
 // sends it again.
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
-import type { Args, CommandCall } from "../../evaluator/command.ts";
-import { COMMANDS } from "../../evaluator/command_table.ts";
-import { array, integer, OK, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
-import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
+import { COMMANDS } from "../../evaluator/commands/command_table.ts";
+import {
+  array,
+  integer,
+  OK,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/values/reply.ts";
+import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../runtime/thread_memory.ts";
-import { scriptProblem, toldScript } from "../../evaluator/scripts/scripts.ts";
+import { scriptProblem, toldScript } from "../../evaluator/commands/scripts/scripts.ts";
 import type { Client } from "../client.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import {

@@ -3,9 +3,9 @@
 
 import { sleep } from "../../../base/async.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { normalizedFlags } from "../../evaluator/events/event_format.ts";
-import type { Args } from "../../evaluator/command.ts";
-import { globOf } from "../../evaluator/glob.ts";
+import { normalizedFlags } from "../../evaluator/formats/event_format.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
 import {
   array,
   integer,
@@ -14,7 +14,7 @@ import {
   type Reply,
   simple,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import type { CountSettings } from "../counts.ts";
 import { NO_INTEGER, unlessMissing, wrongArity } from "../errors.ts";

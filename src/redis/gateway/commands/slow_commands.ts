@@ -1,7 +1,7 @@
 // SLOWLOG and LATENCY: commands that took long at this front. A user sees their own ones; administrators see all, and
 // may forget them. docs/develop/redis-compatibility.md, "INFO and statistics".
 
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   array,
   bytes,
@@ -10,7 +10,7 @@ import {
   refusal,
   type Reply,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import type { SlowCommand } from "../counts.ts";
 import { forAdministrators, isAdministrator, needAdministrator } from "./administrators.ts";

@@ -5,10 +5,16 @@
 import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { threadScheduler } from "../../../runtime/scheduler.ts";
-import { type Args, type CommandCall, orRefusal, WRONG_TYPE } from "../../evaluator/command.ts";
-import { COMMANDS } from "../../evaluator/command_table.ts";
-import { NIL_ARRAY, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
-import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts";
+import { type Args, type CommandCall, WRONG_TYPE } from "../../evaluator/values/arguments.ts";
+import {
+  NIL_ARRAY,
+  orRefusal,
+  refusal,
+  type Reply,
+  replyBytesOf,
+} from "../../evaluator/values/reply.ts";
+import { COMMANDS } from "../../evaluator/commands/command_table.ts";
+import { isNew, type Reading, readingOf } from "../../evaluator/commands/streams/reads.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";

@@ -4,9 +4,10 @@
 // docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, equalBytes, equalIfAny } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Args, type CommandCall } from "../../evaluator/command.ts";
-import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/reply.ts";
-import { ListingsNeeded, wantedListing } from "../../evaluator/scripts/listings.ts";
+import { ALL_KEYS } from "../../evaluator/commands/command.ts";
+import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
+import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { ListingsNeeded, wantedListing } from "../../evaluator/commands/scripts/listings.ts";
 import type { Client, DataCommand } from "../client.ts";
 import { failureReply } from "../errors.ts";
 import type { DatabaseWatch, Keyspace } from "../host.ts";

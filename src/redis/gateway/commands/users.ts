@@ -3,7 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { Args } from "../../evaluator/command.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
 import {
   array,
   integer,
@@ -13,7 +13,7 @@ import {
   refusal,
   type Reply,
   textReply,
-} from "../../evaluator/reply.ts";
+} from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
 import { NO_AUTH, NO_INTEGER } from "../errors.ts";

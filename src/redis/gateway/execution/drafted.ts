@@ -4,19 +4,20 @@
 import { sleep } from "../../../base/async.ts";
 import { latin } from "../../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
-import { type Args, type CommandCall, Refusal, type Scene } from "../../evaluator/command.ts";
-import { DraftKey, draftScene } from "../../evaluator/large_writes/draft.ts";
-import { draftCall, DraftConflict } from "../../evaluator/large_writes/draft_commands.ts";
-import { largeWriteId } from "../../evaluator/leases.ts";
-import { KeyBusy } from "../../evaluator/marks.ts";
-import { DeferredReply } from "../../evaluator/paging.ts";
-import { COUNTED_ROWS_MAX } from "../../evaluator/ranks.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
+import { Refusal, type Reply } from "../../evaluator/values/reply.ts";
+import type { CommandContext } from "../../evaluator/view/context.ts";
+import { draftContext, DraftKey } from "../../evaluator/evaluation/draft.ts";
+import { draftCall, DraftConflict } from "../../evaluator/commands/large_writes/draft_commands.ts";
+import { largeWriteId } from "../../evaluator/formats/leases.ts";
+import { KeyBusy } from "../../evaluator/formats/marks.ts";
+import { DeferredReply } from "../../evaluator/view/paging.ts";
+import { COUNTED_ROWS_MAX } from "../../evaluator/types/ranks.ts";
 import type { DatabaseCall, DatabaseWatch, Keyspace, Suspend } from "../host.ts";
-import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import { eventsOf } from "../../evaluator/events/command_events.ts";
-import { storedHead } from "../../evaluator/key_rows/head_row.ts";
-import { transferKey } from "../../evaluator/keys.ts";
+import { COMMANDS, keysOf } from "../../evaluator/commands/command_table.ts";
+import { eventsOf } from "../../evaluator/commands/command_events.ts";
+import { storedHead } from "../../evaluator/formats/head_row.ts";
+import { transferKey } from "../../evaluator/commands/keys.ts";
 import { mayComputeKeys } from "./plan.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
 
@@ -34,8 +35,8 @@ interface DraftedCommand {
   readonly pageRows: number;
   /** Applies while an attempt waits for another large write before it starts. */
   readonly suspend: Suspend | undefined;
-  /** @param scenes One for each place. */
-  evaluate(scenes: readonly Scene[]): Reply;
+  /** @param contexts One for each place. */
+  evaluate(contexts: readonly CommandContext[]): Reply;
   /** The keyspace events of a key that it has changed. */
   events(key: DraftKey): readonly string[];
 }
@@ -64,7 +65,7 @@ export function runDrafted(
     readsOthers: mayComputeKeys(command, args),
     pageRows,
     suspend,
-    evaluate: ([scene]) => command.evaluate(scene!, args),
+    evaluate: ([context]) => command.evaluate(context!, args),
     events({ name: key, head }) {
       const after = head ? storedHead(head) : undefined;
       return eventsOf(name, args, {
@@ -213,12 +214,12 @@ class Attempt {
         if (rows === undefined) return undefined;
         snapshots.push(new Snapshot(keyspace, rows, pageRows));
       }
-      if (!snapshots.every(({ scene }) => scene.rules.formats?.mayExtend)) return undefined;
-      const scenes = snapshots.map(({ scene }, i) => {
+      if (!snapshots.every(({ context }) => context.rules.formats?.mayExtend)) return undefined;
+      const contexts = snapshots.map(({ context }, i) => {
         const own = this.#keys.filter(({ keyspace }) => keyspace === places[i]!.keyspace);
-        return draftScene(scene, own.map(({ draft }) => draft));
+        return draftContext(context, own.map(({ draft }) => draft));
       });
-      let reply = await snapshots[0]!.read(() => this.#command.evaluate(scenes));
+      let reply = await snapshots[0]!.read(() => this.#command.evaluate(contexts));
       while (reply instanceof DeferredReply && reply.content.kind === "computed") {
         const step: IteratorResult<unknown, Reply> = reply.content.work.next();
         if (step.done === true) reply = step.value;

@@ -3,11 +3,11 @@
 
 import { sleep } from "../../../base/async.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
-import { type CommandCall, Refusal } from "../../evaluator/command.ts";
-import { keysOfCall } from "../../evaluator/command_table.ts";
-import { beginCall, resultCall } from "../../evaluator/large_writes/edit_commands.ts";
-import { DeferredReply, type ListKind, type Pages } from "../../evaluator/paging.ts";
-import { array, integer, type Reply } from "../../evaluator/reply.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import { array, integer, Refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { keysOfCall } from "../../evaluator/commands/command_table.ts";
+import { beginCall, resultCall } from "../../evaluator/commands/large_writes/edit_commands.ts";
+import { DeferredReply, type ListKind, type Pages } from "../../evaluator/view/paging.ts";
 import { partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";

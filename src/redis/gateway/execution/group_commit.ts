@@ -1,8 +1,8 @@
 // Joins the transactions of several connections that would otherwise queue for the same keys.
 // Invariant: the commands of each connection stay together and in order. docs/internals/redis-gateway.md, "Group commit".
 
-import type { CommandCall } from "../../evaluator/command.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import type { Reply } from "../../evaluator/values/reply.ts";
 
 const GROUP_ARGUMENTS_MAX = 8000;
 const GROUP_BYTES_MAX = 1024 * 1024;

@@ -1,8 +1,8 @@
 // The executor of commands that exceed their row budget. Invariant: a read takes effect when its snapshot is open, so the later
 // commands of its connection may run before its reply has been sent. docs/internals/redis-gateway.md.
 
-import { COMMANDS, evaluate, keysOf } from "../../evaluator/command_table.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import { COMMANDS, evaluate, keysOf } from "../../evaluator/commands/command_table.ts";
+import type { Reply } from "../../evaluator/values/reply.ts";
 import type { DatabaseCall, Keyspace, Suspend } from "../host.ts";
 import { hasDeferred } from "../paged_writer.ts";
 import { StreamedReply } from "../streamed_reply.ts";
@@ -16,12 +16,13 @@ import {
 } from "./plan.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
 import { runAtomically, transactionFailure } from "./transaction.ts";
-import type { Command, CommandCall } from "../../evaluator/command.ts";
-import { canEdit } from "../../evaluator/large_writes/edit_commands.ts";
-import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import { canEdit } from "../../evaluator/commands/large_writes/edit_commands.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
 import { runDrafted, transferDrafted } from "./drafted.ts";
 import { runEdited } from "./edited.ts";
-import { KeyBusy } from "../../evaluator/marks.ts";
+import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { runLongList } from "./long_lists.ts";
 import { replyWithoutMatch } from "./list_search.ts";
@@ -61,7 +62,7 @@ export async function runLarge(
   const snapshot = new Snapshot(keyspace, rows, pageRows);
   let reply: Reply | undefined;
   try {
-    reply = await snapshot.read((scene) => evaluate(scene, call));
+    reply = await snapshot.read((context) => evaluate(context, call));
     return reply = hasDeferred(reply) ? new StreamedReply(reply, snapshot) : reply;
   } catch (error) {
     if (!(error instanceof KeyBusy)) throw error;

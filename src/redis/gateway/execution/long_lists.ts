@@ -4,25 +4,20 @@
 import { Err, StoreError } from "../../../base/errors.ts";
 import { threadScheduler } from "../../../runtime/scheduler.ts";
 import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
-import {
-  type Args,
-  type CommandCall,
-  EMPTY_SCENE,
-  orRefusal,
-  Refusal,
-} from "../../evaluator/command.ts";
-import { argumentProblem, evaluate } from "../../evaluator/command_table.ts";
-import { beginListCall } from "../../evaluator/large_writes/edit_commands.ts";
-import { inputCalls, inputSlices } from "../../evaluator/large_writes/edit_input.ts";
+import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
+import { EMPTY_CONTEXT } from "../../evaluator/view/context.ts";
+import { integer, OK, orRefusal, Refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { argumentProblem, evaluate } from "../../evaluator/commands/command_table.ts";
+import { beginListCall } from "../../evaluator/commands/large_writes/edit_commands.ts";
+import { inputCalls, inputSlices } from "../../evaluator/commands/large_writes/edit_input.ts";
 import {
   divideCall,
   type DividedCall,
   LIST_SYNTAX,
   sliceCall,
-} from "../../evaluator/large_writes/element_lists.ts";
-import { DeferredReply, type Pages, type Work } from "../../evaluator/paging.ts";
-import { integer, OK, type Reply } from "../../evaluator/reply.ts";
-import { decisiveElements } from "../../evaluator/strings/hyperloglog.ts";
+} from "../../evaluator/commands/large_writes/element_lists.ts";
+import { DeferredReply, type Pages, type Work } from "../../evaluator/view/paging.ts";
+import { decisiveElements } from "../../evaluator/commands/strings/hyperloglog.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient, newWriteId } from "./drafted.ts";
@@ -109,7 +104,7 @@ async function replyOf(keyspace: Keyspace, divided: DividedCall, id: bigint): Pr
   const { name, key, list } = divided;
   const { count, pages } = await awaitEdit(keyspace, key, id);
   const withoutKey = evaluate(
-    EMPTY_SCENE,
+    EMPTY_CONTEXT,
     sliceCall(divided, list.slice(0, LIST_SYNTAX.get(name)!.width)),
   );
   if (withoutKey.kind !== "array") {

@@ -5,9 +5,9 @@
 
 import { Semaphore } from "../../../base/async.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
-import type { Command } from "../../evaluator/command.ts";
-import { SpaceNeed, spaceNeedOf } from "../../evaluator/removing_commands.ts";
-import { refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
+import { SpaceNeed, spaceNeedOf } from "../../evaluator/commands/removing_commands.ts";
+import { refusal, type Reply, replyBytesOf } from "../../evaluator/values/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
@@ -21,7 +21,7 @@ import {
   type Target,
 } from "./plan.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
-import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
 import { StreamedReply } from "../streamed_reply.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */

@@ -1,7 +1,7 @@
 // The data commands that a connection sends in a row. They are planned and collected into a batch, which is either ordered or
 // concurrent. Invariant: one batch runs at a time, and a command that does not fit into it waits for the next.
 
-import type { Reply } from "../../evaluator/reply.ts";
+import type { Reply } from "../../evaluator/values/reply.ts";
 import type { Client } from "../client.ts";
 import { failureReply } from "../errors.ts";
 import type { Parts, Suspend } from "../host.ts";

@@ -4,14 +4,15 @@
 
 import { StoreError } from "../../../base/errors.ts";
 import { memoize } from "../../../base/memoize.ts";
-import { type CommandCall, Refusal } from "../../evaluator/command.ts";
-import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import { Refusal } from "../../evaluator/values/reply.ts";
+import { ListingsNeeded } from "../../evaluator/commands/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { GroupCommit, type GroupReplies } from "./group_commit.ts";
 import type { PendingCommand, Target } from "./plan.ts";
-import { KeyBusy } from "../../evaluator/marks.ts";
+import { KeyBusy } from "../../evaluator/formats/marks.ts";
 
 /** After a failure, no transaction is tried for a multiple of the time that it has wasted. */
 const PAUSE_FACTOR_MIN = 2;

@@ -4,17 +4,19 @@ import { EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { placingPart } from "../../../schema/key_format.ts";
 import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
-import { type Command, Refusal, TOGETHER_MAX, wordOf } from "../../evaluator/command.ts";
-import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
-import { hashKeyFor } from "../../evaluator/heads.ts";
-import { refusal, type Reply } from "../../evaluator/reply.ts";
-import { wantedListing } from "../../evaluator/scripts/listings.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
+import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { wordOf } from "../../evaluator/values/arguments.ts";
+import { argumentProblem, keysOf } from "../../evaluator/commands/command_table.ts";
+import { hashKeyFor } from "../../evaluator/formats/heads.ts";
+import { wantedListing } from "../../evaluator/commands/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
 import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
-import { LIST_SYNTAX } from "../../evaluator/large_writes/element_lists.ts";
+import { LIST_SYNTAX } from "../../evaluator/commands/large_writes/element_lists.ts";
 
 /** One write is faster than steps, so a command may have this many arguments for each row of its budget. */
 const ARGUMENTS_PER_ROW = 10;

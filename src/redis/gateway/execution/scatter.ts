@@ -2,10 +2,17 @@
 // Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
 // values are bounded, and beyond that bound the reply is NEEDS_PAGING.
 
-import { TOGETHER_MAX } from "../../evaluator/command.ts";
-import { keysOf } from "../../evaluator/command_table.ts";
-import { NEEDS_PAGING, needsPaging } from "../../evaluator/row_budget.ts";
-import { array, integer, OK, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
+import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { keysOf } from "../../evaluator/commands/command_table.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
+import {
+  array,
+  integer,
+  OK,
+  refusal,
+  type Reply,
+  replyBytesOf,
+} from "../../evaluator/values/reply.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { PendingCommand, Target } from "./plan.ts";
 

@@ -4,7 +4,7 @@
 
 import timers from "node:timers";
 import { clear } from "../../../base/arrays.ts";
-import type { AgedReplies } from "../../evaluator/reply.ts";
+import type { AgedReplies } from "../../evaluator/values/reply.ts";
 import type { KeyedCall, Parts, Suspend } from "../host.ts";
 
 /** The limits of a request with several commands. */

@@ -2,13 +2,13 @@
 
 import { threadMemory } from "../../../runtime/thread_memory.ts";
 import { threadScheduler } from "../../../runtime/scheduler.ts";
-import type { Scene } from "../../evaluator/command.ts";
-import { sceneIn } from "../../evaluator/database_scene.ts";
-import { loaded, type Work } from "../../evaluator/paging.ts";
-import { SnapshotPager } from "../../evaluator/snapshot_scene.ts";
+import type { CommandContext } from "../../evaluator/view/context.ts";
+import { contextIn } from "../../evaluator/view/database_context.ts";
+import { loaded, type Work } from "../../evaluator/view/paging.ts";
+import { SnapshotPager } from "../../evaluator/evaluation/snapshot_pager.ts";
 import type { Keyspace, SnapshotRows } from "../host.ts";
 import type { PageSource } from "../streamed_reply.ts";
-import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
 
 /** The open snapshots of this thread whose commands sort. They divide the memory that a script may use. */
@@ -31,13 +31,13 @@ export async function trySnapshot(
 /** It must be closed. */
 export class Snapshot implements PageSource {
   /** Shows the keys of the keyspace's database. */
-  readonly scene: Scene;
+  readonly context: CommandContext;
   readonly #rows: SnapshotRows;
   readonly #pager: SnapshotPager;
 
   constructor({ number }: Keyspace, rows: SnapshotRows, pageRows: number) {
     this.#rows = rows;
-    const { scene } = this.#pager = new SnapshotPager({
+    const { context } = this.#pager = new SnapshotPager({
       memory: memoryOf(threadMemory),
       rules: rows.rules,
       nowMs: rows.nowMs,
@@ -46,7 +46,7 @@ export class Snapshot implements PageSource {
       pageRows,
       sortBytes: () => threadMemory.scriptBytesMax / sorting.add(this).size,
     });
-    this.scene = number === undefined ? scene : sceneIn(number, scene);
+    this.context = number === undefined ? context : contextIn(number, context);
   }
 
   /** Call it after each page. It also lets other clients be served. @throws {StoreError} */
@@ -56,8 +56,8 @@ export class Snapshot implements PageSource {
   }
 
   /** Runs a function that reads a bounded number of rows. @throws {StoreError | Refusal} */
-  read<T>(read: (scene: Scene) => T): Promise<T> {
-    return this.finish(loaded(this.scene, () => read(this.scene)));
+  read<T>(read: (context: CommandContext) => T): Promise<T> {
+    return this.finish(loaded(this.context, () => read(this.context)));
   }
 
   /** Runs a computation to its end, and loads the rows that it needs. @throws {StoreError | Refusal} */

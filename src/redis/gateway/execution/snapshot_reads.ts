@@ -1,12 +1,12 @@
 // Reads of several partitions that take effect in order. All are sent at once, and a reply counts as of the start if its keys have
 // not changed since then. docs/internals/redis-gateway.md, "Reads".
 
-import type { Reply } from "../../evaluator/reply.ts";
+import type { Reply } from "../../evaluator/values/reply.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { Step, Target } from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 import { discard } from "../streamed_reply.ts";
-import { needsPaging } from "../../evaluator/row_budget.ts";
+import { needsPaging } from "../../evaluator/view/row_budget.ts";
 
 /** Executes a prefix of some reads. @returns Its length, which is 0 only if the first read has keys in several partitions. */
 export async function readInOrder(target: Target, steps: readonly Step[]): Promise<number> {

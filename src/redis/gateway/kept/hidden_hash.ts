@@ -2,8 +2,8 @@
 // that begins after a change was answered finds it, whichever front has made it.
 
 import { equalIfAny, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import type { CommandCall } from "../../evaluator/command.ts";
-import { refusal, type Reply } from "../../evaluator/reply.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import { refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { threadMemory } from "../../../runtime/thread_memory.ts";
 import type { Keyspace } from "../host.ts";
 

@@ -2,9 +2,9 @@
 // pass over them.
 
 import { equalBytes, utf8 } from "../../../base/bytes.ts";
-import type { CommandCall } from "../../evaluator/command.ts";
-import { keyFrom } from "../../evaluator/heads.ts";
-import { databaseOfName, keyOfName } from "../../evaluator/databases.ts";
+import type { CommandCall } from "../../evaluator/values/arguments.ts";
+import { keyFrom } from "../../evaluator/formats/heads.ts";
+import { databaseOfName, keyOfName } from "../../evaluator/values/databases.ts";
 
 /** The stream of messages. */
 export const MESSAGES: Uint8Array = utf8("\u00ff\u0000messages");

@@ -7,11 +7,10 @@
 
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { orRefusal, Refusal } from "../../evaluator/command.ts";
-import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
-import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { orRefusal, Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
+import { type FunctionFacts, readLibrary } from "../../evaluator/commands/scripts/functions.ts";
 import type { Client } from "../client.ts";
-import { memoryOf } from "../../evaluator/evaluation_memory.ts";
+import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../runtime/thread_memory.ts";
 import { failureReply, suggestSharing, unlessMissing } from "../errors.ts";
 import type { Keyspace } from "../host.ts";

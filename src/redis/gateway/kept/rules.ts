@@ -3,7 +3,7 @@
 
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { globOf } from "../../evaluator/glob.ts";
+import { globOf } from "../../evaluator/values/glob.ts";
 
 /** Commands, keys and channels that go together. */
 export interface Permissions {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Cluster } from "../../../../src/client/cluster.ts";
-import { hashKeyFor } from "../../../../src/redis/evaluator/heads.ts";
+import { hashKeyFor } from "../../../../src/redis/evaluator/formats/heads.ts";
 import {
   beside,
   failure,

@@ -1,7 +1,7 @@
 // Replies as the text that Redis sends for them, and command lines as redis-cli takes them, for comparisons with a
 // recorded Redis.
 
-import { doubleText, type Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { doubleText, type Reply } from "../../../../src/redis/evaluator/values/reply.ts";
 
 const latin1 = (bytes: Uint8Array) => Array.from(bytes, (b) => String.fromCharCode(b)).join("");
 

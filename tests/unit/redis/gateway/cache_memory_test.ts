@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import { Cursors } from "../../../../src/redis/gateway/cursors.ts";
-import { readLibrary } from "../../../../src/redis/evaluator/scripts/functions.ts";
+import { readLibrary } from "../../../../src/redis/evaluator/commands/scripts/functions.ts";
 import { assertFull, smallBudget } from "../../../support/small_budget.ts";
-import { memoryOf } from "../../../../src/redis/evaluator/evaluation_memory.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
@@ -22,8 +22,8 @@ Deno.test("Compiled scripts fill their share, and evicted ones still run", async
 
 Deno.test("The text of a script does not keep its evicted code in memory", async () => {
   const url = (path) => JSON.stringify(import.meta.resolve(`../../../../src/${path}`));
-  const code = `import { scriptProblem } from ${url("redis/evaluator/scripts/scripts.ts")};
-    import { memoryOf } from ${url("redis/evaluator/evaluation_memory.ts")};
+  const code = `import { scriptProblem } from ${url("redis/evaluator/commands/scripts/scripts.ts")};
+    import { memoryOf } from ${url("redis/evaluator/view/evaluation_memory.ts")};
     import { threadMemory } from ${url("runtime/thread_memory.ts")};
     threadMemory.configure({ ...threadMemory.plan, limitBytes: 128 << 20 });
     const heap = () => (gc(), Deno.memoryUsage().heapUsed);

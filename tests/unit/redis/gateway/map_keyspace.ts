@@ -22,15 +22,15 @@ import type {
   TableSize,
   WatchedKey,
 } from "../../../../src/redis/gateway/host.ts";
-import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
-import { hashKeyFor, keyFrom } from "../../../../src/redis/evaluator/heads.ts";
+import type { CommandCall } from "../../../../src/redis/evaluator/values/arguments.ts";
+import { hashKeyFor, keyFrom } from "../../../../src/redis/evaluator/formats/heads.ts";
 import { isHidden } from "../../../../src/redis/gateway/kept/hidden_keys.ts";
-import { RESTORE_ROWS } from "../../../../src/redis/evaluator/dump/staged_restore.ts";
-import { COMMANDS, keysOf } from "../../../../src/redis/evaluator/command_table.ts";
-import { transferKey } from "../../../../src/redis/evaluator/keys.ts";
-import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { RESTORE_ROWS } from "../../../../src/redis/evaluator/commands/dump/staged_restore.ts";
+import { COMMANDS, keysOf } from "../../../../src/redis/evaluator/commands/command_table.ts";
+import { transferKey } from "../../../../src/redis/evaluator/commands/keys.ts";
+import type { Reply } from "../../../../src/redis/evaluator/values/reply.ts";
 import { placingPart } from "../../../../src/schema/key_format.ts";
-import { MapScene } from "../evaluator/map_scene.ts";
+import { MapContext } from "../evaluator/map_context.ts";
 
 const PARTITIONS = 4;
 
@@ -58,7 +58,7 @@ class MapKeyspace implements Keyspace {
   hotKeys: readonly string[] = [];
   #parts: (Parts & { count: number }) | undefined;
   readonly #now: () => number;
-  readonly #scene = new MapScene();
+  readonly #context = new MapContext();
   /** By key, as of its last write. */
   readonly #heads = new Map<string, unknown>();
   /** By key: another one after each write. */
@@ -111,7 +111,7 @@ class MapKeyspace implements Keyspace {
     for (const one of watched) if (await one.keyspace.run(one.key, [], [one]) === undefined) return;
     return calls.map(({ keyspace, transfer, ...call }) => {
       if (transfer === undefined) return keyspace.#evaluate(call);
-      const reply = transferKey(keyspace.#scene, transfer.keyspace.#scene, transfer);
+      const reply = transferKey(keyspace.#context, transfer.keyspace.#context, transfer);
       keyspace.touch(transfer.from);
       transfer.keyspace.touch(transfer.to);
       return reply;
@@ -144,12 +144,12 @@ class MapKeyspace implements Keyspace {
   }
 
   #evaluate(call: CommandCall): Reply {
-    this.#scene.nowMs = this.#now();
-    const reply = this.#scene.run(call);
+    this.#context.nowMs = this.#now();
+    const reply = this.#context.run(call);
     const command = call.name === RESTORE_ROWS.name ? RESTORE_ROWS : COMMANDS.get(call.name)!;
     if (command.access === "write" && reply.kind !== "error") {
       for (const key of keysOf(command, call.args)) {
-        const head = this.#scene.rows.get(toHex(hashKeyFor(key)))?.get("");
+        const head = this.#context.rows.get(toHex(hashKeyFor(key)))?.get("");
         if (this.#heads.get(toHex(key)) === head) continue;
         this.#heads.set(toHex(key), head);
         this.touch(key);
@@ -196,7 +196,7 @@ class MapKeyspace implements Keyspace {
   }
 
   #headOf(key: Uint8Array): Uint8Array | undefined {
-    const head = this.#scene.rows.get(toHex(hashKeyFor(key)))?.get("");
+    const head = this.#context.rows.get(toHex(hashKeyFor(key)))?.get("");
     return head && this.#versions.get(toHex(key));
   }
 
@@ -227,7 +227,7 @@ class MapKeyspace implements Keyspace {
     if (partition >= PARTITIONS) return { keys: undefined, next: undefined };
     const isHere = ([name, rows]: readonly [string, ReadonlyMap<string, unknown>]) =>
       rows.has("") && Number(`0x0${name.slice(-2)}`) % PARTITIONS === partition;
-    const names = [...this.#scene.rows].filter(isHere).map(([name]) => keyFrom(fromHex(name)!));
+    const names = [...this.#context.rows].filter(isHere).map(([name]) => keyFrom(fromHex(name)!));
     const behind = names.filter((key) => !isHidden(key)).sort(compareBytes)
       .filter((key) => after === undefined || compareBytes(key, after) > 0);
     const keys: FoundKey[] = [];
@@ -266,7 +266,7 @@ class MapKeyspace implements Keyspace {
   }
 
   bytesOf(key: Uint8Array): Promise<number | undefined> {
-    const rows = this.#scene.rows.get(toHex(hashKeyFor(key)));
+    const rows = this.#context.rows.get(toHex(hashKeyFor(key)));
     if (rows?.has("") !== true) return Promise.resolve(undefined);
     return Promise.resolve([...rows.values()].reduce((sum, { value }) => sum + value.length, 0));
   }
@@ -276,10 +276,10 @@ class MapKeyspace implements Keyspace {
   }
 
   clear(): Promise<void> {
-    const keys = [...this.#scene.rows.keys()].map((name) => keyFrom(fromHex(name)!));
+    const keys = [...this.#context.rows.keys()].map((name) => keyFrom(fromHex(name)!));
     for (const key of keys) {
       if (isHidden(key)) continue;
-      this.#scene.rows.delete(toHex(hashKeyFor(key)));
+      this.#context.rows.delete(toHex(hashKeyFor(key)));
       this.#tell(key);
     }
     return Promise.resolve();

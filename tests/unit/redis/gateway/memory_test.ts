@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
-import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
+import { TOO_LONG } from "../../../../src/redis/evaluator/evaluation/evaluation_context.ts";
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { replyMemory } from "../../../../src/redis/gateway/reply_memory.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
+import { COMMANDS } from "../../../../src/redis/evaluator/commands/command_table.ts";
 import { failureReply } from "../../../../src/redis/gateway/errors.ts";
 import { soloRunOf } from "../../../../src/redis/gateway/solo_commands.ts";
 import { MapHost } from "./map_keyspace.ts";

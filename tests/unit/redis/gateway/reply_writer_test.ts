@@ -8,7 +8,7 @@ import {
   type RespVersion,
   writeReply,
 } from "../../../../src/redis/gateway/reply_writer.ts";
-import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
+import type { Reply } from "../../../../src/redis/evaluator/values/reply.ts";
 
 function written(reply: FrontReply, version: RespVersion): string {
   const out = new OutBuffer();

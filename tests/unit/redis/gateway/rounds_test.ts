@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { OutBuffer } from "../../../../src/base/out_buffer.ts";
-import { Refusal, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
+import { Refusal } from "../../../../src/redis/evaluator/values/reply.ts";
+import { TOGETHER_MAX } from "../../../../src/redis/evaluator/values/limits.ts";
 import { Conversation } from "../../../../src/redis/gateway/conversation.ts";
 import { Talk } from "./talk.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ClusterKeyspace } from "../../../../roles/redis/cluster_keyspace.ts";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { array, bytes } from "../../../../src/redis/evaluator/reply.ts";
+import { array, bytes } from "../../../../src/redis/evaluator/values/reply.ts";
 import { Version } from "../../../../src/schema/cluster_version.ts";
 import { virtualTest } from "../../../support/virtual_time.ts";
 import { Talk } from "../../redis/gateway/talk.ts";

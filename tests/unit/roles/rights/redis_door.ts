@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { findWord } from "../../../../src/redis/gateway/commands/catalogue.ts";
 import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
 import { Structure, StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
-import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
+import { COMMANDS } from "../../../../src/redis/evaluator/commands/command_table.ts";
 import { RawClient } from "../../redis/gateway/raw_client.ts";
-import type { GoldenLine } from "../../redis/evaluator/record_golden.ts";
+import type { GoldenLine } from "../../redis/evaluator/commands/record_golden.ts";
 import { wordsOf } from "../../redis/evaluator/resp.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
 import type { Table } from "./rule.ts";
@@ -16,7 +16,7 @@ import { waitFor } from "../../../support/wait.ts";
 /** Databases of the tables. */
 export const REDIS_TABLES: readonly Table[] = ["closed", "open"];
 
-const GOLDEN = new URL("../../redis/evaluator/golden/", import.meta.url);
+const GOLDEN = new URL("../../redis/evaluator/commands/golden/", import.meta.url);
 
 /** Those of the front itself, and those whose recorded lines name no key. */
 const LINES: readonly string[] = [

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { readUnits } from "../../../../roles/shell/redis/key_reader.ts";
 import { fromHex, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { redisLayoutOf } from "../../../../src/schema/redis_layout.ts";
-import { MapScene } from "../../redis/evaluator/map_scene.ts";
+import { MapContext } from "../../redis/evaluator/map_context.ts";
 
 Deno.test("A key that changes while a scan resumes inside it is read again", async () => {
-  const scene = new MapScene();
+  const context = new MapContext();
   const hashKey = utf8("k");
   const [before, after] = ["a", "b"].map((member) => {
-    scene.run({ name: "sadd", args: [hashKey, utf8(member)] });
-    const rows = scene.rows.get(toHex(hashKey));
+    context.run({ name: "sadd", args: [hashKey, utf8(member)] });
+    const rows = context.rows.get(toHex(hashKey));
     return [...rows.keys()].sort().map((key) => ({
       hashKey,
       sortKey: fromHex(key),
@@ -31,10 +31,10 @@ Deno.test("A key that changes while a scan resumes inside it is read again", asy
 });
 
 Deno.test("The rows of a large key wait in a file until the next batch", async () => {
-  const scene = new MapScene();
+  const context = new MapContext();
   const hashKey = utf8("k");
-  for (let i = 0; i < 2500; i++) scene.run({ name: "rpush", args: [hashKey, utf8("x")] });
-  const stored = scene.rows.get(toHex(hashKey));
+  for (let i = 0; i < 2500; i++) context.run({ name: "rpush", args: [hashKey, utf8("x")] });
+  const stored = context.rows.get(toHex(hashKey));
   const rows = [...stored.keys()].sort().map((key, i) => ({
     hashKey,
     sortKey: fromHex(key),

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { isWriteCall } from "../../../../src/redis/evaluator/command_table.ts";
+import { isWriteCall } from "../../../../src/redis/evaluator/commands/command_table.ts";
 import { WRITE_TRAITS } from "../../../../storage/rows/ops.ts";
 
 const key = utf8("key");

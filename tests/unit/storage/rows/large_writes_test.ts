@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
-import { evaluate, isWriteCall } from "../../../../src/redis/evaluator/command_table.ts";
-import { decodeReply } from "../../../../src/redis/evaluator/reply.ts";
+import { evaluate, isWriteCall } from "../../../../src/redis/evaluator/commands/command_table.ts";
+import { decodeReply } from "../../../../src/redis/evaluator/values/reply.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody, readBody, readOld } from "../../../../src/schema/mutation_body.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";

@@ -16,7 +16,7 @@ import {
 } from "../../../../src/schema/messages/transaction_records.ts";
 import { NO_ENVS } from "../../../../src/schema/table_envs.ts";
 import { encodeValue, secondsSince2016, userDataOf } from "../../../../src/schema/value_format.ts";
-import { encodeHead, memberKey } from "../../../../src/redis/evaluator/heads.ts";
+import { encodeHead, memberKey } from "../../../../src/redis/evaluator/formats/heads.ts";
 import { metaKey } from "../../../../storage/rows/apply.ts";
 import { isLockRow, lockedKey } from "../../../../storage/rows/locks.ts";
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";

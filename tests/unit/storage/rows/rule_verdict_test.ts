@@ -10,7 +10,7 @@ import {
   EXPIRE_TS_MAX,
 } from "../../../../src/schema/value_format.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
-import { memberKey } from "../../../../src/redis/evaluator/heads.ts";
+import { memberKey } from "../../../../src/redis/evaluator/formats/heads.ts";
 
 /** Seconds since 2016. */
 const NOW = 5000;

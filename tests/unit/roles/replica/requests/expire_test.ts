@@ -12,7 +12,7 @@ import {
   expireResult,
   Put,
 } from "../../../../../src/schema/messages/client_rpc.ts";
-import { encodeHead } from "../../../../../src/redis/evaluator/heads.ts";
+import { encodeHead } from "../../../../../src/redis/evaluator/formats/heads.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 
 const key = encodeKey(utf8("h"), utf8("s"));

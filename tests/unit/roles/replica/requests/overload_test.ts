@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
+import { decodeReply } from "../../../../../src/redis/evaluator/values/reply.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
 import { smallBudget } from "../../../../support/small_budget.ts";

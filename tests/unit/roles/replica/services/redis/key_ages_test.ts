@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ShardAges } from "../../../../../../roles/replica/services/redis/key_ages.ts";
 import { EMPTY, utf8 } from "../../../../../../src/base/bytes.ts";
-import { encodeHead } from "../../../../../../src/redis/evaluator/heads.ts";
+import { encodeHead } from "../../../../../../src/redis/evaluator/formats/heads.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../../../src/schema/value_format.ts";
 import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";

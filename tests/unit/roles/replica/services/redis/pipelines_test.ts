@@ -13,8 +13,8 @@ import {
   Put,
 } from "../../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../../src/schema/messages/structure_rpc.ts";
-import { encodeHead, hashKeyFor } from "../../../../../../src/redis/evaluator/heads.ts";
-import { decodeReply } from "../../../../../../src/redis/evaluator/reply.ts";
+import { encodeHead, hashKeyFor } from "../../../../../../src/redis/evaluator/formats/heads.ts";
+import { decodeReply } from "../../../../../../src/redis/evaluator/values/reply.ts";
 import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { respOf, wordsOf } from "../../../../redis/evaluator/resp.ts";

@@ -5,7 +5,7 @@ import { RestoredRows } from "../../../../../../roles/replica/services/restore/r
 import { fromHex, utf8 } from "../../../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { redisLayoutOf } from "../../../../../../src/schema/redis_layout.ts";
-import { MapScene } from "../../../../redis/evaluator/map_scene.ts";
+import { MapScene } from "../../../../redis/evaluator/map_context.ts";
 
 const AGE_MS = 100_000;
 

@@ -22,9 +22,9 @@ import {
 import {
   foundRowsIn,
   storedRowsCall,
-} from "../../../../../../src/redis/evaluator/cross_partition/stored_rows.ts";
-import { hashKeyFor } from "../../../../../../src/redis/evaluator/heads.ts";
-import { decodeReply } from "../../../../../../src/redis/evaluator/reply.ts";
+} from "../../../../../../src/redis/evaluator/commands/stored_rows.ts";
+import { hashKeyFor } from "../../../../../../src/redis/evaluator/formats/heads.ts";
+import { decodeReply } from "../../../../../../src/redis/evaluator/values/reply.ts";
 import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { respOf, wordsOf } from "../../../../redis/evaluator/resp.ts";

@@ -1,0 +1,300 @@
+// Unions, intersections and differences of sets and sorted sets. A set counts as a sorted one whose scores are all 1. Every
+// member that is looked at is read; an intersection reads the smallest set and asks the others.
+
+import { compareBytes, equalBytes } from "../../../base/bytes.ts";
+import { ALL_KEYS, type Command, commandsOf, NO_KEYS } from "./command.ts";
+import { type Args, onlyOption, SYNTAX_ERROR, wordOf, WRONG_TYPE } from "../values/arguments.ts";
+import { bytes, double, integer, Refusal } from "../values/reply.ts";
+import type { CommandContext, Handler } from "../view/context.ts";
+import { type CollectionHead, MEMBER_HEAD_BYTES, restOf, scoreOf } from "../formats/heads.ts";
+import { countArg, doubleArg, intArg } from "../values/numbers.ts";
+import type { Scored } from "../types/sorted_ranges.ts";
+import { scoreOfMember } from "./sorted_sets.ts";
+import { storePages } from "../types/store_result.ts";
+import { StructureKey } from "../types/structure_key.ts";
+import {
+  computedReply,
+  countOf,
+  expectRows,
+  flatMapPages,
+  joinPages,
+  listReply,
+  mapPages,
+  mapWork,
+  mergePages,
+  PAGED,
+  type Pages,
+  slicePages,
+} from "../view/paging.ts";
+import { memberPages } from "../types/member_pages.ts";
+import { sorted } from "../types/sorting.ts";
+
+type Operation = "union" | "inter" | "diff";
+type Aggregate = (a: number, b: number) => number;
+
+/** What each member costs beside its row: to compare it with others, or to look for it. */
+const STEPS_PER_MEMBER = 10;
+
+/** One of the sets that go in. */
+class Source {
+  readonly #context: CommandContext;
+  readonly #key: StructureKey;
+  readonly #head: CollectionHead | undefined;
+
+  /** @param maySort Sorted sets are taken, too. */
+  constructor(context: CommandContext, name: Uint8Array, maySort: boolean) {
+    this.#context = context;
+    this.#key = new StructureKey(context, name);
+    const head = this.#key.head();
+    const isSet = head === undefined || head.type === "set" || (maySort && head.type === "zset");
+    if (!isSet) throw new Refusal(WRONG_TYPE);
+    this.#head = head as CollectionHead | undefined;
+  }
+
+  get size(): number {
+    return this.#head?.members ?? 0;
+  }
+
+  /** The members in byte order. */
+  all(weight = 1): Pages<Scored> {
+    const head = this.#head;
+    if (head === undefined) return [];
+    expectRows(this.#context, head.members);
+    this.#context.pay(head.members * STEPS_PER_MEMBER);
+    return mapPages(memberPages(this.#context, this.#key, head.generation, "member"), (row) => {
+      const score = weighted(head.type === "zset" ? scoreOf(row.value) : 1, weight);
+      return { member: row.sortKeyFrom?.(MEMBER_HEAD_BYTES) ?? restOf(row.sortKey), score };
+    });
+  }
+
+  scoreOf(member: Uint8Array): number | undefined {
+    const head = this.#head;
+    if (head === undefined) return undefined;
+    this.#context.pay(STEPS_PER_MEMBER);
+    if (head.type === "zset") return scoreOfMember({ key: this.#key, head }, member);
+    return this.#key.getMember(head.generation, "member", member) === undefined ? undefined : 1;
+  }
+}
+
+const sum: Aggregate = (a, b) => {
+  const score = a + b;
+  // Both infinities together.
+  return Number.isNaN(score) ? 0 : score;
+};
+
+/** What is asked of sets with their weights. */
+interface Question {
+  readonly operation: Operation;
+  readonly sources: readonly Source[];
+  readonly weights: readonly number[];
+  readonly aggregate: Aggregate;
+  /** So many are enough. */
+  readonly limit: number;
+}
+
+function weighted(score: number, weight: number): number {
+  const product = score * weight;
+  return Number.isNaN(product) ? 0 : product;
+}
+
+/** Yields each member once, with its aggregated score. */
+function* distinct(pages: Pages<Scored>, aggregate: Aggregate): Pages<Scored> {
+  let last: Scored | undefined;
+  for (const page of pages) {
+    const complete: Scored[] = [];
+    for (const one of page) {
+      if (last !== undefined && equalBytes(one.member, last.member)) {
+        last = { member: one.member, score: aggregate(last.score, one.score) };
+      } else {
+        if (last !== undefined) complete.push(last);
+        last = one;
+      }
+    }
+    yield complete;
+  }
+  if (last !== undefined) yield [last];
+}
+
+/** @returns The result in the order of members. */
+function solve(context: CommandContext, asked: Question): Pages<Scored> {
+  const { operation, sources, weights, aggregate, limit } = asked;
+  if (operation === "union") {
+    const parts = sources.map((source, i) => source.all(weights[i]));
+    // The merge is stable, which a sum of floats depends on.
+    return distinct(mergePages(parts, (a, b) => compareBytes(a.member, b.member)), aggregate);
+  }
+  const [first, ...others] = sources;
+  if (operation === "diff") {
+    const isAlone = ({ member }: Scored): boolean =>
+      others.every((other) => other.scoreOf(member) === undefined);
+    return joinPages(context, first!.all(), (page) => page.filter(isAlone));
+  }
+  const smallest = sources.reduce((a, b) => b.size < a.size ? b : a);
+  const common = joinPages(context, smallest.all(), (page) => intersect(asked, smallest, page));
+  return slicePages(common, 0, limit);
+}
+
+/** Those members of the smallest set that all others have too. */
+function intersect(
+  { sources, weights, aggregate, limit }: Question,
+  smallest: Source,
+  members: readonly Scored[],
+): Scored[] {
+  const common: Scored[] = [];
+  for (const { member, score: known } of members) {
+    const scores: number[] = [];
+    for (const source of sources) {
+      const score = source === smallest ? known : source.scoreOf(member);
+      if (score === undefined) break;
+      scores.push(weighted(score, weights[scores.length]!));
+    }
+    if (scores.length < sources.length) continue;
+    if (common.push({ member, score: scores.reduce((a, b) => aggregate(a, b)) }) >= limit) break;
+  }
+  return common;
+}
+
+function question(
+  context: CommandContext,
+  operation: Operation,
+  names: Args,
+  maySort: boolean,
+): Question {
+  const sources = names.map((name) => new Source(context, name, maySort));
+  const weights = names.map(() => 1);
+  return { operation, sources, weights, aggregate: sum, limit: Infinity };
+}
+
+function ofSets(operation: Operation): Handler {
+  return (context, names) => {
+    const asked = question(context, operation, names, false);
+    return listReply(
+      context,
+      "set",
+      () => mapPages(solve(context, asked), ({ member }) => bytes(member)),
+    );
+  };
+}
+
+function storeSet(operation: Operation): Handler {
+  return (context, [to, ...names]) => {
+    const members = solve(context, question(context, operation, names, false));
+    return storePages(context, to!, "set", members);
+  };
+}
+
+/** Keys behind their number. @throws {Refusal} */
+function numbered(args: Args, name: string): [names: Args, rest: Args] {
+  intArg(args[0]!);
+  const count = countArg(args[0]!, 1, `ERR at least 1 input key is needed for '${name}' command`);
+  if (count >= args.length) throw new Refusal(SYNTAX_ERROR);
+  return [args.slice(1, 1 + count), args.slice(1 + count)];
+}
+
+function countInter(name: string, maySort: boolean): Handler {
+  return (context, args) => {
+    // Redis has other words for each of the two.
+    const count = maySort
+      ? numbered(args, name)[0].length
+      : countArg(args[0]!, 1, "ERR numkeys should be greater than 0");
+    if (count >= args.length) {
+      throw new Refusal("ERR Number of keys can't be greater than number of args");
+    }
+    const [names, options] = numbered(args, name);
+    const limit = onlyOption(options, "LIMIT");
+    const most = limit === undefined ? 0 : countArg(limit, 0, "ERR LIMIT can't be negative");
+    const asked = question(context, "inter", names, maySort);
+    const common = solve(context, { ...asked, limit: most === 0 ? Infinity : most });
+    return computedReply(context, mapWork(countOf(common), integer));
+  };
+}
+
+const AGGREGATES: Readonly<Record<string, Aggregate>> = { SUM: sum, MIN: Math.min, MAX: Math.max };
+
+/** WEIGHTS, AGGREGATE and WITHSCORES. */
+function sortedQuestion(
+  context: CommandContext,
+  operation: Operation,
+  args: Args,
+  name: string,
+  stores: boolean,
+): [Question, withScores: boolean] {
+  const [names, options] = numbered(args, name);
+  let asked = question(context, operation, names, true);
+  let withScores = false;
+  for (let i = 0; i < options.length; i++) {
+    const word = wordOf(options[i]);
+    if (word === "WITHSCORES" && !stores) withScores = true;
+    else if (word === "WEIGHTS" && operation !== "diff" && options.length - i > names.length) {
+      const weights = options.slice(i + 1, i + 1 + names.length)
+        .map((weight) => doubleArg(weight, "ERR weight value is not a float"));
+      asked = { ...asked, weights };
+      i += names.length;
+    } else if (word === "AGGREGATE" && operation !== "diff") {
+      const aggregate = AGGREGATES[wordOf(options[++i])];
+      if (aggregate === undefined) throw new Refusal(SYNTAX_ERROR);
+      asked = { ...asked, aggregate };
+    } else throw new Refusal(SYNTAX_ERROR);
+  }
+  return [asked, withScores];
+}
+
+function ofSorted(operation: Operation): Handler {
+  return (context, args) => {
+    const [asked, withScores] = sortedQuestion(context, operation, args, `z${operation}`, false);
+    // Equal scores stay in the order of members.
+    const sort = sorted(context, () => solve(context, asked));
+    return computedReply(
+      context,
+      mapWork(sort, ({ length, pages }) => {
+        const items = () =>
+          flatMapPages(
+            pages(),
+            ({ member, score }) => withScores ? [bytes(member), double(score)] : [bytes(member)],
+          );
+        return listReply(
+          context,
+          withScores ? "pairs" : "array",
+          items,
+          withScores ? 2 * length : length,
+        );
+      }),
+    );
+  };
+}
+
+function storeSorted(operation: Operation): Handler {
+  return (context, [to, ...args]) => {
+    const [asked] = sortedQuestion(context, operation, args, `z${operation}store`, true);
+    return storePages(context, to!, "zset", solve(context, asked));
+  };
+}
+
+const LISTED = { ...PAGED, ...ALL_KEYS };
+const NUMBERED = { ...PAGED, keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
+const STORED = { ...PAGED, findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
+
+/** The keys behind their number, as far as there are any: what is wrong is said by the command. */
+function namesIn(args: Args, at: number): Args {
+  const count = Number(new TextDecoder().decode(args[at]));
+  return Number.isInteger(count) && count > 0 ? args.slice(at + 1, at + 1 + count) : [];
+}
+
+const [set, zset] = [commandsOf("set"), commandsOf("sorted_set")];
+
+export const ALGEBRA_COMMANDS: readonly Command[] = [
+  set("sunion", -2, "read", ofSets("union"), LISTED),
+  set("sinter", -2, "read", ofSets("inter"), LISTED),
+  set("sdiff", -2, "read", ofSets("diff"), LISTED),
+  set("sunionstore", -3, "write denyoom", storeSet("union"), LISTED),
+  set("sinterstore", -3, "write denyoom", storeSet("inter"), LISTED),
+  set("sdiffstore", -3, "write denyoom", storeSet("diff"), LISTED),
+  set("sintercard", -3, "read", countInter("sintercard", false), NUMBERED),
+  zset("zunion", -3, "read", ofSorted("union"), NUMBERED),
+  zset("zinter", -3, "read", ofSorted("inter"), NUMBERED),
+  zset("zdiff", -3, "read", ofSorted("diff"), NUMBERED),
+  zset("zunionstore", -4, "write denyoom", storeSorted("union"), STORED),
+  zset("zinterstore", -4, "write denyoom", storeSorted("inter"), STORED),
+  zset("zdiffstore", -4, "write denyoom", storeSorted("diff"), STORED),
+  zset("zintercard", -3, "read", countInter("zintercard", true), NUMBERED),
+];

@@ -1,0 +1,126 @@
+// Commands on hashes. `Collection` and `HashWriter` hide whether the fields are rows or inline.
+
+import { EMPTY, utf8 } from "../../../base/bytes.ts";
+import { type Args, arityError } from "../values/arguments.ts";
+import { type Command, commandsOf } from "./command.ts";
+import { bytes, integer, OK, Refusal, type Reply } from "../values/reply.ts";
+import type { Row } from "../formats/rows.ts";
+import type { CommandContext, Handler } from "../view/context.ts";
+import { HashWriter } from "../types/hash_writer.ts";
+import {
+  Collection,
+  countMembers,
+  memberReply,
+  randomMembers,
+  scanMembers,
+} from "../types/members.ts";
+import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "../values/numbers.ts";
+import { lookupReply, PAGED } from "../view/paging.ts";
+
+const hashOf = (context: CommandContext, name: Uint8Array): Collection =>
+  new Collection(context, name, "hash");
+
+/** @returns How many of the fields are new */
+function put(
+  context: CommandContext,
+  name: Uint8Array,
+  pairs: Args,
+  expireMs: 0 | "keep" = 0,
+): number {
+  const hash = HashWriter.of(context, name);
+  let added = 0;
+  for (let i = 0; i < pairs.length; i += 2) {
+    if (hash.set(pairs[i]!, pairs[i + 1]!, expireMs)) added++;
+  }
+  hash.save();
+  return added;
+}
+
+function remove(context: CommandContext, [name, ...fields]: Args): Reply {
+  const hash = HashWriter.of(context, name!);
+  const removed = fields.filter((field) => hash.remove(field) !== undefined).length;
+  hash.save();
+  return integer(removed);
+}
+
+function set(name: string, answer: (added: number) => Reply): Handler {
+  return (context, [target, ...pairs]) => {
+    if (pairs.length % 2 !== 0) throw new Refusal(arityError(name));
+    return answer(put(context, target!, pairs));
+  };
+}
+
+function setNew(context: CommandContext, [name, field, value]: Args): Reply {
+  if (hashOf(context, name!).get(field!) !== undefined) return integer(0);
+  return integer(put(context, name!, [field!, value!]));
+}
+
+function incrementBy(context: CommandContext, [name, field, increment]: Args): Reply {
+  const amount = int64Arg(increment!);
+  const value = hashOf(context, name!).get(field!);
+  const old = value === undefined ? 0n : readInt64(value);
+  if (old === undefined) throw new Refusal("ERR hash value is not an integer");
+  if (!isInt64(old + amount)) throw new Refusal("ERR increment or decrement would overflow");
+  put(context, name!, [field!, utf8(String(old + amount))], "keep");
+  return integer(old + amount);
+}
+
+function incrementByDecimal(context: CommandContext, [name, field, increment]: Args): Reply {
+  const amount = readDouble(increment!);
+  if (amount !== undefined && !Number.isFinite(amount)) {
+    throw new Refusal("ERR value is NaN or Infinity");
+  }
+  // The increment is looked at first: what is wrong with it is another error.
+  decimalSum(utf8("0"), increment!);
+  const old = hashOf(context, name!).get(field!) ?? utf8("0");
+  const sum = utf8(decimalSum(old, increment!, "ERR hash value is not a float"));
+  put(context, name!, [field!, sum], "keep");
+  return bytes(sum);
+}
+
+const valueOf = ({ value }: Row) => bytes(value);
+const pairOf = (row: Row) => [memberReply(row), valueOf(row)];
+
+/** A reading command on one hash. */
+function read(
+  name: string,
+  arity: number,
+  kind: "read" | "read fast",
+  answer: (hash: Collection, args: Args) => Reply,
+): Command {
+  const evaluate: Handler = (context, [key, ...args]) => answer(hashOf(context, key!), args);
+  return command(name, arity, kind, evaluate, kind === "read" ? PAGED : {});
+}
+
+const command = commandsOf("hash");
+
+export const HASH_COMMANDS: readonly Command[] = [
+  command("hset", -4, "write denyoom fast", set("hset", integer)),
+  command("hmset", -4, "write denyoom fast", set("hmset", () => OK)),
+  command("hsetnx", 4, "write denyoom fast", setNew),
+  command("hdel", -3, "write fast", remove),
+  command("hincrby", 4, "write denyoom fast", incrementBy),
+  command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal),
+  command(
+    "hrandfield",
+    -2,
+    "read",
+    randomMembers("hash", { option: "WITHVALUES", of: pairOf }),
+    PAGED,
+  ),
+  command("hscan", -3, "read", scanMembers("hash", pairOf)),
+  // The most frequent one does not copy its arguments, as `read` does.
+  command("hget", 3, "read fast", (context, args) => {
+    return bytes(hashOf(context, args[0]!).get(args[1]!));
+  }),
+  command("hmget", -3, "read fast", (context, [name, ...fields]) => {
+    const hash = hashOf(context, name!);
+    return lookupReply(context, fields, (field) => bytes(hash.get(field)));
+  }, PAGED),
+  read("hgetall", 2, "read", (hash) => hash.reply("map", memberReply, valueOf)),
+  read("hkeys", 2, "read", (hash) => hash.reply("array", memberReply)),
+  read("hvals", 2, "read", (hash) => hash.reply("array", valueOf)),
+  command("hlen", 2, "read fast", countMembers("hash"), PAGED),
+  read("hexists", 3, "read fast", (hash, [field]) => integer(hash.get(field!) ? 1 : 0)),
+  read("hstrlen", 3, "read fast", (hash, [field]) => integer((hash.get(field!) ?? EMPTY).length)),
+];

@@ -1,0 +1,103 @@
+// Commands on sets: a row per member, without a value.
+
+import { EMPTY, equalBytes } from "../../../base/bytes.ts";
+import { type Args, SYNTAX_ERROR } from "../values/arguments.ts";
+import { type Command, commandsOf, TWO_KEYS } from "./command.ts";
+import { integer, NIL, Refusal, type Reply, setReply } from "../values/reply.ts";
+import type { CommandContext } from "../view/context.ts";
+import { restOf } from "../formats/heads.ts";
+import {
+  Collection,
+  countMembers,
+  drawDifferent,
+  memberReply,
+  randomMembers,
+  removeMembers,
+  scanMembers,
+} from "../types/members.ts";
+import { popCountArg } from "../values/numbers.ts";
+import { StructureKey } from "../types/structure_key.ts";
+import { lookupReply, PAGED } from "../view/paging.ts";
+
+/** @returns How many are new */
+function addMembers(context: CommandContext, name: Uint8Array, members: Args): number {
+  const key = new StructureKey(context, name);
+  const head = key.collectionToFill("set");
+  let added = 0;
+  for (const member of members) {
+    if (key.getMember(head.generation, "member", member) !== undefined) continue;
+    key.putMember(head.generation, "member", member, EMPTY);
+    added++;
+  }
+  if (added > 0) key.put({ ...head, members: head.members + added });
+  return added;
+}
+
+function add(context: CommandContext, [name, ...members]: Args): Reply {
+  return integer(addMembers(context, name!, members));
+}
+
+function pop(context: CommandContext, [name, count, ...rest]: Args): Reply {
+  if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
+  const items = popMembers(context, name!, popCountArg(count));
+  return count === undefined ? items[0] ?? NIL : setReply(items);
+}
+
+export function popMembers(
+  context: CommandContext,
+  name: Uint8Array,
+  wanted: number,
+): readonly Reply[] {
+  const set = new Collection(context, name, "set");
+  const rows = drawDifferent(context, set, wanted);
+  const items = rows.map(memberReply);
+  const { key, head } = set;
+  if (rows.length === head?.members) key.remove();
+  else if (head !== undefined && rows.length > 0) {
+    // The members are known to exist, and looking them up might have to wait for the disk.
+    for (const { sortKey } of rows) key.removeMember(head.generation, "member", restOf(sortKey));
+    key.put({ ...head, members: head.members - rows.length });
+  }
+  return items;
+}
+
+function move(context: CommandContext, [from, to, member]: Args): Reply {
+  const source = new Collection(context, from!, "set");
+  if (source.head === undefined) return integer(0);
+  new StructureKey(context, to!).of("set");
+  if (equalBytes(from!, to!)) return integer(source.get(member!) === undefined ? 0 : 1);
+  if (source.remove([member!]) === 0) return integer(0);
+  addMembers(context, to!, [member!]);
+  return integer(1);
+}
+
+function membershipIn(context: CommandContext, name: Uint8Array): (member: Uint8Array) => Reply {
+  const set = new Collection(context, name, "set");
+  return (member) => integer(set.get(member) === undefined ? 0 : 1);
+}
+
+function allMembers(context: CommandContext, [name]: Args): Reply {
+  return new Collection(context, name!, "set").reply("set", memberReply);
+}
+
+const command = commandsOf("set");
+
+export const SET_COMMANDS: readonly Command[] = [
+  command("sadd", -3, "write denyoom fast", add),
+  command("srem", -3, "write fast", removeMembers("set")),
+  command("spop", -2, "write fast", pop, PAGED),
+  command("smove", 4, "write fast", move, TWO_KEYS),
+  command("srandmember", -2, "read", randomMembers("set"), PAGED),
+  command("smembers", 2, "read", allMembers, PAGED),
+  command("scard", 2, "read fast", countMembers("set")),
+  command("sscan", -3, "read", scanMembers("set", (row) => [memberReply(row)])),
+  command(
+    "sismember",
+    3,
+    "read fast",
+    (context, args) => membershipIn(context, args[0]!)(args[1]!),
+  ),
+  command("smismember", -3, "read fast", (context, [name, ...members]) => {
+    return lookupReply(context, members, membershipIn(context, name!));
+  }, PAGED),
+];

@@ -1,0 +1,532 @@
+// The row source of a cross-partition transaction: the rows that a client has fetched, and the changes of one evaluation.
+// Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
+
+import { slab } from "../../../base/byte_slab.ts";
+import { EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
+import { getBigU64BE } from "../../../base/integers.ts";
+import { encloses, unionOf } from "../../../base/key_ranges.ts";
+import { decodeKey, encodeKey, isHeadKey } from "../../../schema/key_format.ts";
+import {
+  SMALL_TRANSACTION_KEYS_MAX,
+  TRANSACTION_KEYS_MAX,
+} from "../../../schema/messages/transaction_records.ts";
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_ROW_BYTES,
+} from "../../../schema/messages/write_size.ts";
+import {
+  encodeValue,
+  expireTsOf,
+  userDataOf,
+  VALUE_HEADER_BYTES,
+} from "../../../schema/value_format.ts";
+import type { CommandCall } from "../values/arguments.ts";
+import type { Evaluate, StructureRules, WrittenKey } from "../view/context.ts";
+import { ROWS_READ_MAX, TOGETHER_MAX } from "../values/limits.ts";
+import type { StoredRow } from "../formats/rows.ts";
+import type { EvaluationMemory } from "../view/evaluation_memory.ts";
+import { EvaluationContext, TooMuchWork } from "./evaluation_context.ts";
+import {
+  generationOf,
+  headExpiryMs,
+  isGroupRow,
+  isRankRoot,
+  isRequestRow,
+  kindOf,
+  memberKey,
+  positionBytes,
+  restOf,
+} from "../formats/heads.ts";
+import { type Entry, type KnownRows, positionOf, type RowRange } from "../../../schema/row_span.ts";
+import type { Reply } from "../values/reply.ts";
+import type { FoundRows, WantedRows } from "../commands/stored_rows.ts";
+import { ReadView } from "../../../schema/read_view.ts";
+import { WriteBatch } from "../../../schema/write_batch.ts";
+import type { RowSource } from "../view/row_source.ts";
+import { isLeaseRow } from "../formats/leases.ts";
+
+/** Of all rows that are read: they are held in memory. */
+const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
+/** What a row takes there besides its bytes. */
+const ROW_COST = 100;
+/** The commands start again after each round of reads. All evaluations together may take as long as this many. */
+const EVALUATIONS_MAX = 5;
+
+const MIB = 1024 * 1024;
+const LIMITS = "not executed: a cross-partition command may touch " +
+  `${TRANSACTION_KEYS_MAX} keys, write ${TRANSACTION_BYTES_MAX / MIB} MiB, read ` +
+  `${READ_BYTES_MAX / MIB} MiB and take about a second`;
+
+/** The commands are more than a transaction: none is done. */
+export class BeyondTransaction extends Error {
+  override readonly name = "BeyondTransaction";
+
+  constructor(what: string) {
+    super(`${LIMITS}; ${what}`);
+  }
+}
+
+/** Refuses too many keys before any is read. @throws {BeyondTransaction} */
+export function checkKeys(count: number): void {
+  if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`it has at least ${count} keys`);
+}
+
+/** The members of all sets share this value. */
+const STORED_EMPTY = encodeValue(EMPTY, 0, 0);
+
+type WantedRange = WantedRows["ranges"][number];
+
+/** The first rows of a range. If they are fewer than the `count` that was requested, there are no more. */
+interface ReadRange {
+  readonly count: number;
+  readonly rows: readonly Entry[];
+}
+
+function rangeName({ from, to, isReverse }: WantedRange): string {
+  return `${isReverse} ${from.length} ${latin(from)}${latin(to)}`;
+}
+
+/** The number of ranges of one key, such as the leaves of a rank index, that also serve the ranges within them. Each lookup searches all of them. */
+const ENCLOSING_MAX = 256;
+
+/** A server returns all rows of such a range, or refuses it. */
+function isWholeForward({ isReverse, count }: WantedRange): boolean {
+  return !isReverse && count >= ROWS_READ_MAX;
+}
+
+/** A row as commands have changed it. */
+export interface ChangedRow {
+  readonly sortKey: Uint8Array;
+  /** `undefined` = it is removed. */
+  readonly row: StoredRow | undefined;
+}
+
+interface RowVersion {
+  readonly sortKey: Uint8Array;
+  readonly version: number;
+}
+
+/** Whether a row is a node of a rank index, or a request with the wait flag, after whose refusal a very large leaf is counted. */
+function needsCurrentIndex(sortKey: Uint8Array): boolean {
+  return kindOf(sortKey) === "rank" || (isRequestRow(sortKey) && restOf(sortKey)[0] === 1);
+}
+
+/** One key, with what was read of it. */
+export class FetchedKey {
+  readonly hashKey: Uint8Array;
+  /** When its head was written, microseconds, 0 = there is none; `undefined` = nothing was read. */
+  version: number | undefined;
+  /** The same of rows that change without the head: stream groups and the root of a rank index, by their names. */
+  readonly others: Map<string, RowVersion> = new Map();
+  /** Stored values by sort key; `undefined` = the row does not exist. */
+  readonly rows: Map<string, Uint8Array | undefined> = new Map();
+  /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
+  isWatched = false;
+  readonly #ranges = new Map<string, ReadRange>();
+  /** Ranges that also serve others within them. Those after `#fetchedEnclosing` belong to the next round. */
+  readonly #enclosing: WantedRange[] = [];
+  #fetchedEnclosing = 0;
+
+  constructor(hashKey: Uint8Array) {
+    this.hashKey = hashKey;
+  }
+
+  /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
+  versioned({ single }: WantedRows): readonly Uint8Array[] {
+    const fresh = single.filter((sortKey) => {
+      return (isGroupRow(sortKey) || isRankRoot(sortKey) || isLeaseRow(sortKey)) &&
+        !this.others.has(latin(sortKey));
+    });
+    return [...this.checkedWith(single).map(({ sortKey }) => sortKey), ...fresh];
+  }
+
+  /**
+   * The {@link others} that must be unchanged when some rows are read or written. Splitting a leaf changes no rank, so the nodes
+   * that were read stay valid. Otherwise a transaction would conflict with every step of an index that is being built.
+   */
+  checkedWith(sortKeys: readonly Uint8Array[]): RowVersion[] {
+    return [...this.others.values()].filter(({ sortKey }) =>
+      !isRankRoot(sortKey) || sortKeys.some(needsCurrentIndex)
+    );
+  }
+
+  /** Takes the versions of a read. @returns False: something has changed since it was read before. */
+  takeVersions(
+    version: number,
+    sortKeys: readonly Uint8Array[],
+    others: readonly number[],
+  ): boolean {
+    let isSame = this.version === undefined || this.version === version;
+    this.version = version;
+    for (const [i, sortKey] of sortKeys.entries()) {
+      const before = this.others.get(latin(sortKey));
+      if (before !== undefined && before.version !== others[i]) isSame = false;
+      this.others.set(latin(sortKey), { sortKey, version: others[i]! });
+    }
+    return isSame;
+  }
+
+  /** @returns How many bytes it has more. */
+  take({ single, ranges }: WantedRows, found: FoundRows): number {
+    let bytes = 0;
+    for (const [i, sortKey] of single.entries()) {
+      const row = found.single[i];
+      this.rows.set(latin(sortKey), row && encodeValue(row.value, row.expireTs, 0, 0, slab));
+      bytes += ROW_COST + (row?.value.length ?? 0);
+    }
+    for (const [i, range] of ranges.entries()) {
+      const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
+        bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
+        if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
+        const stored = value.length === 0 ? STORED_EMPTY : encodeValue(value, 0, 0, 0, slab);
+        return [encodeKey(this.hashKey, sortKey, slab), stored];
+      });
+      // A widened range may have the same bounds as one of which only the first rows are wanted.
+      if (range.count < (this.range(range)?.count ?? 0)) continue;
+      this.#ranges.set(rangeName(range), { count: range.count, rows });
+    }
+    this.#fetchedEnclosing = this.#enclosing.length;
+    return bytes;
+  }
+
+  /** What was read of a range, whatever count is wanted now. */
+  range(wanted: WantedRange): ReadRange | undefined {
+    return this.#ranges.get(rangeName(wanted));
+  }
+
+  /** All rows of a fetched range that includes the wanted one. */
+  enclosingRows(wanted: WantedRange): readonly Entry[] | undefined {
+    if (!isWholeForward(wanted)) return undefined;
+    return this.#enclosing.filter((outer) => encloses(outer, wanted)).map((outer) =>
+      this.range(outer)
+    )
+      .find((read) => read !== undefined && read.rows.length < read.count)?.rows;
+  }
+
+  /**
+   * Ranks and list searches ask for many overlapping ranges, which are fetched once.
+   *
+   * @returns Whether a range of the next round was widened to include this one. Otherwise the caller requests this very object.
+   */
+  widenFor(wanted: WantedRange, rows: FetchedRows): boolean {
+    if (!isWholeForward(wanted)) return false;
+    for (const other of this.#enclosing.slice(this.#fetchedEnclosing)) {
+      const union = unionOf(other, wanted);
+      // The union may exceed a limit that its parts do not.
+      if (union === undefined || !rows.readAhead()) continue;
+      Object.assign(other, union);
+      return true;
+    }
+    if (this.#enclosing.length < ENCLOSING_MAX) this.#enclosing.push(wanted);
+    return false;
+  }
+}
+
+/** What was read for some commands, over all of their evaluations. */
+export class FetchedRows {
+  readonly #keys = new Map<string, FetchedKey>();
+  #bytes = 0;
+  /** Of all evaluations. */
+  steps = 0;
+  /** Whether rows were requested that the commands may not need. */
+  hasReadAhead = false;
+  readonly #mayReadAhead: boolean;
+
+  constructor(readonly memory: EvaluationMemory, mayReadAhead = true) {
+    this.#mayReadAhead = mayReadAhead;
+  }
+
+  /** Notes the wish to read ahead. @returns Whether that is allowed. */
+  readAhead(): boolean {
+    return this.hasReadAhead = this.#mayReadAhead;
+  }
+
+  get keys(): readonly FetchedKey[] {
+    return [...this.#keys.values()];
+  }
+
+  /** The approximate memory of the rows. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Whether so much has been read that the commands take noticeably longer than small ones. */
+  get isLarge(): boolean {
+    return this.#keys.size > SMALL_TRANSACTION_KEYS_MAX || this.#bytes > MIB;
+  }
+
+  /** When the first of the keys that were read expires, in Unix ms. */
+  get earliestExpiryMs(): number {
+    let earliest = Infinity;
+    for (const key of this.#keys.values()) {
+      const head = key.rows.get("");
+      const expiryMs = head && headExpiryMs(userDataOf(head), expireTsOf(head));
+      earliest = Math.min(earliest, expiryMs || Infinity);
+    }
+    return earliest;
+  }
+
+  /** The time of the newest write to an existing key that was read, in Unix ms; 0 if there is none. */
+  get newestWriteMs(): number {
+    let newest = 0;
+    for (const { rows, version, others } of this.#keys.values()) {
+      if (rows.get("") === undefined) continue;
+      newest = Math.max(newest, version ?? 0);
+      for (const other of others.values()) newest = Math.max(newest, other.version);
+    }
+    return Math.floor(newest / 1000);
+  }
+
+  /** @throws {BeyondTransaction} */
+  key(hashKey: Uint8Array): FetchedKey {
+    const name = latin(hashKey);
+    let key = this.#keys.get(name);
+    if (key === undefined) {
+      checkKeys(this.#keys.size + 1);
+      this.#keys.set(name, key = new FetchedKey(new Uint8Array(hashKey)));
+    }
+    return key;
+  }
+
+  /** @throws {BeyondTransaction} */
+  take(key: FetchedKey, wanted: WantedRows, found: FoundRows): void {
+    this.#bytes += key.take(wanted, found);
+    if (this.#bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
+  }
+}
+
+/** The result of an evaluation: replies and changes, or the rows to fetch before the next one. */
+export type Evaluation =
+  | {
+    readonly replies: readonly Reply[];
+    readonly changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>;
+  }
+  | { readonly wanted: ReadonlyMap<FetchedKey, WantedRows> };
+
+/**
+ * Evaluates commands on the rows that have been fetched.
+ *
+ * @param seed The same for all evaluations of a transaction, so that they need the same rows.
+ * @param generation Random, and above all generations that servers derive from their clocks.
+ * @throws {BeyondTransaction}
+ */
+export function evaluateFetched(
+  rows: FetchedRows,
+  calls: readonly CommandCall[],
+  evaluate: Evaluate,
+  { rules, nowMs, seed, generation }: {
+    readonly rules: StructureRules;
+    readonly nowMs: number;
+    readonly seed: string;
+    readonly generation: bigint;
+  },
+): Evaluation {
+  const source = new TransactionSource(rows, Number(BigInt.asIntN(32, generation)));
+  const context = new EvaluationContext(source, {
+    memory: rows.memory,
+    rules,
+    isWhole: false,
+    mayPublish: true,
+    // The clock is an estimate. A key that its server reported as alive stays so here; if it has expired, its version check fails.
+    timestampUs: 1000 * Math.min(nowMs, rows.earliestExpiryMs - 1),
+    scope: { kind: "transaction" },
+    generation: { newest: generation },
+    draw: { seed },
+  });
+  context.steps = Math.max(0, rows.steps - (EVALUATIONS_MAX - 1) * TOGETHER_MAX.steps);
+  const before = context.steps;
+  try {
+    const replies = context.run(calls, evaluate);
+    return replies ? { replies, changed: source.changed() } : { wanted: source.wanted };
+  } catch (error) {
+    throw error instanceof TooMuchWork ? new BeyondTransaction(error.message) : error;
+  } finally {
+    rows.steps += context.steps - before;
+  }
+}
+
+/** A batch is compacted when it has grown by this much, plus its size after the last compaction. */
+const COMPACTION_BYTES = 4 * MIB;
+
+/** The row source of one evaluation: a batch on top of the fetched rows. */
+class TransactionSource implements RowSource {
+  readonly wanted = new Map<FetchedKey, WantedRows>();
+  readonly view: ReadView;
+  readonly #rows: FetchedRows;
+  readonly #batch: WriteBatch;
+  readonly #requested = new Set<string>();
+  readonly #requestedRanges = new Map<string, { count: number }>();
+  /** By savepoint, the size of the transaction, which counts only the newest version of each row. */
+  readonly #sizes = [0];
+  #compactedBytes = 0;
+
+  constructor(rows: FetchedRows, hashSeed: number) {
+    this.#rows = rows;
+    this.#batch = new WriteBatch(hashSeed);
+    this.view = new ReadView([this.#batch], {
+      get: (key) => {
+        const { owner, sortKey } = this.#locate(key);
+        return owner.rows.get(latin(sortKey));
+      },
+      kept: {
+        find: (range) => this.#find({ ...range, count: Math.min(range.count, ROWS_READ_MAX) }),
+      },
+    });
+  }
+
+  #locate(raw: Uint8Array): { owner: FetchedKey; sortKey: Uint8Array } {
+    const { hashKey, sortKey } = decodeKey(raw)!;
+    return { owner: this.#rows.key(hashKey), sortKey };
+  }
+
+  #wantedOf(owner: FetchedKey): WantedRows {
+    if (!this.wanted.has(owner)) this.wanted.set(owner, { single: [], ranges: [] });
+    return this.wanted.get(owner)!;
+  }
+
+  mustLoad(key: Uint8Array): boolean {
+    const { owner, sortKey } = this.#locate(key);
+    if (owner.rows.has(latin(sortKey)) || this.view.isChanged(key)) return false;
+    if (this.#requested.has(latin(key))) return true;
+    const ahead = elementsAhead(sortKey, (other) => owner.rows.has(latin(other)));
+    const readsAhead = ahead.length > 0 && this.#rows.readAhead();
+    for (const one of readsAhead ? [sortKey, ...ahead] : [sortKey]) {
+      const id = latin(encodeKey(owner.hashKey, one, slab));
+      if (this.#requested.has(id) || owner.rows.has(latin(one))) continue;
+      this.#requested.add(id);
+      this.#wantedOf(owner).single.push(new Uint8Array(one));
+    }
+    return true;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    return this.view.get(key);
+  }
+
+  /** A range is fetched again from its start, with more rows each time. */
+  #find({ from, to, reverse, count }: RowRange): KnownRows {
+    const { owner, sortKey } = this.#locate(from);
+    const upper = new Uint8Array(decodeKey(to)!.sortKey);
+    const wanted = { from: new Uint8Array(sortKey), to: upper, isReverse: reverse, count };
+    const known = owner.range(wanted);
+    if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
+      return { rows: known.rows.slice(0, count), edge: undefined };
+    }
+    const outer = owner.enclosingRows(wanted);
+    if (outer !== undefined) {
+      return { rows: outer.slice(positionOf(outer, from), positionOf(outer, to)), edge: undefined };
+    }
+    const more = rangeCountAhead(count, known?.count ?? 0);
+    if (more > count && this.#rows.readAhead()) wanted.count = more;
+    // Many commands may lack the same range. It is fetched once, with the most rows that any of them needs.
+    const name = `${latin(from)} ${rangeName(wanted)}`;
+    const same = this.#requestedRanges.get(name);
+    const { ranges } = this.#wantedOf(owner);
+    if (same !== undefined) same.count = Math.max(same.count, wanted.count);
+    else if (!owner.widenFor(wanted, this.#rows)) {
+      this.#requestedRanges.set(name, wanted);
+      ranges.push(wanted);
+    }
+    return { rows: [], edge: reverse ? to : from };
+  }
+
+  /** `#find` has recorded it. */
+  want(): void {}
+
+  put(key: Uint8Array, userData: Uint8Array | undefined, expireTs: number): void {
+    const before = this.#batch.get(key);
+    const size = this.#sizes[this.mark()]! + (userData?.length ?? 0) +
+      (before === undefined ? key.length + TRANSACTION_ROW_BYTES : 0) -
+      (before ? before.length - VALUE_HEADER_BYTES : 0);
+    if (size > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
+    if (userData === undefined) this.#batch.delete(key);
+    else this.#batch.put(key, userData, encodeValue(EMPTY, expireTs, 0));
+    this.#sizes[this.mark()] = size;
+  }
+
+  remove(key: Uint8Array): void {
+    this.put(key, undefined, 0);
+  }
+
+  writtenKeys(): readonly WrittenKey[] | undefined {
+    const written: WrittenKey[] = [];
+    let isLoaded = true;
+    for (const { key: head } of this.#batch.newest()) {
+      if (!isHeadKey(head)) continue;
+      const { owner } = this.#locate(head);
+      written.push({ hashKey: owner.hashKey, existed: owner.rows.get("") !== undefined });
+      if (owner.rows.has("")) continue;
+      isLoaded = false;
+      if (!this.#requested.has(latin(head))) this.#wantedOf(owner).single.push(EMPTY);
+      this.#requested.add(latin(head));
+    }
+    return isLoaded ? written : undefined;
+  }
+
+  mark(): number {
+    return this.#batch.count;
+  }
+
+  undo(mark: number): void {
+    this.view.rollBack(mark);
+  }
+
+  /** Frees the intermediate versions of rows. A thousand SETBIT commands would otherwise hold a thousand copies of a bitmap. */
+  release(_mark: number, outer: number): void {
+    const batch = this.#batch;
+    if (batch.bytes < 2 * this.#compactedBytes + COMPACTION_BYTES) return;
+    const size = this.#sizes[this.mark()]!;
+    const newest = batch.newest(outer);
+    this.undo(outer);
+    batch.append(newest);
+    this.#sizes[this.mark()] = size;
+    this.#compactedBytes = batch.bytes;
+  }
+
+  /** Keys without changes are left out. */
+  changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
+    const changed = new Map<FetchedKey, ChangedRow[]>();
+    for (const { key, value: stored } of this.#batch.newest()) {
+      const { owner, sortKey } = this.#locate(key);
+      const row = stored && { value: userDataOf(stored), expireTs: expireTsOf(stored) };
+      if (!changed.has(owner)) changed.set(owner, []);
+      changed.get(owner)!.push({ sortKey, row });
+    }
+    return changed;
+  }
+}
+
+// Commands start again after each round of reads, so a script that pops one member at a time would take quadratic time. Instead,
+// each round reads ahead, and doubles the rows that such a script has.
+
+/** The most rows that are read ahead of one missing row or range. */
+const AHEAD_MAX = 4096;
+const POSITION_BYTES = 8;
+
+/**
+ * The sort keys to read with a missing row. If it continues a run of list elements that were read, these are as many further
+ * elements in the same direction.
+ */
+function elementsAhead(
+  sortKey: Uint8Array,
+  wasRead: (sortKey: Uint8Array) => boolean,
+): readonly Uint8Array[] {
+  const generation = generationOf(sortKey);
+  const rest = restOf(sortKey);
+  if (generation === undefined || rest.length !== POSITION_BYTES) return [];
+  const position = getBigU64BE(rest, 0);
+  const elementAt = (offset: number): Uint8Array =>
+    memberKey(generation, "element", positionBytes(position + BigInt(offset)));
+  if (!equalBytes(elementAt(0), sortKey)) return [];
+  const direction = wasRead(elementAt(-1)) ? 1 : -1;
+  const ahead: Uint8Array[] = [];
+  for (let i = 1; i <= AHEAD_MAX && wasRead(elementAt(-direction * i)); i++) {
+    ahead.push(elementAt(direction * i));
+  }
+  return ahead;
+}
+
+/** How many rows of a range to read if `needed` are needed and `known` were read before. */
+function rangeCountAhead(needed: number, known: number): number {
+  return Math.max(needed, Math.min(2 * known, known + AHEAD_MAX, ROWS_READ_MAX));
+}

@@ -1,0 +1,60 @@
+// The state that outlives the evaluation of a command. The caller of the evaluator owns it and passes it in with each context.
+
+import type { MemoryBudget } from "../../../base/memory_budget.ts";
+import { RecentMap } from "../../../base/recent_map.ts";
+import { memoize } from "../../../base/memoize.ts";
+import type { LuaFunction } from "../lua/values.ts";
+
+/** A compiled Lua script. */
+export interface Script {
+  readonly run: LuaFunction;
+  readonly sha: string;
+  /** Whether it declares the flag `no-writes`. */
+  readonly isReading: boolean;
+}
+
+/** A compiled function library. Running it registers its functions. */
+export interface Library {
+  readonly name: string;
+  readonly run: LuaFunction;
+}
+
+/** The evaluator's caches, and the budget that they count against. Without a budget, nothing is cached. */
+export class EvaluationMemory {
+  /** By source text. */
+  readonly scripts: RecentMap<string, Script>;
+  readonly libraries: RecentMap<string, Library>;
+  /** The member at which a script's HSCAN, SSCAN or ZSCAN continues, by cursor. */
+  readonly scriptCursors: RecentMap<string, Uint8Array>;
+  /**
+   * By generation, the number of entries in a stream's oldest node, and the number that had been added to the stream when they were
+   * counted. An approximate trim of fewer entries reads nothing, and one of exactly a full node decodes nothing.
+   */
+  readonly streamNodes: RecentMap<
+    bigint,
+    { readonly size: number; readonly added: bigint; readonly isFull: boolean }
+  >;
+  #eventNumber = 0;
+
+  constructor(readonly budget?: MemoryBudget) {
+    this.scripts = new RecentMap(budget?.caches.compiledScripts ?? 0);
+    this.libraries = new RecentMap(budget?.caches.compiledScripts ?? 0);
+    this.scriptCursors = new RecentMap(budget?.caches.scriptCursors ?? 0);
+    this.streamNodes = new RecentMap(budget?.caches.streamNodes ?? 0);
+  }
+
+  /** The memory that the tables of a Lua script may hold. */
+  get scriptBytesMax(): number {
+    return this.budget?.scriptBytesMax ?? 0;
+  }
+
+  /** Returns a 16-bit number that distinguishes an event row from the others of its mutation. */
+  nextEventNumber(): number {
+    return this.#eventNumber = (this.#eventNumber + 1) & 0xffff;
+  }
+}
+
+/** The caches of a budget. A shard and its embedded gateway share them, because they have the same budget. */
+export const memoryOf: (budget: MemoryBudget) => EvaluationMemory = memoize((budget) =>
+  new EvaluationMemory(budget)
+);
