@@ -5,18 +5,18 @@ import { RestoredRows } from "../../../../../../roles/replica/services/restore/r
 import { fromHex, utf8 } from "../../../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { redisLayoutOf } from "../../../../../../src/schema/redis_layout.ts";
-import { MapScene } from "../../../../redis/evaluator/map_context.ts";
+import { MapContext } from "../../../../redis/evaluator/map_context.ts";
 
 const AGE_MS = 100_000;
 
-function run(scene, line) {
+function run(context, line) {
   const [name, ...args] = line.split(" ");
-  return Number(scene.run({ name, args: args.map(utf8) }).value);
+  return Number(context.run({ name, args: args.map(utf8) }).value);
 }
 
 /** Restores what some commands wrote, one row per block. */
 function restore(lines, settings, shiftMs) {
-  const [source, target] = [new MapScene(), new MapScene()];
+  const [source, target] = [new MapContext(), new MapContext()];
   for (const line of lines) run(source, line);
   target.nowMs += AGE_MS;
   const ttl = { asOfMs: source.nowMs, shiftMs };
