@@ -51,5 +51,5 @@ Deno.test(
       } finally {
         await Promise.all([meta, ...replicas].map((server) => server.kill()));
       }
-    }, RELEASES.at(-1)),
+    }, RELEASES[4]),
 );
