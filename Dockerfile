@@ -1,5 +1,5 @@
-# Two stages: the first fetches Deno and the locked packages from the npm registry and checks that the
-# program loads; the second holds only the runtime files, and runs as an unprivileged user.
+# Two stages: the first fetches Deno and the locked packages from the npm registry, and builds the
+# storage engine; the second holds only the runtime files, and runs as an unprivileged user.
 #
 #   docker build -t pegasus .        # or: docker build -t pegasus - < dist/pegasus-VERSION-image.tar.gz
 #   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --http=0.0.0.0:34900
@@ -10,6 +10,7 @@
 
 FROM node:20-bookworm-slim AS build
 WORKDIR /app
+RUN apt-get update && apt-get install -y --no-install-recommends g++ && rm -rf /var/lib/apt/lists/*
 RUN npm install --global deno@2.9.6
 ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1
 COPY deno.json deno.lock package.json ./
@@ -18,6 +19,7 @@ COPY storage storage
 COPY roles roles
 # Test tools and the sources of native addons are left out.
 RUN deno install --frozen --entrypoint roles/main.ts \
+  && deno run --no-prompt --cached-only -A roles/main.ts engine \
   && rm -rf node_modules/.deno/classic-level@*/node_modules/classic-level/deps /deno/npm \
   && deno run --no-prompt --cached-only -A roles/main.ts --version
 # The Deno executable, without its npm wrapper.

@@ -98,6 +98,10 @@ const ROLES: Readonly<Record<string, Role>> = {
     brief: "Move data from a running Redis or Valkey server, or from its RDB or AOF files",
     load: async () => (await import("./tools/migrate/main_migrate.ts")).runMigrate,
   },
+  engine: {
+    brief: "Build the storage engine with this machine's C++ compiler",
+    load: async () => (await import("./tools/engine/main_engine.ts")).runEngine,
+  },
   health: {
     brief: "Check whether a server is ready",
     load: async () => (await import("./server/health.ts")).runHealth,

@@ -25,6 +25,7 @@ const KEPT: Readonly<Record<string, readonly Optional[]>> = {
   spark: ["ffi"],
   init: ["run"],
   cluster: ["run"],
+  engine: ["run"],
   completion: ["ffi"],
 };
 

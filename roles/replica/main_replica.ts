@@ -28,6 +28,7 @@ import { type DataDir, DataDirs } from "../../storage/replicas/data_dir.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { OTHER_DIRS } from "../../storage/replicas/new_dir.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { removeForeignSharedLogs } from "../../storage/replicas/recover_shard.ts";
 import type { AuditSink } from "../server/audit.ts";
 import { collectClock } from "../server/clock_metrics.ts";
@@ -349,6 +350,7 @@ class ReplicaServer implements RunningReplica {
       shardPorts: this.shardPorts,
       redisPorts: this.redisPorts,
       replicaCapacity: replicaCapacity(threadMemory.plan.limitBytes, this.#shardCount),
+      isEngineUnbuilt: !isBuiltAddon,
       labels,
       identity: dirs,
       disks: describe,

@@ -22,7 +22,7 @@ import { startScanBound } from "./shard/scan_bound.ts";
 import { startLogRetention } from "./services/space/log_retention.ts";
 import { startCompactions } from "./services/maintenance/compaction.ts";
 import { startForeignRows } from "./services/maintenance/foreign_rows.ts";
-import { startMappingReport } from "./services/maintenance/mapping_report.ts";
+import { startAddonReport } from "./services/maintenance/addon_report.ts";
 import { startTransactions } from "./services/txn/transaction_service.ts";
 import { startScrubber } from "./services/maintenance/scrubber.ts";
 import { startSpaceReport } from "./services/maintenance/space_report.ts";
@@ -35,7 +35,7 @@ export const SERVICES: readonly StartService[] = [
   startDiskMoves,
   startReplayBound,
   startScanBound,
-  startMappingReport,
+  startAddonReport,
   startScrubber,
   startDuplication,
   (host) => startSweeper(host, host.find(DuplicationService).duplication, editResumer(host)),

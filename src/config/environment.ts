@@ -11,7 +11,7 @@ const PREFIX = "PEGASUS_";
 /** Variables that are not settings: those of the shell, of the launchers, and of the systemd units. */
 const OTHER_VARIABLES: readonly string[] = [
   ...["CONFIG", "USER", "PASSWORD", "PASSWORD_FILE", "KERBEROS", "KEYTAB", "PRINCIPAL", "TABLE"],
-  ...["TIMEOUT", "HISTORY", "PAGER", "HOME", "PACKAGE", "HOST"],
+  ...["TIMEOUT", "HISTORY", "PAGER", "HOME", "PACKAGE", "HOST", "ENGINE_ADDON"],
 ].map((name) => PREFIX + name);
 
 /** What Kubernetes and Docker links inject for a service named pegasus-*, and the prefix reserved for tests. */

@@ -246,6 +246,17 @@ function warnings(s: MetaState, reign: Reign): [string, string][] {
   return texts.size === 0 ? [] : [["warning", [...texts].join("; ")]];
 }
 
+/** Names the live servers that lack the built storage engine. They work, so this is not among the warnings. */
+function engineDetails({ detector }: Reign): [string, string][] {
+  const nodes = [...detector.nodes].filter((node) => node.alive && node.isEngineUnbuilt);
+  if (nodes.length === 0) return [];
+  const names = listNames(nodes.map(({ node }) => node).sort());
+  return [[
+    "storage_engine",
+    `not built on ${names}; install g++, run "pegasus engine" and restart`,
+  ]];
+}
+
 /** Copies that hold committed writes which their partitions have lost. */
 function aheadText({ detector }: Reign): string {
   const kept = [...detector.nodes].flatMap(({ node, stats }) =>
@@ -275,6 +286,7 @@ export function onClusterInfo(s: MetaState, reign: Reign, _body: unknown, token:
       ["store", reign.identity.store],
       ...warnings(s, reign),
       ...healthDetails(s, reign),
+      ...engineDetails(reign),
       ...s.deadMetaServers.length === 0 ? [] : [[DEAD_METAS, s.deadMetaServers.join(",")] as const],
       ["alive_nodes", `${detector.aliveCount}/${detector.knownCount}`],
       ["partitions", String(partitions)],

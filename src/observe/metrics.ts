@@ -198,6 +198,11 @@ const ENGINE = {
     name: "pegasus_engine_damaged",
     doc: "Corrupt replicas that keep serving because they are their partition's last replica",
   }),
+  publishedAddon: gauge({
+    name: "pegasus_engine_published_addon",
+    together: "max",
+    doc: '1 if the server lacks the built storage engine; "pegasus engine" builds it',
+  }),
   mmapEnabled: gauge({
     name: "pegasus_engine_mmap_enabled",
     together: "max",

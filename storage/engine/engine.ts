@@ -131,6 +131,31 @@ export interface Engine {
   close(): Promise<void>;
 }
 
+/** The work of a database. All fields but the backlog are totals since its replica was opened. */
+export interface EngineActivity {
+  /** Bytes of SST files that are due for compaction now, to the nearest MiB per level. */
+  readonly backlogBytes: number;
+  /** Bytes of the keys and values that were written to it. */
+  readonly inputBytes: number;
+  /** Bytes that flushes and compactions have written, to the nearest MiB per level. */
+  readonly tableBytes: number;
+  /** Block cache lookups of gets. The published addon does not count them, so both stay 0. */
+  readonly cacheHits: number;
+  readonly cacheMisses: number;
+  /** The time for which writes have waited because the database did not keep up, in ms. */
+  readonly stalledMs: number;
+}
+
+/** The activity of a database that has never been open. */
+export const NO_ACTIVITY: EngineActivity = {
+  backlogBytes: 0,
+  inputBytes: 0,
+  tableBytes: 0,
+  cacheHits: 0,
+  cacheMisses: 0,
+  stalledMs: 0,
+};
+
 /** An engine together with its files, as maintenance, backups and splits need it. */
 export interface Database extends Engine {
   /** The corruption that a read has found; once there is some, it stays. */
@@ -139,6 +164,8 @@ export interface Database extends Engine {
   readonly isUnsealed: boolean;
   /** LevelDB's manifest has grown so long that the database should be reopened. */
   readonly isWordy: boolean;
+  /** Reads its counters, without opening an idle database. Simulated engines have none. */
+  activity?(): EngineActivity;
   /** Creates its files if there are none yet, for code that reads them directly. */
   makeFiles(): Promise<void>;
   /** The paths of the table files in use now. */

@@ -12,10 +12,12 @@ import {
   closedError,
   type Database,
   type Engine,
+  type EngineActivity,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
   META_KEY_PREFIX,
+  NO_ACTIVITY,
   NO_ROWS,
   type RangeOptions,
 } from "./engine.ts";
@@ -59,6 +61,8 @@ export class LazyEngine implements Database {
   /** Corruption that was found before the database was last opened, or by opening it. */
   #damage: string | undefined;
   #isClosed = false;
+  /** The totals up to the last idle close. */
+  #earlier = NO_ACTIVITY;
 
   /**
    * @param open Creates an empty database, or reopens it. If that fails, the next use calls it again.
@@ -239,8 +243,20 @@ export class LazyEngine implements Database {
   }
 
   #closeIdle(engine: Engine): Promise<void> {
+    this.#earlier = this.activity();
     this.#engine = this.#opening = undefined;
     return this.#closing = background("close_idle_database", () => engine.close(), []);
+  }
+
+  activity(): EngineActivity {
+    const [earlier, now] = [this.#earlier, this.#engine?.activity?.() ?? NO_ACTIVITY];
+    return {
+      ...now,
+      inputBytes: earlier.inputBytes + now.inputBytes,
+      tableBytes: earlier.tableBytes + now.tableBytes,
+      cacheHits: earlier.cacheHits + now.cacheHits,
+      cacheMisses: earlier.cacheMisses + now.cacheMisses,
+    };
   }
 
   tableFiles(): string[] {

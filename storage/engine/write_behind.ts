@@ -12,11 +12,13 @@ import { spread } from "../../src/base/prng.ts";
 import {
   closedError,
   type Database,
+  type EngineActivity,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
   isOutOfFiles,
   isShortOfRoom,
+  NO_ACTIVITY,
   NO_ROWS,
   type RangeOptions,
   type ReplicaEngine,
@@ -130,6 +132,9 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** Applies that wait for room, or for the end of `exclusive`, in order. */
   #held: Held[] = [];
   #exclusive = 0;
+  /** The start of the current write stall, and the duration of the earlier ones, in monotonic ms. */
+  #stalledAt: number | undefined;
+  #stalledMs = 0;
   /** Running writes that bypass the buffer. */
   #loads = 0;
   #failure: EngineError | undefined;
@@ -166,6 +171,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   apply(ops: WriteBatch): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     if (this.#exclusive > 0 || this.#held.length > 0 || this.#isFull) {
+      if (this.#isFull) this.#stalledAt ??= performance.now();
       return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
     }
     this.#take(ops);
@@ -262,6 +268,11 @@ export class WriteBehindEngine implements ReplicaEngine {
     evictRanges();
     this.#empty.tick(now);
     return this.#engine.tick(now);
+  }
+
+  activity(): EngineActivity {
+    const current = this.#stalledAt === undefined ? 0 : performance.now() - this.#stalledAt;
+    return { ...this.#engine.activity?.() ?? NO_ACTIVITY, stalledMs: this.#stalledMs + current };
   }
 
   tableFiles(): string[] {
@@ -477,6 +488,10 @@ export class WriteBehindEngine implements ReplicaEngine {
       const { ops, done } = this.#held.shift()!;
       this.#take(ops);
       done();
+    }
+    if (this.#stalledAt !== undefined && this.#held.length === 0) {
+      this.#stalledMs += performance.now() - this.#stalledAt;
+      this.#stalledAt = undefined;
     }
   }
 

@@ -12,7 +12,6 @@ import {
 } from "./level_manifest.ts";
 import { type Version, versionsInTable } from "./level_versions.ts";
 import type { RowCheck } from "./row_checksum.ts";
-import type { TableLinks } from "./table_links.ts";
 
 /** While a database opens or closes, it replaces its manifest and may compact, so a file can vanish under a reader. */
 const ATTEMPTS_MAX = 5;
@@ -21,18 +20,18 @@ const ATTEMPTS_MAX = 5;
 export class ClosedLevel implements ClosedDatabase {
   readonly #dir: string;
   readonly #check: RowCheck;
-  readonly #links: TableLinks;
+  readonly #guard: Pick<ClosedDatabase, "damage">;
   /** A compaction does not change the rows, so an outdated list gives the right result for as long as its files exist. */
   #tables: readonly LevelTable[] | undefined;
 
-  constructor(dir: string, check: RowCheck, links: TableLinks) {
+  constructor(dir: string, check: RowCheck, guard: Pick<ClosedDatabase, "damage">) {
     this.#dir = dir;
     this.#check = check;
-    this.#links = links;
+    this.#guard = guard;
   }
 
   get damage(): string | undefined {
-    return this.#check.damage ?? this.#links.damage;
+    return this.#check.damage ?? this.#guard.damage;
   }
 
   get isUnsealed(): boolean {

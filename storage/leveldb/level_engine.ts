@@ -9,6 +9,7 @@ import {
   type ClosableDatabase,
   type ClosedDatabase,
   closedError,
+  type EngineActivity,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
@@ -23,15 +24,14 @@ import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import { noteCleanClose, noteInterruption, removeLeftovers } from "./leftovers.ts";
+import { removeLeftovers } from "./leftovers.ts";
+import { readActivity } from "./level_activity.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
-import { ClassicLevel } from "./addon/level_library.ts";
+import { type DatabaseGuard, guardDatabase } from "./addon/database_guard.ts";
+import { ClassicLevel, isBuiltAddon } from "./addon/level_library.ts";
 import { LevelMoment } from "./level_moment.ts";
-import { findDamage } from "./level_tables.ts";
-import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
-import { TableLinks } from "./table_links.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
@@ -99,6 +99,9 @@ function release({ native, bytes }: Batch): void {
   native.close().catch(() => {});
 }
 
+/** An option of the built addon. Only `flush` makes rows durable, and replicas apply their own logs again after a crash. */
+const WITHOUT_LOG = isBuiltAddon ? { writeLog: false } : {};
+
 const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
 
 /**
@@ -112,13 +115,12 @@ export async function openLevelEngine(
   options: LevelOptions = {},
 ): Promise<ClosableDatabase> {
   const { memory, manifestBytesMax = 16 * 1024 * 1024 } = options;
-  const links = new TableLinks(dir);
-  const db = await openDb(dir, options, links).catch((error) => {
+  const { db, guard } = await openDb(dir, options).catch((error) => {
     memory?.release();
     throw error;
   });
   try {
-    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory, links);
+    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory, guard);
   } catch (error) {
     memory?.release();
     await db.close();
@@ -134,14 +136,11 @@ function hasChecksums(db: Db): boolean {
   return db.getSync(FORMAT_KEY)?.length !== 1;
 }
 
-async function openDb(dir: string, options: LevelOptions, links: TableLinks): Promise<Db> {
-  const damage = options.isInUse === true
-    ? undefined
-    : await findDamage(dir, noteInterruption(dir) ? Infinity : undefined);
-  if (damage !== undefined) {
-    throw new EngineError("corruption", `Cannot open the database in "${dir}": ${damage}`);
-  }
-  await links.open();
+async function openDb(
+  dir: string,
+  options: LevelOptions,
+): Promise<{ readonly db: Db; readonly guard: DatabaseGuard }> {
+  const guard = await guardDatabase(dir, options.isInUse === true);
   const sizes = options.memory ?? options;
   const db: Db = new ClassicLevel<Uint8Array, Uint8Array>(dir, {
     ...VIEWS,
@@ -151,6 +150,7 @@ async function openDb(dir: string, options: LevelOptions, links: TableLinks): Pr
     maxOpenFiles: options.openFilesMax ?? 1024,
     compression: options.compression ?? true,
     createIfMissing: options.createIfMissing ?? true,
+    ...WITHOUT_LOG,
   });
   try {
     await db.open().catch((error) => {
@@ -160,7 +160,7 @@ async function openDb(dir: string, options: LevelOptions, links: TableLinks): Pr
   } catch (error) {
     throw openError(dir, error);
   }
-  return db;
+  return { db, guard };
 }
 
 /**
@@ -171,13 +171,12 @@ async function openDb(dir: string, options: LevelOptions, links: TableLinks): Pr
 export async function describeLevel(
   dir: string,
 ): Promise<{ readonly stats: string; readonly tables: string }> {
-  const links = new TableLinks(dir);
-  const db = await openDb(dir, { createIfMissing: false }, links);
+  const { db, guard } = await openDb(dir, { createIfMissing: false });
   try {
     return { stats: db.getProperty("leveldb.stats"), tables: db.getProperty("leveldb.sstables") };
   } finally {
     await db.close();
-    await links.close();
+    await guard.close();
   }
 }
 
@@ -208,8 +207,7 @@ class LevelEngine implements ClosableDatabase {
   readonly #check: RowCheck;
   readonly #moment: LevelMoment<DbSnapshot>;
   readonly #cold: ColdReads;
-  readonly #log: LogWriteBack;
-  readonly #links: TableLinks;
+  readonly #guard: DatabaseGuard;
   readonly #tableFiles = (): string[] => this.tableFiles();
   /** End of the chain of writes; never rejects. */
   #tail: Promise<void> = Promise.resolve();
@@ -223,6 +221,7 @@ class LevelEngine implements ClosableDatabase {
   readonly #memory: EngineLease | undefined;
   /** Memtable bytes of the rows that were added to batches since the last write. */
   #addedBytes = 0;
+  #inputBytes = 0;
   readonly #cachedRowBytesMax: number;
   #fillsCache = true;
   /** The expected size of a fetched row: a decaying maximum, which starts high because nothing is known yet. */
@@ -234,9 +233,9 @@ class LevelEngine implements ClosableDatabase {
     hasChecksums: boolean,
     manifestBytesMax: number,
     memory: EngineLease | undefined,
-    links: TableLinks,
+    guard: DatabaseGuard,
   ) {
-    this.#links = links;
+    this.#guard = guard;
     this.#memory = memory;
     this.#cachedRowBytesMax = CACHED_ROW_PART * (memory?.cacheBytes ?? Infinity);
     // It fails only on a closed database. LevelDB reports a failed flush with the next write.
@@ -248,7 +247,6 @@ class LevelEngine implements ClosableDatabase {
     this.#dir = dir;
     this.#manifestBytesMax = manifestBytesMax;
     this.#check = new RowCheck(hasChecksums);
-    this.#log = new LogWriteBack(dir);
     this.#moment = new LevelMoment<DbSnapshot>(db);
     this.#cold = new ColdReads(
       (keys) => {
@@ -260,7 +258,7 @@ class LevelEngine implements ClosableDatabase {
   }
 
   get damage(): string | undefined {
-    return this.#check.damage ?? this.#links.damage;
+    return this.#check.damage ?? this.#guard.damage;
   }
 
   get isUnsealed(): boolean {
@@ -378,7 +376,7 @@ class LevelEngine implements ClosableDatabase {
     const added = this.#addedBytes;
     this.#addedBytes = 0;
     try {
-      const backlog = this.#links.beforeWrite(this.#tableFiles);
+      const backlog = this.#guard.beforeWrite?.(added, this.#tableFiles);
       if (backlog !== undefined) await backlog;
       const admitted = this.#memory?.admit();
       if (admitted !== undefined) await admitted;
@@ -397,7 +395,7 @@ class LevelEngine implements ClosableDatabase {
   #add(batch: Batch, op: BodyOp): void {
     const { key } = op;
     const bytes = key.length + (op.value === undefined ? 0 : op.value.length);
-    this.#log.add(bytes);
+    this.#inputBytes += bytes;
     this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
     // The batch's memory doubles as it grows.
     batch.bytes += 2 * bytes;
@@ -431,8 +429,12 @@ class LevelEngine implements ClosableDatabase {
   tick(now: number): Promise<unknown> | undefined {
     this.#cold.tick();
     if (this.#closing !== undefined) return undefined;
-    this.#links.poll(this.#tableFiles);
-    return this.#log.look(now);
+    return this.#guard.tick?.(now, this.#tableFiles);
+  }
+
+  activity(): EngineActivity {
+    const isOpen = this.#db.status === "open";
+    return readActivity((name) => isOpen ? this.#db.getProperty(name) : "", this.#inputBytes);
   }
 
   makeFiles(): Promise<void> {
@@ -474,7 +476,7 @@ class LevelEngine implements ClosableDatabase {
   closedReader(): ClosedDatabase | undefined {
     const isInUse = this.#running.size > 0 || this.#iterators.size > 0 || this.#moment.isHeld;
     if (isInUse || this.#flushedBatches !== this.#batches) return undefined;
-    return new ClosedLevel(this.#dir, this.#check, this.#links);
+    return new ClosedLevel(this.#dir, this.#check, this.#guard);
   }
 
   #flushMemtable(): Promise<void> {
@@ -487,10 +489,12 @@ class LevelEngine implements ClosableDatabase {
     // next one is made to span the range.
     await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
     await this.#native("Cannot compact", () => this.#rewrite([start, end]));
-    await this.#links.update(this.#tableFiles);
+    await this.#guard.update?.(this.#tableFiles);
     await this.#native("Cannot compact", () => this.#db.compactRange(start, end));
     // The space is free only when the links are gone.
-    await this.#links.update(this.#tableFiles);
+    await this.#guard.update?.(this.#tableFiles);
+    // compactRange reports no error, but the next write does. Other failures are left to the next real write.
+    await this.#rewrite([PROBE]).catch((error) => this.#check.failed("Cannot compact", error));
   }
 
   /** Writes keys again as they are, present or absent, between two other writes. */
@@ -520,15 +524,17 @@ class LevelEngine implements ClosableDatabase {
       this.#moment.end();
       await Promise.allSettled([this.#tail, ...this.#running]);
       try {
+        // Without LevelDB's log, the memtable would be lost. If this flush fails, the result is that of a crash.
+        if (isBuiltAddon && this.#flushedBatches !== this.#batches) {
+          await this.#db.compactRange(LOWEST, LOWEST);
+        }
         await this.#db.close();
       } catch (error) {
         throw engineError("Cannot close the database", error);
       } finally {
         this.#memory?.release();
       }
-      noteCleanClose(this.#dir);
-      await this.#links.close();
-      await this.#log.write();
+      await this.#guard.close();
     })();
     return this.#closing;
   }
@@ -596,8 +602,8 @@ class LevelIterator implements EngineIterator {
       }
     } catch (error) {
       const failure = this.#check.failed("Cannot read a range", error);
-      // A row that is damaged is found by the check. LevelDB goes past damaged blocks, and says so at the end only.
-      if (failure === error || failure.kind !== "corruption") throw failure;
+      // The published addon steps over corrupt blocks, and reports that only at the end of the range.
+      if (isBuiltAddon || failure === error || failure.kind !== "corruption") throw failure;
       throw new EngineError("skipped", failure.message, { cause: error });
     }
     return entries;

@@ -3,6 +3,8 @@
 // So whether something is missing is found out first. Page: docs/internals/storage.md, "Corruption detection".
 
 import { readdirSync, statSync } from "node:fs";
+import { EngineError } from "../engine/engine.ts";
+import { kindOf } from "./level_files.ts";
 import { type LevelVersion, readVersion, tableFileName } from "./level_manifest.ts";
 
 /** What is in the directory of a database. */
@@ -76,4 +78,19 @@ function readManifest(dir: string): FoundManifest {
 function isSame(a: LevelVersion | undefined, b: LevelVersion | undefined): boolean {
   return a?.nextFile === b?.nextFile && a?.log === b?.log && a?.tables.size === b?.tables.size &&
     a?.lastSequence === b?.lastSequence;
+}
+
+/** As {@link takeInventory}. @throws {EngineError} */
+export function inventoryOf(dir: string): LevelInventory {
+  try {
+    return takeInventory(dir);
+  } catch (error) {
+    throw unreadable(`Cannot list "${dir}"`, error);
+  }
+}
+
+/** What the file system says. A sector that cannot be read is damage, which trying again does not mend. */
+export function unreadable(what: string, cause: unknown): EngineError {
+  const kind = (cause as { code?: unknown }).code === "EIO" ? "corruption" : kindOf(cause);
+  return new EngineError(kind, `${what}: ${String(cause)}`, { cause });
 }

@@ -1,28 +1,19 @@
-// The table files of a LevelDB, checked before it is opened. LevelDB parses blocks without looking at their
-// checksums, and ends the whole process when what it finds makes no sense; here damage is found first, and
-// costs one replica. Index and filter of every table are checked, and the rows of the newest tables up to a
-// bound, so that large databases open as fast as small ones. Page: docs/internals/storage.md, "Engine".
+// Parses and verifies the blocks of an SST file without LevelDB, for scrubs, backups and offline tools.
+// docs/internals/storage.md, "Corruption detection".
 
-import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
 import { blocks } from "../../src/base/block_pool.ts";
 import { crc32c } from "../../src/base/crc.ts";
-import { EngineError } from "../engine/engine.ts";
-import { kindOf } from "./level_files.ts";
-import { type LevelInventory, takeInventory } from "./level_inventory.ts";
 import { type Cursor, varint } from "../../src/base/varint.ts";
 import { maskedCrc } from "./level_manifest.ts";
-import { threadScheduler } from "../../src/runtime/scheduler.ts";
 
-/** Bytes of rows that are checked when a database is opened; 0.8 GB/s, so 20 ms. */
-const ROW_BYTES_MAX = 16 * 1024 * 1024;
 /** The last bytes of a table: two handles, padding, and LevelDB's magic number. */
 export const FOOTER_BYTES = 48;
 export const MAGIC = [0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb];
 /** Behind each block: how it is compressed, and the masked CRC-32C of block and that byte. */
 export const TRAILER_BYTES = 5;
 const SNAPPY = 1;
-/** Bytes of rows read at a time before a database is opened. */
-const BLOCK_READ_BYTES = 256 * 1024;
+/** Bytes of rows that a synchronous check reads at a time. */
+export const BLOCK_READ_BYTES = 256 * 1024;
 
 /** Where a block stands in its table. */
 export interface Handle {
@@ -38,72 +29,6 @@ export class Damage extends Error {
 /** Whether a check failed because of what is in the table, and not because it could not be read. */
 export function isTableDamage(error: unknown): error is Error {
   return error instanceof Damage || error instanceof RangeError;
-}
-
-/**
- * Looks for damage in the database in `dir`: tables that are missing or damaged, and what LevelDB would take for the end of
- * a manifest, or for none.
- *
- * @param rowBytesMax Bytes of rows to check, newest tables first; indexes and filters are always checked.
- * @returns What is damaged, or `undefined`.
- * @throws {EngineError} `corruption` if a sector cannot be read, `noFile` if no more files may be open, `io` for
- * anything else the file system refused.
- */
-export async function findDamage(
-  dir: string,
-  rowBytesMax = ROW_BYTES_MAX,
-): Promise<string | undefined> {
-  // It will be made.
-  if (!existsSync(dir)) return undefined;
-  const { tables, problem } = inventoryOf(dir);
-  if (problem !== "") return problem;
-  threadScheduler.begin("background");
-  let left = rowBytesMax;
-  for (const name of tables.toSorted((a, b) => parseInt(b) - parseInt(a))) {
-    try {
-      left -= await checkTable(`${dir}/${name}`, left);
-    } catch (error) {
-      if ((error as { code?: unknown }).code === "ENOENT") return `SST file ${name} is missing`;
-      if (!isTableDamage(error)) throw unreadable(`Cannot read SST file "${dir}/${name}"`, error);
-      return `SST file ${name} is corrupt: ${error.message}`;
-    }
-  }
-  return undefined;
-}
-
-function inventoryOf(dir: string): LevelInventory {
-  try {
-    return takeInventory(dir);
-  } catch (error) {
-    throw unreadable(`Cannot list "${dir}"`, error);
-  }
-}
-
-/** What the file system says. A sector that cannot be read is damage, which trying again does not mend. */
-function unreadable(what: string, cause: unknown): EngineError {
-  const kind = (cause as { code?: unknown }).code === "EIO" ? "corruption" : kindOf(cause);
-  return new EngineError(kind, `${what}: ${String(cause)}`, { cause });
-}
-
-/** @returns Bytes of rows checked. @throws {Damage | RangeError} */
-async function checkTable(
-  path: string,
-  rowBytesMax: number,
-): Promise<number> {
-  const descriptor = openSync(path, "r");
-  try {
-    const check = tableCheck(statSync(path).size, BLOCK_READ_BYTES, rowBytesMax);
-    let step = check.next();
-    while (!step.done) {
-      await threadScheduler.pause();
-      const { offset, length } = step.value;
-      const bytes = new Uint8Array(length);
-      step = check.next(bytes.subarray(0, readSync(descriptor, bytes, 0, length, offset)));
-    }
-    return step.value;
-  } finally {
-    closeSync(descriptor);
-  }
 }
 
 /** Checks a table file that is in memory, and returns what is corrupt in it, if anything. */

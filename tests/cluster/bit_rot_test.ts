@@ -9,6 +9,7 @@ import { pathsOf } from "../../roles/tools/onebox/processes.ts";
 import { flipAfter } from "../support/corruptible_level.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 
 const ROWS = 300;
 const MARK = "this was written once and is read many times, row ";
@@ -64,12 +65,24 @@ class Story {
     return rows;
   }
 
-  /** Turns the row with this sort key into a tombstone, if it is in a table that the server has linked. */
+  /** Turns the row with this sort key into a tombstone, if it is in an SST file that is guarded. */
   async hide(name: string, sortKey: string): Promise<boolean> {
     const dir = await this.#engineDir(name);
     return [...Deno.readDirSync(dir)].some((entry) =>
-      entry.name.endsWith(".link") && flipAfter(`${dir}/${entry.name}`, sortKey)
+      entry.name.endsWith(isBuiltAddon ? ".ldb" : ".link") &&
+      flipAfter(`${dir}/${entry.name}`, sortKey)
     );
+  }
+
+  /** Waits for the checkpoint and the compaction that follow a write. A bit that flips in a file after its compaction is harmless. */
+  async filesSettled(name: string): Promise<void> {
+    const dir = await this.#engineDir(name);
+    let last = "";
+    await waitFor("unchanged files", () => {
+      const before = last;
+      last = [...Deno.readDirSync(dir)].map((entry) => entry.name).sort().join();
+      return last === before;
+    }, { intervalMs: 2000 });
   }
 
   async #engineDir(name: string): Promise<string> {
@@ -112,17 +125,23 @@ async function foundByReads(story: Story): Promise<void> {
   await story.check();
 }
 
-/** A compaction drops a row without a trace in the new files, and the row still comes back. */
+/** A compaction meets a row that corruption has turned into a tombstone, and the row comes back. */
 async function foundAfterCompaction(story: Story): Promise<void> {
   const primary = await story.member("primary");
   const before = story.condemned(primary);
   const table = story.client.table("t");
   await table.set("victim", "a hidden row", "value");
+  await story.filesSettled(primary);
   await waitFor("the row in a table", () => story.hide(primary, "a hidden row"));
   const now = String(Math.floor(Date.now() / 1000));
   await story.client.admin.updateEnvs("t", { set: { "manual_compact.once.trigger_time": now } });
   await waitFor(`${primary} to give way`, () => story.condemned(primary) > before);
-  assert.match(story.cluster.outputOf(primary), /\.ldb\.link: wrong checksum/);
+  assert.match(
+    story.cluster.outputOf(primary),
+    isBuiltAddon
+      ? /Cannot compact.*checksum mismatch|Cannot write.*checksum mismatch/
+      : /\.ldb\.link: wrong checksum/,
+  );
   await story.cluster.waitForTable("t", 3);
   assert.equal(fromUtf8(await table.get("victim", "a hidden row")), "value");
 }

@@ -49,9 +49,10 @@ async function tell(dir: string, isElsewhere: (value: string) => boolean): Promi
   for (const number of [2, 3]) {
     try {
       const server = await start(dir, number);
-      const rows = server.opened && await served(server.opened);
       reason = server.problem;
-      await stop(server);
+      // The built addon reports a corrupt block when it is read, and not when the database is opened.
+      const rows = await Promise.resolve(server.opened && served(server.opened))
+        .finally(() => stop(server));
       if (rows !== undefined && differences(rows) !== "") {
         return `serves ${isCut(rows) ? CUT : differences(rows)}`;
       }

@@ -10,6 +10,7 @@ import type { LearnFetch } from "../../src/schema/messages/replica_rpc.ts";
 import type { ResponseOf } from "../../src/schema/messages/rpc.ts";
 import { CorruptibleLevel } from "../support/corruptible_level.ts";
 import { engineOf } from "../unit/roles/replica/reads_fixture.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 
 type Chunk = ResponseOf<typeof LearnFetch>;
 
@@ -170,7 +171,7 @@ Deno.test("TransferSource rests between chunks of the log only while the learner
   assert.deepEqual(await pausesAfter(8), []);
 });
 
-Deno.test("TransferSource completes no image of corrupt files, unless they are the last copy", async () => {
+Deno.test("TransferSource completes no image of corrupt files, except for a last copy on the published addon", async () => {
   await using level = await CorruptibleLevel.create({ valueBytes: 15_000 });
   const story = new Story();
   story.engine = level.engine;
@@ -182,6 +183,10 @@ Deno.test("TransferSource completes no image of corrupt files, unless they are t
   await level.compact();
   await assert.rejects(story.copy(1, "r1"), lost);
   story.secondaries = [];
+  if (isBuiltAddon) {
+    await assert.rejects(story.copy(1, "r1"), lost);
+    return assert.match(level.engine.damage, /checksum mismatch/);
+  }
   await story.copy(1, "r1");
   assert.deepEqual(story.events, ["damaged", "damaged", "damaged"]);
 });

@@ -25,6 +25,7 @@ function inOwnPrefix(conda: string, command: string, name = conda): Program {
 export const PROGRAMS = {
   "actionlint": { files: ["actionlint"], conda: "actionlint" },
   "cc": { files: ["cc", "/usr/include/stdio.h"], apt: "gcc libc6-dev" },
+  "c++": { files: ["c++"], apt: "g++" },
   "chromium": { files: ["chromium|chromium-browser|google-chrome"], apt: "chromium" },
   "etcd": { files: ["etcd"], apt: "etcd-server" },
   "faketime": {

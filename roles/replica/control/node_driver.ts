@@ -88,6 +88,8 @@ export interface NodeDriverOptions {
   readonly redisPorts?: readonly number[];
   /** Number of replicas that the memory limit allows for. @default 0: not reported */
   readonly replicaCapacity?: number;
+  /** The server runs on the published LevelDB addon. @default false */
+  readonly isEngineUnbuilt?: boolean;
   readonly httpPort: number;
   readonly labels: ReadonlyMap<string, string>;
   /** The store of meta whose tables are stored here. @default none, kept in memory */
@@ -459,6 +461,7 @@ export class NodeDriver {
       clock: this.#time?.report(this.#options.clock.now()),
       outage,
       obstacles: this.#obstaclesAt(sentAt),
+      isEngineUnbuilt: this.#options.isEngineUnbuilt || undefined,
     };
   }
 

@@ -84,7 +84,7 @@ export class PegasusTarget implements Target {
     return each.reduce((sum, ms) => sum + ms, 0);
   }
 
-  /** Compacts the table. LevelDB compacts tables in which reads look in vain: the first reads after a load would pay for it. */
+  /** Compacts the table, so that the first reads after a load do not pay for its compactions. */
   async settle(progress: Progress, signal: AbortSignal): Promise<void> {
     const { admin } = this.#cluster;
     const { tableId } = await admin.tableConfig(this.#table.name);

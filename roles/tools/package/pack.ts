@@ -4,7 +4,9 @@
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
+import { ADDON_DIRECTORY } from "../../../storage/leveldb/addon/built_addon.ts";
+import { buildAddonIfPossible } from "../engine/build.ts";
 import { unusedIn } from "./targets.ts";
 import { markCommit, run, sha256 } from "./steps.ts";
 
@@ -55,6 +57,11 @@ export async function pack(root: string, output: string): Promise<void> {
     Deno.mkdirSync(app, { recursive: true });
     await run(["cp", "-a", ...PARTS.map((part) => `${root}/${part}`), app]);
     markCommit(app);
+    const addon = await buildAddonIfPossible();
+    if (addon !== undefined) {
+      Deno.mkdirSync(`${app}/${ADDON_DIRECTORY}`, { recursive: true });
+      Deno.copyFileSync(addon, `${app}/${ADDON_DIRECTORY}/${basename(addon)}`);
+    }
     for (const path of unusedIn(app, Deno.build.target)) {
       // Test tools stay: Deno checks that every package of the lock file is there.
       if (path.includes("/classic-level/")) Deno.removeSync(path, { recursive: true });

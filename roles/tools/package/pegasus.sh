@@ -30,4 +30,16 @@ if [ ! -x "$dir/deno" ]; then
   rm -rf "$part"
 fi
 export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache"
+# The storage engine is built by the first run that finds a compiler. A failed build is repeated only by "pegasus engine".
+if [ ! -e "$dir/engine.tried" ] && [ -w "$dir" ] && [ "${1:-}" != engine ]; then
+  for compiler in ${CXX:-c++ g++ clang++}; do
+    command -v "$compiler" > /dev/null || continue
+    status=0
+    "$dir/deno" run --quiet --no-prompt --cached-only --allow-all "$dir/app/roles/main.ts" engine < /dev/null >&2 || status=$?
+    [ "$status" -lt 128 ] || exit "$status"
+    [ "$status" -eq 0 ] || echo "pegasus: continuing with the published LevelDB addon" >&2
+    : > "$dir/engine.tried"
+    break
+  done
+fi
 exec "$dir/deno" run --quiet --no-prompt --cached-only --allow-all "$dir/app/roles/main.ts" "$@"

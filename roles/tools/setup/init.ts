@@ -1,10 +1,16 @@
 // `pegasus init HOST...`: writes everything that a cluster with TLS and authentication needs. It contacts no host.
 // Page: docs/operate/deploy-systemd.md.
 
+import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { normalize } from "node:path";
 import { text, type Values } from "../../../src/config/field.ts";
 import { loadSettings } from "../../../src/config/load.ts";
+import {
+  ADDON_REMEDY,
+  builtAddonPath,
+  PUBLISHED_ADDON,
+} from "../../../storage/leveldb/addon/built_addon.ts";
 import { pack } from "../package/pack.ts";
 import { ROOT } from "../package/steps.ts";
 import { shellWord } from "../onebox/secured.ts";
@@ -212,6 +218,9 @@ async function writeExecutable(target: string, given: string): Promise<void> {
   if (source === "") {
     console.error("Packing the executable...");
     return await pack(ROOT, target);
+  }
+  if (given === "" && !existsSync(builtAddonPath())) {
+    console.error(`Warning: this executable has only ${PUBLISHED_ADDON}; ${ADDON_REMEDY}.`);
   }
   Deno.copyFileSync(source, `${target}.part`);
   Deno.chmodSync(`${target}.part`, 0o755);

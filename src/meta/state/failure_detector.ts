@@ -44,6 +44,8 @@ export interface NodeState {
   redisPorts: number[];
   /** Number of replicas that its memory limit allows for; 0 = not reported. */
   replicaCapacity: number;
+  /** It reports that it runs on the published LevelDB addon. */
+  isEngineUnbuilt: boolean;
   /** The version in its last beacon. */
   version: number;
   /** The same as it is told to others; `undefined` until the first beacon. */
@@ -450,6 +452,7 @@ export class FailureDetector {
       shardPorts: [],
       redisPorts: [],
       replicaCapacity: 0,
+      isEngineUnbuilt: false,
       version: Version.UNKNOWN,
       address: undefined,
       httpPort: 0,
@@ -479,11 +482,14 @@ export class FailureDetector {
  */
 function renew(
   node: NodeState,
-  { shardPorts, redisPorts, store, mark, labels, replicaCapacity }: MetaBody<"beacon">,
+  { shardPorts, redisPorts, store, mark, labels, replicaCapacity, isEngineUnbuilt }: MetaBody<
+    "beacon"
+  >,
 ): void {
   if (!samePorts(node.shardPorts, shardPorts)) node.shardPorts = shardPorts;
   if (!samePorts(node.redisPorts, redisPorts)) node.redisPorts = redisPorts;
   node.replicaCapacity = replicaCapacity;
+  node.isEngineUnbuilt = isEngineUnbuilt === true;
   if (node.store !== store) node.store = store;
   if (node.mark.reign !== mark.reign || node.mark.revision !== mark.revision) node.mark = mark;
   if (sameLabels(node.labels, labels)) return;

@@ -164,6 +164,8 @@ export const Beacon = defineRpc({
     })),
     /** Why partitions accept no writes here. Absent from an older server. */
     obstacles: optional(list(writeObstacle, 100_000)),
+    /** True if the sender lacks the built storage engine. Absent otherwise, and from an older server. */
+    isEngineUnbuilt: optional(bool),
   },
   response: {
     sentAt: u53,

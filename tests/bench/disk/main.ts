@@ -1,6 +1,7 @@
 // Benchmark: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
 // for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Other benchmarks".
 
+import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { judge, wordsOf } from "../suite/aims.ts";
 import { measureTable } from "./beside_kvrocks.ts";
@@ -45,6 +46,7 @@ const tell: Tell = (name, text, ...aims) => {
   console.log(`${name}: ${text}${verdicts.join("")}`);
 };
 
+await buildAddonIfPossible();
 if (parts.some((name) => OF_TABLE.includes(name))) await measureTable(parts, plan, tell);
 if (parts.includes("release")) await measureBesideRelease(plan, tell);
 if (parts.includes("large")) await measureLargeServer(plan, tell);

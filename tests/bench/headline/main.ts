@@ -2,6 +2,7 @@
 
 import { EndSignals } from "../../../roles/tools/bench/end_signals.ts";
 import { describeMachine } from "../../../roles/tools/bench/report.ts";
+import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { measureApplications } from "./applications.ts";
@@ -29,6 +30,7 @@ const USAGE: Usage = {
 
 const given = flagsOrExit(USAGE);
 const names = namesOf(USAGE, given, "--only", Object.keys(TABLES));
+await buildAddonIfPossible();
 const { signal } = new EndSignals();
 const rounds = Number(given.flags.get("--rounds") ?? 5);
 const scale = Number(given.flags.get("--scale") ?? 1);

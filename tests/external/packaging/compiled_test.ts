@@ -4,6 +4,7 @@
 // download host.
 
 import assert from "node:assert/strict";
+import { unmet } from "../../support/requirements.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const STUB_SCRIPT = Deno.env.get("DENORT_STUB") ?? `${ROOT}/../shared/bin/denort-stub`;
@@ -139,6 +140,8 @@ async function useCluster(
   const shell = (commands: string) => done("shell", "--meta", meta, "-e", commands);
   assert.match(await shell("use temp; set h s v; get h s"), /^"v"$/m);
   assert.match(await shell("nodes -d"), /\b2\b/);
+  const hasCompiler = unmet("c++") === undefined;
+  assert.equal(/storage_engine .*not built/.test(await shell("cluster_info")), !hasCompiler);
   const bench = ["--meta", meta, "--table", "temp", "--records", "50", "--operations", "100"];
   assert.match(await done("bench", ...bench), /100 in [\d.]+ s, 0 errors/);
   await useFiles(done, shell, dir);

@@ -2,6 +2,7 @@
 // project, and on Deno with none. Nothing is sent: what is tried is whether it is there.
 
 import assert from "node:assert/strict";
+import { unmet } from "../../support/requirements.ts";
 import { npmPackage } from "../../support/npm_package.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
@@ -125,6 +126,10 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   assert(![...Deno.readDirSync(`${node}/node_modules`)].some(({ name }) => /deno/.test(name)));
   const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${node}/node_modules/.bin/pegasus`];
   assert.match(await run(node, ...command, "version"), /commit [0-9a-f]{8}/);
+  if (unmet("c++") === undefined) {
+    const [{ name }] = Deno.readDirSync(`${dir}/a home`);
+    assert.equal([...Deno.readDirSync(`${dir}/a home/${name}/app/dist/engine`)].length, 1);
+  }
   assert.match(await run(node, ...command, "help", "replica"), /--data-dir/);
   assert.match(await run(node, ...command, "spark", "adapter"), /^class PegasusDataSource/m);
   Deno.mkdirSync(`${dir}/deno`);

@@ -6,6 +6,7 @@ import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
 import { refuseWords, runCommand } from "../../../roles/process/command_line.ts";
 import { V8_FLAGS } from "../../../roles/process/runtime_flags.ts";
+import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { ROOT, run } from "../../../roles/tools/package/steps.ts";
 import { sizeOf, withCommit } from "./steps.ts";
 import { TARGETS, unusedIn } from "../../../roles/tools/package/targets.ts";
@@ -60,7 +61,7 @@ function checkStub(path: string, target: string): void {
   );
 }
 
-function compilerArgs(root: string, target: string, output: string): string[] {
+function compilerArgs(root: string, target: string, output: string, addon?: string): string[] {
   return [
     ...["compile", "--no-check", "--no-code-cache", "--no-prompt", "--frozen"],
     // Each role gives up what it does not need (roles/process/permissions.ts).
@@ -71,6 +72,8 @@ function compilerArgs(root: string, target: string, output: string): string[] {
     ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/package/"))
       .flatMap((path) => ["--include", path]),
+    ...["--include", "storage/leveldb/addon/classic-level.patch"],
+    ...addon === undefined ? [] : ["--include", addon],
     // Programs of threads: the compiler does not follow `new Worker`.
     ...WORKERS.flatMap((path) => ["--include", path]),
     "roles/main.ts",
@@ -90,7 +93,8 @@ export async function compile(root: string, target: string, output: string): Pro
   Deno.mkdirSync(dirname(output), { recursive: true });
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
-  const compiler = [Deno.execPath(), ...compilerArgs(root, target, part)];
+  const addon = await buildAddonIfPossible(target);
+  const compiler = [Deno.execPath(), ...compilerArgs(root, target, part, addon)];
   await withCommit(root, () => run(compiler, { cwd: root, env }, (said) => explain(said, target)));
   if (target === Deno.build.target) {
     await run([part, "--version"], {}, () => "The executable does not start:");

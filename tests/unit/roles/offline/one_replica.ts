@@ -201,8 +201,8 @@ export function pathsIn(dir: string, below = ""): string[] {
 export async function served({ store, recovered }: OpenedReplica): Promise<Rows> {
   const rows: Rows = new Map();
   const range = store.engine.range({ lt: USER_KEYS_END });
-  for (const [key, value] of await range.next(10_000)) put(rows, key, value);
-  await range.close();
+  const entries = await range.next(10_000).finally(() => range.close());
+  for (const [key, value] of entries) put(rows, key, value);
   for (const { body } of recovered.tail) {
     readBody(body, {
       put: (key, value) => put(rows, key, value),

@@ -11,6 +11,7 @@ import {
 import { Scrubber } from "../../../../roles/replica/services/maintenance/scrubber.ts";
 import { Sweeper } from "../../../../roles/replica/services/maintenance/sweeper.ts";
 import { withCluster } from "./group_fixture.ts";
+import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
 
 const NO_HOST = {} as ShardHost;
 
@@ -56,6 +57,7 @@ Deno.test("A server's metrics have what its features count", async () => {
         "pegasus_sweep_deleted_rows_total 7",
         "pegasus_scrub_bytes_total 5000",
         "pegasus_engine_mmap_enabled 0",
+        `pegasus_engine_published_addon ${isBuiltAddon ? 0 : 1}`,
         "pegasus_rule_examined_rows_total 0",
         "pegasus_archive_failures_total 0",
         "pegasus_feed_subscribers 0",

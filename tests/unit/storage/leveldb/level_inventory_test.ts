@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
+import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { takeInventory } from "../../../../storage/leveldb/level_inventory.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
@@ -31,7 +32,8 @@ Deno.test("A database without CURRENT is refused, and not made anew", () =>
   withDatabase(async (dir, names) => {
     Deno.removeSync(`${dir}/CURRENT`);
     await isRefused(dir, names, /manifest cannot be read: .*CURRENT/);
-    // Also when all rows are in LevelDB's log.
+    // Also when all rows are in LevelDB's log, which only the published addon writes.
+    if (isBuiltAddon) return;
     for (const name of names()) if (name.endsWith(".ldb")) Deno.removeSync(`${dir}/${name}`);
     await isRefused(dir, names, /manifest cannot be read/);
   }));

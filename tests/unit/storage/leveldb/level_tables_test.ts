@@ -6,9 +6,11 @@ import { crc32c } from "../../../../src/base/crc.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { takeInventory } from "../../../../storage/leveldb/level_inventory.ts";
-import { findDamage } from "../../../../storage/leveldb/level_tables.ts";
+import { findDamage } from "../../../../storage/leveldb/addon/published/open_checks.ts";
 import { seeded } from "../../../support/seed.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { publishedAddon } from "../../../support/addons.ts";
+import { needs } from "../../../support/requirements.ts";
 
 const FOOTER_BYTES = 48;
 
@@ -71,29 +73,37 @@ for (const compression of [true, false]) {
   });
 }
 
-Deno.test("A database with a table that cannot be read is refused as the engine's own failure", async () => {
-  const { dir, tables } = await makeDatabase(true);
-  const path = `${dir}/${tables[0]}`;
-  Deno.removeSync(path);
-  Deno.mkdirSync(path);
-  await assert.rejects(openLevelEngine(dir), (error: Error) => {
-    return error instanceof EngineError && error.kind === "io" && error.message.includes(path);
-  });
-  Deno.removeSync(dir, { recursive: true });
-});
+Deno.test(
+  "A database with a table that cannot be read is refused as the engine's own failure",
+  needs(publishedAddon),
+  async () => {
+    const { dir, tables } = await makeDatabase(true);
+    const path = `${dir}/${tables[0]}`;
+    Deno.removeSync(path);
+    Deno.mkdirSync(path);
+    await assert.rejects(openLevelEngine(dir), (error: Error) => {
+      return error instanceof EngineError && error.kind === "io" && error.message.includes(path);
+    });
+    Deno.removeSync(dir, { recursive: true });
+  },
+);
 
-Deno.test("A database with a damaged table is refused, with an unfinished one that is not its own opened", async () => {
-  const { dir, tables } = await makeDatabase(true);
-  Deno.writeTextFileSync(`${dir}/999999.ldb`, "half a table");
-  assert.equal(await findDamage(dir), undefined);
-  await (await openLevelEngine(dir)).close();
-  const path = `${dir}/${tables[0]}`;
-  const bytes = Deno.readFileSync(path);
-  bytes[20]! ^= 4;
-  Deno.writeFileSync(path, bytes);
-  await assert.rejects(openLevelEngine(dir), (error: Error) => {
-    return error instanceof EngineError && error.kind === "corruption" &&
-      /is corrupt/.test(error.message);
-  });
-  Deno.removeSync(dir, { recursive: true });
-});
+Deno.test(
+  "A database with a damaged table is refused, with an unfinished one that is not its own opened",
+  needs(publishedAddon),
+  async () => {
+    const { dir, tables } = await makeDatabase(true);
+    Deno.writeTextFileSync(`${dir}/999999.ldb`, "half a table");
+    assert.equal(await findDamage(dir), undefined);
+    await (await openLevelEngine(dir)).close();
+    const path = `${dir}/${tables[0]}`;
+    const bytes = Deno.readFileSync(path);
+    bytes[20]! ^= 4;
+    Deno.writeFileSync(path, bytes);
+    await assert.rejects(openLevelEngine(dir), (error: Error) => {
+      return error instanceof EngineError && error.kind === "corruption" &&
+        /is corrupt/.test(error.message);
+    });
+    Deno.removeSync(dir, { recursive: true });
+  },
+);

@@ -5,12 +5,12 @@ import assert from "node:assert/strict";
 const LINUX = { ignore: Deno.build.os !== "linux" };
 
 /** What each of three threads saw, with TMPDIR set to `tmp` below a new directory. */
-async function run(tmp: string): Promise<unknown> {
+async function run(tmp: string, addon: string): Promise<unknown> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_mapping_" });
   try {
     Deno.mkdirSync(`${dir}/tmp`);
     const args = ["run", "-A", "--no-check", `${import.meta.dirname}/mapping_program.ts`, dir];
-    const env = { TMPDIR: `${dir}/${tmp}` };
+    const env = { TMPDIR: `${dir}/${tmp}`, PEGASUS_ENGINE_ADDON: addon };
     const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, env })
       .output();
     assert(success, new TextDecoder().decode(stderr));
@@ -31,15 +31,17 @@ Deno.test(
       libraries,
       isReported: false,
     });
-    assert.deepEqual(await run("tmp"), [own(1), own(2), own(3)]);
+    for (const addon of ["built", "published"]) {
+      assert.deepEqual(await run("tmp", addon), [own(1), own(2), own(3)]);
+    }
   },
 );
 
 Deno.test(
-  "Without a temporary directory, threads share one LevelDB and report its mappings",
+  "Without a temporary directory, threads share the published addon and report its mappings",
   LINUX,
   async () => {
     const shared = { isFound: true, isMapped: true, libraries: 1, isReported: true };
-    assert.deepEqual(await run("missing"), [shared, shared, shared]);
+    assert.deepEqual(await run("missing", "published"), [shared, shared, shared]);
   },
 );

@@ -9,10 +9,14 @@ import { ROW_CHECKSUM_BYTES, RowCheck, RowSeal } from "../../../../storage/level
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { seeded } from "../../../support/seed.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { publishedAddon } from "../../../support/addons.ts";
+import { needs } from "../../../support/requirements.ts";
+import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
 
 const ROWS = 200;
 const keyOf = (i: number) => utf8(`key ${String(i).padStart(4, "0")}`);
 const valueOf = (i: number) => `the value of row ${i}, written once`;
+const BLOCK_ERROR = isBuiltAddon ? /block checksum mismatch/ : /corrupted compressed block/;
 const isCorruption = (error: Error) => error instanceof EngineError && error.kind === "corruption";
 
 /** One table: what is written to its file is what the next read finds, as it is unless it is compressed. */
@@ -68,10 +72,11 @@ Deno.test("A flipped bit in a value is an error of every kind of read, never ano
     const range = engine.range({});
     await assert.rejects(range.next(ROWS), isCorruption);
     await range.close();
-    const other = (row + 1) % ROWS;
+    // The built addon gives up the whole block.
+    const other = (row + (isBuiltAddon ? ROWS / 2 : 1)) % ROWS;
     assert.equal(fromUtf8(engine.get(keyOf(other))!), valueOf(other));
   }
-  assert.match(engine.damage!, /A row is corrupt/);
+  assert.match(engine.damage!, isBuiltAddon ? BLOCK_ERROR : /A row is corrupt/);
   await engine.close();
   Deno.removeSync(dir, { recursive: true });
 });
@@ -84,7 +89,7 @@ Deno.test("Damage that LevelDB finds by itself is remembered, so that a replica 
   bytes[0]! ^= 1;
   Deno.writeFileSync(path, bytes);
   assert.throws(() => engine.get(keyOf(0)), isCorruption);
-  assert.match(engine.damage!, /corrupted compressed block/);
+  assert.match(engine.damage!, BLOCK_ERROR);
   await engine.close();
   Deno.removeSync(dir, { recursive: true });
 });
@@ -101,7 +106,7 @@ Deno.test("A database that stops at a damaged table is read on, with what was ap
   engine.apply(WriteBatch.from([{ key: keyOf(9), value: utf8("newer") }]));
   await assert.rejects(engine.flush(), isCorruption);
   assert.equal(engine.failure?.kind, "corruption");
-  assert.match(engine.damage!, /corrupted compressed block/);
+  assert.match(engine.damage!, BLOCK_ERROR);
   assert.deepEqual([8, 9].map((i) => fromUtf8(engine.get(keyOf(i))!)), ["new", "newer"]);
   assert.throws(() => engine.get(keyOf(0)), isCorruption);
   const last = ROWS - 1;
@@ -112,21 +117,25 @@ Deno.test("A database that stops at a damaged table is read on, with what was ap
   Deno.removeSync(dir, { recursive: true });
 });
 
-Deno.test("Damage that LevelDB merges into a new table is still found", async () => {
-  const dir = Deno.makeTempDirSync({ prefix: "pegasus-rot-" });
-  const { engine, path } = await open(dir);
-  const bytes = Deno.readFileSync(path);
-  bytes[new TextDecoder("latin1").decode(bytes).indexOf(valueOf(7))]! ^= 4;
-  Deno.writeFileSync(path, bytes);
-  // Written again, so that there is something to merge.
-  await engine.write(WriteBatch.from([{ key: keyOf(8), value: utf8("new") }]));
-  await engine.compact(keyOf(0), keyOf(ROWS));
-  assert.equal(engine.tableFiles!().includes(path), false, "it was merged");
-  assert.equal(fromUtf8(engine.get(keyOf(8))!), "new");
-  assert.throws(() => engine.get(keyOf(7)), isCorruption);
-  await engine.close();
-  Deno.removeSync(dir, { recursive: true });
-});
+Deno.test(
+  "Damage that LevelDB merges into a new table is still found",
+  needs(publishedAddon),
+  async () => {
+    const dir = Deno.makeTempDirSync({ prefix: "pegasus-rot-" });
+    const { engine, path } = await open(dir);
+    const bytes = Deno.readFileSync(path);
+    bytes[new TextDecoder("latin1").decode(bytes).indexOf(valueOf(7))]! ^= 4;
+    Deno.writeFileSync(path, bytes);
+    // Written again, so that there is something to merge.
+    await engine.write(WriteBatch.from([{ key: keyOf(8), value: utf8("new") }]));
+    await engine.compact(keyOf(0), keyOf(ROWS));
+    assert.equal(engine.tableFiles!().includes(path), false, "it was merged");
+    assert.equal(fromUtf8(engine.get(keyOf(8))!), "new");
+    assert.throws(() => engine.get(keyOf(7)), isCorruption);
+    await engine.close();
+    Deno.removeSync(dir, { recursive: true });
+  },
+);
 
 Deno.test("A database of before checksums is read and written as it is", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-old-" });

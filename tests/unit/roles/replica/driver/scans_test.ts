@@ -16,6 +16,8 @@ import { EngineError } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { engineOf, key, ok, rawTexts, scanRequest, scopeOf } from "../reads_fixture.ts";
 import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
+import { publishedAddon } from "../../../../support/addons.ts";
+import { needs } from "../../../../support/requirements.ts";
 
 const filter = (type: Filter["type"], pattern: string): Filter => ({
   type,
@@ -287,35 +289,39 @@ Deno.test("ScanContexts passes an engine's failure on and keeps nothing", async 
   assert.equal(contexts.size, 0);
 });
 
-Deno.test("ScanContexts says that a scan is worth nothing that went past a damaged block", async () => {
-  const dir = Deno.makeTempDirSync({ prefix: "pegasus-scans-" });
-  const engine = await openLevelEngine(dir, { cacheBytes: 0 });
-  const rows = Array.from({ length: 3000 }, (_, i) => ({
-    key: key("h", String(1000 + i)),
-    value: encodeValue(utf8(`value ${i * 7919}`), 0, 1),
-  }));
-  await engine.write(WriteBatch.from(rows));
-  await engine.flush();
-  const table = engine.tableFiles!()[0]!;
-  // A compressed block begins with its length.
-  const bytes = Deno.readFileSync(table);
-  bytes[0]! ^= 1;
-  Deno.writeFileSync(table, bytes);
-  const contexts = new ScanContexts(1);
-  const scope = { ...scopeOf(engineOf()), engine };
-  let answer = await contexts.open(scope, scanRequest({ batchSize: 500 }));
-  let count = 0;
-  while (typeof answer !== "number" && answer.context !== 0) {
-    count += answer.rows.count;
-    answer = await contexts.next(scope, next(answer.context));
-  }
-  assert(count > 0 && count < rows.length, "LevelDB leaves the block out and goes on");
-  assert.equal(answer, Err.DISK_IO_ERROR);
-  assert.match(engine.damage!, /corrupted compressed block/);
-  await contexts.close();
-  await engine.close();
-  Deno.removeSync(dir, { recursive: true });
-});
+Deno.test(
+  "ScanContexts says that a scan is worth nothing that went past a damaged block",
+  needs(publishedAddon),
+  async () => {
+    const dir = Deno.makeTempDirSync({ prefix: "pegasus-scans-" });
+    const engine = await openLevelEngine(dir, { cacheBytes: 0 });
+    const rows = Array.from({ length: 3000 }, (_, i) => ({
+      key: key("h", String(1000 + i)),
+      value: encodeValue(utf8(`value ${i * 7919}`), 0, 1),
+    }));
+    await engine.write(WriteBatch.from(rows));
+    await engine.flush();
+    const table = engine.tableFiles!()[0]!;
+    // A compressed block begins with its length.
+    const bytes = Deno.readFileSync(table);
+    bytes[0]! ^= 1;
+    Deno.writeFileSync(table, bytes);
+    const contexts = new ScanContexts(1);
+    const scope = { ...scopeOf(engineOf()), engine };
+    let answer = await contexts.open(scope, scanRequest({ batchSize: 500 }));
+    let count = 0;
+    while (typeof answer !== "number" && answer.context !== 0) {
+      count += answer.rows.count;
+      answer = await contexts.next(scope, next(answer.context));
+    }
+    assert(count > 0 && count < rows.length, "LevelDB leaves the block out and goes on");
+    assert.equal(answer, Err.DISK_IO_ERROR);
+    assert.match(engine.damage!, /corrupted compressed block/);
+    await contexts.close();
+    await engine.close();
+    Deno.removeSync(dir, { recursive: true });
+  },
+);
 
 Deno.test("ScanContexts yields every row once, whatever the batch limits", async () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 3 });

@@ -154,7 +154,8 @@ Deno.test("The last copy serves what is whole of it, and an error for the rest",
   const { scrubber, drivers } = new Story({ bytesPerSecond: 0, intervalMs: 0 });
   const key = (sortKey: string) => encodeKey(utf8("h"), utf8(sortKey));
   for (const sortKey of ["sound", "damaged"]) {
-    const value = utf8(`the value of ${sortKey}`);
+    // The corrupt row fills a block of its own.
+    const value = utf8(`the value of ${sortKey}`.padEnd(sortKey === "damaged" ? 5000 : 0));
     await shard.must(Put, { ...WRITE_HEAD, key: key(sortKey), value, expireTs: 0 });
   }
   await engine.flush();

@@ -1,0 +1,38 @@
+// Identifies the addon that `deno task engine` builds. Its file name includes a hash of the patch and the compiler flags, so a
+// build of another version is never loaded. docs/internals/storage.md, "The two addons".
+
+import { createHash } from "node:crypto";
+import { fileURLToPath } from "node:url";
+
+/**
+ * The flags for every source file. Assertions stay enabled: blocks are verified before they are parsed, so a failed assertion
+ * means a bug, and stopping is safer than writing a wrong file.
+ */
+export const COMPILER_FLAGS: readonly string[] = [
+  ...["-O2", "-std=c++17", "-fPIC", "-fno-exceptions", "-fvisibility=hidden", "-w", "-pthread"],
+  ...["-DSNAPPY=1", "-DHAVE_CONFIG_H=1", "-DLEVELDB_PLATFORM_POSIX=1", "-DOS_LINUX=1"],
+  "-DNODE_GYP_MODULE_NAME=classic_level",
+];
+
+/** The directory of built addons, relative to the project's root. */
+export const ADDON_DIRECTORY = "dist/engine";
+
+/** Returns the changes to classic-level's sources, as a unified diff. */
+export function readPatch(): string {
+  return Deno.readTextFileSync(new URL("classic-level.patch", import.meta.url));
+}
+
+/** Returns the absolute path of the built addon for a target triple, whether or not it exists. */
+export function builtAddonPath(target: string = Deno.build.target): string {
+  const hash = createHash("sha256").update(readPatch()).update(COMPILER_FLAGS.join(" "));
+  const name = `classic-level-${hash.digest("hex").slice(0, 12)}-${target}.node`;
+  return fileURLToPath(new URL(`../../../${ADDON_DIRECTORY}/${name}`, import.meta.url));
+}
+
+/** Describes the fallback in warnings. */
+export const PUBLISHED_ADDON =
+  "the published LevelDB addon, which is slower beyond memory and does not verify every read";
+
+/** Tells how to get the built addon. */
+export const ADDON_REMEDY =
+  'install g++ and run "pegasus engine" ("deno task engine" in a checkout), or build the executable again';
