@@ -23,7 +23,8 @@ interface Stored {
   level0: number;
 }
 
-function look(dir: string, stored: Stored): Stored {
+/** Adds up the files below a directory. */
+export function look(dir: string, stored: Stored): Stored {
   try {
     for (const { name, isDirectory } of Deno.readDirSync(dir)) {
       if (isDirectory) look(`${dir}/${name}`, stored);

@@ -15,12 +15,14 @@ import type { PeerSetup } from "./redis_servers.ts";
  * Starts kvrocks.
  *
  * @param memoryMebibytes Its limit; 0 = none. A third is for its cache of blocks: by itself that takes 4096, whatever memory there is.
+ * @param settings Lines of its configuration file.
  * @throws {Error} If it is not installed, does not come up, or `signal` fires before it is.
  */
 export async function startKvrocks(
   setup: PeerSetup,
   signal?: AbortSignal,
   memoryMebibytes = 0,
+  settings: readonly string[] = ["workers 2"],
 ): Promise<PeerProcesses> {
   if (setup === "replicated") {
     throw new Error("kvrocks runs only without replicas: use --against-setup single");
@@ -29,7 +31,7 @@ export async function startKvrocks(
   return await startPeer("kvrocks", async (group) => {
     const [port] = await freePorts(1);
     const config = `${group.dir}/kvrocks.conf`;
-    const lines = ["bind 127.0.0.1", `port ${port}`, `dir ${group.dir}/data`, "workers 2"];
+    const lines = ["bind 127.0.0.1", `port ${port}`, `dir ${group.dir}/data`, ...settings];
     lines.push(`rocksdb.block_cache_size ${Math.ceil(memoryMebibytes / 3) || 4096}`);
     Deno.writeTextFileSync(config, lines.map((line) => `${line}\n`).join(""));
     Deno.mkdirSync(`${group.dir}/data`);

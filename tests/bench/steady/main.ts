@@ -1,0 +1,85 @@
+// `deno task bench:steady`: sustained rates and latencies on ten times as much data as memory, beside Kvrocks.
+// docs/reference/benchmarks.md, "Ten times as much data as memory".
+
+import { EndSignals } from "../../../roles/tools/bench/end_signals.ts";
+import { describeMachine } from "../../../roles/tools/bench/report.ts";
+import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
+import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
+import { printHeader, printRow } from "../headline/rounds.ts";
+import { catchUp, type PhaseResult, PHASES, runPhase } from "./phases.ts";
+import { fill, kvrocks, VALUE_BYTES, withPegasus, type WithStore } from "./stores.ts";
+
+const STORES: Readonly<Record<string, WithStore>> = {
+  "pegasus": (mebibytes, use) => withPegasus(1, mebibytes, use),
+  "kvrocks": kvrocks(false),
+  "kvrocks-sync": kvrocks(true),
+  "pegasus-3": (mebibytes, use) => withPegasus(3, mebibytes, use),
+};
+
+const USAGE: Usage = {
+  task: "bench:steady",
+  summary: "Measures a steady state on data beyond memory. Run it as root on an idle machine.",
+  flags: {
+    "--stores": { value: "A,B", help: `some of ${Object.keys(STORES).join(", ")} (all)` },
+    "--only": {
+      value: "A,B",
+      help: `some of the workloads ${Object.keys(PHASES).join(", ")} (all)`,
+    },
+    "--seconds": { value: "M", help: "duration of each workload at its highest rate (120)" },
+    "--memory": { value: "N", help: "MiB for each server, including the page cache (360)" },
+    "--times": { value: "M", help: "size of the data relative to that memory (10)" },
+    "--json": { value: "", help: "print one JSON object per result" },
+  },
+  exitCodes: "Exit codes: 0 measured; 1 an operation failed; 2 wrong flags; 130 interrupted.",
+};
+
+const given = flagsOrExit(USAGE);
+const number = (flag: string, fallback: number) => Number(given.flags.get(flag) ?? fallback);
+const stores = namesOf(USAGE, given, "--stores", Object.keys(STORES));
+const phases = namesOf(USAGE, given, "--only", Object.keys(PHASES));
+const mebibytes = number("--memory", 360);
+const records = Math.round(number("--times", 10) * mebibytes * 1024 * 1024 / VALUE_BYTES);
+const seconds = number("--seconds", 120);
+const isJson = given.flags.has("--json");
+const { signal } = new EndSignals();
+
+/** The rates of the first store, with which the others are compared. */
+const firstRates = new Map<string, number>();
+
+function print(store: string, workload: string, result: PhaseResult): void {
+  const { rate, catchUpSeconds, cpuUs, p99Ms, halfRateP99Ms } = result;
+  if (!firstRates.has(workload)) firstRates.set(workload, rate);
+  const ratio = firstRates.get(workload)! / rate;
+  if (isJson) return console.log(JSON.stringify({ store, workload, ...result, ratio }));
+  const counts = [rate, catchUpSeconds, cpuUs].map((n) => Math.round(n).toLocaleString("en-US"));
+  printRow(
+    store,
+    workload,
+    ...counts,
+    p99Ms.toFixed(1),
+    halfRateP99Ms.toFixed(1),
+    ratio.toFixed(2),
+  );
+}
+
+await buildAddonIfPossible();
+console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], records, seconds }));
+if (!isJson) {
+  const latencies = ["P99, ms", "P99 at half the rate, ms"];
+  const columns = ["op/s", "Catch-up, s", "CPU, µs/op", ...latencies, `Ratio of ${stores[0]}`];
+  printHeader(["Store", "Workload"], columns);
+}
+try {
+  for (const name of stores) {
+    await STORES[name]!(mebibytes, async (store) => {
+      await fill(store, records, signal);
+      await catchUp(store, signal);
+      for (const phase of phases) {
+        print(name, phase, await runPhase(store, phase, { records, seconds, signal }));
+      }
+    });
+  }
+} catch (error) {
+  if (signal.aborted) Deno.exit(signal.reason.exitCode);
+  throw error;
+}

@@ -1,0 +1,117 @@
+// The stores of the steady-state benchmark, each started under its own memory limit and filled with the same records.
+
+import { MemoryLimits } from "../../../roles/tools/bench/memory_limit.ts";
+import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts";
+import { RespClient, type Word } from "../../../roles/tools/bench/peers/resp_client.ts";
+import { Values } from "../../../roles/tools/bench/row_layout.ts";
+import { inParallel } from "../../../src/base/async.ts";
+import { openCluster } from "../../../src/client/mod.ts";
+import { type TestCluster, withCluster } from "../../support/harness.ts";
+
+export const VALUE_BYTES = 1000;
+const MIB = 1024 * 1024;
+const LOAD_BATCH_ROWS = 500;
+
+/** A running store. */
+export interface Store {
+  /** The processes that hold data. */
+  pids(): number[];
+  get(key: string): Promise<unknown>;
+  /** @param ttl Seconds. */
+  set(key: string, ttl?: number): Promise<unknown>;
+  setMany(keys: readonly string[]): Promise<unknown>;
+}
+
+/** Runs `use` with an empty store whose servers each have so many MiB, including the page cache; 0 means no limit. */
+export type WithStore = (mebibytes: number, use: (store: Store) => Promise<void>) => Promise<void>;
+
+/** A pegasus cluster, whose first server can be restarted. */
+export interface OwnStore extends Store {
+  readonly cluster: TestCluster;
+  restart(how: "stop" | "kill"): Promise<void>;
+}
+
+export function keyOf(record: number): string {
+  return `user${record}`;
+}
+
+/** As {@link WithStore}, for a table with a replica on each of so many servers. The scrubber and the sweeper are on. */
+export async function withPegasus(
+  replicas: number,
+  mebibytes: number,
+  use: (store: OwnStore) => Promise<void>,
+): Promise<void> {
+  const limits = new MemoryLimits(mebibytes * MIB);
+  const names = Array.from({ length: replicas }, (_, i) => `r${i + 1}`);
+  const limit = mebibytes === 0 ? {} : { "memory-limit": `${mebibytes}MiB` };
+  const settings = { "lease": "5s", "grace": "6s", "log-level": "info", ...limit };
+  try {
+    await withCluster({ replicas, settings }, async (cluster) => {
+      const confine = (name: string) => mebibytes > 0 && limits.take(cluster.pidOf(name));
+      names.forEach(confine);
+      await cluster.createTable("rows", 8, replicas);
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+      const table = client.table("rows");
+      const values = new Values(VALUE_BYTES);
+      await use({
+        cluster,
+        pids: () => names.map((name) => cluster.pidOf(name)),
+        get: (key) => table.get(key, ""),
+        set: (key, ttl) => table.set(key, "", values.next(), ttl ? { ttl } : undefined),
+        setMany: (keys) =>
+          table.batchSet(keys.map((hashKey) => ({ hashKey, sortKey: "", value: values.next() }))),
+        async restart(how) {
+          await cluster[how]("r1");
+          await cluster.start("r1");
+          confine("r1");
+        },
+      });
+    });
+  } finally {
+    limits.close();
+  }
+}
+
+/**
+ * Kvrocks has its default of eight workers, and a connection for each outstanding operation. A worker blocks on the disk, so
+ * only several connections give it parallel reads and group commits.
+ */
+export function kvrocks(isSyncing: boolean): WithStore {
+  return async (mebibytes, use) => {
+    const settings = [`rocksdb.write_options.sync ${isSyncing ? "yes" : "no"}`];
+    const server = await startKvrocks("single", undefined, mebibytes, settings);
+    const limits = new MemoryLimits(mebibytes * MIB);
+    const idle: RespClient[] = [];
+    const send = async (...words: Word[]) => {
+      const client = idle.pop() ?? await RespClient.connect(server.addresses[0]!);
+      return await client.command(...words).finally(() => idle.push(client));
+    };
+    const values = new Values(VALUE_BYTES);
+    try {
+      for (const pid of server.pids) limits.take(pid);
+      await use({
+        pids: () => [...server.pids],
+        get: (key) => send("GET", key),
+        set: (key, ttl) => send("SET", key, values.next(), ...ttl ? ["EX", String(ttl)] : []),
+        setMany: (keys) => send("MSET", ...keys.flatMap((key) => [key, values.next()])),
+      });
+    } finally {
+      for (const client of idle) client.close();
+      await server.stop();
+      limits.close();
+    }
+  };
+}
+
+/** Writes every record once, in batches. */
+export async function fill(store: Store, records: number, signal: AbortSignal): Promise<void> {
+  const batches = Array.from({ length: Math.ceil(records / LOAD_BATCH_ROWS) }, (_, i) => i);
+  const tenth = Math.ceil(batches.length / 10);
+  await inParallel(batches, 4, async (batch) => {
+    signal.throwIfAborted();
+    const first = batch * LOAD_BATCH_ROWS;
+    if (batch % tenth === 0) console.error(`Loaded ${first} of ${records} rows`);
+    const length = Math.min(LOAD_BATCH_ROWS, records - first);
+    await store.setMany(Array.from({ length }, (_, i) => keyOf(first + i)));
+  });
+}
