@@ -14,16 +14,16 @@ import {
   evaluateRemove,
   evaluateSweep,
 } from "./evaluate.ts";
-import * as fingerprints from "./fingerprint.ts";
 import type { TransactionPart } from "../../src/schema/messages/transaction_records.ts";
 import { isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
-import { SpaceNeed, spaceNeedOf } from "../../src/redis/evaluator/commands/removing_commands.ts";
+import { SpaceNeed } from "../../src/redis/evaluator/values/disk_space.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./redis/structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
 import type { RowLayout, WriteContext } from "./write_context.ts";
 import type { OpOf, TransactionStep, WriteOp } from "./write_op.ts";
 import { REDIS_LAYOUT } from "./redis/row_layout.ts";
+import * as fingerprints from "./fingerprint.ts";
 
 type Keys = readonly Uint8Array[];
 
@@ -139,8 +139,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     isUserWrite: always,
     freesSpace: (op, refusesTtls) =>
       op.commands.every((call) =>
-        spaceNeedOf(call) <= (refusesTtls ? SpaceNeed.DELETE : SpaceNeed.TTL) ||
-        !op.isWriteCall(call)
+        op.spaceCostOf(call).need <= (refusesTtls ? SpaceNeed.DELETE : SpaceNeed.TTL)
       ),
     fingerprint: fingerprints.ofStructure,
     evaluate: evaluateStructure,

@@ -53,7 +53,7 @@ Deno.test("A write whose outcome is open is UNKNOWN, and its connection goes on"
     Deno.kill(pid, "SIGSTOP");
     try {
       assert.match(await client.say("INCR n"), /^-UNKNOWN /);
-      assert.match(await client.say("GET n"), /^-(ERR timeout|TRYAGAIN)/);
+      assert.match(await client.say("GET n"), /^-TRYAGAIN/);
       assert.equal(await client.say("PING"), "+PONG");
     } finally {
       Deno.kill(pid, "SIGCONT");

@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
 import { hashKeyFor, kindOf } from "../../src/redis/evaluator/formats/heads.ts";
-import { LIST_SYNTAX } from "../../src/redis/evaluator/commands/large_writes/element_lists.ts";
 import { Client } from "../external/redis_migration/support.ts";
 import { seeded } from "../support/seed.ts";
 import { waitFor } from "../support/wait.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
+import { COMMANDS } from "../../src/redis/evaluator/commands/command_table.ts";
 
 const MIB = 1024 * 1024;
 const range = (count, map = (i) => i) => Array.from({ length: count }, (_, i) => map(i)).flat();
@@ -39,7 +39,9 @@ const STORIES = {
       await open(),
       await gateway.connect(),
     ];
-    const unseen = new Set(LIST_SYNTAX.keys());
+    const unseen = new Set(
+      COMMANDS.values().filter(({ large }) => large.route === "list").map(({ name }) => name),
+    );
     await client.one("CONFIG", "SET", "notify-keyspace-events", "KAn");
     await listener.say("PSUBSCRIBE __keyspace@0__:{k}*");
     const resultRows = async () =>

@@ -58,7 +58,7 @@ test("replies equal the models during failovers and a split", async ({ cluster, 
         : ["eval", ONCE, "2", model.key, guard, ...words];
       let got;
       while ((got = await send(command)) instanceof Error) {
-        assert.match(got.message, /^(UNKNOWN|TRYAGAIN|ERR timeout)/);
+        assert.match(got.message, /^(UNKNOWN|TRYAGAIN)/);
       }
       if (got !== "repeated") assert.deepEqual(got, reply, words.join(" ").slice(0, 80));
       if (random.chance(0.3)) await sleep(random.below(1500));

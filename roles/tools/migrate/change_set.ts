@@ -9,6 +9,7 @@ import { RecentMap } from "../../../src/base/recent_map.ts";
 import { wordOf } from "../../../src/redis/evaluator/values/arguments.ts";
 import type { StreamCommand } from "./replication.ts";
 import type { Request, Response } from "./resp.ts";
+import { COMMANDS } from "../../../src/redis/evaluator/commands/command_table.ts";
 
 export interface KeyName {
   readonly db: number;
@@ -48,11 +49,14 @@ const REPLAYED = words(
     "sadd srem zadd zincrby zrem zpopmin zpopmax zremrangebyscore zremrangebyrank zremrangebylex " +
     "lpush rpush lpushx rpushx lpop rpop lrem lset ltrim linsert xadd xtrim xdel xdelex xack xackdel xclaim xsetid",
 );
-/** Other commands that change only their first argument. */
-const FIRST_KEY = words(
-  "set setnx setex psetex getset incr decr incrby decrby expire pexpire expireat pfadd pfmerge restore geosearchstore " +
-    "sunionstore sinterstore sdiffstore zunionstore zinterstore zdiffstore zrangestore",
-);
+/** Whether a command changes no other key than its first argument, according to its declaration. */
+function changesOnlyFirst(name: string): boolean {
+  const command = COMMANDS.get(name.toLowerCase());
+  if (command?.access !== "write" || command.keys.first !== 1) return false;
+  const others = command.keys.last === 1 && !command.findKeys ? [] : [command.uses.at(-1)];
+  return others.every((use) => use === "RO access");
+}
+
 /** Commands that change no key. XCFGSET and XIDMPRECORD concern idempotent producers, whose state is not moved. */
 export const IGNORED = words(
   "ping replconf multi exec publish spublish script xcfgset xidmprecord",
@@ -195,7 +199,7 @@ export class ChangeSet {
     } else if (isComplete && (REPLAYED.has(name) || name === "XGROUP")) {
       const request = name === "XADD" || name === "XTRIM" ? withoutHints(args) : args;
       if (request !== undefined) this.#replay(at(name === "XGROUP" ? 2 : 1), offset, name, request);
-    } else if (REPLAYED.has(name) || FIRST_KEY.has(name)) this.copy(at(1), offset);
+    } else if (changesOnlyFirst(name)) this.copy(at(1), offset);
     else if (isComplete) return this.#addOnTwoKeys(name, args, offset, at);
     else return "unknown";
     return undefined;

@@ -166,7 +166,7 @@ export function structureBody(
     const command = commandOf(calls[i]!);
     // The server says what is wrong with it.
     if (typeof command === "string") continue;
-    if (command.isPaged === true) rowsMax = calls[i]!.rowsMax;
+    if (command.isPaged) rowsMax = calls[i]!.rowsMax;
     isWrite ||= command.access === "write";
     const { keys: { first, last }, findKeys } = command;
     if (hasOwnKeys && first === last && findKeys === undefined) continue;

@@ -251,9 +251,10 @@ export class Conversation {
       const message = client.transaction === undefined ? own.asMessage?.(client, args) : undefined;
       return message === undefined ? this.#doOwn(own, args) : this.#sendMessage(message);
     };
-    const { keys, findKeys } = own;
-    if (keys === undefined) return doIt();
-    return this.#doHere(redirection(client, { keys, findKeys }, args), doIt);
+    const { keySpec } = own;
+    // MIGRATE is refused wherever its keys are.
+    if (keySpec === undefined || own.name === "migrate") return doIt();
+    return this.#doHere(redirection(client, keySpec, args), doIt);
   }
 
   /** What CLIENT LIST, INFO and MONITOR tell of a command. */
@@ -417,10 +418,10 @@ export class Conversation {
   }
 
   /** A write of the front's own has ended. */
-  #outdateCopies({ flags, keys, findKeys }: OwnCommand, args: readonly Uint8Array[]): void {
+  #outdateCopies({ flags, keySpec }: OwnCommand, args: readonly Uint8Array[]): void {
     const follower = followerOf(this.#client);
-    if (follower === undefined || keys === undefined || !flags.includes("write")) return;
-    trackerOf(this.#client.keyspace).wrote(follower, keysNamedBy({ keys, findKeys }, args));
+    if (follower === undefined || keySpec === undefined || !flags.includes("write")) return;
+    trackerOf(this.#client.keyspace).wrote(follower, keysNamedBy(keySpec, args));
   }
 
   #queueOwn(own: OwnCommand, args: readonly Uint8Array[]): void {

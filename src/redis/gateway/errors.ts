@@ -73,7 +73,7 @@ export function failureReply(error: unknown, isWrite: boolean): Reply {
       // A transaction whose read has timed out has not sent its commit.
       if (isWrite && error.outcome === "not done") return refusal(`TRYAGAIN ${detail}`);
       if (isWrite) return refusal(`UNKNOWN the write may have been applied: ${detail}`);
-      return refusal(code === Err.TIMEOUT ? `ERR timeout: ${detail}` : `ERR ${detail}`);
+      return refusal(code === Err.TIMEOUT ? `TRYAGAIN timeout: ${detail}` : `ERR ${detail}`);
     default:
       return refusal(`ERR ${detail}`);
   }

@@ -23,7 +23,7 @@ export function soloRunOf(
   if (command.group === "scripting" && mayList(args)) {
     return (client) => runListing(client, command, args);
   }
-  if (command.name === "restore" && args[2]!.length > SMALL_PAYLOAD_BYTES) {
+  if (command.large.route === "restore" && args[2]!.length > SMALL_PAYLOAD_BYTES) {
     return (client) => restore(client, args);
   }
   return undefined;

@@ -1,7 +1,6 @@
 // Commands on data structures (docs/internals/redis-format.md), which the primary evaluates. Their names and arguments are Redis';
 // answers are replies of src/redis/evaluator/values/reply.ts, an array with one for each command. Added after version 1.
 
-import { fromUtf8 } from "../../base/bytes.ts";
 import { DATA_RIGHTS } from "../access.ts";
 import {
   bool,
@@ -70,37 +69,12 @@ const rowsMax = optional(u32);
 /** The client retries after KEY_BUSY, so a command may wait for a rank index instead of counting members. */
 const waitsForIndex = optional(bool);
 
-/** Commands whose answers have numbers of keys and members, and no value: they need no right to read. */
-const COUNTING: ReadonlySet<string> = new Set([
-  ...["set", "setex", "psetex", "mset", "del", "unlink"],
-  ...["expire", "pexpire", "expireat", "pexpireat", "persist"],
-  ...["hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "lpush", "rpush", "ltrim"],
-  ...["xadd", "xdel", "xtrim", "pfadd"],
-  ...["edit xadd", "edit xtrim", "edit result", "edit input"],
-  ...["hset", "hmset", "hdel", "sadd", "srem", "zadd", "zrem", "lpush", "rpush", "xdel"].map((
-    name,
-  ) => `edit ${name}`),
-]);
-/** Options with which they answer with what was stored. */
-const TELLING = /^(get|incr)$/i;
-
-/** Whether the reply to a command reveals no stored value. */
-function readsNothing({ name, args }: { name: string; args: readonly Uint8Array[] }): boolean {
-  // A suffix names the database (src/redis/evaluator/values/databases.ts).
-  const command = COUNTING.has(name) ? name : name.split("@", 1)[0]!.toLowerCase();
-  if (command !== "set" && command !== "zadd") return COUNTING.has(command);
-  // A value that looks like such an option needs the read permission too.
-  for (let i = 1; i < args.length; i++) {
-    if (args[i]!.length <= 4 && TELLING.test(fromUtf8(args[i]!))) return false;
-  }
-  return true;
-}
-
-/** What the commands of a write take on the table. */
+/** The permissions that a write needs on its table. @param needsRead Answers from the declaration of a command */
 export function structureRights(
   { commands, watched }: Pick<RequestOf<typeof Structure>, "commands" | "watched">,
+  needsRead: (call: RequestOf<typeof Structure>["commands"][number]) => boolean,
 ): number {
-  const isBlind = commands.length > 0 && watched.length === 0 && commands.every(readsNothing);
+  const isBlind = commands.length > 0 && watched.length === 0 && !commands.some(needsRead);
   return isBlind ? DATA_RIGHTS.write : Structure.rights;
 }
 

@@ -14,7 +14,7 @@ export const TRANSACTION_BYTES_MAX: number = 24 * 1024 * 1024;
 
 /**
  * Largest sum of keys and arguments of commands on data structures, bytes. What they write has a limit of its own
- * (src/redis/evaluator/commands/command.ts).
+ * (src/redis/evaluator/values/limits.ts).
  */
 export const STRUCTURE_BYTES_MAX: number = TRANSACTION_BYTES_MAX;
 

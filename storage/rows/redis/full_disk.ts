@@ -3,15 +3,15 @@
 // docs/operate/disk-space.md, "A disk is full".
 
 import type { Evaluate } from "../../../src/redis/evaluator/view/context.ts";
-import { fullDiskBytesMax } from "../../../src/redis/evaluator/commands/removing_commands.ts";
 import { refusal, replyBytesOf } from "../../../src/redis/evaluator/values/reply.ts";
+import type { StructureOp } from "./structure_op.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { isTombstone, userDataOf } from "../../../src/schema/value_format.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
 import { decodeHead, isInline, kindOf } from "../../../src/redis/evaluator/formats/heads.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
-export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
+export function withinReserve({ evaluate, spaceCostOf }: StructureOp, batch: WriteBatch): Evaluate {
   return (context, call) => {
     const first = batch.count;
     const reply = evaluate(context, call);
@@ -28,7 +28,7 @@ export function withinReserve(evaluate: Evaluate, batch: WriteBatch): Evaluate {
       if (typeof head === "object" && isInline(head)) continue;
       bytes += row.sortKey.length + userDataOf(value).length;
     }
-    if (bytes <= fullDiskBytesMax(call)) return reply;
+    if (bytes <= spaceCostOf(call).bytesMax) return reply;
     return refusal(
       `MISCONF a disk is full, and this command would write ${bytes} bytes. DEL and UNLINK still work`,
     );

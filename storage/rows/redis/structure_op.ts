@@ -4,6 +4,7 @@ import type { CommandCall } from "../../../src/redis/evaluator/values/arguments.
 import type { Evaluate } from "../../../src/redis/evaluator/view/context.ts";
 import type { Pacing } from "../../../src/redis/evaluator/evaluation/evaluation_context.ts";
 import type { RowRange } from "../../../src/schema/row_span.ts";
+import type { SpaceCost } from "../../../src/redis/evaluator/values/disk_space.ts";
 
 /** Raw keys of heads; a watched one has the timestamp of its row, microseconds, or 0 if there is none. */
 export interface StructureOp {
@@ -14,8 +15,8 @@ export interface StructureOp {
   readonly watched: readonly { readonly key: Uint8Array; readonly version: number }[];
   /** Passed in because the server loads the Redis commands only when they are first used. */
   readonly evaluate: Evaluate;
-  /** Whether a command may change something. It is passed in for the same reason. */
-  readonly isWriteCall: (call: CommandCall) => boolean;
+  /** What a command may store. It is passed in for the same reason. */
+  readonly spaceCostOf: (call: CommandCall) => SpaceCost;
   /** Hears which rows of one hash key have to be read first. */
   readonly want: (rows: RowRange) => void;
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */

@@ -47,7 +47,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
-  const evaluate = context.isDiskFull ? withinReserve(op.evaluate, batch) : op.evaluate;
+  const evaluate = context.isDiskFull ? withinReserve(op, batch) : op.evaluate;
   try {
     const replies = op.pipelined === undefined
       ? evaluation.run(commands, evaluate)

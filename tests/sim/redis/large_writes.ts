@@ -122,7 +122,7 @@ export class Trial {
     const error = reply instanceof Error ? reply.message : "";
     if (error.startsWith("UNKNOWN")) return op;
     op.repliedAt = performance.now();
-    op.isSkipped = /^(TRYAGAIN|ERR timeout)/.test(error);
+    op.isSkipped = /^TRYAGAIN/.test(error);
     op.reply = error === "" ? reply : `-${error}`;
     return op;
   }

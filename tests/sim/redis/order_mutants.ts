@@ -41,9 +41,9 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M605 a script runs concurrently with its neighbors",
-    file: `${EXECUTION}/plan.ts`,
+    file: "src/redis/evaluator/commands/scripts/scripts.ts",
     ...checker("scripts"),
-    edits: [['group === "scripting" ||', ""]],
+    edits: [["computesKeys: () => true", "computesKeys: () => false"]],
   },
   {
     name: "M606 a write does not reset the age of its key",

@@ -140,7 +140,7 @@ export class History {
         return { ...operation, reply: JSON.parse(JSON.stringify(reply).replaceAll(PADDING, "+")) };
       }
       this.errors.push(reply.message);
-      assert.match(reply.message, /^(UNKNOWN|TRYAGAIN|CROSSSLOT|ERR timeout)/);
+      assert.match(reply.message, /^(UNKNOWN|TRYAGAIN|CROSSSLOT)/);
       return reply.message.startsWith("UNKNOWN") ? { ...operation, reply: undefined } : [];
     });
   }

@@ -14,6 +14,7 @@ import {
   touchDenial,
   userNameProblem,
 } from "../../../src/schema/access.ts";
+import { needsRead } from "../../../src/redis/evaluator/commands/command_table.ts";
 
 const PREFIX = "replica_access_controller.";
 
@@ -119,12 +120,15 @@ Deno.test("structureRights: commands that answer with numbers take the right to 
       const [name, ...args] = line.split(" ");
       return { name: name!, args: args.map(utf8) };
     });
-    return structureRights({ commands, watched: [] });
+    return structureRights({ commands, watched: [] }, needsRead);
   };
   assert.equal(rightsOf("DEL k", "hset k f v", "zadd k 1 m", "set k v ex 10"), Right.WRITE);
   for (const line of ["incr k", "lpop k", "eval return 1", "set k v GET", "zadd k INCR 1 m"]) {
     assert.equal(rightsOf("del k", line), both, line);
   }
   const watched = [{ key: utf8("k"), version: 0 }];
-  assert.equal(structureRights({ commands: [{ name: "del", args: [utf8("k")] }], watched }), both);
+  assert.equal(
+    structureRights({ commands: [{ name: "del", args: [utf8("k")] }], watched }, needsRead),
+    both,
+  );
 });

@@ -3,7 +3,6 @@
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import type { CommandCall } from "../../../../src/redis/evaluator/values/arguments.ts";
-import type { Evaluate } from "../../../../src/redis/evaluator/view/context.ts";
 import { decodeReply, refusal, type Reply } from "../../../../src/redis/evaluator/values/reply.ts";
 import type { LongEvaluations } from "../../../../src/runtime/long_evaluations.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
@@ -17,12 +16,14 @@ export function mayWrite({ isPrimary, guard }: Replica): boolean {
   return isPrimary && guard.writesGoTo.length === 0 && guard.denies("write") === undefined;
 }
 
+export type CommandRunner = Pick<StructureOp, "evaluate" | "spaceCostOf">;
+
 /** @returns The reply, which is an error if a limit is exceeded; `undefined` if a transaction has locked the key. @throws {StoreError} */
 export async function proposeCommand(
   replica: Replica,
   hashKey: Uint8Array,
   call: CommandCall,
-  evaluate: Evaluate,
+  { evaluate, spaceCostOf }: CommandRunner,
   turns: LongEvaluations,
 ): Promise<Reply | undefined> {
   const missing = new MissingRows(turns);
@@ -33,7 +34,7 @@ export async function proposeCommand(
     watched: [],
     mayPublish: false,
     evaluate,
-    isWriteCall: () => true,
+    spaceCostOf,
     want: missing.want,
     mustFetch: missing.mustFetch,
     draw: {},

@@ -15,7 +15,7 @@ const CLOSE_GRACE_MS = 1000;
 export function editResumer({ admission }: ShardHost): ResumeEdit {
   const runner = new EditRunner(admission);
   return async (partition, hashKey) =>
-    runner.start(partition, keyFrom(hashKey), (await loadCommands()).evaluate);
+    runner.start(partition, keyFrom(hashKey), await loadCommands());
 }
 
 /** See the file comment. */

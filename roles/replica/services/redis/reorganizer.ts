@@ -13,6 +13,7 @@ import type { LongEvaluations } from "../../../../src/runtime/long_evaluations.t
 import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import { mayWrite, proposeCommand } from "./own_command.ts";
+import { SPACE_COSTS } from "../../../../src/redis/evaluator/values/disk_space.ts";
 
 /** A step may hold a string of 16 MiB. */
 const RUNNING_MAX = 2;
@@ -92,7 +93,8 @@ export class Reorganizer {
   ): Promise<Reply> {
     const call = { name: "reorganize", args: [hashKey, position] };
     // If a transaction has locked the key, the next request may succeed.
-    return await proposeCommand(replica, hashKey, call, this.#step, this.#turns) ?? OK;
+    const runner = { evaluate: this.#step, spaceCostOf: () => SPACE_COSTS.stores };
+    return await proposeCommand(replica, hashKey, call, runner, this.#turns) ?? OK;
   }
 }
 

@@ -153,7 +153,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
       desk.read(
         request,
         call,
-        budgeted(desk.edits.resuming(request.partition, commands.evaluate), request),
+        budgeted(desk.edits.resuming(request.partition, commands), request),
       );
     });
   server.handle(StructureRead, read);
@@ -163,25 +163,24 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     desk.wait(request, request.commands.length === 0 ? call : reading(request, call, read));
   });
   const texts = new KeptTexts(threadMemory.caches.receivedScripts);
-  server.handle(Structure, (sent, call) => {
-    // What a shard keeps for its users comes from them alone.
-    const hasTexts = sent.scripts.length > 0;
-    const rights = structureRights(sent) | (desk.admitsGuests(sent) ? OR_GUEST : 0);
-    if (hasTexts && !host.admission.find(sent.partition, refusable(call), rights)) return;
-    const request = texts.wholeOf(sent);
-    if (request === undefined) {
-      return call.fail(Err.INVALID_ARGUMENT, "This server has not cached the script");
-    }
-    const problem = keysProblem(request);
-    if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-    const bytes = structureBytes(request);
-    const tooLong = sizeProblem(bytes, STRUCTURE_BYTES_MAX);
-    if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
-    withCommands(
-      refusable(call),
-      (commands) => desk.write(request, call, commands, rights, bytes),
-    );
-  });
+  server.handle(Structure, (sent, call) =>
+    withCommands(refusable(call), (commands) => {
+      // What a shard keeps for its users comes from them alone.
+      const hasTexts = sent.scripts.length > 0;
+      const rights = structureRights(sent, commands.needsRead) |
+        (desk.admitsGuests(sent) ? OR_GUEST : 0);
+      if (hasTexts && !host.admission.find(sent.partition, refusable(call), rights)) return;
+      const request = texts.wholeOf(sent);
+      if (request === undefined) {
+        return call.fail(Err.INVALID_ARGUMENT, "This server has not cached the script");
+      }
+      const problem = keysProblem(request);
+      if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
+      const bytes = structureBytes(request);
+      const tooLong = sizeProblem(bytes, STRUCTURE_BYTES_MAX);
+      if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
+      desk.write(request, call, commands, rights, bytes);
+    }));
 }
 
 /** A call that waits, and is answered with what its commands read when a key is there. */
@@ -415,7 +414,7 @@ class StructureDesk {
   write(
     request: WriteRequest,
     call: WriteCall,
-    { evaluate, isWriteCall }: Commands,
+    commands: Commands,
     rights: number,
     bytes: number,
   ): void {
@@ -428,8 +427,8 @@ class StructureDesk {
       mayPublish: request.mayPublish,
       mayLeave: request.mayLeave,
       pipelined: this.#pipelined("write", request),
-      evaluate: budgeted(this.edits.resuming(request.partition, evaluate), request),
-      isWriteCall,
+      evaluate: budgeted(this.edits.resuming(request.partition, commands), request),
+      spaceCostOf: commands.spaceCostOf,
       want: missing.want,
       mustFetch: missing.mustFetch,
       pacing: missing,

@@ -2,7 +2,7 @@
 // member that is looked at is read; an intersection reads the smallest set and asks the others.
 
 import { compareBytes, equalBytes } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Command, commandsOf, NO_KEYS } from "./command.ts";
+import { type Command, commandsOf } from "./command.ts";
 import { type Args, onlyOption, SYNTAX_ERROR, wordOf, WRONG_TYPE } from "../values/arguments.ts";
 import { bytes, double, integer, Refusal } from "../values/reply.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
@@ -22,12 +22,12 @@ import {
   mapPages,
   mapWork,
   mergePages,
-  PAGED,
   type Pages,
   slicePages,
 } from "../view/paging.ts";
 import { memberPages } from "../types/member_pages.ts";
 import { sorted } from "../types/sorting.ts";
+import { allKeys, firstKey, foundKeys, type KeySpec } from "./key_specs.ts";
 
 type Operation = "union" | "inter" | "diff";
 type Aggregate = (a: number, b: number) => number;
@@ -270,31 +270,34 @@ function storeSorted(operation: Operation): Handler {
   };
 }
 
-const LISTED = { ...PAGED, ...ALL_KEYS };
-const NUMBERED = { ...PAGED, keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
-const STORED = { ...PAGED, findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
-
 /** The keys behind their number, as far as there are any: what is wrong is said by the command. */
 function namesIn(args: Args, at: number): Args {
   const count = Number(new TextDecoder().decode(args[at]));
   return Number.isInteger(count) && count > 0 ? args.slice(at + 1, at + 1 + count) : [];
 }
 
+const LISTED = { keys: allKeys("RO access"), large: "snapshot" } as const;
+const NUMBERED = { ...LISTED, keys: foundKeys((args) => namesIn(args, 0), "RO access") };
+const STORE_KEYS: KeySpec = {
+  ...firstKey("OW update", "RO access"),
+  findKeys: (args) => [args[0]!, ...namesIn(args, 1)],
+};
 const [set, zset] = [commandsOf("set"), commandsOf("sorted_set")];
 
+// deno-fmt-ignore
 export const ALGEBRA_COMMANDS: readonly Command[] = [
   set("sunion", -2, "read", ofSets("union"), LISTED),
   set("sinter", -2, "read", ofSets("inter"), LISTED),
   set("sdiff", -2, "read", ofSets("diff"), LISTED),
-  set("sunionstore", -3, "write denyoom", storeSet("union"), LISTED),
-  set("sinterstore", -3, "write denyoom", storeSet("inter"), LISTED),
-  set("sdiffstore", -3, "write denyoom", storeSet("diff"), LISTED),
+  set("sunionstore", -3, "write denyoom", storeSet("union"), { keys: allKeys("OW update", "RO access"), events: "sunionstore", space: "stores", reads: true, large: "draft" }),
+  set("sinterstore", -3, "write denyoom", storeSet("inter"), { keys: allKeys("RW update", "RO access"), events: "sinterstore", space: "stores", reads: true, large: "draft" }),
+  set("sdiffstore", -3, "write denyoom", storeSet("diff"), { keys: allKeys("OW update", "RO access"), events: "sdiffstore", space: "stores", reads: true, large: "draft" }),
   set("sintercard", -3, "read", countInter("sintercard", false), NUMBERED),
   zset("zunion", -3, "read", ofSorted("union"), NUMBERED),
   zset("zinter", -3, "read", ofSorted("inter"), NUMBERED),
   zset("zdiff", -3, "read", ofSorted("diff"), NUMBERED),
-  zset("zunionstore", -4, "write denyoom", storeSorted("union"), STORED),
-  zset("zinterstore", -4, "write denyoom", storeSorted("inter"), STORED),
-  zset("zdiffstore", -4, "write denyoom", storeSorted("diff"), STORED),
+  zset("zunionstore", -4, "write denyoom", storeSorted("union"), { keys: STORE_KEYS, events: "zunionstore", space: "stores", reads: true, large: "draft" }),
+  zset("zinterstore", -4, "write denyoom", storeSorted("inter"), { keys: STORE_KEYS, events: "zinterstore", space: "stores", reads: true, large: "draft" }),
+  zset("zdiffstore", -4, "write denyoom", storeSorted("diff"), { keys: STORE_KEYS, events: "zdiffstore", space: "stores", reads: true, large: "draft" }),
   zset("zintercard", -3, "read", countInter("zintercard", true), NUMBERED),
 ];

@@ -5,7 +5,7 @@ import { EMPTY } from "../../../base/bytes.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import { BASIC_FORMATS } from "../../../schema/redis_formats.ts";
 import type { Args } from "../values/arguments.ts";
-import { type Command, commandsOf } from "./command.ts";
+import { type Command, commandsOf, NO_EVENTS } from "./command.ts";
 import { type CommandContext, deriveContext, type KeyView } from "../view/context.ts";
 import { OK, Refusal, type Reply } from "../values/reply.ts";
 import {
@@ -21,6 +21,7 @@ import { InlineView } from "../view/inline_view.ts";
 import { refuseEdited } from "../formats/marks.ts";
 import { stringValue } from "../types/string_value.ts";
 import { StructureKey } from "../types/structure_key.ts";
+import { firstKey } from "./key_specs.ts";
 
 /** A head without a rank index or chunks. @throws {Refusal} If a string is too long for that */
 function plainHead(key: StructureKey, head: Head): Head {
@@ -67,4 +68,10 @@ function convert(context: CommandContext, [name]: Args): Reply {
 }
 
 /** Stores a key in the basic encoding. Only tools send it. */
-export const CONVERT_KEY: Command = commandsOf("generic")("convert key", 2, "write", convert);
+export const CONVERT_KEY: Command = commandsOf("generic")("convert key", 2, "write", convert, {
+  keys: firstKey("RW update"),
+  events: NO_EVENTS,
+  space: "stores",
+  reads: true,
+  large: "none",
+});

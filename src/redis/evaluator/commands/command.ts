@@ -1,21 +1,37 @@
-// The declaration of a data command.
+// The declaration of a data command. Routing, permissions, keyspace events, the rules for a full disk and COMMAND are all derived
+// from it, and the compiler rejects a declaration that omits a fact. docs/internals/how-to-add.md, "A Redis command".
 
-import type { Reply } from "../values/reply.ts";
-import type { CommandContext, Handler } from "../view/context.ts";
+import type { EventName } from "../formats/event_format.ts";
+import type { Args } from "../values/arguments.ts";
+import type { SPACE_COSTS } from "../values/disk_space.ts";
+import type { Handler } from "../view/context.ts";
+import type { KeyChange } from "../view/event_recorder.ts";
+import { firstKey, type KeySpec } from "./key_specs.ts";
+import type { LargeForm, PlainRoute } from "./large_forms.ts";
 
-/** Where the keys are among the arguments, as COMMAND says it: the name has number 0, -1 is the last argument. */
-export interface KeyPlaces {
-  readonly first: number;
-  readonly last: number;
-  readonly step: number;
+/** A fact that is constant, or depends on the arguments. */
+type ByArgs<T> = T | ((args: Args) => T);
+
+/** Returns the events of a key that a command has written to. `new` and the `del` of an emptied key are added automatically. */
+export type Events = (args: Args, change: KeyChange) => readonly EventName[];
+
+interface ReadFacts {
+  readonly keys: KeySpec;
+  /** How the command runs when it exceeds its row budget. */
+  readonly large: "none" | "snapshot";
 }
 
-/**
- * How the answers for single keys become one, if the keys of a command are not together and it is sent key by key:
- * integers are added up; arrays follow each other; OK if all of them say so; or it is refused.
- */
-export type Joining = "sum" | "concat" | "ok" | "never";
+export interface WriteFacts {
+  readonly keys: KeySpec;
+  /** Its keyspace events. With "own", it runs other commands that record theirs, or records them itself. */
+  readonly events: EventName | Events | "own";
+  readonly space: ByArgs<keyof typeof SPACE_COSTS>;
+  /** Whether it needs the permission `read` besides `write`. It must, if its reply or its effect can reveal a stored value. */
+  readonly reads: ByArgs<boolean>;
+  readonly large: PlainRoute | LargeForm;
+}
 
+/** The group that COMMAND DOCS reports, which is also an ACL category. */
 export type CommandGroup =
   | "string"
   | "generic"
@@ -29,54 +45,71 @@ export type CommandGroup =
   | "scripting"
   | "stream";
 
-export interface Command {
-  /** Lower case. */
+/** A declaration in the form in which it is used. A read has the facts of a write that changes nothing. */
+export interface Command extends KeySpec, Omit<WriteFacts, "keys" | "large"> {
+  /** In lower case. */
   readonly name: string;
-  /** As COMMAND says it: arguments with the name; -n = at least n. */
+  /** The number of arguments including the name, or -n for at least n. */
   readonly arity: number;
   readonly access: "read" | "write";
-  /** What COMMAND adds to `readonly` or `write`. */
+  /** The flags that COMMAND reports besides `readonly` or `write`. */
   readonly flags: readonly ("denyoom" | "fast" | "movablekeys")[];
-  readonly keys: KeyPlaces;
-  /** Finds the keys of a command whose arguments say where they are. */
-  readonly findKeys?: ((args: readonly Uint8Array[]) => readonly Uint8Array[]) | undefined;
   readonly group: CommandGroup;
-  readonly joining: Joining;
-  /** Whether the gateway can run it page by page (paging.ts). */
-  readonly isPaged?: boolean;
-  /** It is a step of another command, and records that command's keyspace events itself. */
-  readonly recordsOwnEvents?: boolean;
+  readonly large: LargeForm;
+  /** Whether it is evaluated with a row budget, because its large form does not depend on the length of its arguments. */
+  readonly isPaged: boolean;
   /** Set if it runs the command of its name in a database without a table of its own (databases.ts). */
   readonly database?: number;
-  /**
-   * @param args Without the name; their number fits the arity.
-   * @throws {Refusal} What is answered instead; nothing is changed then.
-   */
-  readonly evaluate: (context: CommandContext, args: readonly Uint8Array[]) => Reply;
+  readonly evaluate: Handler;
 }
 
-/** Most commands have one key, the first argument. */
-export const FIRST_KEY: KeyPlaces = { first: 1, last: 1, step: 1 };
-/** A command without keys, or one whose `findKeys` locates them. */
-export const NO_KEYS: KeyPlaces = { first: 0, last: 0, step: 0 };
-/** Others have two, or nothing else. */
-export const TWO_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: 2, step: 1 } };
-export const ALL_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: -1, step: 1 } };
+type WriteFlags = "write" | "write fast" | "write denyoom" | "write denyoom fast";
 
-/** Declares a command. Without `more`, it has a single key and is never split. */
-export type Declare = (
-  name: string,
-  arity: number,
-  kind: "read" | "read fast" | "write" | "write fast" | "write denyoom" | "write denyoom fast",
-  evaluate: Handler,
-  more?: Partial<Pick<Command, "keys" | "findKeys" | "joining" | "isPaged">>,
-) => Command;
+/** Declares a command. The arity and the flags are those that Redis reports. */
+export interface Declare {
+  (
+    name: string,
+    arity: number,
+    flags: "read" | "read fast",
+    evaluate: Handler,
+    facts: ReadFacts,
+  ): Command;
+  (name: string, arity: number, flags: WriteFlags, evaluate: Handler, facts: WriteFacts): Command;
+}
+
+/** Most reads return a bounded part of one key, only a size or a type, or any number of its members. */
+export const BOUNDED: ReadFacts = { keys: firstKey("RO access"), large: "none" };
+export const METADATA: ReadFacts = { keys: firstKey("RO"), large: "none" };
+export const PAGED: ReadFacts = { keys: firstKey("RO access"), large: "snapshot" };
+
+export const NO_EVENTS: Events = () => [];
+const NO_EFFECT = { events: NO_EVENTS, space: "removes", reads: true } as const;
 
 export function commandsOf(group: CommandGroup): Declare {
-  return (name, arity, kind, evaluate, more = {}) => {
-    const [access, ...own] = kind.split(" ") as [Command["access"], ...Command["flags"]];
-    const flags = more.findKeys === undefined ? own : [...own, "movablekeys" as const];
-    const usual = { keys: FIRST_KEY, joining: "never" } as const;
-    return { group, name, arity, access, flags, evaluate, ...usual, ...more };
+  return (name, arity, words, evaluate, facts) => {
+    const [access, ...own] = words.split(" ") as [Command["access"], ...Command["flags"]];
+    const { keys, findKeys, uses, usesWith, computesKeys, joining } = facts.keys;
+    const { events, space, reads } = "events" in facts ? facts : NO_EFFECT;
+    const large = typeof facts.large === "string" ? { route: facts.large } : facts.large;
+    const flags = findKeys === undefined ? own : [...own, "movablekeys" as const];
+    const isPaged = ["snapshot", "draft", "edit"].includes(large.route);
+    // One literal gives all commands the same shape, which keeps the reads of their facts fast.
+    // deno-fmt-ignore
+    return { name, arity, access, flags, group, evaluate, keys, findKeys, uses, usesWith, computesKeys, joining, events, space, reads, large, isPaged };
   };
+}
+
+/** Returns the value of a fact for a call. */
+export function factOf<T extends string | boolean>(fact: ByArgs<T>, args: Args): T {
+  return typeof fact === "function" ? fact(args) : fact;
+}
+
+/** Events that remove members. They precede the `del` of a key that has become empty, whereas other events are dropped then. */
+const REMOVAL = /^([lr]pop|lrem|ltrim|hdel|srem|spop|zrem.*|zpopm..)$/;
+
+/** Returns the events of a key that a command has written to, without `new`. */
+export function eventsOf({ events }: Command, args: Args, change: KeyChange): readonly string[] {
+  const own = typeof events === "function" ? events(args, change) : [events];
+  if (change.after !== undefined || own[0] === "rename_from") return own;
+  return [...own.filter((event) => REMOVAL.test(event)), "del"];
 }

@@ -1,5 +1,5 @@
-// All data commands, once: fronts route by this table and answer COMMAND from it, servers evaluate by it. What is not
-// here is an unknown command.
+// The table of all data commands, and the facts about a call that follow from its declaration (command.ts). Gateways route by this
+// table, and servers evaluate by it.
 
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { ALGEBRA_COMMANDS } from "./algebra.ts";
@@ -8,14 +8,13 @@ import { STORED_ROWS } from "./stored_rows.ts";
 import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
 import { arityError, type CommandCall, fitsArity } from "../values/arguments.ts";
-import type { Command } from "./command.ts";
+import { type Command, eventsOf, factOf } from "./command.ts";
 import { type CommandContext, EMPTY_CONTEXT } from "../view/context.ts";
 import { Refusal, type Reply, replyBytesOf } from "../values/reply.ts";
 import { TOGETHER_MAX, TooLarge, TooManyRows } from "../values/limits.ts";
 import { contextIn } from "../view/database_context.ts";
 import { splitName, storedName } from "../values/databases.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
-import { eventsOf } from "./command_events.ts";
 import { recordsEvents, withEvents } from "../view/event_recorder.ts";
 import { RESTORE_ROWS } from "./dump/staged_restore.ts";
 import { FIELD_TTL_COMMANDS } from "./field_ttls.ts";
@@ -39,6 +38,7 @@ import { STRING_COMMANDS } from "./strings/strings.ts";
 import { NEEDS_PAGING, withRowBudget } from "../view/row_budget.ts";
 import { DRAFT_COMMANDS } from "./large_writes/draft_commands.ts";
 import { editCommands } from "./large_writes/edit_commands.ts";
+import { SPACE_COSTS, type SpaceCost } from "../values/disk_space.ts";
 
 export { reorganize } from "../types/reorganize.ts";
 
@@ -77,17 +77,24 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 );
 
 /** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
-const INTERNAL: readonly Command[] = [
-  STORED_ROWS,
-  CONVERT_KEY,
-  RESTORE_ROWS,
-  ...DRAFT_COMMANDS,
-  ...editCommands(SCRIPTABLE),
-];
+const INTERNAL: ReadonlyMap<string, Command> = new Map(
+  [
+    STORED_ROWS,
+    CONVERT_KEY,
+    RESTORE_ROWS,
+    ...DRAFT_COMMANDS,
+    ...editCommands({ ...SCRIPTABLE, commands: COMMANDS }),
+  ]
+    .map((one) => [one.name, one]),
+);
 
 function named(name: string): Command | undefined {
-  return COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
-    INTERNAL.find((one) => one.name === name);
+  return COMMANDS.get(name) ?? INTERNAL.get(name) ?? COMMANDS.get(name.toLowerCase());
+}
+
+/** The declaration of a command in any database. */
+function declarationOf(name: string): Command | undefined {
+  return named(name) ?? named(splitName(name)?.name ?? "");
 }
 
 /** A command of a database without a table of its own. Its keys are the stored names. */
@@ -161,7 +168,17 @@ export function keysOfCall(call: CommandCall): readonly Uint8Array[] {
 
 /** Whether a call may change something. */
 export function isWriteCall(call: CommandCall): boolean {
-  return (named(call.name) ?? inDatabase(call.name))?.access === "write";
+  return declarationOf(call.name)?.access === "write";
+}
+
+/** What a call may store. An unknown command stores nothing, because it only gets an error. */
+export function spaceCostOf({ name, args }: CommandCall): SpaceCost {
+  return SPACE_COSTS[factOf(declarationOf(name)?.space ?? "removes", args)];
+}
+
+/** Whether a call needs the permission `read`. */
+export function needsRead({ name, args }: CommandCall): boolean {
+  return factOf(declarationOf(name)?.reads ?? true, args);
 }
 
 /**
@@ -172,18 +189,17 @@ export function isWriteCall(call: CommandCall): boolean {
 export function evaluate(context: CommandContext, call: CommandCall): Reply {
   const command = commandOf(call);
   if (typeof command === "string") return { kind: "error", text: command };
-  if (call.rowsMax !== undefined && command.isPaged === true) {
+  if (call.rowsMax !== undefined && command.isPaged) {
     const { name, args, rowsMax } = call;
     const reply = evaluate(withRowBudget(context, rowsMax), { name, args });
     return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? NEEDS_PAGING : reply;
   }
   try {
     const isRecorded = command.access === "write" && recordsEvents(context.rules) &&
-      command.group !== "scripting" && command.database === undefined &&
-      command.recordsOwnEvents !== true;
+      command.events !== "own" && command.database === undefined;
     if (!isRecorded) return command.evaluate(context, call.args);
     const run = (recording: CommandContext) => command.evaluate(recording, call.args);
-    return withEvents(context, run, (change) => eventsOf(command.name, call.args, change));
+    return withEvents(context, run, (change) => eventsOf(command, call.args, change));
   } catch (error) {
     if (error instanceof TooManyRows && context.mode.kind === "budgeted") return NEEDS_PAGING;
     if (!(error instanceof Refusal)) throw error;

@@ -2,15 +2,24 @@
 
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { type Args, wordOf } from "../values/arguments.ts";
-import { type Command, commandsOf } from "./command.ts";
+import {
+  BOUNDED,
+  type Command,
+  commandsOf,
+  type Events,
+  PAGED,
+  type WriteFacts,
+} from "./command.ts";
 import { array, bytes, integer, Refusal, type Reply } from "../values/reply.ts";
 import type { CommandContext } from "../view/context.ts";
 import { CLOCKS, isClock, momentOf } from "../values/expiry.ts";
 import { HashWriter } from "../types/hash_writer.ts";
 import { restOf, timeBytes, timeFrom } from "../formats/heads.ts";
 import { countArg, int64Arg } from "../values/numbers.ts";
-import { held, lookupReply, PAGED } from "../view/paging.ts";
+import { held, lookupReply } from "../view/paging.ts";
 import { StructureKey } from "../types/structure_key.ts";
+import { elements } from "./large_forms.ts";
+import { firstKey } from "./key_specs.ts";
 
 /** The latest expiry time that Redis accepts for a field. */
 const EXPIRE_MS_MAX = 2 ** 46 - 1;
@@ -135,7 +144,7 @@ function expire(name: string, clock: string): Command {
     });
     hash.save();
     return array(replies);
-  });
+  }, EXPIRES);
 }
 
 function persist(context: CommandContext, [key, ...args]: Args): Reply {
@@ -213,8 +222,40 @@ function nextExpiry(context: CommandContext, [name]: Args): Reply {
   return ms === Infinity ? NO_TTL : integer(ms);
 }
 
+/** The options of HGETEX or HSETEX, which may be on either side of the fields. */
+function optionsAround(args: Args, width: number): string[] {
+  const at = args.findIndex((arg, i) => i > 0 && wordOf(arg) === "FIELDS");
+  return [...args.slice(1, at), ...args.slice(at + 2 + width * Number(wordOf(args[at + 1])))].map(
+    wordOf,
+  );
+}
+
+/** A time in the past deletes the fields. */
+const expireEvents: Events = (_, change) => [change.hasNewFieldTtl ? "hexpire" : "hdel"];
+const getEvents: Events = (args, change) =>
+  optionsAround(args, 1).includes("PERSIST") ? ["hpersist"] : expireEvents(args, change);
+const setEvents: Events = (args, change) =>
+  optionsAround(args, 2).some(isClock) ? ["hset", ...expireEvents(args, change)] : ["hset"];
+const getSpace: WriteFacts["space"] = (args) =>
+  optionsAround(args, 1).includes("PERSIST") ? "stores" : "sets field TTL";
+
+const FIELDS = elements(1, { keyword: "FIELDS" });
+const FIELD_VALUES = elements(2, {
+  keyword: "FIELDS",
+  indivisible: /^F?[NX]X$/,
+  repliesWithLast: true,
+});
+const EXPIRES: WriteFacts = {
+  keys: firstKey("RW update"),
+  events: expireEvents,
+  space: "sets field TTL",
+  reads: true,
+  large: { ...FIELDS, fixed: 1 },
+};
+
 const command = commandsOf("hash");
 
+// deno-fmt-ignore
 export const FIELD_TTL_COMMANDS: readonly Command[] = [
   expire("hexpire", "EX"),
   expire("hpexpire", "PX"),
@@ -224,9 +265,9 @@ export const FIELD_TTL_COMMANDS: readonly Command[] = [
   timeToLive("hpttl", "PX"),
   timeToLive("hexpiretime", "EXAT"),
   timeToLive("hpexpiretime", "PXAT"),
-  commandsOf("generic")("nextexpiretime", 2, "read fast", nextExpiry),
-  command("hpersist", -5, "write fast", persist),
-  command("hgetex", -5, "write fast", getAndExpire),
-  command("hgetdel", -5, "write fast", getAndDelete),
-  command("hsetex", -6, "write denyoom fast", setAndExpire),
+  commandsOf("generic")("nextexpiretime", 2, "read fast", nextExpiry, BOUNDED),
+  command("hpersist", -5, "write fast", persist, { keys: firstKey("RW update"), events: "hpersist", space: "stores", reads: true, large: FIELDS }),
+  command("hgetex", -5, "write fast", getAndExpire, { keys: firstKey("RW access update"), events: getEvents, space: getSpace, reads: true, large: FIELDS }),
+  command("hgetdel", -5, "write fast", getAndDelete, { keys: firstKey("RW access delete"), events: "hdel", space: "removes", reads: true, large: FIELDS }),
+  command("hsetex", -6, "write denyoom fast", setAndExpire, { keys: firstKey("RW update"), events: setEvents, space: "stores", reads: true, large: FIELD_VALUES }),
 ];

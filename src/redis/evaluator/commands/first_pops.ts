@@ -1,11 +1,15 @@
-// LMPOP and ZMPOP: elements from one end of the first key that has some.
+// What lists, sets and sorted sets have in common when they pop from one of several keys, or move an element between two.
 
 import { type Args, onlyOption, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
-import { type Command, type Declare, NO_KEYS } from "./command.ts";
+import type { Command, Declare, Events } from "./command.ts";
 import { array, bytes, NIL_ARRAY, Refusal, type Reply } from "../values/reply.ts";
 import type { CommandContext } from "../view/context.ts";
 import { countArg } from "../values/numbers.ts";
-import { PAGED } from "../view/paging.ts";
+import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { type EditForm, hasType } from "./large_forms.ts";
+import { foundKeys } from "./key_specs.ts";
+import type { EditName } from "../formats/stored_edit.ts";
+import type { EventName } from "../formats/event_format.ts";
 
 /** Takes up to `count` elements; `undefined`: there is no such key. */
 type Take<End> = (
@@ -23,7 +27,7 @@ function numberedKeys(args: Args): Args {
 }
 
 /** Parses the arguments of LMPOP or ZMPOP. @throws {Refusal} */
-export function multiPopOf<End extends string>(
+function multiPopOf<End extends string>(
   args: Args,
   ends: readonly End[],
 ): { names: Args; end: End; count: number } {
@@ -36,13 +40,15 @@ export function multiPopOf<End extends string>(
   return { names, end, count };
 }
 
-/** @param ends What the ends are called. */
+/** Declares LMPOP or ZMPOP. @param pops The command that pops from each end */
 export function popsFirst<End extends string>(
   command: Declare,
   name: string,
-  ends: readonly End[],
+  type: "list" | "zset",
+  pops: Readonly<Record<End, EditName>>,
   take: Take<End>,
 ): Command {
+  const ends = Object.keys(pops) as End[];
   const evaluate = (context: CommandContext, args: Args): Reply => {
     const { names, end, count } = multiPopOf(args, ends);
     for (const name of names) {
@@ -51,5 +57,28 @@ export function popsFirst<End extends string>(
     }
     return NIL_ARRAY;
   };
-  return command(name, -4, "write", evaluate, { ...PAGED, keys: NO_KEYS, findKeys: numberedKeys });
+  const start: EditForm["start"] = (context, args) => {
+    const { names, end, count } = multiPopOf(args, ends);
+    const key = names.find((name) => hasType(context, name, type));
+    return key && { key, name: pops[end], args: [utf8(String(Math.min(count, 2 ** 52)))] };
+  };
+  return command(name, -4, "write", evaluate, {
+    keys: foundKeys(numberedKeys, "RW access delete"),
+    events: (args) => [pops[multiPopOf(args, ends).end]],
+    space: "removes",
+    reads: true,
+    large: {
+      route: "edit",
+      start,
+      pops: { kind: "array", namesKey: true, nestsPairs: type === "zset" },
+    },
+  });
+}
+
+/** The events of a move from the first key to the second, which may be the same. */
+export function moveEvents(pop: EventName, push: EventName): Events {
+  return (
+    [from, to],
+    { key },
+  ) => [...equalBytes(key, to!) ? [push] : [], ...equalBytes(key, from!) ? [pop] : []];
 }

@@ -2,7 +2,7 @@
 
 import { EMPTY, utf8 } from "../../../base/bytes.ts";
 import { type Args, arityError } from "../values/arguments.ts";
-import { type Command, commandsOf } from "./command.ts";
+import { BOUNDED, type Command, commandsOf, METADATA, PAGED } from "./command.ts";
 import { bytes, integer, OK, Refusal, type Reply } from "../values/reply.ts";
 import type { Row } from "../formats/rows.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
@@ -15,7 +15,9 @@ import {
   scanMembers,
 } from "../types/members.ts";
 import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "../values/numbers.ts";
-import { lookupReply, PAGED } from "../view/paging.ts";
+import { lookupReply } from "../view/paging.ts";
+import { elements } from "./large_forms.ts";
+import { firstKey } from "./key_specs.ts";
 
 const hashOf = (context: CommandContext, name: Uint8Array): Collection =>
   new Collection(context, name, "hash");
@@ -89,30 +91,25 @@ function read(
   answer: (hash: Collection, args: Args) => Reply,
 ): Command {
   const evaluate: Handler = (context, [key, ...args]) => answer(hashOf(context, key!), args);
-  return command(name, arity, kind, evaluate, kind === "read" ? PAGED : {});
+  return command(name, arity, kind, evaluate, kind === "read" ? PAGED : METADATA);
 }
 
 const command = commandsOf("hash");
 
+// deno-fmt-ignore
 export const HASH_COMMANDS: readonly Command[] = [
-  command("hset", -4, "write denyoom fast", set("hset", integer)),
-  command("hmset", -4, "write denyoom fast", set("hmset", () => OK)),
-  command("hsetnx", 4, "write denyoom fast", setNew),
-  command("hdel", -3, "write fast", remove),
-  command("hincrby", 4, "write denyoom fast", incrementBy),
-  command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal),
-  command(
-    "hrandfield",
-    -2,
-    "read",
-    randomMembers("hash", { option: "WITHVALUES", of: pairOf }),
-    PAGED,
-  ),
-  command("hscan", -3, "read", scanMembers("hash", pairOf)),
+  command("hset", -4, "write denyoom fast", set("hset", integer), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, large: elements(2) }),
+  command("hmset", -4, "write denyoom fast", set("hmset", () => OK), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, large: elements(2) }),
+  command("hsetnx", 4, "write denyoom fast", setNew, { keys: firstKey("RW insert"), events: "hset", space: "stores", reads: true, large: "none" }),
+  command("hdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "hdel", space: "removes", reads: false, large: elements(1) }),
+  command("hincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "hincrby", space: "stores", reads: true, large: "none" }),
+  command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal, { keys: firstKey("RW access update"), events: "hincrbyfloat", space: "stores", reads: true, large: "none" }),
+  command("hrandfield", -2, "read", randomMembers("hash", { option: "WITHVALUES", of: pairOf }), PAGED),
+  command("hscan", -3, "read", scanMembers("hash", pairOf), BOUNDED),
   // The most frequent one does not copy its arguments, as `read` does.
   command("hget", 3, "read fast", (context, args) => {
     return bytes(hashOf(context, args[0]!).get(args[1]!));
-  }),
+  }, BOUNDED),
   command("hmget", -3, "read fast", (context, [name, ...fields]) => {
     const hash = hashOf(context, name!);
     return lookupReply(context, fields, (field) => bytes(hash.get(field)));
@@ -120,7 +117,7 @@ export const HASH_COMMANDS: readonly Command[] = [
   read("hgetall", 2, "read", (hash) => hash.reply("map", memberReply, valueOf)),
   read("hkeys", 2, "read", (hash) => hash.reply("array", memberReply)),
   read("hvals", 2, "read", (hash) => hash.reply("array", valueOf)),
-  command("hlen", 2, "read fast", countMembers("hash"), PAGED),
+  command("hlen", 2, "read fast", countMembers("hash"), { ...METADATA, large: "snapshot" }),
   read("hexists", 3, "read fast", (hash, [field]) => integer(hash.get(field!) ? 1 : 0)),
   read("hstrlen", 3, "read fast", (hash, [field]) => integer((hash.get(field!) ?? EMPTY).length)),
 ];

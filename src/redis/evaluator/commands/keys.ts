@@ -1,7 +1,14 @@
 // Commands on keys of any type: whether they are there, when they end.
 
 import { EMPTY, equalBytes, fromUtf8 } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Command, commandsOf, TWO_KEYS } from "./command.ts";
+import {
+  BOUNDED,
+  type Command,
+  commandsOf,
+  type Events,
+  METADATA,
+  type WriteFacts,
+} from "./command.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
 import { integer, OK, Refusal, type Reply } from "../values/reply.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
@@ -20,16 +27,9 @@ import {
 import { int64Arg } from "../values/numbers.ts";
 import { NOT_ENABLED, StructureKey } from "../types/structure_key.ts";
 import { putExpiry, StringValue, stringValue } from "../types/string_value.ts";
-import {
-  computedReply,
-  expectRows,
-  finish,
-  loaded,
-  mapWork,
-  PAGED,
-  type Work,
-} from "../view/paging.ts";
+import { computedReply, expectRows, finish, loaded, mapWork, type Work } from "../view/paging.ts";
 import { memberPages, type PagedRange } from "../types/member_pages.ts";
+import { allKeys, firstKey, type KeySpec, type KeyUse, twoKeys } from "./key_specs.ts";
 
 export function removeKeys(context: CommandContext, names: Args): Reply {
   let count = 0;
@@ -280,26 +280,35 @@ function* transferWork(
   return integer(1);
 }
 
-const SUMMED = { ...ALL_KEYS, joining: "sum" } as const;
+const summed = (use: KeyUse): KeySpec => ({ ...allKeys(use), joining: "sum" });
+const renameEvents: Events = (_, { after }) => [after === undefined ? "rename_from" : "rename_to"];
+const EXPIRES: WriteFacts = {
+  keys: firstKey("RW update"),
+  events: "expire",
+  space: "sets TTL",
+  reads: false,
+  large: "none",
+};
 
 const command = commandsOf("generic");
 
+// deno-fmt-ignore
 export const KEY_COMMANDS: readonly Command[] = [
-  command("del", -2, "write", removeKeys, SUMMED),
-  command("unlink", -2, "write fast", removeKeys, SUMMED),
-  command("exists", -2, "read fast", exists, SUMMED),
-  command("touch", -2, "read fast", exists, SUMMED),
-  command("rename", 3, "write", rename(true), { ...PAGED, ...TWO_KEYS }),
-  command("renamenx", 3, "write fast", rename(false), { ...PAGED, ...TWO_KEYS }),
-  command("copy", -3, "write denyoom", copy, { ...PAGED, ...TWO_KEYS }),
-  command("type", 2, "read fast", type),
-  command("expire", -3, "write fast", expire("expire", CLOCKS.EX!)),
-  command("pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!)),
-  command("expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!)),
-  command("pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!)),
-  command("ttl", 2, "read fast", lifeOf((end, now) => Math.floor((end - now + 500) / 1000))),
-  command("pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now))),
-  command("expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000))),
-  command("pexpiretime", 2, "read fast", lifeOf((end) => end)),
-  command("persist", 2, "write fast", persist),
+  command("del", -2, "write", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, large: "none" }),
+  command("unlink", -2, "write fast", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, large: "none" }),
+  command("exists", -2, "read fast", exists, { keys: summed("RO"), large: "none" }),
+  command("touch", -2, "read fast", exists, { keys: summed("RO"), large: "none" }),
+  command("rename", 3, "write", rename(true), { keys: twoKeys("RW access delete", "OW update"), events: renameEvents, space: "stores", reads: true, large: "draft" }),
+  command("renamenx", 3, "write fast", rename(false), { keys: twoKeys("RW access delete", "OW insert"), events: renameEvents, space: "stores", reads: true, large: "draft" }),
+  command("copy", -3, "write denyoom", copy, { keys: twoKeys("RO access", "OW update"), events: "copy_to", space: "stores", reads: true, large: "draft" }),
+  command("type", 2, "read fast", type, METADATA),
+  command("expire", -3, "write fast", expire("expire", CLOCKS.EX!), EXPIRES),
+  command("pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!), EXPIRES),
+  command("expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!), EXPIRES),
+  command("pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!), EXPIRES),
+  command("ttl", 2, "read fast", lifeOf((end, now) => Math.floor((end - now + 500) / 1000)), BOUNDED),
+  command("pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now)), BOUNDED),
+  command("expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000)), BOUNDED),
+  command("pexpiretime", 2, "read fast", lifeOf((end) => end), BOUNDED),
+  command("persist", 2, "write fast", persist, { keys: firstKey("RW update"), events: "persist", space: "stores", reads: false, large: "none" }),
 ];

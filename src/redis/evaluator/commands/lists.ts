@@ -2,13 +2,19 @@
 // the middle moves the shorter side.
 
 import { getBigU64BE } from "../../../base/integers.ts";
-import { equalBytes } from "../../../base/bytes.ts";
-import { type Args, arityError, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
+import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import {
+  type Args,
+  arityError,
+  type CommandCall,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../values/arguments.ts";
 import { checkRows } from "../values/limits.ts";
-import { type Command, commandsOf, TWO_KEYS } from "./command.ts";
+import { BOUNDED, type Command, commandsOf, type Events, METADATA, PAGED } from "./command.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, Refusal, type Reply } from "../values/reply.ts";
 import { type CommandContext, type Handler, rowBudgetOf } from "../view/context.ts";
-import { popsFirst } from "./first_pops.ts";
+import { moveEvents, popsFirst } from "./first_pops.ts";
 import { type ListHead, positionBytes, restOf } from "../formats/heads.ts";
 import { countArg, intArg, popCountArg } from "../values/numbers.ts";
 import { StructureKey } from "../types/structure_key.ts";
@@ -19,12 +25,13 @@ import {
   listReply,
   loaded,
   mapPages,
-  PAGED,
   type Pages,
   slicePages,
 } from "../view/paging.ts";
 import { memberPages } from "../types/member_pages.ts";
 import { SKIPPED_PER_ROW } from "../view/row_budget.ts";
+import { edit, elements } from "./large_forms.ts";
+import { firstKey, twoKeys } from "./key_specs.ts";
 
 type End = "LEFT" | "RIGHT";
 
@@ -343,31 +350,51 @@ function move(context: CommandContext, [from, to, ...words]: Args): Reply {
   return bytes(element);
 }
 
+/** RPOPLPUSH names no ends. */
+const listMoveEvents: Events = (args, change) => {
+  const [from = "RIGHT", to = "LEFT"] = args.slice(2).map(wordOf);
+  return moveEvents(from === "LEFT" ? "lpop" : "rpop", to === "LEFT" ? "lpush" : "rpush")(
+    args,
+    change,
+  );
+};
+
+/** Looks for the element of LREM or LINSERT. @param missing The reply of the command if the list lacks it */
+function searchFor(
+  [key, , element]: Args,
+  rank: 1 | -1,
+  missing: number,
+): { call: CommandCall; reply: Reply } {
+  const args = [key!, element!, utf8("RANK"), utf8(String(rank))];
+  return { call: { name: "lpos", args }, reply: integer(missing) };
+}
+
+const PUSHED = elements(1, { repliesWithLast: true });
+const POPS = { pops: { kind: "array" } } as const;
+const REMOVED = { search: (args: Args) => searchFor(args, intArg(args[1]!) < 0 ? -1 : 1, 0) };
+const PIVOT = { search: (args: Args) => searchFor(args, 1, -1) };
+
 const command = commandsOf("list");
 
+// deno-fmt-ignore
 export const LIST_COMMANDS: readonly Command[] = [
-  command("lpush", -3, "write denyoom fast", push("LEFT", true)),
-  command("rpush", -3, "write denyoom fast", push("RIGHT", true)),
-  command("lpushx", -3, "write denyoom fast", push("LEFT", false)),
-  command("rpushx", -3, "write denyoom fast", push("RIGHT", false)),
-  command("lpop", -2, "write fast", pop("LEFT"), PAGED),
-  command("rpop", -2, "write fast", pop("RIGHT"), PAGED),
-  command("lset", 4, "write denyoom", setAt),
-  command("ltrim", 4, "write", trim),
-  command("lrem", 4, "write", remove, PAGED),
-  command("linsert", 5, "write denyoom", insert, PAGED),
-  command(
-    "llen",
-    2,
-    "read fast",
-    (context, [name]) => integer(listOf(context, name!)?.length ?? 0),
-  ),
-  command("lindex", 3, "read", getAt),
+  command("lpush", -3, "write denyoom fast", push("LEFT", true), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: false, large: PUSHED }),
+  command("rpush", -3, "write denyoom fast", push("RIGHT", true), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: false, large: PUSHED }),
+  command("lpushx", -3, "write denyoom fast", push("LEFT", false), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: true, large: PUSHED }),
+  command("rpushx", -3, "write denyoom fast", push("RIGHT", false), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: true, large: PUSHED }),
+  command("lpop", -2, "write fast", pop("LEFT"), { keys: firstKey("RW access delete"), events: "lpop", space: "removes", reads: true, large: edit("list", "lpop", POPS) }),
+  command("rpop", -2, "write fast", pop("RIGHT"), { keys: firstKey("RW access delete"), events: "rpop", space: "removes", reads: true, large: edit("list", "rpop", POPS) }),
+  command("lset", 4, "write denyoom", setAt, { keys: firstKey("RW update"), events: "lset", space: "stores", reads: true, large: "none" }),
+  command("ltrim", 4, "write", trim, { keys: firstKey("RW delete"), events: "ltrim", space: "removes", reads: false, large: "none" }),
+  command("lrem", 4, "write", remove, { keys: firstKey("RW delete"), events: "lrem", space: "removes", reads: true, large: edit("list", "lrem", REMOVED) }),
+  command("linsert", 5, "write denyoom", insert, { keys: firstKey("RW insert"), events: "linsert", space: "stores", reads: true, large: edit("list", "linsert", PIVOT) }),
+  command("llen", 2, "read fast", (context, [name]) => integer(listOf(context, name!)?.length ?? 0), METADATA),
+  command("lindex", 3, "read", getAt, BOUNDED),
   command("lrange", 4, "read", getRange, PAGED),
   command("lpos", -3, "read", positions, PAGED),
-  command("lmove", 5, "write denyoom", move, TWO_KEYS),
-  command("rpoplpush", 3, "write denyoom", move, TWO_KEYS),
-  popsFirst(command, "lmpop", ["LEFT", "RIGHT"], (context, name, end, count) => {
+  command("lmove", 5, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, large: "none" }),
+  command("rpoplpush", 3, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, large: "none" }),
+  popsFirst(command, "lmpop", "list", { LEFT: "lpop", RIGHT: "rpop" }, (context, name, end, count) => {
     const list = listOf(context, name);
     return list && array(take(list, end, count).map(bytes));
   }),

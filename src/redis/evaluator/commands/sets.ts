@@ -2,7 +2,7 @@
 
 import { EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR } from "../values/arguments.ts";
-import { type Command, commandsOf, TWO_KEYS } from "./command.ts";
+import { BOUNDED, type Command, commandsOf, METADATA, PAGED } from "./command.ts";
 import { integer, NIL, Refusal, type Reply, setReply } from "../values/reply.ts";
 import type { CommandContext } from "../view/context.ts";
 import { restOf } from "../formats/heads.ts";
@@ -17,7 +17,10 @@ import {
 } from "../types/members.ts";
 import { popCountArg } from "../values/numbers.ts";
 import { StructureKey } from "../types/structure_key.ts";
-import { lookupReply, PAGED } from "../view/paging.ts";
+import { lookupReply } from "../view/paging.ts";
+import { moveEvents } from "./first_pops.ts";
+import { edit, elements } from "./large_forms.ts";
+import { firstKey, twoKeys } from "./key_specs.ts";
 
 /** @returns How many are new */
 function addMembers(context: CommandContext, name: Uint8Array, members: Args): number {
@@ -80,23 +83,21 @@ function allMembers(context: CommandContext, [name]: Args): Reply {
   return new Collection(context, name!, "set").reply("set", memberReply);
 }
 
+const POPS = { pops: { kind: "set" } } as const;
+
 const command = commandsOf("set");
 
+// deno-fmt-ignore
 export const SET_COMMANDS: readonly Command[] = [
-  command("sadd", -3, "write denyoom fast", add),
-  command("srem", -3, "write fast", removeMembers("set")),
-  command("spop", -2, "write fast", pop, PAGED),
-  command("smove", 4, "write fast", move, TWO_KEYS),
+  command("sadd", -3, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "sadd", space: "stores", reads: false, large: elements(1) }),
+  command("srem", -3, "write fast", removeMembers("set"), { keys: firstKey("RW delete"), events: "srem", space: "removes", reads: false, large: elements(1) }),
+  command("spop", -2, "write fast", pop, { keys: firstKey("RW access delete"), events: "spop", space: "removes", reads: true, large: edit("set", "spop", POPS) }),
+  command("smove", 4, "write fast", move, { keys: twoKeys("RW access delete", "RW insert"), events: moveEvents("srem", "sadd"), space: "stores", reads: true, large: "none" }),
   command("srandmember", -2, "read", randomMembers("set"), PAGED),
   command("smembers", 2, "read", allMembers, PAGED),
-  command("scard", 2, "read fast", countMembers("set")),
-  command("sscan", -3, "read", scanMembers("set", (row) => [memberReply(row)])),
-  command(
-    "sismember",
-    3,
-    "read fast",
-    (context, args) => membershipIn(context, args[0]!)(args[1]!),
-  ),
+  command("scard", 2, "read fast", countMembers("set"), METADATA),
+  command("sscan", -3, "read", scanMembers("set", (row) => [memberReply(row)]), BOUNDED),
+  command("sismember", 3, "read fast", (context, args) => membershipIn(context, args[0]!)(args[1]!), METADATA),
   command("smismember", -3, "read fast", (context, [name, ...members]) => {
     return lookupReply(context, members, membershipIn(context, name!));
   }, PAGED),

@@ -20,7 +20,6 @@ import {
   loaded,
   mapPages,
   mapWork,
-  PAGED,
   type Pages,
   slicePages,
   type Work,
@@ -30,6 +29,7 @@ import { memberPages } from "../types/member_pages.ts";
 import { type Sortable, type Sorted, sorted, sortedPages } from "../types/sorting.ts";
 import { storePages } from "../types/store_result.ts";
 import { stringValue } from "../types/string_value.ts";
+import { firstKey, type KeySpec } from "./key_specs.ts";
 
 const PATTERN = 0x2a;
 const ITSELF = utf8("#");
@@ -194,9 +194,18 @@ function keysOfSort([name, ...args]: Args): Args {
   return target === undefined ? [name!] : [name!, target];
 }
 
+const computesKeys = (args: Args): boolean =>
+  args.some((arg, i) => i > 0 && /^(BY|GET)$/.test(wordOf(arg)));
+const SORT_KEYS: KeySpec = {
+  ...firstKey("RO access", "OW update"),
+  findKeys: keysOfSort,
+  computesKeys,
+};
+
 const command = commandsOf("generic");
 
+// deno-fmt-ignore
 export const SORT_COMMANDS: readonly Command[] = [
-  command("sort", -2, "write denyoom", sort(true), { ...PAGED, findKeys: keysOfSort }),
-  command("sort_ro", -2, "read", sort(false), { ...PAGED, findKeys: ([name]) => [name!] }),
+  command("sort", -2, "write denyoom", sort(true), { keys: SORT_KEYS, events: "sortstore", space: "stores", reads: true, large: "draft" }),
+  command("sort_ro", -2, "read", sort(false), { keys: { ...firstKey("RO access"), findKeys: ([name]) => [name!], computesKeys }, large: "snapshot" }),
 ];

@@ -1,8 +1,23 @@
 // Commands on sorted sets. Each member has two rows, one by its name and one by its score, which change together.
 
 import { EMPTY, latin } from "../../../base/bytes.ts";
-import { type Args, arityError, NOT_FLOAT, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
-import { type Command, commandsOf, TWO_KEYS } from "./command.ts";
+import {
+  type Args,
+  arityError,
+  hasReadOption,
+  NOT_FLOAT,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../values/arguments.ts";
+import {
+  BOUNDED,
+  type Command,
+  commandsOf,
+  type Events,
+  METADATA,
+  PAGED,
+  type WriteFacts,
+} from "./command.ts";
 import {
   array,
   bytes,
@@ -55,10 +70,12 @@ import {
   lookupReply,
   mapPages,
   mapWork,
-  PAGED,
 } from "../view/paging.ts";
 import { Ranks } from "../types/ranks.ts";
 import { SortedSetWriter } from "../types/sorted_set_writer.ts";
+import { edit, type ElementList, elements } from "./large_forms.ts";
+import { firstKey, twoKeys } from "./key_specs.ts";
+import type { EditName } from "../formats/stored_edit.ts";
 
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
 const REWRITTEN_MIN = 1000;
@@ -349,29 +366,49 @@ function scoresIn(context: CommandContext, name: Uint8Array): (member: Uint8Arra
 const BY_SCORE = ["WITHSCORES", "LIMIT"];
 const ZRANGE = ["BYSCORE", "BYLEX", "REV", "LIMIT", "WITHSCORES"];
 
+/** A member may be named INCR too, but it follows a score. */
+const addEvents: Events = (
+  [, ...args],
+) => [
+  wordOf(args.find((arg) => !/^(NX|XX|GT|LT|CH)$/.test(wordOf(arg)))) === "INCR" ? "zincr" : "zadd",
+];
+
+function removesBy(name: EditName): WriteFacts {
+  return {
+    keys: firstKey("RW delete"),
+    events: name,
+    space: "frees",
+    reads: true,
+    large: edit("zset", name),
+  };
+}
+
+const POPS = { pops: { kind: "pairs" } } as const;
+/** The elements of ZADD. It would take a word such as NX at the start of a slice for an option, so that is checked. */
+export const SCORED: ElementList = elements(2, {
+  hasAddOptions: true,
+  indivisible: /^INCR$/,
+  check: ([first]) => doubleArg(first!),
+});
+
 const command = commandsOf("sorted_set");
 
+// deno-fmt-ignore
 export const SORTED_SET_COMMANDS: readonly Command[] = [
-  command("zadd", -4, "write denyoom fast", add),
-  command("zincrby", 4, "write denyoom fast", incrementBy),
-  command("zrem", -3, "write fast", remove),
-  command("zremrangebyrank", 4, "write", removesRange(byRank), PAGED),
-  command("zremrangebyscore", 4, "write", removesRange(byScore), PAGED),
-  command("zremrangebylex", 4, "write", removesRange(byLex), PAGED),
-  command("zpopmin", -2, "write fast", pops(false), PAGED),
-  command("zpopmax", -2, "write fast", pops(true), PAGED),
-  popsFirst(command, "zmpop", ["MIN", "MAX"], popFrom),
-  command("zrangestore", -5, "write denyoom", storeRange, { ...PAGED, ...TWO_KEYS }),
+  command("zadd", -4, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: hasReadOption, large: SCORED }),
+  command("zincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "zincr", space: "stores", reads: true, large: "none" }),
+  command("zrem", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "zrem", space: "removes", reads: false, large: elements(1) }),
+  command("zremrangebyrank", 4, "write", removesRange(byRank), removesBy("zremrangebyrank")),
+  command("zremrangebyscore", 4, "write", removesRange(byScore), removesBy("zremrangebyscore")),
+  command("zremrangebylex", 4, "write", removesRange(byLex), removesBy("zremrangebylex")),
+  command("zpopmin", -2, "write fast", pops(false), { keys: firstKey("RW access delete"), events: "zpopmin", space: "removes", reads: true, large: edit("zset", "zpopmin", POPS) }),
+  command("zpopmax", -2, "write fast", pops(true), { keys: firstKey("RW access delete"), events: "zpopmax", space: "removes", reads: true, large: edit("zset", "zpopmax", POPS) }),
+  popsFirst(command, "zmpop", "zset", { MIN: "zpopmin", MAX: "zpopmax" }, popFrom),
+  command("zrangestore", -5, "write denyoom", storeRange, { keys: twoKeys("OW update", "RO access"), events: "zrangestore", space: "stores", reads: true, large: "draft" }),
   command("zrange", -4, "read", readsRange(ZRANGE), PAGED),
   command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true }), PAGED),
   command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" }), PAGED),
-  command(
-    "zrevrangebyscore",
-    -4,
-    "read",
-    readsRange(BY_SCORE, { by: "score", reverse: true }),
-    PAGED,
-  ),
+  command("zrevrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score", reverse: true }), PAGED),
   command("zrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex" }), PAGED),
   command("zrevrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex", reverse: true }), PAGED),
   command("zcount", 4, "read fast", countsRange(byScore), PAGED),
@@ -379,10 +416,10 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   command("zrank", -3, "read fast", rankFrom(false), PAGED),
   command("zrevrank", -3, "read fast", rankFrom(true), PAGED),
   command("zrandmember", -2, "read", randomMembers("zset", WITH_SCORES), PAGED),
-  command("zscan", -3, "read", scanMembers("zset", scannedPair)),
-  command("zscore", 3, "read fast", (context, args) => scoresIn(context, args[0]!)(args[1]!)),
+  command("zscan", -3, "read", scanMembers("zset", scannedPair), BOUNDED),
+  command("zscore", 3, "read fast", (context, args) => scoresIn(context, args[0]!)(args[1]!), BOUNDED),
   command("zmscore", -3, "read fast", (context, [name, ...members]) => {
     return lookupReply(context, members, scoresIn(context, name!));
   }, PAGED),
-  command("zcard", 2, "read fast", countMembers("zset")),
+  command("zcard", 2, "read fast", countMembers("zset"), METADATA),
 ];

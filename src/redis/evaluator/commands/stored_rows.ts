@@ -16,7 +16,7 @@ import {
 } from "../../../schema/codec/field.ts";
 import { messageField } from "../../../schema/messages/rpc.ts";
 import { BYTES_PER_STEP, ROWS_READ_MAX, STEPS_PER_ROW } from "../values/limits.ts";
-import { type Command, commandsOf } from "./command.ts";
+import { BOUNDED, type Command, commandsOf } from "./command.ts";
 import type { CommandCall } from "../values/arguments.ts";
 import { Refusal } from "../values/reply.ts";
 import type { CommandContext, StructureRules } from "../view/context.ts";
@@ -91,7 +91,13 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
 }
 
 /** See the file comment. */
-export const STORED_ROWS: Command = commandsOf("generic")("stored rows", 3, "read", readRows);
+export const STORED_ROWS: Command = commandsOf("generic")(
+  "stored rows",
+  3,
+  "read",
+  readRows,
+  BOUNDED,
+);
 
 /** Asks for rows of a hash key. */
 export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): CommandCall {

@@ -6,20 +6,26 @@ import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 /** The classes that the flag "A" stands for, in the order in which Redis prints them. */
 const ALL_CLASSES = "g$lshzxetd";
 
+// deno-fmt-ignore
+const EVENTS_BY_CLASS = {
+  g: ["del", "expire", "persist", "rename_from", "rename_to", "move_from", "move_to", "copy_to", "restore"],
+  $: ["set", "setrange", "incrby", "incrbyfloat", "append", "setbit", "pfadd"],
+  l: ["lpush", "rpush", "lpop", "rpop", "linsert", "lset", "lrem", "ltrim", "sortstore"],
+  s: ["sadd", "srem", "spop", "sinterstore", "sunionstore", "sdiffstore"],
+  h: ["hset", "hincrby", "hincrbyfloat", "hdel", "hexpire", "hpersist"],
+  z: ["zadd", "zincr", "zrem", "zremrangebyscore", "zremrangebyrank", "zremrangebylex", "zpopmin", "zpopmax",
+    "zinterstore", "zunionstore", "zdiffstore", "zrangestore", "georadiusstore", "geosearchstore"],
+  t: ["xadd", "xtrim", "xdel", "xsetid", "xgroup-create", "xgroup-createconsumer",
+    "xgroup-delconsumer", "xgroup-destroy", "xgroup-setid"],
+  x: ["expired"],
+  n: ["new"],
+} as const;
+
+/** A command can declare only an event that has a class. */
+export type EventName = (typeof EVENTS_BY_CLASS)[keyof typeof EVENTS_BY_CLASS][number];
+
 const CLASSES: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    g: "del expire persist rename_from rename_to move_from move_to copy_to restore",
-    $: "set setrange incrby incrbyfloat append setbit pfadd",
-    l: "lpush rpush lpop rpop linsert lset lrem ltrim sortstore",
-    s: "sadd srem spop sinterstore sunionstore sdiffstore",
-    h: "hset hincrby hincrbyfloat hdel hexpire hpersist",
-    z: "zadd zincr zrem zremrangebyscore zremrangebyrank zremrangebylex zpopmin zpopmax " +
-      "zinterstore zunionstore zdiffstore zrangestore georadiusstore geosearchstore",
-    t: "xadd xtrim xdel xsetid xgroup-create xgroup-createconsumer xgroup-delconsumer " +
-      "xgroup-destroy xgroup-setid",
-    x: "expired",
-    n: "new",
-  }).flatMap(([flag, names]) => names.split(" ").map((name) => [name, flag] as const)),
+  Object.entries(EVENTS_BY_CLASS).flatMap(([flag, names]) => names.map((name) => [name, flag])),
 );
 
 /** Whether the flags enable the class of an event. */

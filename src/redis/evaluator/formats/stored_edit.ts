@@ -16,6 +16,16 @@ import type { Mark } from "./marks.ts";
 
 export const EDIT_ARGUMENTS_MAX = 100;
 
+/** The kinds of steps, named after their keyspace event. These names are stored, so they must not change. */
+export type EditName =
+  | `zremrangeby${"rank" | "score" | "lex"}`
+  | `zpop${"min" | "max"}`
+  | `${"s" | "l" | "r"}pop`
+  | "lrem"
+  | "linsert"
+  | "xtrim"
+  | "xgroup-delconsumer";
+
 const storedProgress = struct({
   /** The elements that have been removed. */
   removed: u53,
@@ -57,7 +67,7 @@ const storedInput = struct({
 export type InputProgress = Of<typeof storedInput>;
 
 export const storedEdit = struct({
-  /** A key of `EDIT_STEPS`, or with `input` the name of the command. */
+  /** An {@link EditName}, or with `input` the name of the command. */
   name: str,
   /** The arguments after the key, except those in input rows. */
   args: list(bytes, EDIT_ARGUMENTS_MAX),

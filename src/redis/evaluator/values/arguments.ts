@@ -48,3 +48,11 @@ export function onlyOption(args: Args, word: string): Uint8Array | undefined {
   if (args.length === 0 || (args.length === 2 && wordOf(args[0]) === word)) return args[1];
   throw new Refusal(SYNTAX_ERROR);
 }
+
+/** Whether SET or ZADD may have the option GET or INCR, with which it returns a stored value. A value that looks like one counts. */
+export function hasReadOption(args: Args): boolean {
+  for (let i = 1; i < args.length; i++) {
+    if (args[i]!.length <= 4 && /^(get|incr)$/i.test(fromUtf8(args[i]!))) return true;
+  }
+  return false;
+}

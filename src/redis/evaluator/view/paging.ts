@@ -15,9 +15,6 @@ export type Work<R> = Generator<readonly never[], R, undefined>;
 
 export type ListKind = Extract<Reply, { readonly items: unknown }>["kind"];
 
-/** Declares a command that has no limit on its rows when it is sent outside a script or transaction. */
-export const PAGED = { isPaged: true } as const;
-
 /** Refuses an ordinary evaluation before it reads rows in vain. @param discount How many of them cost as much as one row @throws {TooManyRows} */
 export function expectRows(context: CommandContext, rows: number, discount = 1): void {
   if (context.mode.kind === "paged") return;

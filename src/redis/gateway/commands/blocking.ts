@@ -4,7 +4,7 @@
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
 import type { Args } from "../../evaluator/values/arguments.ts";
-import { NO_KEYS } from "../../evaluator/commands/command.ts";
+import { keysAt, NO_KEYS } from "../../evaluator/commands/key_specs.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/commands/command_table.ts";
 import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { BLOCKING_POPS, popStandIn, timeoutOf } from "../../evaluator/commands/stand_ins.ts";
@@ -290,7 +290,6 @@ function blocking(
   last: number,
   run: OwnCommand["run"],
 ): OwnCommand {
-  const keys = last === 0 ? NO_KEYS : { first: 1, last, step: 1 };
   const pop = BLOCKING_POPS.get(name)!;
   const { arity } = pop;
   const atOnce = (args: Args) => popStandIn(pop, args);
@@ -299,7 +298,9 @@ function blocking(
     return keysOf(COMMANDS.get(name)!, given);
   };
   const flags = ["write", "blocking", ...last === 0 ? ["movablekeys"] : []];
-  return { name, arity, flags, keys, findKeys, group: "generic", run, atOnce };
+  const { uses } = COMMANDS.get(pop.take([]).name)!;
+  const keySpec = { ...last === 0 ? NO_KEYS : keysAt(1, last, 1), uses, findKeys };
+  return { name, arity, flags, keySpec, group: "generic", run, atOnce };
 }
 
 export const BLOCKING_COMMANDS: readonly OwnCommand[] = [

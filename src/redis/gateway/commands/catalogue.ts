@@ -3,7 +3,8 @@
 
 import { equalBytes, fromUtf8, hashBytes, utf8 } from "../../../base/bytes.ts";
 import { type Args, fitsArity } from "../../evaluator/values/arguments.ts";
-import { type Command, NO_KEYS } from "../../evaluator/commands/command.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
+import { NO_KEYS } from "../../evaluator/commands/key_specs.ts";
 import {
   array,
   bytes,
@@ -53,7 +54,7 @@ import { aclCommand } from "./users.ts";
 
 function factsOf(name: string): CommandFacts | undefined {
   const own = OWN_COMMANDS.get(name);
-  if (own !== undefined) return { keys: NO_KEYS, ...own };
+  if (own !== undefined) return { ...own, ...own.keySpec ?? NO_KEYS };
   const data = COMMANDS.get(name);
   return data && factsOfData(data);
 }
@@ -143,8 +144,7 @@ function getKeys([name, ...args]: Args, withUses: boolean): Reply {
   const found = orRefusal(() => keysOf(facts, args));
   if ("kind" in found) return refusal("ERR Invalid arguments specified for command");
   if (!withUses) return array(found.map(bytes));
-  const tells = args.slice(2).some((arg) => wordOf(arg) === "get");
-  const usesOf = (index: number) => setReply(keyUse(facts, index, tells).map(simple));
+  const usesOf = (index: number) => setReply(keyUse(facts, index, args).map(simple));
   return array(found.map((key, i) => array([bytes(key), usesOf(i)])));
 }
 
@@ -160,17 +160,15 @@ export function useOf([first, ...args]: Args): Use | undefined {
   const fullName = fullNameOf(name, args[0]);
   if (fullName === name && wordsBehind(name).length > 0) return undefined;
   const isOnChannels = ON_CHANNELS.test(name);
-  const tells = name === "set" && args.slice(2).some((arg) => wordOf(arg) === "get");
   const keys = isOnChannels ? [] : keysNamedBy(facts, args);
   return {
     name,
     fullName,
     categories: categoriesWith(facts, fullName),
-    keys: keys.map((key, i) => ({ key, uses: keyUse(facts, i, tells) })),
+    keys: keys.map((key, i) => ({ key, uses: keyUse(facts, i, args) })),
     channels: !isOnChannels ? [] : name.endsWith("publish") ? args.slice(0, 1) : args,
     arePatterns: name === "psubscribe",
-    isOpaque: /^(eval|fcall)/.test(name) ||
-      (/^sort/.test(name) && args.slice(1).some((arg) => /^(by|get)$/.test(wordOf(arg)))),
+    isOpaque: facts.computesKeys?.(args) === true,
   };
 }
 

@@ -1,6 +1,6 @@
 // What COMMAND and ACL CAT tell of a command: clients route by its keys, and tools group by its categories.
 
-import type { Command, KeyPlaces } from "../../evaluator/commands/command.ts";
+import type { Command } from "../../evaluator/commands/command.ts";
 import {
   array,
   integer,
@@ -9,14 +9,14 @@ import {
   simple,
   textReply,
 } from "../../evaluator/values/reply.ts";
+import type { Args } from "../../evaluator/values/arguments.ts";
+import type { KeySpec } from "../../evaluator/commands/key_specs.ts";
 
 /** See the file comment. */
-export interface CommandFacts {
+export interface CommandFacts extends KeySpec {
   readonly name: string;
   readonly arity: number;
   readonly flags: readonly string[];
-  readonly keys: KeyPlaces;
-  readonly findKeys?: Command["findKeys"];
   readonly group: string;
 }
 
@@ -80,9 +80,9 @@ const TIPS: ReadonlyMap<string, readonly string[]> = new Map(
 
 /** Where keys are, and what is done to them: one element for all of them, or one for each place with a use of its own. */
 function keySpecs(facts: CommandFacts): Reply {
-  const { name, keys: { first, last, step } } = facts;
+  const { uses, keys: { first, last, step } } = facts;
   if (first === 0) return array([]);
-  const count = Math.min(USES.get(name)?.length ?? 1, last < 0 ? Infinity : last - first + 1);
+  const count = Math.min(uses.length, last < 0 ? Infinity : last - first + 1);
   return array(Array.from({ length: count }, (_, i) => {
     const isLast = i === count - 1;
     const spec = {
@@ -91,7 +91,7 @@ function keySpecs(facts: CommandFacts): Reply {
       limit: integer(0),
     };
     return mapReply({
-      flags: { kind: "set", items: keyUse(facts, i, false).map(simple) },
+      flags: { kind: "set", items: keyUse(facts, i).map(simple) },
       begin_search: mapReply({
         type: textReply("index"),
         spec: mapReply({ index: integer(first + i) }),
@@ -116,53 +116,8 @@ export function infoOf(facts: CommandFacts): Reply {
   ]);
 }
 
-/**
- * What commands do to their keys, as COMMAND GETKEYSANDFLAGS names it: to the first, to the second, and the last of these to all
- * others. Those that are not here read them, or change them in place.
- */
-const KEY_USES: readonly (readonly [uses: string, commands: string])[] = [
-  ["RO access", "xreadgroup"],
-  ["RO", "hstrlen zcard hlen strlen watch xlen hexists exists type scard llen sismember touch"],
-  [
-    "RW access delete",
-    "zpopmax brpop lmpop bzpopmin spop getdel bzpopmax bzmpop blpop rpop blmpop zmpop lpop zpopmin " +
-    "hgetdel",
-  ],
-  [
-    "RW access update",
-    "setbit hincrbyfloat incrbyfloat decr zincrby incr incrby hincrby getset decrby getex eval evalsha " +
-    "fcall cas bitfield hgetex",
-  ],
-  [
-    "RW delete",
-    "zremrangebyrank zremrangebyscore zrem srem zremrangebylex lrem xdel xtrim xautoclaim hdel ltrim xdelex",
-  ],
-  ["RW update delete", "xackdel"],
-  ["RW insert", "pfadd lpushx hsetnx append sadd rpush lpush rpushx linsert"],
-  ["RW access", "pfcount"],
-  ["OW update", "set psetex mset msetex setex restore"],
-  ["OW insert", "setnx msetnx"],
-  ["RM delete", "unlink del"],
-  ["RW access delete", "delifeq delex cad"],
-  ["RW access delete,RW insert", "lmove brpoplpush rpoplpush blmove smove"],
-  ["RW access delete,OW insert", "renamenx"],
-  ["RW access delete,OW update", "rename"],
-  ["RW access insert,RO access", "pfmerge"],
-  ["RO access,OW update", "copy sort georadius georadiusbymember"],
-  [
-    "OW update,RO access",
-    "sunionstore zrangestore zinterstore zunionstore geosearchstore sdiffstore zdiffstore bitop",
-  ],
-  ["RW update,RO access", "sinterstore"],
-  ["not_key", "ssubscribe sunsubscribe spublish"],
-];
-const USES: ReadonlyMap<string, readonly string[]> = new Map(
-  KEY_USES.flatMap(([uses, names]) => names.split(" ").map((name) => [name, uses.split(",")])),
-);
-
-/** What a command does to one of its keys. @param tells It answers with what was there, as SET with GET */
-export function keyUse({ name, flags }: CommandFacts, index: number, tells: boolean): string[] {
-  if (name === "set" && tells) return ["RW", "access", "update"];
-  const uses = USES.get(name) ?? [flags.includes("write") ? "RW update" : "RO access"];
-  return uses[Math.min(index, uses.length - 1)]!.split(" ");
+/** Returns the flags of one key of a command. Without arguments, they are those of its plain form. */
+export function keyUse({ uses, usesWith }: KeySpec, index: number, args: Args = []): string[] {
+  const all = usesWith?.(args) ?? uses;
+  return all[Math.min(index, all.length - 1)]!.split(" ");
 }

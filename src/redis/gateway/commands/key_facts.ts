@@ -23,8 +23,7 @@ import {
   type Subcommand,
   wordOf,
 } from "./own_command.ts";
-
-const SECOND_WORD = { keys: { first: 2, last: 2, step: 1 } };
+import { keysAt } from "../../evaluator/commands/key_specs.ts";
 
 /** A subcommand of OBJECT that one data command answers. */
 function byStandIn(word: string): Subcommand {
@@ -111,7 +110,7 @@ const MEMORY = bySubcommand("memory", {
 
 /** The key's place, and the form in a transaction. */
 function aboutKey(name: string): Partial<OwnCommand> {
-  return { ...SECOND_WORD, atOnce: (args) => keyFactStandIn(name, args) };
+  return { keySpec: keysAt(2, 2, 1, "RO access"), atOnce: (args) => keyFactStandIn(name, args) };
 }
 
 export const KEY_FACTS: readonly OwnCommand[] = [

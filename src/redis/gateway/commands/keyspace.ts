@@ -15,7 +15,6 @@ import {
 import type { Client } from "../client.ts";
 import { NO_INTEGER, partlyApplied, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
-import { FIRST_KEY, TWO_KEYS } from "../../evaluator/commands/command.ts";
 import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
 import { TOO_LONG } from "../../evaluator/evaluation/evaluation_context.ts";
 import type { KeyTransfer } from "../../evaluator/commands/keys.ts";
@@ -40,6 +39,8 @@ import { trySnapshot } from "../execution/snapshot.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { DeferredReply, flatMapPages } from "../../evaluator/view/paging.ts";
 import { keyIn } from "../kept/hidden_keys.ts";
+import { firstKey, keySpecOf } from "../../evaluator/commands/key_specs.ts";
+import { COMMANDS } from "../../evaluator/commands/command_table.ts";
 
 /** The most names that KEYS returns in a script or transaction. */
 const KEYS_MAX = 100_000;
@@ -243,8 +244,12 @@ function swapCall(args: Args): CommandCall {
 const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
 
 export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
-  generic("move", 3, "write fast", MOVE.run, { keys: FIRST_KEY, ...MOVE }),
-  generic("copy", -3, "write denyoom", COPY.run, { ...TWO_KEYS, ...COPY, asData: localCopy }),
+  generic("move", 3, "write fast", MOVE.run, { keySpec: firstKey("RW update"), ...MOVE }),
+  generic("copy", -3, "write denyoom", COPY.run, {
+    keySpec: keySpecOf(COMMANDS.get("copy")!),
+    ...COPY,
+    asData: localCopy,
+  }),
   generic("scan", -2, "readonly", scan),
   generic("keys", 2, "readonly", keys, { runAlone: streamKeys }),
   generic("randomkey", 1, "readonly", randomKey),

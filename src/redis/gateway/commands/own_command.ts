@@ -7,12 +7,12 @@ import {
   fitsArity,
   subcommandError,
 } from "../../evaluator/values/arguments.ts";
-import type { Command, KeyPlaces } from "../../evaluator/commands/command.ts";
 import { array, refusal, type Reply, simple } from "../../evaluator/values/reply.ts";
 import type { StandIn } from "../../evaluator/commands/stand_ins.ts";
 import type { Client, DataCommand } from "../client.ts";
 import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
+import type { KeySpec } from "../../evaluator/commands/key_specs.ts";
 
 type Answer = FrontReply | Promise<FrontReply>;
 
@@ -28,9 +28,8 @@ export interface OwnCommand {
   readonly arity: number;
   /** As COMMAND says them. With "no_auth", a client may send it before it has logged in. */
   readonly flags: readonly string[];
-  readonly keys?: KeyPlaces;
-  /** Of one whose arguments say where its keys are. */
-  readonly findKeys?: Command["findKeys"] | undefined;
+  /** Absent if it has no keys. */
+  readonly keySpec?: KeySpec;
   readonly group:
     | "connection"
     | "server"

@@ -1,7 +1,6 @@
 // PUBLISH, SUBSCRIBE and their like. Channels are the same in all databases, as in Redis: they belong to the first table.
 
 import { latin, utf8 } from "../../../base/bytes.ts";
-import { ALL_KEYS, FIRST_KEY } from "../../evaluator/commands/command.ts";
 import type { Args } from "../../evaluator/values/arguments.ts";
 import { globOf } from "../../evaluator/values/glob.ts";
 import {
@@ -18,6 +17,7 @@ import { messagesIn } from "../messages.ts";
 import { prepareNotifications } from "../notifier.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { bySubcommand, type OwnCommand, ownCommandsOf, type Subcommand } from "./own_command.ts";
+import { allKeys, firstKey } from "../../evaluator/commands/key_specs.ts";
 
 /** Names that one client listens to, in bytes. */
 const NAMES_BYTES_MAX = 16 * 1024 * 1024;
@@ -186,9 +186,9 @@ export const PUBSUB_COMMANDS: readonly OwnCommand[] = [
   command("unsubscribe", -1, LISTENING, unsubscribe("channels")),
   command("punsubscribe", -1, LISTENING, unsubscribe("patterns")),
   // Cluster clients send these to the server of the slot, and every front has all messages.
-  command("ssubscribe", -2, LISTENING, subscribe("shardChannels"), ALL_KEYS),
+  command("ssubscribe", -2, LISTENING, subscribe("shardChannels"), { keySpec: allKeys("not_key") }),
   command("sunsubscribe", -1, LISTENING, unsubscribe("shardChannels")),
   publishing("publish", "channels"),
-  { ...publishing("spublish", "shardChannels"), keys: FIRST_KEY },
+  { ...publishing("spublish", "shardChannels"), keySpec: firstKey("not_key") },
   command("pubsub", -2, "", PUBSUB),
 ];

@@ -27,6 +27,7 @@ import {
   ownCommandsOf,
   wordOf,
 } from "./own_command.ts";
+import { keySpecOf } from "../../evaluator/commands/key_specs.ts";
 
 const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
@@ -72,9 +73,9 @@ export function scriptCommand(
     return call;
   };
   const flags = "noscript stale skip_monitor no_mandatory_keys movablekeys";
-  const { keys, findKeys } = COMMANDS.get("eval")!;
+  const keySpec = keySpecOf(COMMANDS.get(name.endsWith("_ro") ? "eval_ro" : "eval")!);
   // It never runs as a command of the gateway.
-  return command(name, -3, flags, () => SYNTAX_ERROR, { keys, findKeys, asData });
+  return command(name, -3, flags, () => SYNTAX_ERROR, { keySpec, asData });
 }
 
 /** A command that servers know as `data`. @param scriptOf What stands for the script, as the script itself */

@@ -30,6 +30,7 @@ import {
   REFUSED_IN_MULTI,
   wordOf,
 } from "./own_command.ts";
+import { foundKeys } from "../../evaluator/commands/key_specs.ts";
 
 /** Settings that can be changed while the front runs, until it ends. */
 const CHANGING: ReadonlyMap<string, keyof CountSettings> = new Map([
@@ -239,7 +240,9 @@ const ADMIN = "admin noscript";
 
 export const SERVER_COMMANDS: readonly OwnCommand[] = [
   // It writes nothing.
-  generic("migrate", -6, "movablekeys", () => NO_MIGRATION, { findKeys: migratedKeys }),
+  generic("migrate", -6, "movablekeys", () => NO_MIGRATION, {
+    keySpec: foundKeys(migratedKeys, "RO access"),
+  }),
   ...Object.entries(OPERATING).map(([name, reply]) =>
     server(name, -1, ADMIN, () => reply, /^(save|shutdown)$/.test(name) ? REFUSED_IN_MULTI : {})
   ),

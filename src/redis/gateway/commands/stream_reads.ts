@@ -25,6 +25,7 @@ import { LOOK_MS, whileBlocked } from "./blocking.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
 import { fieldOf } from "../messages.ts";
 import { runSingle } from "../execution/large.ts";
+import { keySpecOf } from "../../evaluator/commands/key_specs.ts";
 
 /** Earlier servers do not look at what was seen, and say at once that something is there: they are asked so often, ms. */
 const PAUSE_MS = 50;
@@ -246,7 +247,7 @@ async function waitAsConsumer(client: Client, args: Args): Promise<Reply> {
 
 function reads(name: "xread" | "xreadgroup", access: string, run: OwnCommand["run"]): OwnCommand {
   const isGrouped = name === "xreadgroup";
-  const { arity, keys, findKeys } = COMMANDS.get(name)!;
+  const data = COMMANDS.get(name)!;
   // Between MULTI and EXEC nothing waits.
   const atOnce = (args: Args) => ({ name, args });
   const asData = (args: Args) => {
@@ -257,7 +258,16 @@ function reads(name: "xread" | "xreadgroup", access: string, run: OwnCommand["ru
     return waits ? undefined : atOnce(args);
   };
   const flags = [access, "blocking", "movablekeys"];
-  return { name, arity, flags, keys, findKeys, group: "stream", atOnce, asData, run };
+  return {
+    name,
+    arity: data.arity,
+    flags,
+    keySpec: keySpecOf(data),
+    group: "stream",
+    atOnce,
+    asData,
+    run,
+  };
 }
 
 export const STREAM_READS: readonly OwnCommand[] = [

@@ -4,7 +4,6 @@
 // docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, equalBytes, equalIfAny } from "../../../base/bytes.ts";
-import { ALL_KEYS } from "../../evaluator/commands/command.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
 import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { ListingsNeeded, wantedListing } from "../../evaluator/commands/scripts/listings.ts";
@@ -19,6 +18,7 @@ import { type Follower, followerOf, trackerOf, trackScript } from "../tracking.t
 import { Pipeline } from "../execution/pipeline.ts";
 import { areColocated, keysIn, placementOf } from "../execution/plan.ts";
 import { isRejected, transactionFailure } from "../execution/transaction.ts";
+import { allKeys } from "../../evaluator/commands/key_specs.ts";
 
 /** EXEC names each of them in one request. */
 const WATCHED_MAX = 10_000;
@@ -233,6 +233,6 @@ export const TRANSACTION_COMMANDS: readonly OwnCommand[] = [
   command("multi", 1, FAST, multi, NOW_IN_MULTI),
   command("exec", 1, "noscript loading stale", exec, NOW_IN_MULTI),
   command("discard", 1, FAST, discard, NOW_IN_MULTI),
-  command("watch", -2, FAST, watch, { ...ALL_KEYS, ...NOW_IN_MULTI }),
+  command("watch", -2, FAST, watch, { keySpec: allKeys("RO"), ...NOW_IN_MULTI }),
   command("unwatch", 1, FAST, unwatch),
 ];

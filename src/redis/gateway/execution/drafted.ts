@@ -15,7 +15,7 @@ import { DeferredReply } from "../../evaluator/view/paging.ts";
 import { COUNTED_ROWS_MAX } from "../../evaluator/types/ranks.ts";
 import type { DatabaseCall, DatabaseWatch, Keyspace, Suspend } from "../host.ts";
 import { COMMANDS, keysOf } from "../../evaluator/commands/command_table.ts";
-import { eventsOf } from "../../evaluator/commands/command_events.ts";
+import { eventsOf } from "../../evaluator/commands/command.ts";
 import { storedHead } from "../../evaluator/formats/head_row.ts";
 import { transferKey } from "../../evaluator/commands/keys.ts";
 import { mayComputeKeys } from "./plan.ts";
@@ -68,7 +68,7 @@ export function runDrafted(
     evaluate: ([context]) => command.evaluate(context!, args),
     events({ name: key, head }) {
       const after = head ? storedHead(head) : undefined;
-      return eventsOf(name, args, {
+      return eventsOf(command, args, {
         key,
         before: undefined,
         after,

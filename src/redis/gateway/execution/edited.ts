@@ -7,27 +7,18 @@ import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { array, integer, Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { beginCall, resultCall } from "../../evaluator/commands/large_writes/edit_commands.ts";
-import { DeferredReply, type ListKind, type Pages } from "../../evaluator/view/paging.ts";
+import { DeferredReply, type Pages } from "../../evaluator/view/paging.ts";
 import { partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient, newWriteId } from "./drafted.ts";
 import { runAtomically } from "./transaction.ts";
+import { findsNothing } from "./list_search.ts";
+import type { EditForm } from "../../evaluator/commands/large_forms.ts";
 
 /** The result is durable, so its read outlasts several failovers. */
 const OUTAGE_MS_MAX = 120_000;
 const RETRY_MS = 100;
-
-/** The type of the list with which each pop replies. */
-const POPS: Readonly<Record<string, ListKind>> = {
-  lpop: "array",
-  rpop: "array",
-  lmpop: "array",
-  spop: "set",
-  zpopmin: "pairs",
-  zpopmax: "pairs",
-  zmpop: "array",
-};
 
 /** It yields an empty page before each retry, so that a streamed reply notices a closed connection. */
 type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
@@ -36,18 +27,22 @@ type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
 export async function runEdited(
   keyspace: Keyspace,
   call: CommandCall,
+  { pops, search }: EditForm,
+  pageRows: number,
   suspend?: Suspend,
 ): Promise<Reply | undefined> {
+  const lookup = search?.(call.args);
+  if (lookup && await findsNothing(keyspace, lookup.call, pageRows)) return lookup.reply;
   const id = newWriteId();
   const begun = await runAtomically(keyspace, keysOfCall(call)[0]!, beginCall(call, id), suspend);
   if (begun.kind !== "array") return undefined;
   const [key, reply] = begun.items as [Reply, Reply];
   if (key.kind !== "bytes") return reply;
   const { count, pages } = await awaitEdit(keyspace, key.value, id);
-  const kind = POPS[call.name];
-  if (kind === undefined) return reply.kind === "nil" ? integer(count) : reply;
+  if (pops === undefined) return reply.kind === "nil" ? integer(count) : reply;
+  const { kind, namesKey, nestsPairs } = pops;
   const items = async function* (): AsyncGenerator<readonly Reply[]> {
-    for await (const found of pages()) yield call.name === "zmpop" ? paired(found) : found;
+    for await (const found of pages()) yield nestsPairs ? paired(found) : found;
   };
   const source = new AwaitedPages(() => {});
   const list = new DeferredReply({
@@ -55,7 +50,7 @@ export async function runEdited(
     pages: (): Pages<Reply> => source.of(items()),
     length: count * (kind === "pairs" ? 2 : 1),
   });
-  return new StreamedReply(call.name.endsWith("mpop") ? array([key, list]) : list, source);
+  return new StreamedReply(namesKey ? array([key, list]) : list, source);
 }
 
 /** Waits for the last step of a committed edit. @returns Its count, and the items of its reply. */

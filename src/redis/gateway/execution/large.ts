@@ -6,26 +6,18 @@ import type { Reply } from "../../evaluator/values/reply.ts";
 import type { DatabaseCall, Keyspace, Suspend } from "../host.ts";
 import { hasDeferred } from "../paged_writer.ts";
 import { StreamedReply } from "../streamed_reply.ts";
-import {
-  areColocated,
-  isTooLarge,
-  mayComputeKeys,
-  type PendingCommand,
-  placementOf,
-  takesList,
-} from "./plan.ts";
+import { areColocated, mayComputeKeys, type PendingCommand, placementOf } from "./plan.ts";
+import { isTooLarge, routeOf } from "./route.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
 import { runAtomically, transactionFailure } from "./transaction.ts";
 import type { Command } from "../../evaluator/commands/command.ts";
 import type { CommandCall } from "../../evaluator/values/arguments.ts";
-import { canEdit } from "../../evaluator/commands/large_writes/edit_commands.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
 import { runDrafted, transferDrafted } from "./drafted.ts";
 import { runEdited } from "./edited.ts";
 import { KeyBusy } from "../../evaluator/formats/marks.ts";
-import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
-import { runLongList } from "./long_lists.ts";
-import { replyWithoutMatch } from "./list_search.ts";
+import { runLongList, runReduced } from "./long_lists.ts";
+import type { LargeForm } from "../../evaluator/commands/large_forms.ts";
 
 /** @returns Possibly a {@link StreamedReply}. @throws {StoreError | Refusal} */
 export async function runLarge(
@@ -41,24 +33,51 @@ export async function runLarge(
       if (areColocated(keys, placementOf(keyspace))) throw error;
       return transactionFailure(error, command.access === "write");
     });
-  if (pageRows === undefined || keys.length > TRANSACTION_KEYS_MAX) return await runWhole();
-  if (takesList(command)) {
-    return await runLongList(keyspace, call, pageRows, suspend) ?? await runWhole();
-  }
-  if (canEdit(command.name)) {
-    return await replyWithoutMatch(keyspace, call, pageRows) ??
-      await runEdited(keyspace, call, suspend) ?? await runWhole();
-  }
-  const readsOthers = mayComputeKeys(command, args);
+  if (pageRows === undefined) return await runWhole();
   // Only a transaction validates the keys that patterns name, so it is preferred as long as they fit into one.
-  const whole = readsOthers ? await orPaging(command, runWhole()) : NEEDS_PAGING;
-  if (whole.kind !== "error") return whole;
-  // With one key, SORT and GEORADIUS store nothing.
-  if (command.access === "write" && keys.length > 1) {
-    return await runDrafted(keyspace, call, pageRows, suspend) ?? await runWhole();
+  if (mayComputeKeys(command, args)) {
+    const reply = await orPaging(command, runWhole());
+    if (reply.kind !== "error") return reply;
   }
-  const rows = await trySnapshot(keyspace, keys, readsOthers);
-  if (rows === undefined) return await runWhole();
+  const form = routeOf(command, args, keyspace.snapshot !== undefined);
+  return await follow(form, keyspace, call, pageRows, suspend) ?? await runWhole();
+}
+
+/** @returns `undefined` if there is no route, or if the servers refuse it because of their version or the table's settings. */
+async function follow(
+  form: LargeForm,
+  keyspace: Keyspace,
+  call: CommandCall,
+  pageRows: number,
+  suspend: Suspend | undefined,
+): Promise<Reply | undefined> {
+  switch (form.route) {
+    case "none":
+      return undefined;
+    case "snapshot":
+      return await runOverSnapshot(keyspace, call, pageRows, suspend);
+    case "draft":
+    case "restore":
+      return await runDrafted(keyspace, call, pageRows, suspend);
+    case "edit":
+      return await runEdited(keyspace, call, form, pageRows, suspend);
+    case "list":
+      return await runLongList(keyspace, call, form, pageRows, suspend);
+    case "reduce":
+      return await runReduced(keyspace, call, form.reduce, suspend);
+  }
+}
+
+async function runOverSnapshot(
+  keyspace: Keyspace,
+  call: CommandCall,
+  pageRows: number,
+  suspend: Suspend | undefined,
+): Promise<Reply | undefined> {
+  const command = COMMANDS.get(call.name)!;
+  const keys = keysOf(command, call.args);
+  const rows = await trySnapshot(keyspace, keys, mayComputeKeys(command, call.args));
+  if (rows === undefined) return undefined;
   const snapshot = new Snapshot(keyspace, rows, pageRows);
   let reply: Reply | undefined;
   try {

@@ -5,34 +5,27 @@ import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { evaluate } from "../../evaluator/commands/command_table.ts";
 import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { DeferredReply } from "../../evaluator/view/paging.ts";
-import { integer, type Reply } from "../../evaluator/values/reply.ts";
 import type { Keyspace } from "../host.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
-import { utf8 } from "../../../base/bytes.ts";
-import { intArg } from "../../evaluator/values/numbers.ts";
 import { isTransient } from "./drafted.ts";
 
-/** @returns The reply if the list lacks the element; `undefined` if the edit has to decide. @throws {StoreError} */
-export async function replyWithoutMatch(
+/** Whether a search of one key returns nil. If that cannot be determined, the edit decides. @throws {StoreError} */
+export async function findsNothing(
   keyspace: Keyspace,
-  { name, args: [key, count, element] }: CommandCall,
+  search: CommandCall,
   pageRows: number,
-): Promise<Reply | undefined> {
-  if (name !== "lrem" && name !== "linsert") return undefined;
-  const rank = name === "lrem" && intArg(count!) < 0 ? "-1" : "1";
-  const search = { name: "lpos", args: [key!, element!, utf8("RANK"), utf8(rank)] };
+): Promise<boolean> {
   let snapshot: Snapshot | undefined;
   try {
-    const rows = await trySnapshot(keyspace, [key!], false);
-    if (rows === undefined) return undefined;
+    const rows = await trySnapshot(keyspace, [search.args[0]!], false);
+    if (rows === undefined) return false;
     snapshot = new Snapshot(keyspace, rows, pageRows);
     const reply = await snapshot.read((context) => evaluate(context, search));
     // The key has stopped being a list.
-    if (!(reply instanceof DeferredReply) || reply.content.kind !== "computed") return undefined;
-    const { kind } = await snapshot.finish(reply.content.work);
-    return kind === "nil" ? integer(name === "lrem" ? 0 : -1) : undefined;
+    if (!(reply instanceof DeferredReply) || reply.content.kind !== "computed") return false;
+    return (await snapshot.finish(reply.content.work)).kind === "nil";
   } catch (error) {
-    if (error instanceof KeyBusy || isTransient(error)) return undefined;
+    if (error instanceof KeyBusy || isTransient(error)) return false;
     throw error;
   } finally {
     snapshot?.close();

@@ -13,15 +13,14 @@ import { inputCalls, inputSlices } from "../../evaluator/commands/large_writes/e
 import {
   divideCall,
   type DividedCall,
-  LIST_SYNTAX,
   sliceCall,
 } from "../../evaluator/commands/large_writes/element_lists.ts";
 import { DeferredReply, type Pages, type Work } from "../../evaluator/view/paging.ts";
-import { decisiveElements } from "../../evaluator/commands/strings/hyperloglog.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient, newWriteId } from "./drafted.ts";
 import { awaitEdit } from "./edited.ts";
+import type { ElementList } from "../../evaluator/commands/large_forms.ts";
 
 /** An input row, and therefore a step, has as many elements as the row budget, within these bounds. */
 const ROW_ELEMENTS_MAX = 1000;
@@ -33,19 +32,14 @@ const ATTEMPTS_MAX = 6;
 export async function runLongList(
   keyspace: Keyspace,
   call: CommandCall,
+  syntax: ElementList,
   pageRows: number,
   suspend: Suspend | undefined,
 ): Promise<Reply | undefined> {
   const key = call.args[0]!;
   const run = async (one: CommandCall): Promise<Reply> =>
     (await keyspace.run(key, [one], [], suspend))![0]!;
-  if (call.name === "pfadd") {
-    return await run({
-      ...call,
-      args: [key, ...await inTurns(decisiveElements(call.args.slice(1)))],
-    });
-  }
-  const divided = divideCall(call);
+  const divided = divideCall(call, syntax);
   const fitsRequest = call.args.length <= LIST_MAX;
   if (divided === undefined) return fitsRequest ? undefined : argumentProblem(call);
   const slices = inputSlices(
@@ -79,6 +73,17 @@ export async function runLongList(
   throw new Refusal("TRYAGAIN the command was not executed: its key stays busy");
 }
 
+/** Runs a command with only those of its elements that can affect the result. @throws {StoreError} */
+export async function runReduced(
+  keyspace: Keyspace,
+  { name, args }: CommandCall,
+  reduce: (elements: Args) => Work<Args>,
+  suspend: Suspend | undefined,
+): Promise<Reply> {
+  const call = { name, args: [args[0]!, ...await inTurns(reduce(args.slice(1)))] };
+  return (await keyspace.run(args[0]!, [call], [], suspend))![0]!;
+}
+
 /** Finishes a computation, and lets other clients be served meanwhile. */
 async function inTurns<T>(work: Work<T>): Promise<T> {
   for (;;) {
@@ -90,7 +95,7 @@ async function inTurns<T>(work: Work<T>): Promise<T> {
 
 /** The error of the first invalid element, which a committed edit could no longer report (I1). */
 function* problemIn(divided: DividedCall, slices: readonly Args[]): Work<Reply | undefined> {
-  const { check } = LIST_SYNTAX.get(divided.name)!;
+  const { check } = divided.syntax;
   for (const slice of slices) {
     const problem = argumentProblem(sliceCall(divided, slice)) ??
       orRefusal(() => void check?.(slice));
@@ -101,11 +106,11 @@ function* problemIn(divided: DividedCall, slices: readonly Args[]): Work<Reply |
 }
 
 async function replyOf(keyspace: Keyspace, divided: DividedCall, id: bigint): Promise<Reply> {
-  const { name, key, list } = divided;
+  const { syntax, key, list } = divided;
   const { count, pages } = await awaitEdit(keyspace, key, id);
   const withoutKey = evaluate(
     EMPTY_CONTEXT,
-    sliceCall(divided, list.slice(0, LIST_SYNTAX.get(name)!.width)),
+    sliceCall(divided, list.slice(0, syntax.width)),
   );
   if (withoutKey.kind !== "array") {
     return withoutKey.kind === "integer" ? integer(count) : withoutKey;

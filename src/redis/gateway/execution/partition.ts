@@ -6,23 +6,17 @@
 import { Semaphore } from "../../../base/async.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
 import type { Command } from "../../evaluator/commands/command.ts";
-import { SpaceNeed, spaceNeedOf } from "../../evaluator/commands/removing_commands.ts";
+import { SpaceNeed } from "../../evaluator/values/disk_space.ts";
 import { refusal, type Reply, replyBytesOf } from "../../evaluator/values/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import {
-  ABANDONED,
-  completeListing,
-  hasLongList,
-  isTooLarge,
-  type PendingCommand,
-  type Step,
-  type Target,
-} from "./plan.ts";
+import { ABANDONED, completeListing, type PendingCommand, type Step, type Target } from "./plan.ts";
+import { hasLongList, isTooLarge } from "./route.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
 import { StreamedReply } from "../streamed_reply.ts";
+import { spaceCostOf } from "../../evaluator/commands/command_table.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
 export const WINDOW_MAX = 8192;
@@ -300,11 +294,9 @@ export class PartitionBatch {
         ? SpaceNeed.DELETE
         : isShared
         ? SpaceNeed.STORE
-        : Math.max(
-          ...commands.filter(({ command }) => command.access === "write").map(spaceNeedOf),
-        );
+        : Math.max(...commands.map((one) => spaceCostOf(one).need));
       for (const one of commands) {
-        if (spaceNeedOf(one) < refusedNeed) continue;
+        if (spaceCostOf(one).need < refusedNeed) continue;
         const writes = one.command.access === "write";
         if (writes || !keepsReads) one.answer(failureReply(error, writes));
       }

@@ -6,23 +6,12 @@ import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import type { Command } from "../../evaluator/commands/command.ts";
 import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
-import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
-import { wordOf } from "../../evaluator/values/arguments.ts";
 import { argumentProblem, keysOf } from "../../evaluator/commands/command_table.ts";
 import { hashKeyFor } from "../../evaluator/formats/heads.ts";
 import { wantedListing } from "../../evaluator/commands/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
-import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
-import { LIST_SYNTAX } from "../../evaluator/commands/large_writes/element_lists.ts";
-
-/** One write is faster than steps, so a command may have this many arguments for each row of its budget. */
-const ARGUMENTS_PER_ROW = 10;
-/** Upper bounds for the rows that an argument changes, and for their size besides the key and the argument. */
-const ROWS_PER_ARGUMENT = 3;
-const ROW_OVERHEAD_BYTES = 32;
 
 /** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag or prefix. */
 export type Placement = "table" | "slot" | "tag" | KeyPlacement;
@@ -88,31 +77,6 @@ export function completeListing(
   return runListing?.(commands[0]!).then((final) => [final]);
 }
 
-/** Whether a command that was sent alone has had no effect because of its size, and can run page by page. */
-export function isTooLarge({ isPaged }: Command, error: unknown): boolean {
-  const isLimit = error instanceof StoreError
-    ? error.code === Err.INVALID_DATA
-    : error instanceof Refusal;
-  return isPaged === true && isLimit;
-}
-
-/** Whether a write can be divided by its elements (long_lists.ts). */
-export function takesList({ name }: Command): boolean {
-  return name === "pfadd" || LIST_SYNTAX.has(name);
-}
-
-/** Whether a command runs as a large one from the start, because of its arguments. @param bytes Their total length */
-export function hasLongList(
-  { command, args }: PendingCommand,
-  bytes: number,
-  rowsMax: number,
-): boolean {
-  const isLong = args.length > Math.min(LIST_MAX, ARGUMENTS_PER_ROW * rowsMax);
-  if (command.access === "read") return isLong && command.isPaged === true;
-  const rowBytes = bytes + args.length * (args[0]!.length + ROW_OVERHEAD_BYTES);
-  return (isLong || ROWS_PER_ARGUMENT * rowBytes > TOGETHER_MAX.changedBytes) && takesList(command);
-}
-
 export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {
   const { keys: { first, last, step }, findKeys, joining } = command;
   if (first === last && findKeys === undefined) return { kind: "partition", key: args[first - 1]! };
@@ -134,9 +98,8 @@ export function keyCountOf(plan: Step["plan"]): number {
 }
 
 /** Whether a command may use keys that it does not name. */
-export function mayComputeKeys({ name, group }: Command, args: readonly Uint8Array[]): boolean {
-  return group === "scripting" ||
-    (name.startsWith("sort") && args.some((arg) => /^(BY|GET)$/.test(wordOf(arg))));
+export function mayComputeKeys({ computesKeys }: Command, args: readonly Uint8Array[]): boolean {
+  return computesKeys?.(args) === true;
 }
 
 /** The keys of a command, or its error reply if the arguments that locate them are invalid. */

@@ -18,11 +18,11 @@ import {
   ABANDONED,
   areColocated,
   completeListing,
-  isTooLarge,
   type PendingCommand,
   placementOf,
   type Target,
 } from "./plan.ts";
+import { isTooLarge } from "./route.ts";
 import { runKeyByKey } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */

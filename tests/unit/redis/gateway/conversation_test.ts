@@ -116,7 +116,7 @@ virtualTest(
     const [table] = talk.host.tables;
     table!.failure = new StoreError(Err.TIMEOUT, "no answer");
     const unknown = "-UNKNOWN the write may have been applied: no answer";
-    assertEquals(await talk.say("INCR a", "GET b"), `${unknown} -ERR timeout: no answer`);
+    assertEquals(await talk.say("INCR a", "GET b"), `${unknown} -TRYAGAIN timeout: no answer`);
     assertEquals(await talk.say("MSET a 1 b 2"), unknown);
     table!.failure = notCommitted(table!.failure) as StoreError;
     assertEquals(await talk.say("RENAME a b"), "-TRYAGAIN no answer");

@@ -57,7 +57,7 @@ Deno.test("A read is sent again if a write beside it was refused, but not if tha
       : run(key, calls);
   assert.match(await a.say("GET a", "SET a 1"), /^\$-1 -READONLY /);
   code = Err.TIMEOUT;
-  assert.match(await a.say("GET a", "SET a 1"), /^-ERR timeout: no -UNKNOWN /);
+  assert.match(await a.say("GET a", "SET a 1"), /^-TRYAGAIN timeout: no -UNKNOWN /);
 });
 
 Deno.test("On a full disk, a delete does not fail with the writes that shared its request", async () => {

@@ -7,6 +7,7 @@ import { Structure, structureRights } from "../../../../src/schema/messages/stru
 import { transactionRights } from "../../../../src/schema/messages/transaction_rpc.ts";
 import { tableOf } from "../../../../src/base/ids.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
+import { needsRead } from "../../../../src/redis/evaluator/commands/command_table.ts";
 
 export type Table = keyof typeof PARTITIONS;
 
@@ -46,7 +47,7 @@ export function needsOf(rpc: AnyRpc, request: unknown): Need[] {
     Object.entries(PARTITIONS).find(([, own]) => tableOf(own) === tableOf(partition))?.[0];
   const { part, parts = part && [part] } = request as { part?: never; parts?: never[] };
   const bits = rpc === Structure
-    ? structureRights(request as never)
+    ? structureRights(request as never, needsRead)
     : rpc.name.startsWith("transaction_") && parts !== undefined
     ? transactionRights(parts)
     : (request as { existenceOnly?: string }).existenceOnly === "write"

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { EMPTY, latin, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
-import { evaluate, isWriteCall } from "../../../../src/redis/evaluator/commands/command_table.ts";
+import { evaluate, spaceCostOf } from "../../../../src/redis/evaluator/commands/command_table.ts";
 import { decodeReply } from "../../../../src/redis/evaluator/values/reply.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody, readBody, readOld } from "../../../../src/schema/mutation_body.ts";
@@ -36,7 +36,7 @@ function run(lines, settings = {}, pipelined = undefined) {
     args: args.map((arg) => utf8(`${arg}`)),
   }));
   const keys = lines.map(() => encodeKey(utf8("a"), EMPTY));
-  const op = { kind: "structure", keys, commands, watched: [], evaluate, isWriteCall, draw: {} };
+  const op = { kind: "structure", keys, commands, watched: [], evaluate, spaceCostOf, draw: {} };
   const { result, rows } = translate({ ...op, pipelined }, settings);
   return { replies: result && decodeReply(result).items, rows };
 }

@@ -2,7 +2,7 @@
 
 import { EMPTY } from "../../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf } from "../command.ts";
+import { type Command, commandsOf, PAGED } from "../command.ts";
 import { NIL, OK, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { entryNameBytes, scoreBytes, scoreIndex } from "../../formats/heads.ts";
@@ -14,9 +14,10 @@ import { type Content, decodePayload, payloadPieces } from "./payload.ts";
 import type { StreamContent } from "./stream_payload.ts";
 import { encodeFields } from "../../types/stream_entries.ts";
 import { Group } from "../../types/stream_groups.ts";
-import { computedReply, PAGED, unsizedBulkReply, type Work } from "../../view/paging.ts";
+import { computedReply, unsizedBulkReply, type Work } from "../../view/paging.ts";
 import { payloadPages } from "./dump_pages.ts";
 import { StringBuilder } from "../../types/string_value.ts";
+import { firstKey } from "../key_specs.ts";
 
 function dump(context: CommandContext, [name]: Args): Reply {
   const key = new StructureKey(context, name!);
@@ -157,7 +158,8 @@ function fillStream(
 
 const command = commandsOf("generic");
 
+// deno-fmt-ignore
 export const DUMP_COMMANDS: readonly Command[] = [
   command("dump", 2, "read", dump, PAGED),
-  command("restore", -4, "write denyoom", restore),
+  command("restore", -4, "write denyoom", restore, { keys: firstKey("OW update"), events: "restore", space: "stores", reads: true, large: "restore" }),
 ];

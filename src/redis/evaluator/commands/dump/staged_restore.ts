@@ -21,6 +21,7 @@ import {
 import { NOT_ENABLED, StructureKey } from "../../types/structure_key.ts";
 import { beginRestore, fill } from "./dump.ts";
 import { decodePayload } from "./payload.ts";
+import { firstKey } from "../key_specs.ts";
 
 /** The bytes of the rows of one batch, and the largest value that is restored in one write. */
 const BATCH_BYTES = 512 * 1024;
@@ -57,7 +58,13 @@ function restoreRows(context: CommandContext, [name, time, encoded, ...options]:
   return OK;
 }
 
-export const RESTORE_ROWS: Command = command("restore rows", -4, "write", restoreRows);
+export const RESTORE_ROWS: Command = command("restore rows", -4, "write", restoreRows, {
+  keys: firstKey("RW update"),
+  events: "restore",
+  space: "stores",
+  reads: true,
+  large: "none",
+});
 
 /** The rows that a collection has under a key. @returns Its head, and its members */
 function rowsOf(

@@ -1,7 +1,7 @@
 // Commands on places: members of a sorted set whose scores are their positions (geohash.ts).
 
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf, TWO_KEYS } from "../command.ts";
+import { BOUNDED, type Command, commandsOf, PAGED } from "../command.ts";
 import {
   array,
   bytes,
@@ -30,7 +30,7 @@ import { restOf, sortableScore, sortedScore } from "../../formats/heads.ts";
 import { Collection } from "../../types/members.ts";
 import { countArg, doubleArg } from "../../values/numbers.ts";
 import type { Scored } from "../../types/sorted_ranges.ts";
-import { addOptionsOf, addScored, scoreOfMember } from "../sorted_sets.ts";
+import { addOptionsOf, addScored, SCORED, scoreOfMember } from "../sorted_sets.ts";
 import { storePages } from "../../types/store_result.ts";
 import {
   computedReply,
@@ -39,12 +39,12 @@ import {
   lookupReply,
   mapPages,
   mapWork,
-  PAGED,
   type Pages,
   slicePages,
 } from "../../view/paging.ts";
 import { memberPages } from "../../types/member_pages.ts";
 import { type Sortable, type Sorted, sorted, sortedPages } from "../../types/sorting.ts";
+import { firstKey, twoKeys } from "../key_specs.ts";
 
 const UNITS: Readonly<Record<string, number>> = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 };
 
@@ -290,8 +290,14 @@ function radius(name: string): Command {
   };
   if (!mayStore) return command(name, -4 - places, "read", evaluate, PAGED);
   return command(name, -4 - places, "write denyoom", evaluate, {
-    ...PAGED,
-    findKeys: (args) => storingKeys(args, places + 3),
+    keys: {
+      ...firstKey("RO access", "OW update"),
+      findKeys: (args) => storingKeys(args, places + 3),
+    },
+    events: "georadiusstore",
+    space: "stores",
+    reads: true,
+    large: "draft",
   });
 }
 
@@ -317,12 +323,13 @@ function positions(show: (position: Position) => Reply, missing: Reply): Handler
 
 const command = commandsOf("geo");
 
+// deno-fmt-ignore
 export const GEO_COMMANDS: readonly Command[] = [
-  command("geoadd", -5, "write denyoom", add),
-  command("geodist", -4, "read", distance),
+  command("geoadd", -5, "write denyoom", add, { keys: firstKey("RW update"), events: "zadd", space: "stores", reads: true, large: { ...SCORED, width: 3 } }),
+  command("geodist", -4, "read", distance, BOUNDED),
   command("geopos", -2, "read", positions(coordinates, NIL_ARRAY), PAGED),
   command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL), PAGED),
   command("geosearch", -7, "read", geoSearch, PAGED),
-  command("geosearchstore", -8, "write denyoom", geoSearchStore, { ...PAGED, ...TWO_KEYS }),
+  command("geosearchstore", -8, "write denyoom", geoSearchStore, { keys: twoKeys("OW update", "RO access"), events: "geosearchstore", space: "stores", reads: true, large: "draft" }),
   ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),
 ];

@@ -24,6 +24,7 @@ import {
 import { intArg } from "../../values/numbers.ts";
 import { RankIndex, TREE_SHAPE } from "../../types/rank_index.ts";
 import { StructureKey } from "../../types/structure_key.ts";
+import { firstKey } from "../key_specs.ts";
 
 /** A position in the last leaf of any rank index. */
 const LAST_POSITION = Uint8Array.of(0xff, 0xff);
@@ -132,13 +133,18 @@ const STEPS = {
 
 export const DRAFT_COMMANDS: readonly Command[] = Object.entries(STEPS).map((
   [step, [arity, run]],
-) => ({
-  ...commandsOf("generic")(`draft ${step}`, arity, "write", (context, [key, id, ...args]) => {
+) =>
+  commandsOf("generic")(`draft ${step}`, arity, "write", (context, [key, id, ...args]) => {
     const view = context.view(hashKeyFor(key!, context.rules));
     return run({ context, key: key!, view, id: getBigU64BE(id!, 0) }, args);
-  }),
-  recordsOwnEvents: true,
-}));
+  }, {
+    keys: firstKey("RW update"),
+    events: "own",
+    space: step === "release" ? "removes" : "stores",
+    reads: true,
+    large: "none",
+  })
+);
 
 export function draftCall(
   step: keyof typeof STEPS,

@@ -5,8 +5,13 @@ import { EMPTY, utf8 } from "../../../../base/bytes.ts";
 import { getBigU64BE } from "../../../../base/integers.ts";
 import { encode } from "../../../../schema/codec/codec.ts";
 import type { Args, CommandCall } from "../../values/arguments.ts";
-import { type Command, commandsOf } from "../command.ts";
-import { type CommandContext, deriveContext, type KeyView } from "../../view/context.ts";
+import { BOUNDED, type Command, commandsOf, factOf, type WriteFacts } from "../command.ts";
+import {
+  type CommandContext,
+  deriveContext,
+  type Handler,
+  type KeyView,
+} from "../../view/context.ts";
 import {
   array,
   bytes,
@@ -25,13 +30,20 @@ import { hashKeyFor, memberKey, positionBytes, rowExpiryOf } from "../../formats
 import { type Mark, markOf, refuseEdited, withMark } from "../../formats/marks.ts";
 import { intArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
-import { EDIT_STARTS } from "./edit_starts.ts";
 import { EDIT_STEPS } from "./edit_steps.ts";
 import { storedHead } from "../../formats/head_row.ts";
 import { leaseKey } from "../../formats/leases.ts";
-import { editOf, NO_PROGRESS, type StoredEdit, storedEdit } from "../../formats/stored_edit.ts";
+import {
+  type EditName,
+  editOf,
+  NO_PROGRESS,
+  type StoredEdit,
+  storedEdit,
+} from "../../formats/stored_edit.ts";
 import { applyInput, LEASE_LOST, storeInput } from "./edit_input.ts";
-import { LIST_SYNTAX, type ListCommand } from "./element_lists.ts";
+import type { ListCommand } from "./element_lists.ts";
+import type { EditForm } from "../large_forms.ts";
+import { firstKey } from "../key_specs.ts";
 
 const RESULT_TTL_MS = 3_600_000;
 /** Every step writes the arguments again, and must still have room for the largest element (E6). */
@@ -100,8 +112,8 @@ function advance(
     size,
   };
   const { items = [], result, input } = edit.input === undefined
-    ? { ...EDIT_STEPS[edit.name]!(step), input: undefined }
-    : applyInput(table.evaluate, step, id, edit);
+    ? { ...EDIT_STEPS[edit.name as EditName](step), input: undefined }
+    : applyInput(table.evaluate, table.commands.get(edit.name)!, step, id, edit);
   const store = (page: number, items: readonly Reply[]): void =>
     rows.put(
       resultKey(id, page),
@@ -146,6 +158,7 @@ function readResult(context: CommandContext, key: Uint8Array, id: Uint8Array, pa
 
 /** The parts of the command table that edits need. */
 interface CommandTable {
+  readonly commands: ReadonlyMap<string, Command>;
   evaluate(context: CommandContext, call: CommandCall): Reply;
   keysOf(call: CommandCall): Args;
 }
@@ -154,12 +167,13 @@ interface CommandTable {
 function begin(
   table: CommandTable,
   name: string,
+  form: EditForm,
   context: CommandContext,
   [id, ...args]: Args,
 ): Reply {
   if (!context.rules.formats?.mayExtend) return refusal("ERR the table does not allow edits");
   const run = (args: Args): Reply => table.evaluate(context, { name, args });
-  const start = EDIT_STARTS[name]!(context, args, run);
+  const start = form.start(context, args, run);
   const reply = start === undefined ? run(args) : start.reply ?? NIL;
   if (reply.kind === "error") return reply;
   if (start === undefined) return array([NIL, reply]);
@@ -210,31 +224,53 @@ function commit(
   advance(table, context, key, { id, timeMs: context.nowMs, plain }, edit, 1);
 }
 
-export function editCommands(table: CommandTable): readonly Command[] {
-  const command = commandsOf("generic");
-  return [
-    command("edit step", 3, "write", (context, args) => step(table, context, args)),
-    // The same step under a name that a full disk refuses (E8).
-    command("edit grow", 3, "write", (context, args) => step(table, context, args)),
-    command("edit input", -5, "write", storeInput),
-    // It counts as a write so that a user who may only write can learn the result of XTRIM.
-    command("edit result", 3, "write", (context, [key, id]) => readResult(context, key!, id!, 0)),
-    command("edit page", 4, "read", (context, [key, id, page]) => {
-      return readResult(context, key!, id!, intArg(page!));
-    }),
-    ...Object.keys(EDIT_STARTS).map((name) =>
-      command(`edit ${name}`, -3, "write", (context, args) => begin(table, name, context, args), {
-        findKeys: ([, ...args]) => table.keysOf({ name, args }),
-      })
-    ),
-    ...[...LIST_SYNTAX.keys()].map((name) =>
-      command(`edit ${name}`, -4, "write", (context, args) => beginList(table, name, context, args))
-    ),
-  ].map((one) => ({ ...one, recordsOwnEvents: true }));
+const command = commandsOf("generic");
+
+const STEP: WriteFacts = {
+  keys: firstKey("RW update"),
+  events: "own",
+  space: "frees",
+  reads: true,
+  large: "none",
+};
+
+/** Declares the command that commits an edit of another one, if that has edits. It needs the same permissions. */
+function beginCommands(table: CommandTable, { name, large, space, reads }: Command): Command[] {
+  if (large.route === "list") {
+    const run: Handler = (context, args) => beginList(table, name, context, args);
+    return [
+      command(`edit ${name}`, -4, "write", run, { ...STEP, space: "stores in steps", reads }),
+    ];
+  }
+  if (large.route !== "edit") return [];
+  const run: Handler = (context, args) => begin(table, name, large, context, args);
+  return [command(`edit ${name}`, -3, "write", run, {
+    ...STEP,
+    keys: { ...STEP.keys, findKeys: ([, ...args]) => table.keysOf({ name, args }) },
+    // The steps of a pop store its reply.
+    space: ([, ...args]) => factOf(space, args) === "frees" ? "frees" : "stores in steps",
+    reads,
+  })];
 }
 
-export function canEdit(name: string): boolean {
-  return Object.hasOwn(EDIT_STARTS, name);
+export function editCommands(table: CommandTable): readonly Command[] {
+  const next: Handler = (context, args) => step(table, context, args);
+  const result: Handler = (context, [key, id, page]) =>
+    readResult(context, key!, id!, page ? intArg(page) : 0);
+  return [
+    command("edit step", 3, "write", next, STEP),
+    // The same step under a name that a full disk refuses (E8).
+    command("edit grow", 3, "write", next, { ...STEP, space: "stores in steps" }),
+    command("edit input", -5, "write", storeInput, {
+      ...STEP,
+      space: "stores in steps",
+      reads: false,
+    }),
+    // It counts as a write so that a user who may only write can learn the result of XTRIM.
+    command("edit result", 3, "write", result, { ...STEP, reads: false }),
+    command("edit page", 4, "read", result, BOUNDED),
+    ...table.commands.values().flatMap((one) => beginCommands(table, one)),
+  ];
 }
 
 /** The call that commits a command as an edit. */

@@ -8,14 +8,15 @@ import { BytesPacker, unpackBytes } from "../../../../schema/packed_bytes.ts";
 import type { Args, CommandCall } from "../../values/arguments.ts";
 import type { CommandContext, Evaluate } from "../../view/context.ts";
 import { integer, OK, Refusal, type Reply } from "../../values/reply.ts";
-import { eventsOf } from "../command_events.ts";
+import { type Command, eventsOf } from "../command.ts";
 import { observeChange } from "../../view/event_recorder.ts";
 import { hashKeyFor, memberKey, positionBytes, rowExpiryOf } from "../../formats/heads.ts";
 import { LEASE_MS, leaseKey } from "../../formats/leases.ts";
 import { intArg } from "../../values/numbers.ts";
 import type { InputProgress, StoredEdit } from "../../formats/stored_edit.ts";
 import type { Outcome, Step } from "./edit_steps.ts";
-import { type DividedCall, LIST_SYNTAX, sliceCall } from "./element_lists.ts";
+import { type DividedCall, sliceCall } from "./element_lists.ts";
+import { assert } from "../../../../base/assert.ts";
 
 /** Only a row with a single element is larger. */
 const ROW_BYTES = 256 * 1024;
@@ -32,8 +33,7 @@ function inputKey(id: bigint, number: number): Uint8Array {
 }
 
 /** The contents of the input rows, in the order of the list. */
-export function inputSlices({ name, list }: DividedCall, elementsMax: number): Args[] {
-  const { width } = LIST_SYNTAX.get(name)!;
+export function inputSlices({ syntax: { width }, list }: DividedCall, elementsMax: number): Args[] {
   const slices: Args[] = [];
   let [from, bytes] = [0, 0];
   for (let at = 0; at < list.length; at += width) {
@@ -85,11 +85,16 @@ export function storeInput(context: CommandContext, [key, idBytes, first, ...row
 /** Applies the next elements. The edit ends early if the key is missing after them, because the others would change nothing. */
 export function applyInput(
   evaluate: Evaluate,
+  command: Command,
   { context, key, args: options, size }: Step,
   id: bigint,
   { name, input: before }: StoredEdit,
 ): Outcome & { readonly input: InputProgress } {
-  const { width, repliesWithLast } = LIST_SYNTAX.get(name)!;
+  const syntax = command.large;
+  assert(syntax.route === "list", "An edit with input rows names a command that takes a list", {
+    name,
+  });
+  const { width, repliesWithLast } = syntax;
   const input = { ...before! };
   const view = context.view(hashKeyFor(key, context.rules));
   const sortKey = inputKey(id, input.rows - 1);
@@ -99,11 +104,11 @@ export function applyInput(
   }
   const list = unpackBytes(row.value);
   const slice = list.slice(width * input.applied, width * (input.applied += size));
-  const call = sliceCall({ name, key, options }, slice);
+  const call = sliceCall({ name, syntax, key, options }, slice);
   const { reply, change } = observeChange(context, key, (observed) => evaluate(observed, call));
   if (reply.kind === "error") throw new Refusal(reply.text);
   if (change !== undefined) {
-    input.events = [...new Set([...input.events, ...eventsOf(name, call.args, change)])];
+    input.events = [...new Set([...input.events, ...eventsOf(command, call.args, change)])];
   }
   const items = reply.kind === "array" ? reply.items : [];
   const count = reply.kind === "integer" ? Number(reply.value) : items.length;

@@ -30,7 +30,7 @@ import { Group } from "../../types/stream_groups.ts";
 import { trimPage } from "../streams/references.ts";
 import { trimOf } from "../streams/streams.ts";
 import { StructureKey } from "../../types/structure_key.ts";
-import type { Progress } from "../../formats/stored_edit.ts";
+import type { EditName, Progress } from "../../formats/stored_edit.ts";
 
 /** A step that changes nothing examines this many times more elements. */
 const SEARCH_FACTOR = 5;
@@ -255,8 +255,7 @@ function removeConsumer(step: Step): Outcome {
   return isOver ? { result: progress.removed } : {};
 }
 
-/** By the keyspace event of the edit. These names are stored, so they must not change. */
-export const EDIT_STEPS: Readonly<Record<string, (step: Step) => Outcome>> = {
+export const EDIT_STEPS: Readonly<Record<EditName, (step: Step) => Outcome>> = {
   zremrangebyrank: removesBy(byRank),
   zremrangebyscore: removesBy(byScore),
   zremrangebylex: removesBy(byLex),

@@ -4,7 +4,7 @@
 
 import { latin } from "../../../../base/bytes.ts";
 import type { Args } from "../../values/arguments.ts";
-import { type Command, commandsOf, NO_KEYS } from "../command.ts";
+import { type Command, commandsOf } from "../command.ts";
 import { Refusal } from "../../values/reply.ts";
 import type { CommandContext, Handler } from "../../view/context.ts";
 import { type Arguments, library } from "../../lua/arguments.ts";
@@ -27,10 +27,12 @@ import {
   keysBehind,
   LIBRARIES,
   LOAD_CONSTANTS,
+  readingScript,
   refuse,
   SCRIPT_FLAGS,
   type Scriptable,
   ScriptRun,
+  writingScript,
 } from "./scripts.ts";
 import { Listings } from "./listings.ts";
 import { oneLine } from "./script_values.ts";
@@ -227,13 +229,11 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Handler {
   };
 }
 
-const PLACES = { keys: NO_KEYS, findKeys: keysOfCall } as const;
-
 const command = commandsOf("scripting");
 
 export function functionCommands(commands: Scriptable): readonly Command[] {
   return [
-    command("fcall", -3, "write", callFunction(commands, true), PLACES),
-    command("fcall_ro", -3, "read", callFunction(commands, false), PLACES),
+    command("fcall", -3, "write", callFunction(commands, true), writingScript(keysOfCall)),
+    command("fcall_ro", -3, "read", callFunction(commands, false), readingScript(keysOfCall)),
   ];
 }

@@ -6,7 +6,7 @@ import { concatBytes, EMPTY, equalBytes, latin, utf8 } from "../../../../base/by
 import { memoize } from "../../../../base/memoize.ts";
 import { sha1 } from "../../../../base/sha1.ts";
 import { type Args, type CommandCall, fitsArity } from "../../values/arguments.ts";
-import { type Command, commandsOf, NO_KEYS } from "../command.ts";
+import { type Command, commandsOf, type WriteFacts } from "../command.ts";
 import {
   array,
   bytes,
@@ -51,6 +51,7 @@ import {
   TEXT_PER_STEP,
   valueOf,
 } from "./script_values.ts";
+import { foundKeys, type KeySpec } from "../key_specs.ts";
 
 /** The commands that a script may run. */
 export interface Scriptable {
@@ -91,19 +92,23 @@ function time({ nowMs }: CommandContext): Reply {
   return array(parts.map((part) => textReply(String(part))));
 }
 
-const command = commandsOf("scripting");
+type Builtin = Pick<Command, "access" | "arity" | "evaluate">;
 
 /** Commands that a front answers by itself, and scripts ask for. */
-const ANSWERS: ReadonlyMap<string, Command> = new Map([
-  command("time", 1, "read", time),
-  command("ping", -1, "read", (_, [text]) => text === undefined ? simple("PONG") : bytes(text)),
-  command("echo", 2, "read", (_, [text]) => bytes(text)),
+const ANSWERS: ReadonlyMap<string, Builtin> = new Map<string, Builtin>([
+  ["time", { access: "read", arity: 1, evaluate: time }],
+  ["ping", {
+    access: "read",
+    arity: -1,
+    evaluate: (_, [text]) => text ? bytes(text) : simple("PONG"),
+  }],
+  ["echo", { access: "read", arity: 2, evaluate: (_, [text]) => bytes(text) }],
   // With the right number of arguments it does not come to this.
-  command("publish", 3, "write", () => integer(0)),
-  command("spublish", 3, "write", () => integer(0)),
+  ["publish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  ["spublish", { access: "write", arity: 3, evaluate: () => integer(0) }],
   // The script's writes are replicated only when it has ended.
-  command("wait", 3, "read", () => integer(0)),
-].map((one) => [one.name, one]));
+  ["wait", { access: "read", arity: 3, evaluate: () => integer(0) }],
+]);
 
 /** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
 const CURSOR_DIGITS = 13;
@@ -560,10 +565,22 @@ export function keysBehind([count = EMPTY, ...args]: Args, problem?: string): Ar
   return args.slice(0, keys);
 }
 
+const command = commandsOf("scripting");
+
+export function readingScript(findKeys: (args: Args) => Args): { keys: KeySpec; large: "none" } {
+  return { keys: { ...foundKeys(findKeys, "RO access"), computesKeys: () => true }, large: "none" };
+}
+
+/** A script can store anything, so a full disk refuses it. */
+export function writingScript(findKeys: (args: Args) => Args): WriteFacts {
+  const keys: KeySpec = { ...readingScript(findKeys).keys, uses: ["RW access update"] };
+  return { keys, events: "own", space: "stores", reads: true, large: "none" };
+}
+
 export function scriptCommands(commands: Scriptable): readonly Command[] {
-  const places = { keys: NO_KEYS, findKeys: (args: Args) => keysBehind(args.slice(1)) };
+  const findKeys = (args: Args): Args => keysBehind(args.slice(1));
   return [
-    command("eval", -3, "write", evalScript(commands, true), places),
-    command("eval_ro", -3, "read", evalScript(commands, false), places),
+    command("eval", -3, "write", evalScript(commands, true), writingScript(findKeys)),
+    command("eval_ro", -3, "read", evalScript(commands, false), readingScript(findKeys)),
   ];
 }

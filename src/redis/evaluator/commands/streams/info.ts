@@ -9,7 +9,7 @@ import {
   SYNTAX_ERROR,
   wordOf,
 } from "../../values/arguments.ts";
-import { type Command, commandsOf, NO_KEYS } from "../command.ts";
+import { type Command, commandsOf, type Events, type WriteFacts } from "../command.ts";
 import {
   array,
   bytes,
@@ -36,7 +36,11 @@ import {
 import { type Consumer, type Delivery, Group, UNKNOWN } from "../../types/stream_groups.ts";
 import { lagOf } from "./reads.ts";
 import { endEntry, entriesReply } from "./streams.ts";
-import { listReply, mapPages, PAGED } from "../../view/paging.ts";
+import { listReply, mapPages } from "../../view/paging.ts";
+import type { EditForm } from "../large_forms.ts";
+import { foundKeys } from "../key_specs.ts";
+import type { EventName } from "../../formats/event_format.ts";
+import { consumerEvents } from "./events.ts";
 
 /** Entries that XINFO STREAM key FULL shows without COUNT. */
 const SHOWN = 10;
@@ -302,11 +306,29 @@ const xinfo = bySubcommand("xinfo", {
 });
 
 /** The key stands behind the second word. */
-const SECOND = { keys: NO_KEYS, findKeys: ([, name]: Args) => name ? [name] : [] };
+const secondKey = ([, name]: Args): Args => name ? [name] : [];
+
+const groupEvents: Events = (args, change) => {
+  const event = `xgroup-${wordOf(args[0]).toLowerCase()}` as EventName;
+  return event === "xgroup-createconsumer" ? consumerEvents(args, change) : [event];
+};
+
+const groupSpace: WriteFacts["space"] = ([word]) =>
+  /^(DESTROY|DELCONSUMER)$/.test(wordOf(word)) ? "frees" : "stores";
+
+const GROUP_EDIT: EditForm = {
+  route: "edit",
+  start(context, [word, key, ...args]) {
+    if (wordOf(word) !== "DELCONSUMER" || args.length !== 2) return undefined;
+    const pending = Group.find(context, key!, args[0]!)?.consumer(args[1]!)?.pending ?? 0;
+    return pending > 0 ? { key: key!, name: "xgroup-delconsumer", args } : undefined;
+  },
+};
 
 const command = commandsOf("stream");
 
+// deno-fmt-ignore
 export const STREAM_INFO: readonly Command[] = [
-  command("xgroup", -2, "write", xgroup, { ...PAGED, ...SECOND }),
-  command("xinfo", -2, "read", xinfo, { ...PAGED, ...SECOND }),
+  command("xgroup", -2, "write", xgroup, { keys: foundKeys(secondKey, "RW update"), events: groupEvents, space: groupSpace, reads: true, large: GROUP_EDIT }),
+  command("xinfo", -2, "read", xinfo, { keys: foundKeys(secondKey, "RO access"), large: "snapshot" }),
 ];

@@ -2,7 +2,7 @@
 
 import { fromUtf8 } from "../../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf } from "../command.ts";
+import { type Command, commandsOf, NO_EVENTS, PAGED } from "../command.ts";
 import {
   array,
   bytes,
@@ -18,14 +18,10 @@ import { entryNameBytes } from "../../formats/heads.ts";
 import { countArg, intArg } from "../../values/numbers.ts";
 import { endOfRange, NAME_MAX, nameArg, namedReply, nameText } from "../../types/stream_entries.ts";
 import { type Delivery, Group, type PendingEntry } from "../../types/stream_groups.ts";
-import {
-  expectRows,
-  flatMapPages,
-  listReply,
-  PAGED,
-  type Pages,
-  slicePages,
-} from "../../view/paging.ts";
+import { expectRows, flatMapPages, listReply, type Pages, slicePages } from "../../view/paging.ts";
+import { elements } from "../large_forms.ts";
+import { firstKey } from "../key_specs.ts";
+import { consumerEvents } from "./events.ts";
 
 /** Entries that one command claims. */
 const CLAIMED_MAX = 10_000;
@@ -236,11 +232,14 @@ function claimNext(
   return array([bytes(nameText(looked[at]?.[0] ?? 0n)), array(claimed), array(gone)]);
 }
 
+const ACKNOWLEDGED = elements(1, { fixed: 1, check: (ids) => ids.map((id) => nameArg(id)) });
+
 const command = commandsOf("stream");
 
+// deno-fmt-ignore
 export const PENDING_COMMANDS: readonly Command[] = [
-  command("xack", -4, "write fast", acknowledge),
+  command("xack", -4, "write fast", acknowledge, { keys: firstKey("RW update"), events: NO_EVENTS, space: "removes", reads: true, large: ACKNOWLEDGED }),
   command("xpending", -3, "read", listPending, PAGED),
-  command("xclaim", -6, "write fast", claim),
-  command("xautoclaim", -6, "write fast", claimNext),
+  command("xclaim", -6, "write fast", claim, { keys: firstKey("RW update"), events: consumerEvents, space: "stores", reads: true, large: "none" }),
+  command("xautoclaim", -6, "write fast", claimNext, { keys: firstKey("RW delete"), events: consumerEvents, space: "stores", reads: true, large: "none" }),
 ];

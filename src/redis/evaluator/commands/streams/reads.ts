@@ -2,7 +2,7 @@
 
 import { fromUtf8 } from "../../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf, NO_KEYS } from "../command.ts";
+import { type Command, commandsOf } from "../command.ts";
 import { array, bytes, isNothing, NIL_ARRAY, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { entryNameBytes, type StreamHead } from "../../formats/heads.ts";
@@ -11,7 +11,9 @@ import { StructureKey } from "../../types/structure_key.ts";
 import { entryReply, NAME_MAX, nameArg, namedReply, rowName } from "../../types/stream_entries.ts";
 import { Group, UNKNOWN } from "../../types/stream_groups.ts";
 import { endEntry, entriesReply, entryPages } from "./streams.ts";
-import { collect, PAGED } from "../../view/paging.ts";
+import { collect } from "../../view/paging.ts";
+import { foundKeys, type KeySpec } from "../key_specs.ts";
+import { consumerEvents } from "./events.ts";
 
 /** Entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
 const GIVEN_MAX = 10_000;
@@ -239,13 +241,14 @@ function readAsGroup(context: CommandContext, args: Args): Reply {
 }
 
 /** The arguments say where the keys are. */
-function placesOf(isGrouped: boolean): Pick<Command, "keys" | "findKeys"> {
-  return { keys: NO_KEYS, findKeys: (args) => readingOf(args, isGrouped).keys };
+function keysOfRead(isGrouped: boolean): KeySpec {
+  return foundKeys((args) => readingOf(args, isGrouped).keys, "RO access");
 }
 
 const command = commandsOf("stream");
 
+// deno-fmt-ignore
 export const STREAM_READS: readonly Command[] = [
-  command("xread", -4, "read", read, { ...PAGED, ...placesOf(false) }),
-  command("xreadgroup", -7, "write", readAsGroup, placesOf(true)),
+  command("xread", -4, "read", read, { keys: keysOfRead(false), large: "snapshot" }),
+  command("xreadgroup", -7, "write", readAsGroup, { keys: keysOfRead(true), events: consumerEvents, space: "stores", reads: true, large: "none" }),
 ];

@@ -12,6 +12,9 @@ import { countArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
 import { NAME_MAX, nameArg, rowName } from "../../types/stream_entries.ts";
 import { Group } from "../../types/stream_groups.ts";
+import { elements } from "../large_forms.ts";
+import { ifShortened } from "./events.ts";
+import { firstKey } from "../key_specs.ts";
 
 /** The entry stays pending, is removed from all groups, or is deleted only if all groups have acknowledged it. */
 export type ReferencePolicy = "KEEPREF" | "DELREF" | "ACKED";
@@ -134,9 +137,10 @@ function remove(
 
 const command = commandsOf("stream");
 
+// deno-fmt-ignore
 export const REFERENCE_COMMANDS: readonly Command[] = [
-  command("xdelex", -5, "write fast", (context, [name, ...args]) => remove(context, name!, args)),
+  command("xdelex", -5, "write fast", (context, [name, ...args]) => remove(context, name!, args), { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: true, large: elements(1, { keyword: "IDS" }) }),
   command("xackdel", -6, "write fast", (context, [name, group, ...args]) => {
     return remove(context, name!, args, group);
-  }),
+  }, { keys: firstKey("RW update delete"), events: ifShortened("xdel"), space: "removes", reads: true, large: elements(1, { fixed: 1, keyword: "IDS" }) }),
 ];

@@ -3,7 +3,7 @@
 import { EMPTY } from "../../../../base/bytes.ts";
 import { type Args, arityError, onlyOption, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
 import { checkRows } from "../../values/limits.ts";
-import { type Command, commandsOf } from "../command.ts";
+import { type Command, commandsOf, type Events, METADATA, PAGED } from "../command.ts";
 import {
   array,
   bytes,
@@ -32,8 +32,11 @@ import {
   newName,
   rowName,
 } from "../../types/stream_entries.ts";
-import { expectRows, listReply, mapPages, PAGED, type Pages } from "../../view/paging.ts";
+import { expectRows, listReply, mapPages, type Pages } from "../../view/paging.ts";
 import { memberPages } from "../../types/member_pages.ts";
+import { ifShortened, lengthOf } from "./events.ts";
+import { type EditForm, elements, hasType } from "../large_forms.ts";
+import { firstKey } from "../key_specs.ts";
 
 /** A stream that loses fewer entries keeps its life, and one that would keep more, or more bytes. */
 const REWRITTEN_MIN = 1000;
@@ -61,7 +64,7 @@ interface Trim extends Cut {
 }
 
 /** Whether a trim may examine more entries than an approximate one does by default. */
-export function isUnbounded({ isExact, most = 0, policy }: Trim): boolean {
+function isUnbounded({ isExact, most = 0, policy }: Trim): boolean {
   return isExact || most > LOOSE_MAX || policy === "ACKED";
 }
 
@@ -223,7 +226,7 @@ function loosely(
 }
 
 /** Parses the arguments of XADD after the key. `entry` has the ID and the fields. @throws {Refusal} */
-export function additionOf(args: Args): { makes: boolean; trim: Trim | undefined; entry: Args } {
+function additionOf(args: Args): { makes: boolean; trim: Trim | undefined; entry: Args } {
   let [at, makes] = [0, true];
   let cutting: Cut | undefined;
   let policy: ReferencePolicy | undefined;
@@ -389,14 +392,33 @@ function length(context: CommandContext, [name]: Args): Reply {
   return integer(new StructureKey(context, name!).of("stream")?.length ?? 0);
 }
 
+const addEvents: Events = (_, { before, after }) =>
+  lengthOf(after) > lengthOf(before) ? ["xadd"] : ["xadd", "xtrim"];
+
+const startTrim: EditForm["start"] = (context, [key, ...args]) => {
+  const needsSteps = isUnbounded(trimOf(args)) && hasType(context, key!, "stream");
+  return needsSteps ? { key: key!, name: "xtrim", args } : undefined;
+};
+
+/** The entry is added at once, and only the trim takes steps. */
+const startAddition: EditForm["start"] = (context, [key, ...args], run) => {
+  const { trim, entry } = additionOf(args);
+  if (trim === undefined || !isUnbounded(trim) || !hasType(context, key!, "stream")) {
+    return undefined;
+  }
+  const trimArgs = args.slice(0, -entry.length).filter((arg) => wordOf(arg) !== "NOMKSTREAM");
+  return { key: key!, name: "xtrim", args: trimArgs, reply: run([key!, ...entry]) };
+};
+
 const command = commandsOf("stream");
 
+// deno-fmt-ignore
 export const STREAM_COMMANDS: readonly Command[] = [
-  command("xadd", -5, "write denyoom fast", add, PAGED),
-  command("xdel", -3, "write fast", remove),
-  command("xsetid", -3, "write denyoom fast", setLast),
-  command("xtrim", -4, "write", trim, PAGED),
-  command("xlen", 2, "read fast", length),
+  command("xadd", -5, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: false, large: { route: "edit", start: startAddition } }),
+  command("xdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: false, large: elements(1) }),
+  command("xsetid", -3, "write denyoom fast", setLast, { keys: firstKey("RW update"), events: "xsetid", space: "stores", reads: true, large: "none" }),
+  command("xtrim", -4, "write", trim, { keys: firstKey("RW delete"), events: ifShortened("xtrim"), space: "frees", reads: false, large: { route: "edit", start: startTrim } }),
+  command("xlen", 2, "read fast", length, METADATA),
   command("xrange", -4, "read", range(false), PAGED),
   command("xrevrange", -4, "read", range(true), PAGED),
 ];

@@ -1,13 +1,14 @@
 // BITFIELD: integers of any width within a string, read and written at any bit.
 
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf } from "../command.ts";
+import { BOUNDED, type Command, commandsOf } from "../command.ts";
 import { array, integer, NIL, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { int64Arg, intArg } from "../../values/numbers.ts";
 import { bitAt, bytesAround, OFFSET_MAX, OFFSET_PROBLEM, putBit } from "./bits.ts";
 import type { Segment } from "../../formats/chunks.ts";
 import { openPart } from "../../types/string_value.ts";
+import { firstKey } from "../key_specs.ts";
 
 type Overflow = "WRAP" | "SAT" | "FAIL";
 
@@ -112,15 +113,16 @@ function perform(context: CommandContext, name: Uint8Array, steps: readonly Step
 
 const command = commandsOf("bitmap");
 
+// deno-fmt-ignore
 export const BIT_FIELD_COMMANDS: readonly Command[] = [
   command("bitfield", -2, "write denyoom", (context, [name, ...args]) => {
     return perform(context, name!, stepsOf(args));
-  }),
+  }, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, large: "none" }),
   command("bitfield_ro", -2, "read fast", (context, [name, ...args]) => {
     const steps = stepsOf(args);
     if (steps.some(({ kind }) => kind !== "GET")) {
       throw new Refusal("ERR BITFIELD_RO only supports the GET subcommand");
     }
     return perform(context, name!, steps);
-  }),
+  }, BOUNDED),
 ];

@@ -2,12 +2,12 @@
 
 import { REDIS_VALUE_BYTES_MAX } from "../../../../schema/messages/write_size.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf } from "../command.ts";
+import { BOUNDED, type Command, commandsOf, PAGED } from "../command.ts";
 import { integer, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { intArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
-import { computedReply, loaded, PAGED, type Work } from "../../view/paging.ts";
+import { computedReply, loaded, type Work } from "../../view/paging.ts";
 import {
   assemble,
   CHUNK_BYTES,
@@ -24,6 +24,7 @@ import {
   type StringValue,
   TooManyBytes,
 } from "../../types/string_value.ts";
+import { firstKey, keysAt } from "../key_specs.ts";
 
 export const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
 /** Redis' strings are shorter. */
@@ -257,16 +258,14 @@ function joinInto(bytes: Uint8Array, other: Uint8Array, join: Join): void {
 
 const command = commandsOf("bitmap");
 
+// deno-fmt-ignore
 export const BIT_COMMANDS: readonly Command[] = [
   command("getbit", 3, "read fast", (context, [name, offset]) => {
     const at = offsetArg(offset!);
     return integer(bitAt(bytesAround(openPart(context, name!), at, 1), at));
-  }),
-  command("setbit", 4, "write denyoom", setBit),
+  }, BOUNDED),
+  command("setbit", 4, "write denyoom", setBit, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, large: "none" }),
   command("bitcount", -2, "read", count, PAGED),
   command("bitpos", -3, "read", position, PAGED),
-  command("bitop", -4, "write denyoom", operate, {
-    ...PAGED,
-    keys: { first: 2, last: -1, step: 1 },
-  }),
+  command("bitop", -4, "write denyoom", operate, { keys: keysAt(2, -1, 1, "OW update", "RO access"), events: "set", space: "stores", reads: true, large: "draft" }),
 ];

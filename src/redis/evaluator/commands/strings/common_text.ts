@@ -2,12 +2,13 @@
 // bytes, so that long strings are refused.
 
 import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
-import { type Command, commandsOf, TWO_KEYS } from "../command.ts";
+import { type Command, commandsOf } from "../command.ts";
 import { array, bytes, integer, mapReply, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { intArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
 import { stringValue } from "../../types/string_value.ts";
+import { twoKeys } from "../key_specs.ts";
 
 /** Pairs of bytes: 16 million take 32 MiB and about 40 ms. */
 const PAIRS_MAX = 2 ** 24;
@@ -107,6 +108,7 @@ function longestCommon(context: CommandContext, [one, other, ...args]: Args): Re
 
 const command = commandsOf("string");
 
+// deno-fmt-ignore
 export const COMMON_TEXT_COMMANDS: readonly Command[] = [
-  command("lcs", -3, "read", longestCommon, TWO_KEYS),
+  command("lcs", -3, "read", longestCommon, { keys: twoKeys("RO access"), large: "none" }),
 ];

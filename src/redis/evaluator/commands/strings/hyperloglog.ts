@@ -3,13 +3,14 @@
 // run of zeros among the hashes that belong to it.
 
 import { compareBytes, concatBytes, utf8 } from "../../../../base/bytes.ts";
-import { ALL_KEYS, type Command, commandsOf } from "../command.ts";
+import { type Command, commandsOf } from "../command.ts";
 import type { Args } from "../../values/arguments.ts";
 import { integer, OK, Refusal, type Reply } from "../../values/reply.ts";
 import type { CommandContext } from "../../view/context.ts";
 import { StructureKey } from "../../types/structure_key.ts";
 import { stringValue } from "../../types/string_value.ts";
 import type { Work } from "../../view/paging.ts";
+import { allKeys, firstKey } from "../key_specs.ts";
 
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
@@ -150,7 +151,7 @@ function registerOf(element: Uint8Array): { readonly index: number; readonly run
 }
 
 /** At most one element for each register. PFADD has the same effect and reply with them as with all elements. */
-export function* decisiveElements(elements: Args): Work<Args> {
+function* decisiveElements(elements: Args): Work<Args> {
   const runs = new Uint8Array(REGISTERS);
   const best = new Map<number, Uint8Array>();
   for (const [i, element] of elements.entries()) {
@@ -260,14 +261,9 @@ function merge(context: CommandContext, names: Args): Reply {
 
 const command = commandsOf("hyperloglog");
 
+// deno-fmt-ignore
 export const HYPERLOGLOG_COMMANDS: readonly Command[] = [
-  command("pfadd", -2, "write denyoom fast", add),
-  command(
-    "pfcount",
-    -2,
-    "read",
-    (context, names) => integer(countOf(merged(context, names))),
-    ALL_KEYS,
-  ),
-  command("pfmerge", -2, "write denyoom", merge, ALL_KEYS),
+  command("pfadd", -2, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "pfadd", space: "stores", reads: false, large: { route: "reduce", reduce: decisiveElements } }),
+  command("pfcount", -2, "read", (context, names) => integer(countOf(merged(context, names))), { keys: allKeys("RW access"), large: "none" }),
+  command("pfmerge", -2, "write denyoom", merge, { keys: allKeys("RW access insert", "RO access"), events: "pfadd", space: "stores", reads: true, large: "none" }),
 ];

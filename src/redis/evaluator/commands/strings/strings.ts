@@ -1,10 +1,18 @@
 // Commands on strings. string_value.ts hides how they are stored, and a counter is text.
 
 import { EMPTY, equalBytes, utf8 } from "../../../../base/bytes.ts";
-import { ALL_KEYS, type Command, commandsOf, NO_KEYS } from "../command.ts";
+import {
+  type Command,
+  commandsOf,
+  type Events,
+  METADATA,
+  PAGED,
+  type WriteFacts,
+} from "../command.ts";
 import {
   type Args,
   arityError,
+  hasReadOption,
   NOT_INTEGER,
   SYNTAX_ERROR,
   wordOf,
@@ -22,7 +30,7 @@ import {
   readInt64,
 } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
-import { lookupReply, PAGED } from "../../view/paging.ts";
+import { lookupReply } from "../../view/paging.ts";
 import {
   openPart,
   openString,
@@ -32,6 +40,8 @@ import {
   stringValue,
 } from "../../types/string_value.ts";
 import { KeyBusy } from "../../formats/marks.ts";
+import { allKeys, firstKey, foundKeys, keysAt, type KeySpec } from "../key_specs.ts";
+import type { EventName } from "../../formats/event_format.ts";
 
 /** What SET does beside setting. */
 class SetOptions {
@@ -284,43 +294,56 @@ function compareAndSet(
   return integer(1);
 }
 
-const EVERY_SECOND = { first: 1, last: -1, step: 2 };
+const storeEvents = (options: Args): readonly EventName[] =>
+  options.some((arg) => isClock(wordOf(arg))) ? ["set", "expire"] : ["set"];
+const setEvents: Events = (args) => storeEvents(args.slice(2));
+const msetexEvents: Events = (args) => storeEvents(args.slice(1 + 2 * Number(wordOf(args[0]))));
+const getexEvents: Events = (_, { after }) => [after?.expireMs === 0 ? "persist" : "expire"];
+const getexSpace: WriteFacts["space"] = ([, option]) =>
+  wordOf(option) === "PERSIST" ? "stores" : "sets TTL";
+
+const SET_KEY: KeySpec = {
+  ...firstKey("OW update"),
+  usesWith: (args) =>
+    args.slice(2).some((arg) => wordOf(arg) === "GET") ? ["RW access update"] : undefined,
+};
+const MSETEX_KEYS = foundKeys((args) => countedPairs(args).map(([key]) => key), "OW update");
+const INCREMENTS: WriteFacts = {
+  keys: firstKey("RW access update"),
+  events: "incrby",
+  space: "stores",
+  reads: true,
+  large: "none",
+};
 
 const command = commandsOf("string");
 
+// deno-fmt-ignore
 export const STRING_COMMANDS: readonly Command[] = [
   command("get", 2, "read fast", get, PAGED),
-  command("set", -3, "write denyoom", set),
-  command("setnx", 3, "write denyoom fast", setNew),
-  command("setex", 4, "write denyoom", setFor("setex", "EX")),
-  command("psetex", 4, "write denyoom", setFor("psetex", "PX")),
-  command("getset", 3, "write denyoom fast", getSet),
-  command("getdel", 2, "write fast", getAndDelete),
-  command("getex", -2, "write fast", getAndExpire),
-  command("strlen", 2, "read fast", (context, [name]) => integer(openPart(context, name!).length)),
-  command("mget", -2, "read fast", getAll, { ...PAGED, ...ALL_KEYS, joining: "concat" }),
-  command("mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
-  command("msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
-  command("msetex", -4, "write denyoom", setAllWithOptions, {
-    keys: NO_KEYS,
-    findKeys: (args) => countedPairs(args).map(([key]) => key),
-  }),
-  command("incr", 2, "write denyoom fast", (context, [name]) => add(context, name!, 1n)),
-  command("decr", 2, "write denyoom fast", (context, [name]) => add(context, name!, -1n)),
-  command("incrby", 3, "write denyoom fast", incrementBy),
-  command("decrby", 3, "write denyoom fast", decrementBy),
-  command("incrbyfloat", 3, "write denyoom fast", addDecimal),
-  command("append", 3, "write denyoom fast", append),
+  command("set", -3, "write denyoom", set, { keys: SET_KEY, events: setEvents, space: "stores", reads: hasReadOption, large: "none" }),
+  command("setnx", 3, "write denyoom fast", setNew, { keys: firstKey("OW insert"), events: "set", space: "stores", reads: true, large: "none" }),
+  command("setex", 4, "write denyoom", setFor("setex", "EX"), { keys: firstKey("OW update"), events: () => ["set", "expire"], space: "stores", reads: false, large: "none" }),
+  command("psetex", 4, "write denyoom", setFor("psetex", "PX"), { keys: firstKey("OW update"), events: () => ["set", "expire"], space: "stores", reads: false, large: "none" }),
+  command("getset", 3, "write denyoom fast", getSet, { keys: firstKey("RW access update"), events: "set", space: "stores", reads: true, large: "none" }),
+  command("getdel", 2, "write fast", getAndDelete, { keys: firstKey("RW access delete"), events: "del", space: "removes", reads: true, large: "none" }),
+  command("getex", -2, "write fast", getAndExpire, { keys: firstKey("RW access update"), events: getexEvents, space: getexSpace, reads: true, large: "none" }),
+  command("strlen", 2, "read fast", (context, [name]) => integer(openPart(context, name!).length), METADATA),
+  command("mget", -2, "read fast", getAll, { keys: { ...allKeys("RO access"), joining: "concat" }, large: "snapshot" }),
+  command("mset", -3, "write denyoom", setAll, { keys: { ...keysAt(1, -1, 2, "OW update"), joining: "ok" }, events: "set", space: "stores", reads: false, large: "none" }),
+  command("msetnx", -3, "write denyoom", setAllNew, { keys: keysAt(1, -1, 2, "OW insert"), events: "set", space: "stores", reads: true, large: "none" }),
+  command("msetex", -4, "write denyoom", setAllWithOptions, { keys: MSETEX_KEYS, events: msetexEvents, space: "stores", reads: true, large: "none" }),
+  command("incr", 2, "write denyoom fast", (context, [name]) => add(context, name!, 1n), INCREMENTS),
+  command("decr", 2, "write denyoom fast", (context, [name]) => add(context, name!, -1n), INCREMENTS),
+  command("incrby", 3, "write denyoom fast", incrementBy, INCREMENTS),
+  command("decrby", 3, "write denyoom fast", decrementBy, INCREMENTS),
+  command("incrbyfloat", 3, "write denyoom fast", addDecimal, { ...INCREMENTS, events: "incrbyfloat" }),
+  command("append", 3, "write denyoom fast", append, { keys: firstKey("RW insert"), events: "append", space: "stores", reads: true, large: "none" }),
   command("getrange", 4, "read", getRange, PAGED),
   command("substr", 4, "read", getRange, PAGED),
-  command("setrange", 4, "write denyoom", setRange),
-  command(
-    "delifeq",
-    3,
-    "write fast",
-    (context, args) => integer(Math.max(0, deleteIf(context, args))),
-  ),
-  command("delex", -2, "write fast", deleteOn),
-  command("cas", -4, "write denyoom fast", compareAndSet),
-  command("cad", 3, "write fast", (context, args) => integer(deleteIf(context, args))),
+  command("setrange", 4, "write denyoom", setRange, { keys: firstKey("RW update"), events: "setrange", space: "stores", reads: true, large: "none" }),
+  command("delifeq", 3, "write fast", (context, args) => integer(Math.max(0, deleteIf(context, args))), { keys: firstKey("RW access delete"), events: "del", space: "removes", reads: true, large: "none" }),
+  command("delex", -2, "write fast", deleteOn, { keys: firstKey("RW access delete"), events: "del", space: "removes", reads: true, large: "none" }),
+  command("cas", -4, "write denyoom fast", compareAndSet, { keys: firstKey("RW access update"), events: "set", space: "stores", reads: true, large: "none" }),
+  command("cad", 3, "write fast", (context, args) => integer(deleteIf(context, args)), { keys: firstKey("RW access delete"), events: "del", space: "removes", reads: true, large: "none" }),
 ];

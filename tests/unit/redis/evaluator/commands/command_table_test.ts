@@ -1,12 +1,15 @@
 // The table of commands says what a Redis 7.0 says of its own (record_golden.ts): clients route by it.
 
 import assert from "node:assert/strict";
-import { utf8 } from "../../../../../src/base/bytes.ts";
+import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import {
   commandOf,
   COMMANDS,
   keysOf,
+  needsRead,
 } from "../../../../../src/redis/evaluator/commands/command_table.ts";
+import { MapContext } from "../map_context.ts";
+import { wordsOf } from "../resp.ts";
 import type { CommandInfo } from "./record_golden.ts";
 
 /** Flags of Redis that say nothing about a command that is not a script's, or are the front's to tell. */
@@ -51,4 +54,24 @@ Deno.test("command table: a call is known, has too few arguments, or names no co
   assert.deepEqual(keys("mset", "a", "1", "b", "2"), ["a", "b"]);
   assert.deepEqual(keys("del", "a", "b", "c"), ["a", "b", "c"]);
   assert.deepEqual(keys("set", "a", "b"), ["a"]);
+});
+
+Deno.test("command table: a write that needs no read permission never replies with a stored value", () => {
+  const folder = new URL("golden/", import.meta.url);
+  const checked = new Set<string>();
+  for (const file of Deno.readDirSync(folder).filter(({ name }) => name.endsWith(".txt"))) {
+    if (/script|lua|trims/.test(file.name)) continue;
+    const context = new MapContext();
+    for (const line of Deno.readTextFileSync(new URL(file.name, folder)).split("\n")) {
+      if (line === "" || line.startsWith("#")) continue;
+      const [name, ...args] = wordsOf(line);
+      const call = { name: fromUtf8(name).toLowerCase(), args };
+      const { kind } = context.run(call);
+      // XADD replies with the ID of its own entry.
+      if (needsRead(call) || call.name === "xadd") continue;
+      assert.match(kind, /^(integer|simple|nil|error)$/, line);
+      checked.add(call.name);
+    }
+  }
+  assert.ok(checked.size > 20);
 });

@@ -27,12 +27,13 @@ import { divideCall } from "../../../../../src/redis/evaluator/commands/large_wr
 import { isGarbage, leaseKey } from "../../../../../src/redis/evaluator/formats/leases.ts";
 import { EditRunner } from "../../../../../roles/replica/services/redis/edit_runner.ts";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";
-import {
-  SpaceNeed,
-  spaceNeedOf,
-} from "../../../../../src/redis/evaluator/commands/removing_commands.ts";
+import { SpaceNeed } from "../../../../../src/redis/evaluator/values/disk_space.ts";
 import { array, encodeReply } from "../../../../../src/redis/evaluator/values/reply.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
+import {
+  COMMANDS,
+  spaceCostOf,
+} from "../../../../../src/redis/evaluator/commands/command_table.ts";
 
 const [KEY, ID] = [utf8("k"), 2n ** 63n];
 
@@ -166,7 +167,7 @@ Deno.test("edits: the smallest step fits into one write, so that no key stays bu
 
 /** Stores the list of a command in input rows of two elements. @returns The call that commits it. */
 function stage(context: MapContext, line: string) {
-  const divided = divideCall(callOf(line));
+  const divided = divideCall(callOf(line), COMMANDS.get(callOf(line).name).large);
   const slices = inputSlices(divided, 2);
   for (const call of inputCalls(KEY, ID, slices)) assert.equal(context.run(call).text, "OK");
   return beginListCall(divided, ID, slices.length);
@@ -226,13 +227,13 @@ Deno.test("edits: a full disk pauses a long list that adds elements, but not one
       guard: { envs: context.rules, writesGoTo: [], denies: () => undefined },
       engine: { fetch() {}, get: () => encodeValue(context.view(KEY).get(EMPTY).value, 0, 0, 0) },
       propose({ commands: [call] }) {
-        if (isFull && spaceNeedOf(call) === SpaceNeed.STORE) {
+        if (isFull && spaceCostOf(call).need === SpaceNeed.STORE) {
           throw new StoreError(Err.DISK_INSUFFICIENT);
         }
         return { result: encodeReply(array([context.run(call)])) };
       },
     };
-    new EditRunner({ driverOf: () => replica }).start(1, KEY);
+    new EditRunner({ driverOf: () => replica }).start(1, KEY, { spaceCostOf });
     // With this replica, all steps are microtasks.
     await new Promise((resolve) => setTimeout(resolve));
   };

@@ -18,6 +18,7 @@ import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
 import { withinReserve } from "../../../../../storage/rows/redis/full_disk.ts";
 import { seeded } from "../../../../support/seed.ts";
 import { MapContext } from "../map_context.ts";
+import { spaceCostOf } from "../../../../../src/redis/evaluator/commands/command_table.ts";
 
 const run = (context, name, ...args) =>
   context.run({ name, args: args.map((arg) => utf8(`${arg}`)) });
@@ -105,10 +106,13 @@ Deno.test("inline hashes: a full disk accepts EXPIRE and HDEL at any size, as it
   const context = withFormats(ALL_FORMATS);
   const onFullDisk = (name, ...args) => {
     const batch = new WriteBatch();
-    return withinReserve(() => {
-      const reply = run(context, name, "h", ...args);
-      batch.put(encodeKey(utf8("h"), EMPTY), encodeValue(rowsOf(context).get("").value, 0, 1));
-      return reply;
+    return withinReserve({
+      spaceCostOf,
+      evaluate() {
+        const reply = run(context, name, "h", ...args);
+        batch.put(encodeKey(utf8("h"), EMPTY), encodeValue(rowsOf(context).get("").value, 0, 1));
+        return reply;
+      },
     }, batch)(context, { name, args: [] }).kind;
   };
   const long = "x".repeat(INLINE_BYTES_MAX - 10);

@@ -22,6 +22,7 @@ import { SortedSetModel } from "../../../../support/redis_large_keys.ts";
 import { seeded } from "../../../../support/seed.ts";
 import { rounds } from "../../../../support/soak.ts";
 import { LargeContext } from "../large_context.ts";
+import { spaceCostOf } from "../../../../../src/redis/evaluator/commands/command_table.ts";
 
 const check = (context, { words, reply }) =>
   assert.deepEqual(context.call(words), reply, words.slice(0, 8).join(" "));
@@ -212,7 +213,10 @@ Deno.test("On a full disk, the index rows that a removal writes do not count aga
     const batch = new WriteBatch();
     const key = encodeKey(utf8("z"), memberKey(1n, kind, utf8("node")));
     const evaluate = () => (batch.put(key, encodeValue(new Uint8Array(100_000), 0, 1)), OK);
-    return withinReserve(evaluate, batch)(new LargeContext(), { name: "zrem", args: [] }).text;
+    return withinReserve({ evaluate, spaceCostOf }, batch)(new LargeContext(), {
+      name: "zrem",
+      args: [],
+    }).text;
   };
   assert.equal(replyAfter("rank"), "OK");
   assert.match(replyAfter("member"), /^MISCONF/);
