@@ -174,7 +174,7 @@ export class KeyWriter {
   ): Promise<void> {
     let checks: Check[] = [];
     for (const { changes, isLast } of batchesOf(hashKey, Iterator.from(rows).map((row) => [row]))) {
-      const lease = rewriter.lease(this.#table.now() + LEASE_MS);
+      const lease = rewriter.lease(this.#table.now());
       const { sortKey } = lease;
       changes.push(isLast ? rewriter.head() : lease);
       if (isLast && checks.length > 0) changes.push({ sortKey });

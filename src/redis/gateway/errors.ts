@@ -1,7 +1,7 @@
 // Refusals in the words that Redis clients know: they look at the first word, some of them at whole texts.
 // docs/develop/redis-compatibility.md, "Errors".
 
-import { adviceOf, Err, StoreError } from "../../base/errors.ts";
+import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { arityError } from "../evaluator/values/arguments.ts";
 import { Refusal, refusal, type Reply } from "../evaluator/values/reply.ts";
 import { KeyBusy } from "../evaluator/formats/marks.ts";
@@ -83,6 +83,12 @@ export function failureReply(error: unknown, isWrite: boolean): Reply {
 export function partlyApplied(error: unknown): unknown {
   if (!(error instanceof StoreError || error instanceof Refusal)) return error;
   return new StoreError(Err.OUTCOME_UNKNOWN, `the command was interrupted: ${error.message}`);
+}
+
+/** Whether a step of a large command may succeed if it is repeated. CANCELLED means that it found no primary in time. */
+export function isTransient(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.code !== Err.DISK_INSUFFICIENT &&
+    (isRetryable(error.code, true) || error.code === Err.CANCELLED);
 }
 
 /** Whether it is of no use to try again: the user may not read any more, or there is nothing to read. */

@@ -2,7 +2,15 @@
 // docs/internals/redis-large-writes.md, "Drafts".
 
 import { EMPTY } from "../../../base/bytes.ts";
-import { generationOf, isLeftOver, kindOf, MEMBER_HEAD_BYTES, memberKey } from "./heads.ts";
+import {
+  generationOf,
+  isLeftOver,
+  kindOf,
+  MEMBER_HEAD_BYTES,
+  memberKey,
+  rowExpiryOf,
+} from "./heads.ts";
+import type { Row, StoredRow } from "./rows.ts";
 
 /** The next batch of a draft must arrive within this time. */
 export const LEASE_MS = 60_000;
@@ -19,6 +27,11 @@ export function largeWriteId(random: bigint): bigint {
 
 export function leaseKey(id: bigint): Uint8Array {
   return memberKey(id, "control", EMPTY);
+}
+
+/** The row that creates or renews the lease of a large write. */
+export function leaseRow(id: bigint, nowMs: number): Row & StoredRow {
+  return { sortKey: leaseKey(id), value: EMPTY, expireTs: rowExpiryOf(nowMs + LEASE_MS) };
 }
 
 export function isLeaseRow(sortKey: Uint8Array): boolean {

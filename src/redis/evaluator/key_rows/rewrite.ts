@@ -18,7 +18,7 @@ import {
 } from "../formats/heads.ts";
 import { headRow } from "../formats/head_row.ts";
 import type { KeyRow, StoredKey } from "./stored_key.ts";
-import { largeWriteId, leaseKey } from "../formats/leases.ts";
+import { largeWriteId, leaseRow } from "../formats/leases.ts";
 
 /** A change to the TTLs of a key and its fields. */
 export interface TtlChange {
@@ -90,10 +90,9 @@ export class KeyRewriter {
     return { sortKey: EMPTY, value, expireTs };
   }
 
-  /** The row that keeps the sweeper away from the new members until `untilMs`, while the old value stays visible. */
-  lease(untilMs: number): KeyRow {
-    const sortKey = leaseKey(largeWriteId(this.#options.salt!));
-    return { sortKey, value: EMPTY, expireTs: rowExpiryOf(untilMs) };
+  /** The lease of the new members, which are a draft while the old value stays visible. */
+  lease(nowMs: number): KeyRow {
+    return leaseRow(largeWriteId(this.#options.salt!), nowMs);
   }
 
   /** A head that hides the key from clients, but keeps the sweeper away from its members until `untilMs`. */

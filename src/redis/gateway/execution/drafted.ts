@@ -1,9 +1,8 @@
 // Runs a command that replaces a large key: it evaluates the command over a snapshot, stores the new rows as a draft, and commits
 // the heads in one transaction. docs/internals/redis-large-writes.md, "Drafts".
 
-import { sleep } from "../../../base/async.ts";
 import { latin } from "../../../base/bytes.ts";
-import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
+import { Err, StoreError } from "../../../base/errors.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import type { CommandContext } from "../../evaluator/view/context.ts";
@@ -20,6 +19,8 @@ import { storedHead } from "../../evaluator/formats/head_row.ts";
 import { transferKey } from "../../evaluator/commands/keys.ts";
 import { mayComputeKeys } from "./plan.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
+import { isTransient } from "../errors.ts";
+import { retry } from "../../../base/async.ts";
 
 const ATTEMPTS_MAX = 6;
 const RETRY_MS = 100;
@@ -43,13 +44,6 @@ interface DraftedCommand {
 
 export function newWriteId(): bigint {
   return largeWriteId(crypto.getRandomValues(new BigUint64Array(1))[0]!);
-}
-
-/** Whether a request has failed for a reason that may pass. CANCELLED means that it found no primary in time. */
-export function isTransient(error: unknown): error is StoreError {
-  return error instanceof StoreError &&
-    (adviceOf(error.code) !== "never" || error.code === Err.CANCELLED) &&
-    error.code !== Err.DISK_INSUFFICIENT && error.code !== Err.WRONG_CLUSTER;
 }
 
 /** @returns `undefined` if a table cannot have drafts. Nothing was done then. @throws {StoreError | Refusal} */
@@ -102,40 +96,27 @@ export function transferDrafted(
 async function runAttempts(command: DraftedCommand): Promise<Reply | undefined> {
   if (command.places[0]!.keyspace.snapshot === undefined) return undefined;
   let toHold: readonly boolean[] = [];
-  for (let attempts = 1;; attempts++) {
-    const attempt = new Attempt(command);
-    try {
-      return await attempt.run(toHold);
-    } catch (error) {
-      // The wait for another large write has been given up.
-      if (error instanceof StoreError && error.code === Err.KEY_BUSY) throw error;
-      if (error instanceof DraftConflict) toHold = attempt.sources;
-      else if (!(error instanceof KeyBusy)) {
-        if (!isTransient(error) || (attempt.isCommitting && error.outcome !== "not done")) {
-          throw error;
-        }
-      }
-      if (attempts === ATTEMPTS_MAX) {
-        const cause = (error as Error).message || "its keys keep changing";
-        throw new Refusal(`TRYAGAIN the command was not executed: ${cause}`);
-      }
-    } finally {
-      await attempt.release();
-    }
-    await sleep((attempts - 1) * RETRY_MS);
-  }
+  let attempt: Attempt;
+  const run = (): Promise<Reply | undefined> => {
+    attempt = new Attempt(command);
+    return attempt.run(toHold).finally(() => attempt.release());
+  };
+  return await retry(run, (error, attempts) => {
+    if (error instanceof DraftConflict) toHold = attempt.sources;
+    else if (!attempt.mayRestart(error)) return undefined;
+    if (attempts < ATTEMPTS_MAX) return (attempts - 1) * RETRY_MS;
+    const cause = (error as Error).message || "its keys keep changing";
+    throw new Refusal(`TRYAGAIN the command was not executed: ${cause}`);
+  });
 }
 
 /** Retries a step that may run twice (D5). A large draft has thousands, so on a busy server it would otherwise keep starting again. */
-async function retrying<T>(step: () => Promise<T>): Promise<T> {
-  for (let attempts = 1;; attempts++) {
-    try {
-      return await step();
-    } catch (error) {
-      if (!isTransient(error) || attempts === ATTEMPTS_MAX) throw error;
-    }
-    await sleep(attempts * RETRY_MS);
-  }
+function retrying<T>(step: () => Promise<T>): Promise<T> {
+  return retry(
+    step,
+    (error, attempts) =>
+      isTransient(error) && attempts < ATTEMPTS_MAX ? attempts * RETRY_MS : undefined,
+  );
 }
 
 /** A key of one attempt. */
@@ -153,7 +134,7 @@ function isOne(reply: Reply | undefined): boolean {
 }
 
 class Attempt {
-  isCommitting = false;
+  #isCommitting = false;
   readonly #id = newWriteId();
   readonly #command: DraftedCommand;
   readonly #keys: readonly Participant[];
@@ -176,6 +157,14 @@ class Attempt {
   /** For each key, whether the command has read it. */
   get sources(): boolean[] {
     return this.#keys.map(({ draft }) => draft.isSource);
+  }
+
+  /** Whether the command certainly had no effect, and may succeed in another attempt. */
+  mayRestart(error: unknown): boolean {
+    if (error instanceof KeyBusy) return true;
+    // KEY_BUSY means that the wait for another large write has been given up.
+    if (!isTransient(error) || error.code === Err.KEY_BUSY) return false;
+    return !this.#isCommitting || error.outcome === "not done";
   }
 
   /** @param toHold The {@link sources} of an attempt that had a conflict. */
@@ -301,7 +290,7 @@ class Attempt {
       const row = draft.head === null ? [] : [draft.head.value, draft.head.expireTs];
       calls.push(this.#call("publish", one, this.#command.events(draft).join(" "), ...row));
     }
-    this.isCommitting = true;
+    this.#isCommitting = true;
     if (await this.#transact(calls, watched) === undefined) throw new DraftConflict();
     this.#isCommitted = true;
   }

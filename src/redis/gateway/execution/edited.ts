@@ -8,10 +8,10 @@ import { array, integer, Refusal, type Reply } from "../../evaluator/values/repl
 import { keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { beginCall, resultCall } from "../../evaluator/commands/large_writes/edit_commands.ts";
 import { DeferredReply, type Pages } from "../../evaluator/view/paging.ts";
-import { partlyApplied } from "../errors.ts";
+import { isTransient, partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
-import { isTransient, newWriteId } from "./drafted.ts";
+import { newWriteId } from "./drafted.ts";
 import { runAtomically } from "./transaction.ts";
 import { findsNothing } from "./list_search.ts";
 import type { EditForm } from "../../evaluator/commands/large_forms.ts";
@@ -85,10 +85,9 @@ async function* readResult(keyspace: Keyspace, call: CommandCall): ResultRead {
       throw new Refusal("the key was replaced before the reply was complete");
     } catch (error) {
       const code = error instanceof StoreError ? error.code : Err.OK;
-      const mayPass = isTransient(error) && code !== Err.UNAUTHENTICATED;
       deadline ??= performance.now() + OUTAGE_MS_MAX;
       if (code === Err.KEY_BUSY) deadline = undefined;
-      else if (!mayPass || performance.now() >= deadline) {
+      else if (!isTransient(error) || performance.now() >= deadline) {
         throw partlyApplied(error);
       }
     }

@@ -7,7 +7,7 @@ import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { DeferredReply } from "../../evaluator/view/paging.ts";
 import type { Keyspace } from "../host.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
-import { isTransient } from "./drafted.ts";
+import { isTransient } from "../errors.ts";
 
 /** Whether a search of one key returns nil. If that cannot be determined, the edit decides. @throws {StoreError} */
 export async function findsNothing(

@@ -18,7 +18,8 @@ import {
 import { DeferredReply, type Pages, type Work } from "../../evaluator/view/paging.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
-import { isTransient, newWriteId } from "./drafted.ts";
+import { isTransient } from "../errors.ts";
+import { newWriteId } from "./drafted.ts";
 import { awaitEdit } from "./edited.ts";
 import type { ElementList } from "../../evaluator/commands/large_forms.ts";
 

@@ -10,9 +10,9 @@ import type { CommandContext, KeyView } from "../../view/context.ts";
 import { array, bytes, integer, OK, Refusal, type Reply } from "../../values/reply.ts";
 import type { StoredRow } from "../../formats/rows.ts";
 import { withEvents } from "../../view/event_recorder.ts";
-import { encodeHead, hashKeyFor, kindOf, positionBytes, rowExpiryOf } from "../../formats/heads.ts";
+import { encodeHead, hashKeyFor, kindOf, positionBytes } from "../../formats/heads.ts";
 import { hasMemberRows, storedHead } from "../../formats/head_row.ts";
-import { LEASE_MS, leaseKey } from "../../formats/leases.ts";
+import { leaseKey, leaseRow } from "../../formats/leases.ts";
 import {
   HOLD_MS,
   isHolding,
@@ -42,10 +42,17 @@ interface Subject {
   readonly id: bigint;
 }
 
+/** Batch 0 creates the lease, and each later one renews it. @returns False if the lease has expired (D2). */
+export function renewLease(view: KeyView, id: bigint, batch: number, nowMs: number): boolean {
+  const { sortKey, value, expireTs } = leaseRow(id, nowMs);
+  if (batch > 0 && view.get(sortKey) === undefined) return false;
+  view.put(sortKey, value, expireTs);
+  return true;
+}
+
 /** Stores a batch and renews the lease. @returns 0 if the lease has expired (D2). */
 function addRows({ context, view, id }: Subject, [number, block, distinct]: Args): Reply {
-  if (intArg(number!) > 0 && view.get(leaseKey(id)) === undefined) return integer(0);
-  view.put(leaseKey(id), EMPTY, rowExpiryOf(context.nowMs + LEASE_MS));
+  if (!renewLease(view, id, intArg(number!), context.nowMs)) return integer(0);
   const isDistinct = distinct !== undefined && intArg(distinct) === 1;
   const rows = block === undefined ? [] : RowBlock.received(block, "rows").toArray();
   for (const { key, value } of rows) {

@@ -10,13 +10,13 @@ import type { CommandContext, Evaluate } from "../../view/context.ts";
 import { integer, OK, Refusal, type Reply } from "../../values/reply.ts";
 import { type Command, eventsOf } from "../command.ts";
 import { observeChange } from "../../view/event_recorder.ts";
-import { hashKeyFor, memberKey, positionBytes, rowExpiryOf } from "../../formats/heads.ts";
-import { LEASE_MS, leaseKey } from "../../formats/leases.ts";
+import { hashKeyFor, memberKey, positionBytes } from "../../formats/heads.ts";
 import { intArg } from "../../values/numbers.ts";
 import type { InputProgress, StoredEdit } from "../../formats/stored_edit.ts";
 import type { Outcome, Step } from "./edit_steps.ts";
 import { type DividedCall, sliceCall } from "./element_lists.ts";
 import { assert } from "../../../../base/assert.ts";
+import { renewLease } from "./draft_commands.ts";
 
 /** Only a row with a single element is larger. */
 const ROW_BYTES = 256 * 1024;
@@ -76,8 +76,7 @@ export function storeInput(context: CommandContext, [key, idBytes, first, ...row
   }
   const view = context.view(hashKeyFor(key!, context.rules));
   const [id, number] = [getBigU64BE(idBytes!, 0), intArg(first!)];
-  if (number > 0 && view.get(leaseKey(id)) === undefined) return LEASE_LOST;
-  view.put(leaseKey(id), EMPTY, rowExpiryOf(context.nowMs + LEASE_MS));
+  if (!renewLease(view, id, number, context.nowMs)) return LEASE_LOST;
   for (const [i, row] of rows.entries()) view.put(inputKey(id, number + i), row, 0);
   return OK;
 }

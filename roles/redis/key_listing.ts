@@ -1,0 +1,150 @@
+// Lists the Redis keys of a table for SCAN, and for the commands that count or delete all keys.
+
+import { equalBytes, toHex } from "../../src/base/bytes.ts";
+import { RecentMap } from "../../src/base/recent_map.ts";
+import { Err, StoreError, type Table, type TableRow } from "../../src/client/mod.ts";
+import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
+import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
+import type { FoundKey, Keyspace, ScannedKeys } from "../../src/redis/gateway/host.ts";
+import type { RouteMap } from "../../src/client/routes/route_map.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
+import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
+import { databaseOfName } from "../../src/redis/evaluator/values/databases.ts";
+import { hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
+import { BEHIND_MEMBERS } from "./slot_keys.ts";
+
+/** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
+export const PAGE = 1000;
+/** How long they wait since they were read, ms, as rights may be taken away (docs/SECURITY.md); and their bytes at most. */
+const AHEAD_MS = 1000;
+/** A key of a few bytes takes about so many. */
+const KEY_COST = 200;
+
+/** Keys that were read and not given yet. */
+interface Ahead {
+  readonly keys: readonly FoundKey[];
+  /** There may be more behind them. */
+  readonly goesOn: boolean;
+  readonly until: number;
+}
+
+/** Whether a row is the head of a key that users see. @param database Its database within the table; `undefined` = any */
+export function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): boolean {
+  if (sortKey.length > 0) return false;
+  const name = keyFrom(hashKey);
+  return !isHidden(name) && (database === undefined || databaseOfName(name) === database);
+}
+
+/** Names keys that were read from a place on. */
+function aheadOf({ partition, after }: ScanPlace, withType: boolean, database: number): string {
+  return `${database} ${partition} ${withType} ${toHex(after!)}`;
+}
+
+export class KeyListing {
+  /** By {@link aheadOf}. */
+  readonly #ahead = new RecentMap<string, Ahead>(threadMemory.caches.scannedKeys);
+
+  constructor(
+    private readonly rows: Table,
+    private readonly routes: () => RouteMap | Promise<RouteMap>,
+    private readonly run: Keyspace["run"],
+  ) {}
+
+  /** Discards the keys that were read ahead. */
+  forget(): void {
+    this.#ahead.clear();
+  }
+
+  async scan(
+    place: ScanPlace,
+    count: number,
+    withType: boolean,
+    database: number,
+  ): Promise<ScannedKeys> {
+    const found = this.#takeAhead(place, withType, database) ??
+      await this.#read(place, withType, database);
+    if (found === undefined) return { keys: undefined, next: undefined };
+    const keys = found.keys.slice(0, count);
+    const rest = found.keys.slice(count);
+    const next = rest.length > 0 || found.goesOn ? keys.at(-1)?.key : undefined;
+    if (rest.length > 0) {
+      const bytes = rest.reduce((sum, { key }) => sum + key.length + KEY_COST, 0);
+      const name = aheadOf({ ...place, after: next }, withType, database);
+      this.#ahead.set(name, { ...found, keys: rest }, bytes);
+    }
+    return { keys, next };
+  }
+
+  #takeAhead(place: ScanPlace, withType: boolean, database: number): Ahead | undefined {
+    if (place.after === undefined) return undefined;
+    const name = aheadOf(place, withType, database);
+    const found = this.#ahead.get(name);
+    this.#ahead.delete(name);
+    return found !== undefined && found.until > performance.now() ? found : undefined;
+  }
+
+  /** Reads a page of a partition; `undefined` = there is no such partition. */
+  async #read(place: ScanPlace, withType: boolean, database: number): Promise<Ahead | undefined> {
+    const until = performance.now() + AHEAD_MS;
+    // Queries to meta are paced, so only two pages make one: the table may have been replaced before a scan, or split before its end.
+    const isFirst = place.partition === 0 && place.after === undefined;
+    if (isFirst || place.partition >= (await this.routes()).partitionCount) {
+      await this.rows.loadRoutes(true);
+    }
+    try {
+      for await (const { heads } of this.heads(place, database)) {
+        const found = await Promise.all(heads.map((row) => this.found(row, withType)));
+        const keys = found.filter((key) => key !== undefined);
+        if (keys.length > 0) return { keys, goesOn: true, until };
+      }
+    } catch (error) {
+      const isEnd = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
+      if (isEnd) return undefined;
+      throw error;
+    }
+    return { keys: [], goesOn: false, until };
+  }
+
+  /**
+   * First rows of keys, from a place on to the end of its partition. The rows of a
+   * large collection, and what is left of one that has ended, are passed over.
+   */
+  async *heads(
+    { partition, after }: ScanPlace,
+    database?: number,
+  ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
+    let behind = after && hashKeyFor(after, await this.routes());
+    for (let isOver = false; !isOver;) {
+      const scan = this.rows.scanKnownPartitions({
+        partitions: [partition],
+        batchSize: PAGE,
+        noValue: true,
+        returnExpireTs: true,
+        ...(behind === undefined ? {} : { after: { hashKey: behind, sortKey: BEHIND_MEMBERS } }),
+      });
+      isOver = true;
+      for await (const rows of scan.batches()) {
+        const last = rows.at(-1)!;
+        yield { heads: rows.filter((row) => isShown(row, database)) };
+        if (last.sortKey.length === 0 || !equalBytes(rows[0]!.hashKey, last.hashKey)) continue;
+        behind = last.hashKey.slice();
+        isOver = false;
+        break;
+      }
+    }
+  }
+
+  /** A key by its first row; `undefined` if its time has come, which rows know by whole seconds only. */
+  async found(
+    { hashKey, expireTs = 0 }: TableRow,
+    withType: boolean,
+  ): Promise<FoundKey | undefined> {
+    const key = keyFrom(hashKey).slice();
+    const endsNow = expireTs !== 0 && (expireTs + EPOCH_2016_SECONDS - 1) * 1000 <= this.rows.now();
+    if (!withType && !endsNow) return { key, type: "" };
+    const [type] = (await this.run(key, [{ name: "type", args: [key] }]))!;
+    // What cannot be read is shown, so that a user looks at it.
+    if (type?.kind !== "simple") return { key, type: "" };
+    return type.text === "none" ? undefined : { key, type: withType ? type.text : "" };
+  }
+}
