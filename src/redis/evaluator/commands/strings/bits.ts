@@ -170,36 +170,91 @@ const WINDOW_BYTES = 512 * CHUNK_BYTES;
 
 type Join = (a: number, b: number) => number;
 
-const OPERATIONS: Readonly<Record<string, Join>> = {
-  AND: (a, b) => a & b,
-  OR: (a, b) => a | b,
-  XOR: (a, b) => a ^ b,
+/** Returns the bytes of the result from `from` up to `to`. Those that are left out are zeros. */
+type Operation = (
+  context: CommandContext,
+  names: Args,
+  from: number,
+  to: number,
+) => Work<Segment[]>;
+
+const OR: Join = (a, b) => a | b;
+const AND_NOT: Join = (a, b) => a & ~b;
+
+function ofAll(join: Join): Operation {
+  return (context, names, from, to) => joined(context, names, join, from, to);
+}
+
+/** Combines the first source with the union of the others. */
+function withOthers(join: Join): Operation {
+  return function* (context, names, from, to) {
+    const first = yield* joined(context, names.slice(0, 1), OR, from, to);
+    return yield* combined(
+      context,
+      first,
+      yield* joined(context, names.slice(1), OR, from, to),
+      join,
+    );
+  };
+}
+
+function* inExactlyOne(
+  context: CommandContext,
+  names: Args,
+  from: number,
+  to: number,
+): Work<Segment[]> {
+  let [seen, repeated]: [Segment[], Segment[]] = [[], []];
+  for (const name of names) {
+    const bits = yield* joined(context, [name], OR, from, to);
+    repeated = yield* combined(
+      context,
+      repeated,
+      yield* combined(context, seen, bits, (a, b) => a & b),
+      OR,
+    );
+    seen = yield* combined(context, seen, bits, OR);
+  }
+  return yield* combined(context, seen, repeated, AND_NOT);
+}
+
+const OPERATIONS: Readonly<Record<string, Operation>> = {
+  AND: ofAll((a, b) => a & b),
+  OR: ofAll(OR),
+  XOR: ofAll((a, b) => a ^ b),
+  NOT: function* (context, names, from, to) {
+    return inverted(context, yield* joined(context, names, OR, from, to), from, to);
+  },
+  DIFF: withOthers(AND_NOT),
+  DIFF1: withOthers((first, others) => ~first & others),
+  ANDOR: withOthers((first, others) => first & others),
+  ONE: inExactlyOne,
 };
 
 function operate(context: CommandContext, [operation, to, ...names]: Args): Reply {
   const word = wordOf(operation);
-  const join = OPERATIONS[word];
-  if (join === undefined && word !== "NOT") throw new Refusal(SYNTAX_ERROR);
+  if (OPERATIONS[word] === undefined) throw new Refusal(SYNTAX_ERROR);
   if (word === "NOT" && names.length !== 1) {
     throw new Refusal("ERR BITOP NOT must be called with a single source key.");
   }
-  return computedReply(context, storeBits(new StructureKey(context, to!), names, join));
+  if (/^(DIFF1?|ANDOR)$/.test(word) && names.length < 2) {
+    throw new Refusal(`ERR BITOP ${word} must be called with at least two source keys.`);
+  }
+  return computedReply(context, storeBits(new StructureKey(context, to!), names, OPERATIONS[word]));
 }
 
-/** @param join Absent for NOT. */
-function* storeBits(key: StructureKey, names: Args, join: Join | undefined): Work<Reply> {
+function* storeBits(key: StructureKey, names: Args, operation: Operation): Work<Reply> {
   const { context } = key;
   let length = 0;
   for (const name of names) {
     length = Math.max(length, yield* loaded(context, () => openString(context, name).length));
   }
   const size = context.mode.kind !== "paged" ? length : WINDOW_BYTES;
-  if (join === undefined && size > REDIS_VALUE_BYTES_MAX) throw new TooManyBytes();
+  if (operation === OPERATIONS.NOT && size > REDIS_VALUE_BYTES_MAX) throw new TooManyBytes();
   const builder = new StringBuilder(key, length, true);
   for (let from = 0; from < length; from += size) {
     const to = Math.min(length, from + size);
-    const segments = yield* joined(context, names, join ?? OPERATIONS.OR!, from, to);
-    for (const segment of join ? segments : inverted(context, segments, from, to)) {
+    for (const segment of yield* operation(context, names, from, to)) {
       builder.add(segment);
       yield [];
     }
@@ -250,6 +305,28 @@ function* joined(
   }
   const needsAll = join(1, 0) === 0;
   return [...chunks.values()].filter(({ sources }) => !needsAll || sources === names.length);
+}
+
+/** Combines two results of {@link joined}, chunk by chunk. */
+function* combined(
+  context: CommandContext,
+  left: Segment[],
+  right: Segment[],
+  join: Join,
+): Work<Segment[]> {
+  const [a, b] = [left, right].map((all) => Map.groupBy(all, ({ at }) => chunkAt(at)));
+  const result: Segment[] = [];
+  for (const chunk of new Set([...a!.keys(), ...b!.keys()])) {
+    const [own, other] = [a!.get(chunk) ?? [], b!.get(chunk) ?? []];
+    const at = Math.min(...[...own, ...other].map(({ at }) => at));
+    const end = Math.max(...[...own, ...other].map(endOf));
+    context.pay((end - at) / BYTES_PER_STEP);
+    const bytes = assemble(own, at, end);
+    joinInto(bytes, assemble(other, at, end), join);
+    result.push({ at, bytes });
+    yield [];
+  }
+  return result;
 }
 
 function joinInto(bytes: Uint8Array, other: Uint8Array, join: Join): void {
