@@ -1,6 +1,7 @@
 // An indexed list of puts and deletes, held as bytes in the encoding of a mutation body. It is the form of a write from its
 // evaluation until LevelDB has it. docs/ARCHITECTURE.md, "Write batches and read views".
 
+import { assert } from "../base/assert.ts";
 import { BLOCK_BYTES, blocks } from "../base/block_pool.ts";
 import { type ByteSlab, SHARE_MAX, slab } from "../base/byte_slab.ts";
 import { EMPTY, hashBytes, successor } from "../base/bytes.ts";
@@ -39,7 +40,8 @@ const SCAN_MAX = 8;
  * Operations have positions, counted from 0 in the order of their addition, and the newest one on a key decides. Indexes are built
  * by the reads that need them, so a batch that is only written has none.
  *
- * The results of `get` and of cursors stay valid. Those of `at` and of iteration are borrowed, and valid until `release`.
+ * The batch owns its bytes until `release`. Results of `at`, `newest` and iteration are borrowed, and valid until then. Results of
+ * `get` and cursors stay valid afterwards: small values are copied, and otherwise the blocks are not returned to the pool.
  */
 export class WriteBatch {
   /** By position, the values that the rows had before the mutation, if the table logs them. */
@@ -63,6 +65,9 @@ export class WriteBatch {
   #blockUsed: number;
   /** The blocks that `release` returns to the pool. Those that a reader may still refer to are left to the garbage collector. */
   #reusable: Uint8Array[] | undefined;
+  #isReleased = false;
+  /** A cursor may call `at` after `release`. */
+  #hasCursors = false;
 
   /**
    * @param seed Of the key hashes. If it is secret, clients cannot choose keys that collide.
@@ -114,6 +119,7 @@ export class WriteBatch {
   /** Undoes the operations that were added since {@link count} had this value. */
   rollBack(savepoint: number): void {
     if (savepoint === this.count) return;
+    assert(savepoint < this.count, "A write batch is rolled back to a savepoint that it has lost");
     for (let i = savepoint; i < this.count; i++) this.#bytes -= this.#sizeAt(i);
     this.#arrays.length = this.#offsets.length = savepoint;
     this.oldValues.splice(savepoint);
@@ -126,6 +132,7 @@ export class WriteBatch {
 
   /** Adds encoded operations without copying them, so they must never change. @returns False if they are corrupt. */
   addEncoded(ops: OpCursor): boolean {
+    this.#assertOwned();
     for (let start = ops.at; ops.next(); start = ops.at) {
       this.#push(ops.bytes, start, ops.at - start);
     }
@@ -150,6 +157,7 @@ export class WriteBatch {
    * have outgrown it, have gaps, or would leave most of it unused. In those cases they are copied once.
    */
   withHeader(headerBytes: number, source: ByteSlab = slab): Uint8Array {
+    this.#assertOwned();
     const [buffer, start, end] = [this.#buffer, this.#headroom, this.#blockUsed];
     const isContiguous = this.#block === buffer && end - start === this.#bytes &&
       this.#arrays.every((array) => array === buffer);
@@ -165,13 +173,16 @@ export class WriteBatch {
     return bytes;
   }
 
-  /** Returns its memory to the pool. The batch must not be used afterwards. */
+  /** Returns its memory to the pool. Afterwards only its sizes and its open cursors may be used. */
   release(): void {
+    this.#assertOwned();
+    this.#isReleased = true;
     this.#reusable?.splice(0).forEach((block) => blocks.give(block));
   }
 
   /** Decodes an operation without allocating. The next call of any method moves the returned cursor. */
   at(position: number): OpCursor {
+    if (!this.#hasCursors) this.#assertOwned();
     return this.#cursor.seek(this.#arrays[position]!, this.#offsets[position]!);
   }
 
@@ -218,6 +229,7 @@ export class WriteBatch {
 
   /** The newest operation on each key, from position `first` on. The result borrows the bytes of this batch. */
   newest(first = 0): WriteBatch {
+    this.#assertOwned();
     const index = this.#keyIndex();
     const newest = new WriteBatch(this.#seed);
     for (let i = first; i < this.count; i++) {
@@ -233,6 +245,11 @@ export class WriteBatch {
       const op = this.at(i);
       yield { key: op.key(), value: op.value() };
     }
+  }
+
+  /** After `release`, another batch may have overwritten the bytes. */
+  #assertOwned(): void {
+    assert(!this.#isReleased, "A write batch is used after its release");
   }
 
   #encode(key: Uint8Array, value: Uint8Array | undefined, header: Uint8Array = EMPTY): void {
@@ -253,6 +270,7 @@ export class WriteBatch {
 
   /** @returns The offset of `size` free bytes in `#block`, which it may replace. */
   #allocate(size: number): number {
+    this.#assertOwned();
     if (this.#blockUsed + size > this.#block.length) {
       const wanted = Math.max(size, 4 * this.allocatedBytes);
       if (wanted < POOLED_BYTES_MIN) this.#block = new Uint8Array(wanted);
@@ -275,6 +293,7 @@ export class WriteBatch {
 
   /** Visits the encoding in order, as runs of operations that are adjacent in memory. */
   #forEachRun(visit: (run: Uint8Array) => void): void {
+    this.#assertOwned();
     for (let i = 0; i < this.count;) {
       const array = this.#arrays[i]!;
       const start = this.#offsets[i]!;
@@ -288,6 +307,7 @@ export class WriteBatch {
 
   /** The position of the newest operation on a key, or -1. */
   #find(key: Uint8Array): number {
+    this.#assertOwned();
     if (this.count <= SCAN_MAX) {
       let i = this.count - 1;
       while (i >= 0 && !this.at(i).hasKey(key)) i--;
@@ -302,6 +322,8 @@ export class WriteBatch {
 
   #open(positions: readonly number[], reverse = false): ChangeCursor {
     if (positions.length === 0) return NO_CHANGES;
+    this.#assertOwned();
+    this.#hasCursors = true;
     this.#reusable = undefined;
     return new BatchCursor(this, positions, reverse);
   }

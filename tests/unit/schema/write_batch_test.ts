@@ -128,3 +128,28 @@ Deno.test("A rollback discards old values too", () => {
   batch.delete(utf8("c"));
   assert.deepEqual(readOld(encodeBatch([], batch)), [utf8("1"), undefined]);
 });
+
+Deno.test("A released batch refuses every use, but its open cursors stay valid", () => {
+  const [a, b] = [utf8("a"), utf8("b")];
+  const uses = [
+    (batch) => batch.get(a),
+    (batch) => batch.put(a, b),
+    (batch) => batch.cursor(a, undefined),
+    (batch) => batch.newest(),
+    (batch) => batch.withHeader(0),
+    (batch) => new WriteBatch().append(batch),
+    (batch) => batch.release(),
+  ];
+  for (const use of [...uses, (batch) => [...batch]]) {
+    const batch = WriteBatch.from([{ key: a, value: a }, { key: b, value: b }]);
+    batch.release();
+    assert.throws(() => use(batch), /used after its release/);
+  }
+  const batch = WriteBatch.from([{ key: a, value: a }, { key: b, value: b }]);
+  assert.throws(() => batch.rollBack(3), /savepoint/);
+  const cursor = batch.cursor(a, undefined);
+  batch.release();
+  cursor.next();
+  assert.ok(equalBytes(cursor.value, b));
+  for (const use of uses) assert.throws(() => use(batch), /used after its release/);
+});

@@ -9,6 +9,7 @@ import { generationOf, keyFrom } from "../formats/heads.ts";
 import { storedHead } from "../formats/head_row.ts";
 import { largeWriteId } from "../formats/leases.ts";
 import { markOf } from "../formats/marks.ts";
+import { assert } from "../../../base/assert.ts";
 
 const BATCH_BYTES = 256 * 1024;
 /** Counted for each row besides its bytes, which bounds the rows of a batch. */
@@ -50,11 +51,15 @@ export class DraftKey {
       range: (from, ...rest) => this.#isNew(from) ? [] : old.range(from, ...rest),
       put: (sortKey, value, expireTs) => {
         if (sortKey.length === 0) return void (this.head = { value, expireTs });
+        assert(
+          this.#isNew(sortKey),
+          "A draft writes a row that clients could see before its commit",
+        );
         this.#bytes += this.#cost(this.#rows[this.#rows.length] = { sortKey, value });
         this.#values?.set(latin(sortKey), value);
       },
       remove: (sortKey) => {
-        if (sortKey.length > 0) throw new Error("A draft cannot remove members");
+        assert(sortKey.length === 0, "A draft cannot remove members");
         this.head = null;
       },
     };

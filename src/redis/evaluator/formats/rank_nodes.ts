@@ -2,8 +2,9 @@
 // docs/internals/redis-format.md, "Rank index".
 
 import { slab } from "../../../base/byte_slab.ts";
-import { EMPTY } from "../../../base/bytes.ts";
+import { compareBytes, EMPTY } from "../../../base/bytes.ts";
 import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../../base/integers.ts";
+import { assert } from "../../../base/assert.ts";
 
 export const ROOT = 0n;
 const ID_BYTES = 8;
@@ -79,6 +80,16 @@ export function encodeNode(
   height: number,
   children: readonly Child[],
 ): Record<NodePart, Uint8Array> {
+  assert(children.length > 0 && children.length <= 0xff, "A rank node has 1 to 255 children");
+  for (const [i, { from, id, count }] of children.entries()) {
+    assert((id === undefined) === (height === 0), "Only the lowest rank nodes have leaves");
+    assert(count >>> 0 === count, "A count of a rank node is out of range", { count });
+    // The bound of the first child is not stored.
+    assert(
+      i < 2 || compareBytes(children[i - 1]!.from, from) < 0,
+      "The bounds of a rank node are out of order",
+    );
+  }
   const entryBytes = entryBytesAt(height);
   const bounds = children.map(({ from }, i) => i === 0 ? EMPTY : from);
   let end = HEADER_BYTES + children.length * entryBytes;

@@ -18,6 +18,7 @@ import {
   ROOT,
 } from "../formats/rank_nodes.ts";
 import type { StructureKey } from "./structure_key.ts";
+import { assert } from "../../../base/assert.ts";
 
 /** The sizes of a tree. They are not part of the format. */
 export interface TreeShape {
@@ -198,6 +199,12 @@ export class RankIndex {
     while (children.length > shape.childrenMax) {
       children = this.#writeLevel(height++, children, shape);
     }
+    const counted = children.reduce((sum, { count }) => sum + count, 0);
+    const uncounted = path.length === 0 ? 0 : netChange(decodeChanges(this.#head.uncounted));
+    assert(
+      counted + uncounted === this.#head.members,
+      "A split has changed the total of a rank index",
+    );
     // The root is written even if it is unchanged, because transactions check its version.
     this.#write(ROOT, height, children);
     return remainder.count > 2 * shape.leafRows ? remainder.from : true;

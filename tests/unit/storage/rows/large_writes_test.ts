@@ -10,6 +10,8 @@ import { encodeBody, readBody, readOld } from "../../../../src/schema/mutation_b
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { translateInto } from "../../../support/batch_ops.ts";
+import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { encodeNode } from "../../../../src/redis/evaluator/formats/rank_nodes.ts";
 
 const NOW_US = 1.8e15;
 const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
@@ -124,4 +126,30 @@ Deno.test("A pipeline yields after a command that writes many rows", () => {
     return run([set, set], {}, 2).replies.length;
   };
   assert.deepEqual([executed(100), executed(6000)], [2, 1]);
+});
+
+Deno.test("A violated invariant fails the write, and the rows before it are not stored", () => {
+  const leaf = (from, count = 1) => ({ from: utf8(from), id: undefined, count });
+  const nodes = [
+    [0, []],
+    [0, [leaf(""), leaf("b"), leaf("a")]],
+    [0, [leaf("", -1)]],
+    [1, [leaf("")]],
+  ];
+  for (const [height, children] of nodes) {
+    const broken = (context) => {
+      evaluate(context, { name: "set", args: [utf8("a"), utf8("1")] });
+      encodeNode(height, children);
+    };
+    const keys = [encodeKey(utf8("a"), EMPTY)];
+    const commands = [{ name: "zadd", args: [] }];
+    const op = { kind: "structure", keys, commands, watched: [], evaluate: broken, draw: {} };
+    const engine = { get: () => undefined, isCold: () => false };
+    const batch = new WriteBatch();
+    assert.throws(
+      () => new StorageTranslator(engine).translate(op, NOW_US, { batches: [] }, batch),
+      { code: Err.EVALUATION_FAILED },
+    );
+    assert.equal(batch.count, 0);
+  }
 });

@@ -1,7 +1,7 @@
 // The internal commands that commit an edit, continue it, and return its result.
 // docs/internals/redis-large-writes.md, "Edits".
 
-import { EMPTY, utf8 } from "../../../../base/bytes.ts";
+import { EMPTY, equalBytes, utf8 } from "../../../../base/bytes.ts";
 import { getBigU64BE } from "../../../../base/integers.ts";
 import { encode } from "../../../../schema/codec/codec.ts";
 import type { Args, CommandCall } from "../../values/arguments.ts";
@@ -44,6 +44,7 @@ import { applyInput, LEASE_LOST, storeInput } from "./edit_input.ts";
 import type { ListCommand } from "./element_lists.ts";
 import type { EditForm } from "../large_forms.ts";
 import { firstKey } from "../key_specs.ts";
+import { assert } from "../../../../base/assert.ts";
 
 const RESULT_TTL_MS = 3_600_000;
 /** Every step writes the arguments again, and must still have room for the largest element (E6). */
@@ -104,6 +105,7 @@ function advance(
       expireTs: rowExpiryOf(storedHead({ value: plain, expireTs: 0 })!.expireMs),
     },
   );
+  const before = encode(storedEdit, edit).slice();
   const step = {
     context: deriveContext(context, { nowMs: timeMs, view: () => view }),
     key,
@@ -124,13 +126,21 @@ function advance(
   if (items.length > 0) store(pages, items);
   const { head } = view;
   if (result === undefined) {
+    const next = encode(storedEdit, { ...edit, pages, input });
+    assert(head !== undefined, "An unfinished edit has removed its key (E3)");
+    assert(markOf(head.value) === undefined, "A step of an edit has left a marked head");
+    assert(!equalBytes(next, before), "A step of an edit has made no progress (E6)");
     rows.put(
       EMPTY,
-      withMark(head!.value, { id, timeMs, edit: encode(storedEdit, { ...edit, pages, input }) }),
+      withMark(head.value, { id, timeMs, edit: next }),
       0,
     );
     return integer(view.bytes);
   }
+  assert(
+    input === undefined || input.rows === 0 || head === undefined,
+    "An edit has ended before its input (I3)",
+  );
   store(0, [integer(result), integer(pages)]);
   withEvents(context, (recording) => {
     if (head === undefined) recording.view(hashKey).remove(EMPTY);

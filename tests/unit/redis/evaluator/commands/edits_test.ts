@@ -34,6 +34,8 @@ import {
   COMMANDS,
   spaceCostOf,
 } from "../../../../../src/redis/evaluator/commands/command_table.ts";
+import { StructureKey } from "../../../../../src/redis/evaluator/types/structure_key.ts";
+import { EDIT_STEPS } from "../../../../../src/redis/evaluator/commands/large_writes/edit_steps.ts";
 
 const [KEY, ID] = [utf8("k"), 2n ** 63n];
 
@@ -244,4 +246,26 @@ Deno.test("edits: a full disk pauses a long list that adds elements, but not one
   context.run(stage(context, "srem k a b c"));
   await runSteps(true);
   assert.equal(context.run(callOf("scard k")).value, 2);
+});
+
+Deno.test("edits: a step that makes no progress, or loses its key, fails an assertion", () => {
+  const steps = [
+    [() => ({}), /no progress/],
+    [({ context, key }) => (new StructureKey(context, key).remove(), {}), /removed its key/],
+  ];
+  for (const [step, message] of steps) {
+    const context = new MapContext();
+    context.rules = { ...context.rules, formats: ALL_FORMATS };
+    context.run({ name: "rpush", args: [KEY, utf8("a"), utf8("b")] });
+    const { lpop } = EDIT_STEPS;
+    try {
+      EDIT_STEPS.lpop = step;
+      assert.throws(
+        () => context.run(beginCall({ name: "lpop", args: [KEY, utf8("2")] }, ID)),
+        message,
+      );
+    } finally {
+      EDIT_STEPS.lpop = lpop;
+    }
+  }
 });
