@@ -137,7 +137,7 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M864 a small flush deletes key by key",
-    file: "roles/redis/cluster_keyspace.ts",
+    file: "roles/redis/flush.ts",
     ...checker("flushes"),
     edits: [["hasBegun || isLarge", "true"]],
   },
