@@ -67,7 +67,7 @@ export function cellReader(element: ParquetColumn): ReadCell | string {
     return whole((raw) => decimalText(wholeNumber(raw), scale));
   }
   if (converted === "DATE" || logical?.type === "DATE") {
-    return whole((raw: number) => new Date(raw * DAY_MS).toISOString().slice(0, 10));
+    return whole((raw: number) => new Date(raw * DAY_MS).toISOString().split("T")[0]);
   }
   const unit = logical?.type === "TIME" ? logical.unit : /^TIME_(\w+)$/.exec(converted ?? "")?.[1];
   if (unit !== undefined) {

@@ -41,8 +41,8 @@ const BATCH_ROW: NamesOf<BatchRow> = {
 };
 
 /** Bytes and rows of one request, unless a single row is larger: larger ones hold up the writes of others. */
-const REQUEST_BYTES = 128 * 1024;
-const REQUEST_ROWS = 2000;
+export const REQUEST_BYTES: number = 128 * 1024;
+export const REQUEST_ROWS = 2000;
 
 /** A row as it travels. */
 interface RawRow {

@@ -74,6 +74,34 @@ async function checkRedisTable(cluster, client, live, backup) {
   }
 }
 
+async function checkTypedColumns(cluster, client, live, backup) {
+  await client.admin.createTable("typed", { partitionCount: 2, replicaCount: 1 });
+  const schema = schemaOf("id int, name string, score double, ends bigint");
+  const mapping = { table: "typed", key: "id", key_prefix: "u:", expiry_column: "ends" };
+  const options = { ...live, ...mapping, compression: "zstd" };
+  const { result: job } = await step("plan_write", options, { schema });
+  const old = Array.from({ length: 1500 }, (_, id) => [id, `n${id}`, id / 4, null]);
+  const changed = [[0, null, 1.5, EXPIRY], [1, null, null, null]];
+  await step("write", options, { job }, [batchOf(schema, old), batchOf(schema, changed)]);
+  await client.table("typed").set("other", "score", "high");
+  await backUp(cluster, ["typed"]);
+  for (const source of [live, backup]) {
+    const read = async (more) => {
+      const options = { ...source, ...mapping, compression: "zstd", ...more };
+      return await readSlices(
+        options,
+        (await step("plan_read", options, { schema })).result,
+        schema,
+      );
+    };
+    assert.deepEqual(await read({}), [...changed, ...old.slice(2)].sort());
+    assert.deepEqual(await read({ hash_keys: '[0, "07"]' }), [changed[0], old[7]]);
+    await assert.rejects(read({ hash_key: "x" }), /does not fit "id"/);
+    await assert.rejects(read({ compression: "none" }), /Key "u:\d+" does not fit/);
+    await assert.rejects(read({ database: "1" }), /"database" requires a Redis table/);
+  }
+}
+
 Deno.test("Spark tasks write and read a table and its backups", async (t) => {
   const { dir, settings } = makeStore();
   const stores = `${dir}/stores.toml`;
@@ -120,8 +148,12 @@ Deno.test("Spark tasks write and read a table and its backups", async (t) => {
       await assert.rejects(readSlices(live, slices), /has been replaced/);
     });
     await t.step(
-      "a Redis table refuses writes, and is filtered by key name",
+      "a Redis table refuses writes of stored rows, and is filtered by key name",
       () => checkRedisTable(cluster, client, live, backup),
+    );
+    await t.step(
+      "typed columns are read from a table and its backup, and a null deletes a value",
+      () => checkTypedColumns(cluster, client, live, backup),
     );
     await t.step("values are compressed on request", async () => {
       const zstd = { ...live, compression: "zstd" };

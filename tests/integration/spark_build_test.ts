@@ -75,6 +75,12 @@ Deno.test("a build for a Redis table stores keys under their encoded names", asy
   );
 });
 
+Deno.test("a build stores a row for each value of a typed column", async () => {
+  using build = await begin({ key: "hash_key" });
+  const set = await build.commit(await build.attempt([["a", "v", 1], ["b", null, 2], ["c"]]));
+  assert.equal(set.rows, 2 + 1 + 1);
+});
+
 Deno.test("duplicate keys and oversized rows fail an attempt", async () => {
   using build = await begin();
   await assert.rejects(

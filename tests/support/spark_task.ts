@@ -2,13 +2,14 @@
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { decodeBatch, encodeBatch } from "../../roles/tools/spark/arrow.ts";
+import { columnType } from "../../roles/tools/spark/column_types.ts";
 import { runTask } from "../../roles/tools/spark/task.ts";
 
 /** Returns the output batches and the result of a step. */
 export async function step(name, options, fields = {}, batches = []) {
   const dir = Deno.makeTempDirSync();
   try {
-    const request = { protocol: 1, step: name, options, filesDir: dir, ...fields };
+    const request = { protocol: 2, step: name, options, filesDir: dir, ...fields };
     const task = runTask(JSON.parse(JSON.stringify(request)), batches, dir);
     const output = [];
     for (let next = await task.next();; next = await task.next()) {
@@ -23,21 +24,25 @@ export async function step(name, options, fields = {}, batches = []) {
 /** Parses "name type, name type". */
 export const schemaOf = (text) => text.split(", ").map((column) => column.split(" "));
 
-/** Encodes rows, each an array of cells, for a schema of string and bigint columns. */
+/** Encodes rows, each an array of values as Arrow has them. A string stands for its bytes. */
 export function batchOf(schema, rows) {
-  return encodeBatch(Object.fromEntries(schema.map(([name, type], i) => [name, [
-    type === "string" ? "binary" : "int64",
+  return encodeBatch(schema.map(([name, type], i) => [
+    name,
+    columnType(type).arrow,
     rows.map((row) => typeof row[i] === "string" ? utf8(row[i]) : row[i] ?? null),
-  ]])));
+  ]));
 }
 
 /** Reads slices, and returns the sorted rows as arrays of text, numbers and nulls. */
-export async function readSlices(options, slices) {
+export async function readSlices(options, slices, schema) {
   const found = [];
-  const plain = (cell) => cell instanceof Uint8Array ? fromUtf8(cell) : cell && Number(cell);
+  const plain = (cell) =>
+    cell instanceof Uint8Array ? fromUtf8(cell) : cell === null ? null : Number(cell);
   for (const slice of slices) {
     for (
-      const { rows, columns } of (await step("read", options, { slice })).output.map(decodeBatch)
+      const { rows, columns } of (await step("read", options, { slice, schema })).output.map(
+        decodeBatch,
+      )
     ) {
       for (let i = 0; i < rows; i++) found.push(columns.map((column) => plain(column[i])));
     }

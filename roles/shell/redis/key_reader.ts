@@ -93,6 +93,24 @@ export async function* readUnits(
   options: FullScanOptions,
   keepsMembers: boolean,
 ): AsyncGenerator<Unit[], void> {
+  const scan = table.fullScan({ ...options, returnExpireTs: true, parallel: 1 });
+  const reread: KeyRereader = (hashKey, onRow) => readKey(table, hashKey, keepsMembers, onRow);
+  yield* groupUnits(scan.batches() as AsyncIterable<FullRow[]>, layout, keepsMembers, reread);
+}
+
+/** Reads a key again, as {@link readKey} does. */
+export type KeyRereader = (
+  hashKey: Uint8Array,
+  onRow: (row: TableRow, key: StoredKey) => void,
+) => Promise<StoredKey | undefined>;
+
+/** {@link readUnits} for any rows in key order. @param reread Not needed if the rows are from one snapshot */
+export async function* groupUnits(
+  blocks: AsyncIterable<readonly FullRow[]>,
+  layout: RedisLayout,
+  keepsMembers: boolean,
+  reread?: KeyRereader,
+): AsyncGenerator<Unit[], void> {
   using spill = new RowSpill();
   const ready: Unit[] = [];
   const grouper = new SortedGrouper(layout, keepsMembers, (unit) => ready.push(unit));
@@ -101,8 +119,8 @@ export async function* readUnits(
     for (const unit of found) {
       // After a failover or a split, a scan continues in another snapshot, possibly in the middle of a key.
       const isTorn = unit instanceof StoredKey && unit.repairableProblem !== unit.expiryProblem;
-      const current = isTorn
-        ? await readKey(table, unit.hashKey, keepsMembers, (_, key) => spill.limit(key.members))
+      const current = isTorn && reread !== undefined
+        ? await reread(unit.hashKey, (_, key) => spill.limit(key.members))
         : unit;
       if (current !== undefined) units.push(current);
     }
@@ -111,10 +129,9 @@ export async function* readUnits(
       if (unit instanceof StoredKey) spill.release(unit.members);
     }
   }
-  const scan = table.fullScan({ ...options, returnExpireTs: true, parallel: 1 });
-  for await (const rows of scan.batches()) {
+  for await (const rows of blocks) {
     for (const row of rows) {
-      const key = grouper.add(row as FullRow);
+      const key = grouper.add(row);
       if (key !== undefined) spill.limit(key.members);
     }
     yield* take();

@@ -1,12 +1,14 @@
 // Connects a Spark task to a live table.
 
-import { openCluster, type Table } from "../../../src/client/mod.ts";
-import { type RedisLayout, redisLayoutOf } from "../../../src/schema/redis_layout.ts";
+import { type Cluster, openCluster, type Table } from "../../../src/client/mod.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { readClientSecurity } from "../../process/client_security.ts";
+import { layoutOf } from "../../shell/redis/key_reader.ts";
 import type { Options } from "./options.ts";
 
 /** An open table whose routes are loaded. */
 interface Connection extends AsyncDisposable {
+  readonly cluster: Cluster;
   readonly table: Table;
   readonly tableId: number;
   /** Resolves to `undefined` unless it is a Redis table. */
@@ -36,11 +38,8 @@ export async function connect(
         `Table "${table.name}" has been replaced since the job was planned: call load() or save() again`,
       );
     }
-    const redisLayout = async (): Promise<RedisLayout | undefined> => {
-      const { tables } = await cluster.admin.listTables("available");
-      return redisLayoutOf(tables.find(({ name }) => name === table.name)?.envs ?? []);
-    };
-    return { table, tableId, redisLayout, [Symbol.asyncDispose]: () => cluster.close() };
+    const redisLayout = (): Promise<RedisLayout | undefined> => layoutOf(cluster, table.name);
+    return { cluster, table, tableId, redisLayout, [Symbol.asyncDispose]: () => cluster.close() };
   } catch (error) {
     await cluster.close();
     throw error;

@@ -9,9 +9,10 @@ import type { BulkSet, BulkTable } from "../../../src/schema/bulk_records.ts";
 import { partFile, readBulkSet, SET_FILE } from "../../../storage/objects/bulk_set.ts";
 import { sha256Hex } from "../../../storage/objects/record_text.ts";
 import { openStore, SETS_FOLDER } from "../../process/backup_stores.ts";
+import { redisPlan } from "../bulk/flags.ts";
 import { partManifest, setManifest } from "../bulk/part_maker.ts";
 import { type ExpirySummary, RowEnds } from "../bulk/row_ends.ts";
-import { RowDecoder, type Schema } from "./input_rows.ts";
+import { type Mapping, mappingOf, redisKeysOf, type Schema } from "./mapping.ts";
 import type { Options } from "./options.ts";
 
 /** What all tasks of a build share. */
@@ -68,9 +69,17 @@ async function uncommittedFiles(files: DatasetFiles, dataset: string): Promise<s
   );
 }
 
+/** @throws {Error} If a column is wrong, or the options do not suit a Redis table */
+export function buildMapping(options: Options<"build">, schema: Schema): Mapping {
+  const use = options.duplicates === "newest" ? "versioned write" : "write";
+  const mapping = mappingOf(schema, options, use);
+  redisKeysOf(mapping, options, redisPlan(options.redis, "", options.colocate, [])?.layout);
+  return mapping;
+}
+
 /** @throws {Error} If a column is wrong, or the name is taken */
 export async function beginBuild(options: Options<"build">, schema: Schema): Promise<BuildJob> {
-  new RowDecoder(schema, options.duplicates === "newest");
+  buildMapping(options, schema);
   await uncommittedFiles(await openDataset(options), options.dataset);
   return {
     schema,

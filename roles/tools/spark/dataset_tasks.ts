@@ -2,17 +2,28 @@
 // moves blocks of encoded rows, and sorting spills to disk, so memory does not depend on the size of a partition.
 
 import { concatBytes } from "../../../src/base/bytes.ts";
+import { ZstdValues } from "../../../src/client/zstd_values.ts";
+import { KeyRewriter } from "../../../src/redis/evaluator/key_rows/rewrite.ts";
 import type { BulkTable } from "../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { partFile } from "../../../storage/objects/bulk_set.ts";
+import type { FileRow } from "../../rows/fields.ts";
 import { redisPlan } from "../bulk/flags.ts";
 import { addRow } from "../bulk/intake.ts";
 import { makeTables } from "../bulk/part_maker.ts";
 import { BlockBuilder, type SpillBlock } from "../bulk/spill.ts";
-import { decodeBatch, encodeBatch } from "./arrow.ts";
-import { type BuildJob, type BuiltPart, firstFileNumber, openDataset } from "./dataset_commit.ts";
-import { RowDecoder } from "./input_rows.ts";
+import { ARROW, decodeBatch, encodeBatch } from "./arrow.ts";
+import {
+  type BuildJob,
+  buildMapping,
+  type BuiltPart,
+  firstFileNumber,
+  openDataset,
+} from "./dataset_commit.ts";
+import { type InputRecord, RecordDecoder } from "./input_rows.ts";
+import type { Mapping } from "./mapping.ts";
 import type { Options } from "./options.ts";
+import { redisKeyOf } from "./redis_records.ts";
 
 /** The size of the open blocks of all partitions together. */
 const BUFFER_BYTES = 16 * 1024 * 1024;
@@ -26,17 +37,20 @@ const BLOCK_BYTES_MAX = 2048;
  * @throws {Error} If a row is invalid
  */
 export async function* routeRows(
-  { partitions, ttl, duplicates, redis, database, colocate }: Options<"build">,
+  options: Options<"build">,
   job: BuildJob,
   source: number,
   batches: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void> {
-  const decoder = new RowDecoder(job.schema, duplicates === "newest");
+  const { partitions, ttl, redis, database, colocate } = options;
+  const mapping = buildMapping(options, job.schema);
+  const decoder = new RecordDecoder(mapping, options.keyPrefix);
+  const rowsOf = rowEncoder(options, mapping, job);
   const plan = {
     partitions,
     ttl,
     madeAtUs: job.madeAt * 1000,
-    redis: redisPlan(redis, database, colocate, []),
+    redis: redisPlan(redis, mapping.isRaw ? database : "", colocate, []),
   };
   const indexes: number[] = [];
   const blocks: Uint8Array[] = [];
@@ -46,17 +60,51 @@ export async function* routeRows(
     blocks.push(block.slice());
   });
   const drain = (): Uint8Array =>
-    encodeBatch({ partition: ["int32", indexes.splice(0)], block: ["binary", blocks.splice(0)] });
+    encodeBatch([
+      ["partition", ARROW.int32, indexes.splice(0)],
+      ["block", ARROW.binary, blocks.splice(0)],
+    ]);
   let number = 0;
   for await (const batch of batches) {
-    decoder.forEach(batch, (row) => {
-      const problem = addRow(builder, plan, row, source, ++number);
-      if (problem !== "") throw new Error(problem);
+    decoder.forEach(batch, (record) => {
+      number++;
+      for (const row of rowsOf(record)) {
+        const problem = addRow(builder, plan, row, source, number);
+        if (problem !== "") throw new Error(problem);
+      }
     });
     if (blocks.length > 0) yield drain();
   }
   builder.flush();
   if (blocks.length > 0) yield drain();
+}
+
+/** Returns the function that gives the rows of a record as a file would have them. A null has no row. */
+function rowEncoder(
+  { redis, database, colocate, compression }: Options<"build">,
+  mapping: Mapping,
+  job: BuildJob,
+): (record: InputRecord) => FileRow[] {
+  const layout = mapping.isRaw ? undefined : redisPlan(redis, "", colocate, [])?.layout;
+  const zstd = compression === "zstd" ? new ZstdValues() : undefined;
+  const salt = BigInt(`0x${job.id.slice(0, 16)}`);
+  return (record) => {
+    const { ttl, expiresAt, version } = record;
+    let { hashKey, cells } = record;
+    if (layout !== undefined) {
+      // The head gets its expiry time from addRow.
+      const key = redisKeyOf({ layout, database: Number(database) }, mapping, record, 0);
+      const rewriter = new KeyRewriter(key, { salt });
+      hashKey = key.hashKey;
+      cells = [...Array.from(key.members, (row) => rewriter.member(row)!), rewriter.head()];
+    }
+    const rows: FileRow[] = [];
+    for (const { sortKey, value } of cells) {
+      if (value === undefined) continue;
+      rows.push({ hashKey, sortKey, value: zstd?.pack(value) ?? value, ttl, expiresAt, version });
+    }
+    return rows;
+  };
 }
 
 /** Builds and uploads each partition that has blocks in `batches`. @throws {Error} If a key is ambiguous */

@@ -1,110 +1,113 @@
-// Checks the schema of a DataFrame that is to be written, and turns its batches into rows. The columns mean what they mean
-// in a Parquet file for `import` and `bulk make`. docs/develop/spark.md, "Columns".
+// Turns the batches of a DataFrame that is to be written into records.
 
-import { EMPTY, utf8 } from "../../../src/base/bytes.ts";
+import { concatBytes, EMPTY, utf8 } from "../../../src/base/bytes.ts";
 import { messageOf } from "../../../src/base/errors.ts";
-import { suggestion } from "../../../src/config/suggest.ts";
-import { type FileRow, isSameName, lifeOf, versionOf } from "../../rows/fields.ts";
-import { jsonBytes, jsonText } from "../../rows/json_values.ts";
+import { type FileRow, lifeOf, versionOf } from "../../rows/fields.ts";
 import { type ArrowValue, decodeBatch } from "./arrow.ts";
+import { objectWriter, showBytes } from "./column_types.ts";
+import type { Column, Mapping } from "./mapping.ts";
 
-/** The columns of a DataFrame, with their Spark SQL types. */
-export type Schema = readonly (readonly [name: string, type: string])[];
+/** One row of a DataFrame, which is stored under one hash key. */
+export interface InputRecord extends Pick<FileRow, "hashKey" | "ttl" | "expiresAt"> {
+  readonly version: number;
+  /** At least one has a value. The others stand for nulls. */
+  readonly cells: readonly Cell[];
+}
 
-const INTEGERS = ["bigint", "int", "smallint", "tinyint"];
-const BYTES = ["binary", "string", ...INTEGERS];
+interface Cell {
+  readonly sortKey: Uint8Array;
+  readonly value: Uint8Array | undefined;
+}
 
-/** The types that each column may have. `write_ts` is ignored, so that what was read can be written. */
-const TYPES = {
-  hash_key: BYTES,
-  sort_key: BYTES,
-  value: BYTES,
-  ttl: INTEGERS,
-  expires_at: ["timestamp", ...INTEGERS],
-  expire_ts: ["timestamp"],
-  write_ts: ["timestamp"],
-  version: [...INTEGERS, "double", "float", "timestamp"],
-} as const;
-type Field = keyof typeof TYPES;
-
-const KEY_BYTES_SHOWN = 100;
+type ValueOf = (column: Column) => ArrowValue;
 
 /** Reads the batches of one DataFrame. */
-export class RowDecoder {
-  readonly #indexes = new Map<Field, number>();
-  /** Units of the expiry column per second. */
-  #expiryScale = 1;
+export class RecordDecoder {
+  readonly #mapping: Mapping;
+  readonly #prefix: Uint8Array;
+  readonly #names: readonly Uint8Array[];
+  readonly #toJson: (valueOf: ValueOf) => string;
 
-  /** @throws {Error} That names every column which is missing, unknown or of a wrong type */
-  constructor(schema: Schema, isVersioned: boolean) {
-    const fields = (Object.keys(TYPES) as Field[]).filter((name) =>
-      isVersioned || name !== "version"
-    );
-    const problems: string[] = [];
-    for (const [index, [name, type]] of schema.entries()) {
-      const named = fields.find((field) => isSameName(field, name));
-      if (named === undefined) {
-        const hint = suggestion(name, fields) ||
-          `: drop it, or rename it to one of ${fields.join(", ")}`;
-        problems.push(`Unknown column "${name}"${hint}`);
-        continue;
-      }
-      const types: readonly string[] = TYPES[named];
-      if (!types.includes(type)) {
-        const remedy = /^(array|map|struct)</.test(type)
-          ? "serialize it, for example with to_json"
-          : "cast it";
-        problems.push(
-          `Column "${name}" has the type ${type}, expected one of ${types.join(", ")}: ${remedy}`,
-        );
-      }
-      const field = named === "expire_ts" ? "expires_at" : named;
-      const other = this.#indexes.get(field);
-      if (other !== undefined) {
-        problems.push(`The columns "${schema[other]![0]}" and "${name}" mean the same: drop one`);
-      }
-      this.#indexes.set(field, index);
-      if (field === "expires_at" && type === "timestamp") this.#expiryScale = 1000;
-    }
-    for (const field of ["hash_key", "value", "version"] as const) {
-      if (fields.includes(field) && !this.#indexes.has(field)) {
-        problems.push(`Column "${field}" is missing`);
-      }
-    }
-    if (problems.length > 0) throw new Error(problems.join("\n"));
+  constructor(mapping: Mapping, keyPrefix: string) {
+    this.#mapping = mapping;
+    this.#prefix = utf8(keyPrefix);
+    this.#names = mapping.data.map(({ name }) => utf8(name));
+    this.#toJson = objectWriter(mapping.data);
   }
 
   /** Calls `take` for each row of a batch. @throws {Error} With the key of a row that is invalid, or that `take` rejects */
-  forEach(batch: Uint8Array, take: (row: FileRow) => void): void {
+  forEach(batch: Uint8Array, take: (record: InputRecord) => void): void {
     const { rows, columns } = decodeBatch(batch);
-    const [hashKeys, sortKeys, values, ttls, expiries, versions] =
-      (["hash_key", "sort_key", "value", "ttl", "expires_at", "version"] as const)
-        .map((field) => columns[this.#indexes.get(field) ?? -1]);
-    for (let i = 0; i < rows; i++) {
-      const hashKey = bytesOf(hashKeys![i]);
-      if (hashKey === undefined) throw new Error('Column "hash_key" is null in a row');
-      const sortKey = bytesOf(sortKeys?.[i]) ?? EMPTY;
+    const mapping = this.#mapping;
+    let row = 0;
+    const valueOf: ValueOf = ({ index }) => columns[index]![row]!;
+    for (; row < rows; row++) {
+      const key = keyOf(mapping.hashKey!, valueOf);
+      const hashKey = this.#prefix.length === 0 ? key : concatBytes([this.#prefix, key]);
+      // A null sort key is the empty one only where the schema is that of stored rows.
+      const sortKey = mapping.sortKey &&
+          (mapping.isRaw ? bytesOf : keyOf)(mapping.sortKey, valueOf) || EMPTY;
       try {
-        const value = bytesOf(values![i]);
-        if (value === undefined) throw new Error('Column "value" is null');
-        const expiry = expiries?.[i] ?? undefined;
         const { ttl, expiresAt } = lifeOf(
-          ttls?.[i]?.toString(),
-          expiry === undefined ? undefined : String(Math.ceil(Number(expiry) / this.#expiryScale)),
+          mapping.ttl && valueOf(mapping.ttl)?.toString(),
+          mapping.expiry && numberOf(mapping.expiry, valueOf, (us) => Math.ceil(us / 1e6)),
         );
-        const version = versions === undefined ? 0 : versionOf(String(versions[i]));
-        take({ hashKey, sortKey, value, ttl, expiresAt, version });
+        const version = mapping.version === undefined
+          ? 0
+          : versionOf(numberOf(mapping.version, valueOf, (us) => us / 1000) ?? "null");
+        take({ hashKey, cells: this.#cells(key, sortKey, valueOf), ttl, expiresAt, version });
       } catch (error) {
-        const key = [hashKey, sortKey].map((part) =>
-          jsonText(jsonBytes(part.subarray(0, KEY_BYTES_SHOWN)))
-        );
-        throw new Error(`Row (${key.join(", ")}): ${messageOf(error)}`);
+        throw new Error(`Row (${showBytes(hashKey)}, ${showBytes(sortKey)}): ${messageOf(error)}`);
       }
     }
   }
+
+  #cells(key: Uint8Array, sortKey: Uint8Array, valueOf: ValueOf): Cell[] {
+    const { layout, data, hashKey } = this.#mapping;
+    if (layout === "json") return [{ sortKey, value: utf8(this.#toJson(valueOf)) }];
+    if (layout === "value") {
+      const value = bytesOf(data[0]!, valueOf);
+      if (value === undefined) throw new Error(`Column "${data[0]!.name}" is null`);
+      return [{ sortKey, value }];
+    }
+    // Rows with the empty hash key are spread over all partitions.
+    if (key.length + this.#prefix.length === 0) {
+      throw new Error(`The key column "${hashKey!.name}" is empty`);
+    }
+    const cells = data.map((column, i) => ({
+      sortKey: this.#names[i]!,
+      value: bytesOf(column, valueOf),
+    }));
+    // A record with only nulls would otherwise not exist.
+    if (cells.every(({ value }) => value === undefined)) {
+      cells.push({ sortKey: utf8(hashKey!.name), value: key });
+    }
+    return cells;
+  }
 }
 
-function bytesOf(value: ArrowValue | undefined): Uint8Array | undefined {
-  if (value === null || value === undefined) return undefined;
-  return typeof value === "object" ? value : utf8(String(value));
+function bytesOf(column: Column, valueOf: ValueOf): Uint8Array | undefined {
+  const value = valueOf(column);
+  try {
+    return value === null ? undefined : column.type.toBytes(value);
+  } catch (error) {
+    throw new Error(`Column "${column.name}" is invalid: ${messageOf(error)}`);
+  }
+}
+
+function keyOf(column: Column, valueOf: ValueOf): Uint8Array {
+  const key = bytesOf(column, valueOf);
+  if (key === undefined) throw new Error(`Column "${column.name}" is null in a row`);
+  return key;
+}
+
+/** A number as text. @param scale Converts the microseconds of a timestamp */
+function numberOf(
+  column: Column,
+  valueOf: ValueOf,
+  scale: (us: number) => number,
+): string | undefined {
+  const value = valueOf(column);
+  if (value === null) return undefined;
+  return String(column.type.name === "timestamp" ? scale(Number(value)) : value);
 }

@@ -1,13 +1,18 @@
 // Reads a live table for Spark, one task per partition. If the table is split after planning, a task reads all partitions that
 // came from its own, so every row is still read once.
 
-import { fromHex } from "../../../src/base/bytes.ts";
-import type { Table, TableRow } from "../../../src/client/mod.ts";
-import { hashKeysNamed } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { fromHex, latin, utf8 } from "../../../src/base/bytes.ts";
+import type { Scan, Table, TableRow } from "../../../src/client/mod.ts";
+import { containingName } from "../../../src/redis/evaluator/key_rows/names.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import type { ParquetRow } from "../../rows/parquet_write.ts";
+import { readKey } from "../../shell/redis/key_reader.ts";
 import { connect } from "./connection.ts";
-import { keysByPartition } from "./key_filter.ts";
-import { hashKeysOf, type Options } from "./options.ts";
+import { keysByPartition, selectedKeys } from "./key_filter.ts";
+import { type Mapping, redisKeysOf } from "./mapping.ts";
+import type { Options } from "./options.ts";
+import { BatchBuilder, rowBatches } from "./output_rows.ts";
+import { keyBatches } from "./redis_records.ts";
 
 /** What one task reads. */
 export interface LiveSlice {
@@ -17,41 +22,57 @@ export interface LiveSlice {
   readonly count: number;
   /** In hexadecimal. If absent, all rows are read. */
   readonly hashKeys: readonly string[] | undefined;
+  /** Present if the rows are read as Redis keys. */
+  readonly redis: RedisLayout | undefined;
 }
 
 const SCAN = { returnVersion: true, batchSize: 1000 } as const;
 
-/** @throws {Error} If the table cannot be opened */
-export async function planScan(options: Options<"scan">): Promise<LiveSlice[]> {
-  const hashKeys = hashKeysOf(options);
+/** @throws {Error} If the table cannot be opened, or the options do not suit it */
+export async function planScan(options: Options<"scan">, mapping: Mapping): Promise<LiveSlice[]> {
   await using connection = await connect(options);
   const { tableId, partitionCount: count } = await connection.table.loadRoutes();
-  const keys = hashKeys &&
-    keysByPartition(hashKeysNamed(await connection.redisLayout(), hashKeys), count);
+  const layout = await connection.redisLayout();
+  const redis = redisKeysOf(mapping, options, layout);
+  const hashKeys = selectedKeys(options, mapping, layout);
+  const keys = hashKeys && keysByPartition(hashKeys, count);
   return Array.from(
     { length: count },
-    (_, index) => ({ tableId, index, count, hashKeys: keys?.[index] }),
+    (_, index) => ({ tableId, index, count, hashKeys: keys?.[index], redis }),
   )
     .filter((slice) => slice.hashKeys?.length !== 0);
 }
 
-/** @throws {Error} If a partition is unavailable for longer than the timeout */
+/** Yields Arrow batches. @throws {Error} If a partition is unavailable for longer than the timeout */
 export async function* readLive(
   options: Options<"scan">,
+  mapping: Mapping,
   slice: LiveSlice,
-): AsyncGenerator<ParquetRow[], void> {
+): AsyncGenerator<Uint8Array, void> {
   await using connection = await connect(options, slice.tableId);
-  for await (const rows of scanSlice(connection.table, slice, options.timeout)) {
-    yield rows.map(({ hashKey, sortKey, value, expireTs = 0, version = 0n }) => (
-      { hashKey, sortKey, value, expireTs, timestampUs: Number(version >> 8n) }
-    ));
+  const { table } = connection;
+  const builder = new BatchBuilder(mapping, options);
+  async function* blocks(): AsyncGenerator<Required<ParquetRow>[], void> {
+    for await (const rows of scanSlice(table, slice, options)) {
+      yield rows.map(({ hashKey, sortKey, value, expireTs = 0, version = 0n }) => (
+        { hashKey, sortKey, value, expireTs, timestampUs: Number(version >> 8n) }
+      ));
+    }
   }
+  if (slice.redis === undefined) return yield* rowBatches(builder, blocks());
+  yield* keyBatches(
+    builder,
+    { layout: slice.redis, database: Number(options.database) },
+    blocks(),
+    () => table.now(),
+    (hashKey, onRow) => readKey(table, hashKey, true, onRow),
+  );
 }
 
 async function* scanSlice(
   table: Table,
   { index, count, hashKeys }: LiveSlice,
-  timeoutMs: number,
+  { timeout: timeoutMs, keyPrefix }: Options<"scan">,
 ): AsyncGenerator<TableRow[], void> {
   if (hashKeys === undefined || hashKeys.includes("")) {
     const { partitionCount } = await table.loadRoutes();
@@ -61,14 +82,42 @@ async function* scanSlice(
       );
     }
     const partitions = Array.from({ length: partitionCount / count }, (_, i) => index + i * count);
+    const filter = keyPrefix === "" ? {} : { hashKeyFilter: containingName(utf8(keyPrefix)) };
     // This scan uses the routes that the indexes were computed from, and follows later splits by itself.
-    for await (
-      const rows of table.scanKnownPartitions({ ...SCAN, timeoutMs, partitions }).batches()
-    ) {
+    const scan = table.scanKnownPartitions({ ...SCAN, ...filter, timeoutMs, partitions });
+    const restOf = ({ hashKey, sortKey: start }: TableRow): AsyncIterable<TableRow[]> =>
+      table.scan(hashKey, { ...SCAN, timeoutMs, start, startInclusive: false }).batches();
+    for await (const rows of withAdjacentKeys(scan, restOf)) {
       yield hashKeys === undefined ? rows : rows.filter((row) => row.hashKey.length === 0);
     }
   }
   for (const key of hashKeys ?? []) {
     if (key !== "") yield* table.scan(fromHex(key)!, { ...SCAN, timeoutMs }).batches();
+  }
+}
+
+/**
+ * Keeps the rows of each hash key adjacent. After a split, a scan continues behind its last row in each new partition in turn, so
+ * the remaining rows of that hash key could follow those of other keys.
+ *
+ * @param restOf Reads the rows of a hash key that follow a row.
+ */
+export async function* withAdjacentKeys(
+  scan: Pick<Scan, "batches" | "pin">,
+  restOf: (row: TableRow) => AsyncIterable<TableRow[]>,
+): AsyncGenerator<TableRow[], void> {
+  const completed = new Set<string>();
+  let last: TableRow | undefined;
+  let count: number | undefined;
+  for await (const batch of scan.batches()) {
+    if (last !== undefined && last.hashKey.length > 0 && scan.pin!.partitionCount !== count) {
+      yield* restOf(last);
+      completed.add(latin(last.hashKey));
+    }
+    const rows = completed.size === 0
+      ? batch
+      : batch.filter(({ hashKey }) => !completed.has(latin(hashKey)));
+    [last, count] = [rows.at(-1), scan.pin!.partitionCount];
+    yield rows;
   }
 }

@@ -26,12 +26,14 @@ import { FLAGS as BULK } from "../bulk/flags.ts";
 const table = text({ default: "", doc: "Table name" });
 const stores = path({ default: "", doc: "Repository file" });
 
+const compression = choice(["none", "zstd"], { default: "none", doc: "Client-side compression" });
+
 const CONNECTION = {
   meta: hostPorts({ default: ["127.0.0.1:34601"], doc: "Meta servers" }),
   table,
   cluster: text({ default: "", doc: "Expected cluster name" }),
   timeout: duration({ default: "30s", min: "100ms", max: "1h", doc: "Timeout of a request" }),
-  compression: choice(["none", "zstd"], { default: "none", doc: "Client-side compression" }),
+  compression,
   ...SECURITY_FLAGS,
 } as const;
 
@@ -40,11 +42,44 @@ const FILTER = {
   hashKeys: text({ default: "", doc: "The only hash keys to read, as a JSON array" }),
 } as const;
 
+const MAPPING = {
+  key: text({ default: "", doc: "The hash key column, and optionally the sort key column" }),
+  layout: choice(["columns", "json", "value"], {
+    default: "columns",
+    doc: "How the other columns are stored",
+  }),
+  keyPrefix: text({ default: "", doc: "What precedes the key column's value in a hash key" }),
+  expiryColumn: text({ default: "", doc: "The column with the expiry time" }),
+  database: BULK.database,
+} as const;
+
+const READ = {
+  ...MAPPING,
+  ...FILTER,
+  keyPattern: text({ default: "", doc: "A Redis glob pattern for the keys to read" }),
+  onMismatch: choice(["fail", "null", "skip"], {
+    default: "fail",
+    doc: "Handling of a stored value that does not fit the schema",
+  }),
+} as const;
+
+/** The options that give columns their roles. */
+export type MappingOptions = Values<typeof MAPPING> & { readonly versionColumn?: string };
+
+/** The options that all reads have. */
+export type ReadOptions = Values<typeof READ>;
+
+/** What Spark itself adds for a stream. */
+const SPARK_OPTIONS = ["checkpointLocation", "queryName"];
+
+/** A SQL view has one set of options for its reads and writes. */
+const SHARED_OPTIONS = ["ttl", "taskRowsPerSecond", "keyPattern", "onMismatch"];
+
 const KINDS = {
   scan: {
     purpose: "reading a live table",
     required: ["meta", "table"],
-    fields: { ...CONNECTION, ...FILTER },
+    fields: { ...CONNECTION, ...READ },
   },
   backup: {
     purpose: "reading a backup",
@@ -58,7 +93,8 @@ const KINDS = {
         doc: "Cluster that made the backup",
       }),
       backup: text({ default: "", pattern: /^\d*$/, expected: "a number", doc: "Backup number" }),
-      ...FILTER,
+      compression,
+      ...READ,
     },
   },
   write: {
@@ -66,6 +102,7 @@ const KINDS = {
     required: ["meta", "table"],
     fields: {
       ...CONNECTION,
+      ...MAPPING,
       ttl: BULK.ttl,
       taskRowsPerSecond: int({ default: 0, min: 0, max: 1e9, doc: "Rate limit of each task" }),
     },
@@ -87,7 +124,9 @@ const KINDS = {
       duplicates: BULK.duplicates,
       redis: BULK.redis,
       colocate: BULK.colocate,
-      database: BULK.database,
+      compression,
+      ...MAPPING,
+      versionColumn: text({ default: "", doc: "The column that orders duplicates" }),
       sortMemory: bytes({
         default: "32MiB",
         min: "1MiB",
@@ -123,9 +162,11 @@ export function readOptions<Kind extends keyof typeof KINDS>(
   const fields = Object.entries<AnySetting>(KINDS[kind].fields);
   const values = Object.fromEntries(fields.map(([name, field]) => [name, field.default]));
   const problems: string[] = [];
+  const ignored = kind === "build" ? [] : [...SPARK_OPTIONS, ...SHARED_OPTIONS];
   for (const [given, value] of Object.entries(options)) {
     const found = fields.find(([name]) => isSameName(name, given));
     if (found === undefined) {
+      if (ignored.some((name) => isSameName(name, given))) continue;
       const known = fields.map(([name]) => spelled(name));
       const hint = isSameName(given, "password")
         ? ': Spark may log options, so name a file in "password_file"'
@@ -147,6 +188,18 @@ export function readOptions<Kind extends keyof typeof KINDS>(
   for (const name of required) {
     if (!options[name]) problems.push(`Option "${name}" is required for ${purpose}`);
   }
+  const needKey = ["layout", "keyPrefix", "expiryColumn", "versionColumn"];
+  if (kind !== "build") needKey.push("database");
+  for (const given of values["key"] ? [] : Object.keys(options)) {
+    if (!needKey.some((name) => name in values && isSameName(name, given))) continue;
+    problems.push(`Option "${given}" requires the option "key", which names the key column`);
+  }
+  if (values["versionColumn"] && values["duplicates"] !== "newest") {
+    problems.push('Option "version_column" requires duplicates="newest"');
+  }
+  if (kind === "build" && values["redis"] !== "no" && values["compression"] !== "none") {
+    problems.push('Option "compression" does not apply to Redis keys, which are not compressed');
+  }
   if (values["colocate"] && values["redis"] !== "tags") {
     problems.push('Option "colocate" requires redis="tags"');
   }
@@ -162,11 +215,15 @@ export function hashKeysOf({ hashKey, hashKeys }: Values<typeof FILTER>): Uint8A
   if (hashKeys === "") return hashKey === "" ? undefined : [utf8(hashKey)];
   if (hashKey !== "") throw new Error('The options "hash_key" and "hash_keys" cannot be combined');
   const invalid = new Error(
-    'Option "hash_keys" is invalid: expected a JSON array such as ["ada", {"base64": "/w=="}]',
+    'Option "hash_keys" is invalid: expected a list of strings, bytes or integers, or JSON such as ["ada", {"base64": "/w=="}]',
   );
   let list: unknown;
   try {
-    list = JSON.parse(hashKeys);
+    list = JSON.parse(
+      hashKeys,
+      (_, item, context?: { readonly source: string }) =>
+        typeof item === "number" && /^-?\d+$/.test(context!.source) ? context!.source : item,
+    );
   } catch {
     throw invalid;
   }

@@ -4,8 +4,12 @@ This module only moves Arrow batches between Spark and `pegasus spark task`, whi
 and columns and implements hashing, file formats, repositories and security.
 """
 
+import ast
+import base64
 import json
 import os
+import re
+import resource
 import selectors
 import shutil
 import struct
@@ -13,30 +17,40 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Generator, Iterable, Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from itertools import chain
 from typing import Any
+from urllib.parse import parse_qsl, urlencode
 
 import pyarrow as pa
-from pyspark import SparkFiles, TaskContext, cloudpickle
+from pyspark import TaskContext, cloudpickle
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql.datasource import (
     DataSource,
     DataSourceArrowWriter,
     DataSourceReader,
+    DataSourceStreamArrowWriter,
+    DataSourceStreamReader,
     InputPartition,
     WriterCommitMessage,
 )
-from pyspark.sql.types import BinaryType, StringType, StructField, StructType, TimestampType
+from pyspark.sql.pandas.types import to_arrow_schema
+from pyspark.sql.types import StructType
 
 __all__ = ["Dataset", "PegasusDataSource", "PegasusError", "build_dataset", "register"]
 
-_PROTOCOL = 1
+_PROTOCOL = 2
 _FRAME_BYTES = 2 * 1024 * 1024
 _PIPE_BYTES = 64 * 1024
-_BYTE_COLUMNS = ("hash_key", "sort_key", "value")
-_TIME_COLUMNS = ("expire_ts", "write_ts")
+_ROW_SCHEMA = (
+    "hash_key binary NOT NULL, sort_key binary NOT NULL, value binary NOT NULL, "
+    "expire_ts timestamp, write_ts timestamp"
+)
+_SAVED_OPTIONS = "pegasus options: "
+_ADDRESS_SPACE = 64 << 30
+_IN_YARN = "CONTAINER_ID"
+_MEMORY_SETTING = "spark.executor.pyspark.memory"
 
 # Spark then sends this module's code with each job, so executors need no copy of the file.
 cloudpickle.register_pickle_by_value(sys.modules[__name__])  # type: ignore[no-untyped-call]
@@ -58,7 +72,12 @@ class Dataset:
 
 def register(spark: SparkSession) -> None:
     """Makes `format("pegasus")` available in a session."""
-    spark.dataSource.register(PegasusDataSource)
+
+    class Registered(PegasusDataSource):
+        # Spark plans in a worker that cannot see the session's settings.
+        _memory_limit = _worker_memory(spark)
+
+    spark.dataSource.register(Registered)
 
 
 def build_dataset(df: DataFrame, dataset: str, **options: object) -> Dataset:
@@ -67,7 +86,7 @@ def build_dataset(df: DataFrame, dataset: str, **options: object) -> Dataset:
     The options `stores` and `partitions` are required.
     """
     client = _Client({**options, "dataset": dataset})
-    job = client.call("begin", schema=_columns(df.schema))
+    job = client.plan("begin", _worker_memory(df.sparkSession), schema=_columns(df.schema))
 
     def route(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         context = TaskContext.get()
@@ -103,33 +122,70 @@ class PegasusDataSource(DataSource):
     """Reads backups and live tables, and writes to live tables."""
 
     _slices: list[object] | None = None
+    _memory_limit = 0
 
     @classmethod
     def name(cls) -> str:
         return "pegasus"
 
-    def schema(self) -> StructType:
-        # Planning here makes load() report errors, and ties the DataFrame to one backup.
-        self._slices = _Client(self.options).call("plan_read")
-        return _read_schema()
+    def schema(self) -> str:
+        options = dict(self.options)
+        is_in_catalog = "provider" in options
+        if is_in_catalog:  # Spark adds the table's properties, and repeats each option.
+            options = {k[7:]: v for k, v in options.items() if k.startswith("option.")}
+        if "schema" not in options:
+            # Planning here makes load() report errors, and ties the DataFrame to one backup.
+            self._slices = _Client(options).plan("plan_read", self._memory_limit)
+        columns = options.get("schema", _ROW_SCHEMA)
+        # Spark passes a catalog table's options only to CREATE TABLE, but keeps column comments.
+        comment = f" COMMENT '{_SAVED_OPTIONS}{urlencode(options)}'" if is_in_catalog else ""
+        return columns + comment
 
     def reader(self, schema: StructType) -> DataSourceReader:
-        if _columns(schema) != _columns(_read_schema()):
+        options = dict(self.options)
+        comment = str(schema[-1].metadata.get("comment"))
+        if "table" not in options and comment.startswith(_SAVED_OPTIONS):
+            options = {**dict(parse_qsl(comment.removeprefix(_SAVED_OPTIONS))), **options}
+        if not options:
             raise PegasusError(
-                f"The schema is always {_read_schema().simpleString()}: "
-                "select or cast columns after load()"
+                "The read has no options. Spark drops those of a table that is created with a "
+                'column list: move it to the option "schema", or use CREATE TEMPORARY VIEW'
             )
-        client = _Client(self.options)
-        return _Reader(client, client.call("plan_read") if self._slices is None else self._slices)
+        client, slices = _Client(options), self._slices
+        if slices is None:
+            slices = client.plan("plan_read", self._memory_limit, schema=_columns(schema))
+        return _Reader(client, schema, slices)
+
+    def streamReader(self, schema: StructType) -> DataSourceStreamReader:
+        raise PegasusError(
+            'readStream is not supported: export the change feed with the shell command "changes"'
+        )
 
     def writer(self, schema: StructType, overwrite: bool) -> DataSourceArrowWriter:
+        # Saved options are not used: CREATE TABLE AS SELECT would write to the table it reads.
+        if not self.options:
+            raise PegasusError(
+                "The write has no options. Spark drops those of a table in its catalog: insert "
+                "into a view made with CREATE TEMPORARY VIEW ... USING pegasus OPTIONS (...)"
+            )
         if overwrite:
             raise PegasusError(
-                'The mode "overwrite" is not supported: use mode("append"), or replace all rows '
-                'with build_dataset and "bulk_load start --replace"'
+                'The mode "overwrite" is not supported: use mode("append") or INSERT INTO, or '
+                'replace all rows with build_dataset and "bulk_load start --replace"'
             )
         client = _Client(self.options)
-        return _Writer(client, client.call("plan_write", schema=_columns(schema)))
+        job = client.plan("plan_write", self._memory_limit, schema=_columns(schema))
+        return _Writer(client, job)
+
+    def streamWriter(self, schema: StructType, overwrite: bool) -> DataSourceStreamArrowWriter:
+        if overwrite:
+            raise PegasusError(
+                'The output mode "complete" is not supported: use "append", or call '
+                'write.format("pegasus") in foreachBatch'
+            )
+        client = _Client(self.options)
+        job = client.plan("plan_write", self._memory_limit, schema=_columns(schema), isStream=True)
+        return _StreamWriter(_Writer(client, job))
 
 
 @dataclass
@@ -138,6 +194,7 @@ class _Reader(DataSourceReader):
     # queries on the same DataFrame, which then silently lose rows.
 
     client: "_Client"
+    schema: StructType
     slices: list[object]
 
     def partitions(self) -> list[InputPartition]:
@@ -146,11 +203,9 @@ class _Reader(DataSourceReader):
     def read(self, partition: InputPartition | None) -> Iterator[pa.RecordBatch]:
         if partition is None:
             return
-        schema = pa.schema(
-            [(name, pa.binary()) for name in _BYTE_COLUMNS]
-            + [(name, pa.timestamp("us", "UTC")) for name in _TIME_COLUMNS]
-        )
-        with closing(self.client.stream("read", slice=partition.value)) as batches:
+        schema = to_arrow_schema(self.schema.toNullable())
+        fields = {"schema": _columns(self.schema), "slice": partition.value}
+        with closing(self.client.stream("read", (), **fields)) as batches:
             for batch in batches:
                 yield batch.cast(schema)
 
@@ -166,12 +221,26 @@ class _Writer(DataSourceArrowWriter):
         return WriterCommitMessage()
 
 
+@dataclass
+class _StreamWriter(DataSourceStreamArrowWriter):
+    writer: _Writer
+
+    def write(self, iterator: Iterator[pa.RecordBatch]) -> WriterCommitMessage:
+        return self.writer.write(iterator)
+
+
 class _Client:
     """Starts a process of the executable for each step of a job."""
 
     def __init__(self, options: Mapping[str, object]) -> None:
-        self.options = {k.lower(): str(v) for k, v in options.items() if v is not None}
+        self.options = _plain_options(options)
         self.executable = self.options.pop("executable", "pegasus")
+        self.options.pop("schema", None)
+
+    def plan(self, step: str, memory_limit: int, **fields: object) -> Any:
+        """Runs a step on the driver, with the address space that executors will have."""
+        *_, result = self._run(step, (), fields, memory_limit)
+        return json.loads(result)
 
     def call(self, step: str, batches: Iterable[pa.RecordBatch] = (), **fields: object) -> Any:
         """Returns the result of a step that has no output batches."""
@@ -188,17 +257,25 @@ class _Client:
             list(frames)  # Waits for the exit code.
 
     def _run(
-        self, step: str, batches: Iterable[pa.RecordBatch], fields: Mapping[str, object]
+        self,
+        step: str,
+        batches: Iterable[pa.RecordBatch],
+        fields: Mapping[str, object],
+        memory_limit: int = 0,
     ) -> Generator[bytes, None, None]:
-        files = SparkFiles.getRootDirectory()
-        program = shutil.which(os.path.join(files, self.executable)) or shutil.which(
-            self.executable
-        )
+        files = _shipped_files()
+        # YARN ships files to the driver's working directory. The empty directory stands for PATH.
+        places = (files, os.getcwd(), "") if _IN_YARN in os.environ else (files, "", os.getcwd())
+        found = (shutil.which(os.path.join(place, self.executable)) for place in places)
+        program = next(filter(None, found), None)
         if program is None:
             raise PegasusError(
                 f'Cannot find the executable "{self.executable}" on {os.uname().nodename}: install '
                 'it on PATH, ship it with --files, or set the option "executable"'
             )
+        command = [program, "spark", "task"]
+        if memory_limit:
+            command = ["sh", "-c", f'ulimit -v {memory_limit >> 10}; exec "$@"', "sh", *command]
         scratch = os.environ.get("SPARK_LOCAL_DIRS", "").split(",")
         with (
             tempfile.TemporaryDirectory(
@@ -206,7 +283,7 @@ class _Client:
             ) as work,
             tempfile.TemporaryFile() as errors,
             subprocess.Popen(
-                [program, "spark", "task"],
+                command,
                 bufsize=0,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -224,6 +301,13 @@ class _Client:
                 errors.seek(0)
                 message = errors.read().decode(errors="replace").strip()
                 cause = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
+                limit = memory_limit or resource.getrlimit(resource.RLIMIT_AS)[0]
+                if code != 1 and 0 < limit < _ADDRESS_SPACE:
+                    raise PegasusError(
+                        f'"{program}" {cause}, because its address space is limited to '
+                        f"{limit >> 20} MiB. It reserves far more than it uses: unset "
+                        f"{_MEMORY_SETTING}, and raise spark.executor.memoryOverhead instead"
+                    )
                 raise PegasusError(message or f'"{program}" {cause}')
 
 
@@ -264,12 +348,21 @@ def _encode(batches: Iterable[pa.RecordBatch]) -> Iterator[bytes]:
             half = batch.num_rows // 2
             yield from _encode([batch.slice(0, half), batch.slice(half)])
             continue
-        texts = (pa.string(), pa.large_string())
-        schema = pa.schema(f.with_type(pa.binary()) if f.type in texts else f for f in batch.schema)
+        schema = pa.schema((field.name, _text_as_bytes(field.type)) for field in batch.schema)
         sink = pa.BufferOutputStream()
         with pa.ipc.new_stream(sink, schema) as writer:
             writer.write_batch(batch.cast(schema))
         yield sink.getvalue().to_pybytes()
+
+
+def _text_as_bytes(kind: pa.DataType) -> pa.DataType:
+    if pa.types.is_map(kind):
+        return pa.map_(_text_as_bytes(kind.key_type), _text_as_bytes(kind.item_type))
+    if pa.types.is_list(kind):
+        return pa.list_(_text_as_bytes(kind.value_type))
+    if pa.types.is_struct(kind):
+        return pa.struct((field.name, _text_as_bytes(field.type)) for field in kind)
+    return pa.binary() if kind in (pa.string(), pa.large_string()) else kind
 
 
 def _unless_empty(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch] | None:
@@ -279,15 +372,68 @@ def _unless_empty(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]
     return None if first is None else chain([first], filled)
 
 
-def _columns(schema: StructType) -> list[tuple[str, str]]:
-    return [
-        (f.name, "string" if isinstance(f.dataType, StringType) else f.dataType.simpleString())
-        for f in schema
-    ]
+def _columns(schema: StructType) -> list[object]:
+    return [(f["name"], f["type"], f["nullable"]) for f in schema.jsonValue()["fields"]]
 
 
-def _read_schema() -> StructType:
-    return StructType(
-        [StructField(name, BinaryType(), nullable=False) for name in _BYTE_COLUMNS]
-        + [StructField(name, TimestampType()) for name in _TIME_COLUMNS]
-    )
+def _shipped_files() -> str:
+    """Returns the directory with the files of --files."""
+    with suppress(ImportError, AssertionError):  # A Spark Connect client has no SparkContext.
+        from pyspark import SparkFiles
+
+        return SparkFiles.getRootDirectory()
+    return os.getcwd()
+
+
+def _worker_memory(spark: SparkSession) -> int:
+    """Returns the bytes to which Spark limits the address space of a Python worker, or 0."""
+    size = re.fullmatch(r"(\d+)([kmgt]?)b?", str(spark.conf.get(_MEMORY_SETTING, "0")).lower())
+    cores = int(str(spark.conf.get("spark.executor.cores", "1")))
+    return (int(size[1]) << 10 * " kmgt".index(size[2] or "m")) // cores if size else 0
+
+
+def _plain_options(given: Mapping[str, object]) -> dict[str, str]:
+    """Recovers bytes and lists, which Spark passes as the text of their Python literals."""
+    options = {name.lower(): str(value) for name, value in given.items() if value is not None}
+    for name, text in list(options.items()):
+        plain = re.sub(r"[_-]", "", name)
+        if plain not in ("meta", "key", "hashkey", "hashkeys") or not (items := _literals(text)):
+            continue
+        if plain in ("meta", "key"):
+            options[name] = ",".join(map(str, items))
+            continue
+        if plain == "hashkey" and "hash_keys" in options:
+            continue  # The executable refuses the combination.
+        if plain == "hashkey" and "key" not in options:
+            items.append(text)  # Stored bytes may look like a literal.
+        options["hash_keys"] = json.dumps(
+            [{"base64": base64.b64encode(k).decode()} if isinstance(k, bytes) else k for k in items]
+        )
+        if name != "hash_keys":
+            del options[name]
+    return options
+
+
+def _literals(text: str) -> list[object]:
+    """Returns the items of a Python collection or the bytes that `text` spells, if any."""
+
+    def item(node: ast.expr) -> object:
+        # A call, such as bytearray(b"k") or np.int64(1), stands for its argument.
+        if isinstance(node, ast.Call) and len(node.args) == 1:
+            node = node.args[0]
+        value = ast.literal_eval(node)
+        if not isinstance(value, str | bytes | int):
+            raise ValueError(text)
+        return value
+
+    with suppress(ValueError):
+        # JSON and Python differ in their escapes, and the executable reads JSON itself.
+        if isinstance(json.loads(text), list) and '"' in text:
+            return []
+    if text.startswith(("[", "(", "{", "b'", 'b"', "bytearray(")):
+        with suppress(SyntaxError, ValueError):
+            node = ast.parse(text, mode="eval").body
+            if isinstance(node, ast.List | ast.Tuple | ast.Set):
+                return [item(element) for element in node.elts]
+            return [item(node)]
+    return []

@@ -3,19 +3,23 @@
 
 import type { BackupSlice } from "./backup_source.ts";
 import type { BuildJob, BuiltPart } from "./dataset_commit.ts";
-import type { Schema } from "./input_rows.ts";
 import type { LiveSlice } from "./live_source.ts";
 import type { WriteJob } from "./live_writer.ts";
-import { type GivenOptions, readOptions } from "./options.ts";
-import { rowBatches } from "./output_rows.ts";
+import { type Mapping, mappingOf, ROW_SCHEMA, type Schema } from "./mapping.ts";
+import { type GivenOptions, type MappingOptions, readOptions } from "./options.ts";
 
-/** Must equal `_PROTOCOL` of the adapter. Raise both when a request or the layout of a shuffled block changes. */
-const PROTOCOL = 1;
+/**
+ * The values of the adapter's `_PROTOCOL` that this version serves. Raise it when a request or the layout of a shuffled block
+ * changes. An adapter of protocol 1 sends no schema for a read.
+ */
+const PROTOCOLS = [1, 2];
 
 type Step =
-  | { readonly step: "plan_read" | "abort" }
-  | { readonly step: "read"; readonly slice: BackupSlice | LiveSlice }
-  | { readonly step: "plan_write" | "begin"; readonly schema: Schema }
+  | { readonly step: "abort" }
+  | { readonly step: "plan_read"; readonly schema?: Schema }
+  | { readonly step: "read"; readonly schema?: Schema; readonly slice: BackupSlice | LiveSlice }
+  | { readonly step: "plan_write"; readonly schema: Schema; readonly isStream?: boolean }
+  | { readonly step: "begin"; readonly schema: Schema }
   | { readonly step: "write"; readonly job: WriteJob }
   | { readonly step: "route"; readonly job: BuildJob; readonly source: number }
   | { readonly step: "build"; readonly job: BuildJob }
@@ -34,7 +38,7 @@ export async function* runTask(
   batches: AsyncIterable<Uint8Array>,
   workDir: string,
 ): AsyncGenerator<Uint8Array, unknown> {
-  if (request.protocol !== PROTOCOL) {
+  if (!PROTOCOLS.includes(request.protocol)) {
     throw new Error(
       "pegasus_spark.py does not match this executable: install the same version on all hosts, " +
         'and run "pegasus spark adapter > pegasus_spark.py" again',
@@ -43,22 +47,25 @@ export async function* runTask(
   const isBackup = ["stores", "store", "backup"].some((name) => name in request.options);
   switch (request.step) {
     case "plan_read":
-      return isBackup
-        ? (await import("./backup_source.ts")).planBackup(readOptions("backup", request))
-        : (await import("./live_source.ts")).planScan(readOptions("scan", request));
     case "read": {
-      const { slice } = request;
-      if ("object" in slice) {
-        const { readBackup } = await import("./backup_source.ts");
-        return yield* rowBatches(readBackup(readOptions("backup", request), slice, workDir));
+      const slice = request.step === "read" ? request.slice : undefined;
+      if (isBackup) {
+        const { planBackup, readBackup } = await import("./backup_source.ts");
+        const options = readOptions("backup", request);
+        const mapping = readMapping(options, request.schema);
+        if (slice === undefined) return planBackup(options, mapping);
+        return yield* readBackup(options, mapping, slice as BackupSlice, workDir);
       }
-      const { readLive } = await import("./live_source.ts");
-      return yield* rowBatches(readLive(readOptions("scan", request), slice));
+      const { planScan, readLive } = await import("./live_source.ts");
+      const options = readOptions("scan", request);
+      const mapping = readMapping(options, request.schema);
+      if (slice === undefined) return planScan(options, mapping);
+      return yield* readLive(options, mapping, slice as LiveSlice);
     }
     case "plan_write": {
       if (isBackup) throw new Error("To write to a repository, use pegasus_spark.build_dataset");
       const { planWrite } = await import("./live_writer.ts");
-      return planWrite(readOptions("write", request), request.schema);
+      return planWrite(readOptions("write", request), request.schema, request.isStream ?? false);
     }
     case "write": {
       const { writeLive } = await import("./live_writer.ts");
@@ -80,4 +87,16 @@ export async function* runTask(
     case "abort":
       return abortBuild(options);
   }
+}
+
+function readMapping(options: MappingOptions, schema: Schema | undefined): Mapping {
+  if (schema !== undefined || options.key === "") {
+    return mappingOf(schema ?? ROW_SCHEMA, options, "read");
+  }
+  throw new Error(
+    'A read with the option "key" requires a schema, because a table stores no types: call ' +
+      `schema("${
+        options.key.split(",")[0]
+      } string, ...") before load(), or set the option "schema"`,
+  );
 }

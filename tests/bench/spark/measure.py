@@ -37,13 +37,26 @@ def processes() -> dict[int, tuple[str, float, int]]:
     }
 
 
-def measure(work: Callable[[DataFrame], None], rows: int) -> dict[str, object]:
-    """Samples the processes, because Spark does not collect the CPU time of its Python workers."""
-    df = spark.range(0, rows, 1, 2).selectExpr(
+def stored_rows(rows: int) -> DataFrame:
+    return spark.range(0, rows, 1, 2).selectExpr(
         "concat('user', xxhash64(id)) hash_key",
         "'f1' sort_key",
         "rpad(concat(hex(xxhash64(id, 1)), hex(xxhash64(id, 2))), 100, id) value",
     )
+
+
+def typed_rows(rows: int) -> DataFrame:
+    return spark.range(0, rows, 1, 2).selectExpr(
+        "xxhash64(id) id",
+        "concat('user', id) name",
+        "id / 7 score",
+        "timestamp_micros(1700000000000000 + id * 1001) seen",
+    )
+
+
+def measure(work: Callable[[DataFrame], None], rows: int, is_typed: bool) -> dict[str, object]:
+    """Samples the processes, because Spark does not collect the CPU time of its Python workers."""
+    df = typed_rows(rows) if is_typed else stored_rows(rows)
     before, started = processes(), time.monotonic()
     seen: dict[int, tuple[str, float, int]] = {}
     with ThreadPoolExecutor() as pool:
@@ -64,23 +77,42 @@ def measure(work: Callable[[DataFrame], None], rows: int) -> dict[str, object]:
     return result
 
 
-def build_dataset(df: DataFrame) -> None:
-    pegasus_spark.build_dataset(df, "here/d", stores="stores.toml", partitions=PARTITIONS)
+def build_dataset(df: DataFrame, **options: str) -> None:
+    pegasus_spark.build_dataset(
+        df, "here/d", stores="stores.toml", partitions=PARTITIONS, **options
+    )
 
 
 def one_hash_key(df: DataFrame) -> None:
     build_dataset(df.selectExpr("sort_key hash_key", "hash_key sort_key", "value"))
 
 
-def parquet_and_bulk_make(df: DataFrame) -> None:
+def parquet_and_bulk_make(df: DataFrame, *more: str) -> None:
     df.write.parquet("rows", mode="overwrite")
-    flags = ["--stores=stores.toml", "--input=./rows", "--output=here/bulk/d", "--workers=2"]
+    flags = ["--stores=stores.toml", "--input=./rows", "--output=here/bulk/d", "--workers=2", *more]
     subprocess.run(["./pegasus", "bulk", "make", *flags, f"--partitions={PARTITIONS}"], check=True)
 
 
-sizes = [int(size) for size in sys.argv[1:]]
-methods = (parquet_and_bulk_make, build_dataset)
-for warm_up in methods:
-    measure(warm_up, 100_000)
-results = [measure(method, size) for size in sizes for method in methods]
-Path("results.json").write_text(json.dumps([*results, measure(one_hash_key, max(sizes))]))
+def layout_columns(df: DataFrame) -> None:
+    build_dataset(df, key="id")
+
+
+def layout_json(df: DataFrame) -> None:
+    build_dataset(df, key="id", layout="json")
+
+
+def parquet_and_bulk_make_with_key(df: DataFrame) -> None:
+    parquet_and_bulk_make(df, "--key=id")
+
+
+typed = "--typed" in sys.argv
+sizes = [int(size) for size in sys.argv[1:] if size != "--typed"]
+methods: list[Callable[[DataFrame], None]] = [parquet_and_bulk_make, build_dataset]
+if typed:
+    methods = [parquet_and_bulk_make_with_key, layout_columns, layout_json]
+for warm_up in methods[:2]:
+    measure(warm_up, min(100_000, *sizes), typed)
+results = [measure(method, size, typed) for size in sizes for method in methods]
+if not typed:
+    results.append(measure(one_hash_key, max(sizes), typed))
+Path("results.json").write_text(json.dumps(results))

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from unittest import TestCase
+from unittest.mock import patch
 
 import pegasus_spark
 import pyarrow.parquet as pq
@@ -47,8 +48,12 @@ def shell(commands: str) -> str:
     return pegasus("shell", f"--meta={META}", *login, "--timeout=60000", "-e", commands)
 
 
-def read(table: str, **options: str) -> DataFrame:
-    return spark.read.format("pegasus").options(**{**LOGIN, **options}, table=table).load()
+def read(table: str, schema: Any = None, **options: Any) -> DataFrame:
+    return spark.read.load(format="pegasus", schema=schema, **{**LOGIN, **options}, table=table)
+
+
+def save(rows: DataFrame, table: str, **options: Any) -> None:
+    rows.write.format("pegasus").mode("append").save(**LOGIN, table=table, **options)
 
 
 def jobs() -> int:
@@ -58,19 +63,24 @@ def jobs() -> int:
 @check
 def wrong_requests_fail_before_a_job_starts() -> None:
     good = spark.sql("SELECT 'h' hash_key, 'v' value")
-    vector = spark.sql("SELECT 'h' hash_key, array(1.0) value")
+    variant = spark.sql("SELECT 1 id, array(parse_json('1')) value")
     with raises(Exception, 'Unknown option "hashkye"'):
         read("users", hashkye="h")
     with raises(Exception, 'Cannot find the executable "absent"'):
         read("users", executable="absent")
     with raises(Exception, "PegasusError: .*password"):
         read("users", user="nobody")
-    with raises(Exception, 'Column "value" has the type array'):
-        vector.write.format("pegasus").options(**LOGIN).mode("append").save(table="users")
+    with raises(Exception, 'Column "value" has the type variant'):
+        save(variant, "users", key="id")
     with raises(Exception, '"overwrite" is not supported'):
         good.write.format("pegasus").options(**LOGIN).mode("overwrite").save(table="users")
     with raises(pegasus_spark.PegasusError, '"partitions" is required'):
         pegasus_spark.build_dataset(good, "here/none", stores=STORES)
+    with (
+        patch.object(spark.conf, "get", {"spark.executor.pyspark.memory": "2g"}.get),
+        raises(pegasus_spark.PegasusError, "2048 MiB.*spark.executor.pyspark.memory"),
+    ):
+        pegasus_spark.build_dataset(good, "here/none", stores=STORES, partitions=1)
     equal(jobs(), 0)
 
 
@@ -80,37 +90,51 @@ def the_examples_of_the_manual_work() -> None:
     for old, new in {
         ".onebox/": "",
         '"meta": "127.0.0.1:34601"': "**LOGIN",
+        "meta '127.0.0.1:34601'": ", ".join(f"{k} '{v}'" for k, v in LOGIN.items()),
         '"meta": "127.0.0.1:35601", "table": "users"': '**LOGIN, "table": "west"',
-        'store="local"': 'store="local", cluster="test"',
+        '"store": "local"': '"store": "local", "cluster": "test"',
         "partitions=4": "partitions=2",
     }.items():
         assert old in page, old
         page = page.replace(old, new)
-    build, *reads, write, _login = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    examples = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    load, backup, compare, some, write, sql, stream, build, redis, _login = examples
     printed: list[object] = []
     scope: dict[str, Any] = {"LOGIN": LOGIN, "print": lambda first, *_: printed.append(first)}
-    exec(build, scope)
+
+    def run(*examples: str) -> list[object]:
+        printed.clear()
+        for example in examples:
+            exec(example, scope)
+        return printed
+
+    def hours_left() -> object:
+        [row] = read("users", hash_key=b"7").collect()
+        return round((row.expire_ts - row.write_ts).total_seconds() / 3600)
+
+    shell("create users -p 2 -r 1; create redis -p 1 -r 1 -e redis.types=all")
+    equal(run(load), [2000])
+    shell("use users; set 10000 '' {} 9000; backup_app users -b local")
+    equal(run(backup, build), [10_000, 10_000])
     shell(
-        "create users -p 2 -r 1; bulk_load start users local/monday --wait;"
         "create west -p 2 -r 1; bulk_load start west local/monday --wait;"
-        "use west; del user1 score; set user2 score x; set extra score 1;"
-        "use users; set expiring s v 9000; backup_app users -b local"
+        "use west; del 1 ''; set 2 '' x; set extra '' 1"
     )
-    for example in reads:
-        exec(example, scope)
-    equal(printed, [10_000, 10_001, 4])
+    equal(run(compare, some, sql, redis), [4, 2, "Ada", "user7"])
+    equal([scope[name].rdd.getNumPartitions() for name in ("live", "some")], [2, 2])
+    equal(read("users", hash_key=7).rdd.getNumPartitions(), 1)
+    with raises(Exception, "The write has no options.*TEMPORARY VIEW"):
+        spark.sql("CREATE TABLE copy USING pegasus AS SELECT * FROM names")
+    run(write)
+    equal(hours_left(), 24)
+    run(stream)
+    equal(hours_left(), 1)
 
     source = [f"--stores={STORES}", "--store=local", "--cluster=test"]
     pegasus("backup", "export", "export", *source, "--format=parquet")
     exported = pq.read_table("export/users", partitioning=None).sort_by("hash_key")
-    converted = pq.read_table("users.parquet").sort_by("hash_key")
+    converted = pq.read_table("rows.parquet").sort_by("hash_key")
     assert converted.cast(exported.schema).equals(exported)
-
-    exec(write, scope)
-    one = read("users", hash_key="user7")
-    equal([one.rdd.getNumPartitions(), scope["live"].rdd.getNumPartitions()], [1, 2])
-    [row] = one.collect()
-    equal((row.value, round((row.expire_ts - row.write_ts).total_seconds() / 3600)), (b"70", 24))
 
 
 @check
@@ -120,12 +144,40 @@ def bytes_and_timestamps_survive_and_a_filter_affects_only_its_query() -> None:
         """VALUES (X'FF00', 'é', binary(repeat('v', 900000)), timestamp_seconds(4000000000)),
                   (X'61', '', X'', NULL) AS (hash_key, sort_key, value, expire_ts)"""
     )
-    rows.coalesce(1).write.format("pegasus").options(**LOGIN).mode("append").save(table="exact")
+    save(rows.coalesce(1), "exact")
     table = read("exact")
     equal(len(table.where("hash_key = 'a'").collect()), 1)
     found = table.selectExpr("hash_key", "string(sort_key)", "value", "expire_ts").collect()
     assert sorted(found) == sorted(rows.collect())
-    equal(read("exact", hash_keys="[]").collect(), [])
+    equal(read("exact", hash_keys=[]).collect(), [])
+    equal(read("exact", hash_keys=[b"\xff\0", "a", 1], meta=[META]).count(), 2)
+
+
+@check
+def typed_columns_survive_and_are_stored_as_import_stores_them() -> None:
+    shell("create cells -p 1 -r 1; create json -p 1 -r 1; create imported -p 1 -r 1")
+    one = spark.sql(
+        """SELECT 9007199254740993 id, '\ufeffé' text, X'FF00' bytes, true flag, -128Y tiny,
+            -9223372036854775808 big, 0.1F single, 1e300 wide,
+            -12345678901234567890.123456789012345678 exact, date'1969-12-31' day,
+            timestamp'9999-12-31 23:59:59.999999Z' time, timestamp_ntz'0001-01-01 00:00:01' local,
+            array(1L, NULL, 4611686018427387905) list, array(array(), array('a')) lists,
+            map('k', array(X'01'), '', NULL) pairs,
+            named_struct('at', timestamp'2026-01-01 00:00:00.000001Z', '1', 1.50, 'no', false) nest
+        """
+    )
+    rows = one.unionByName(spark.sql("SELECT 1L id"), allowMissingColumns=True).coalesce(1)
+
+    def as_text(frame: DataFrame) -> list[str]:
+        return sorted(row[0] for row in frame.selectExpr("to_json(struct(*))").collect())
+
+    for table, layout in (("cells", "columns"), ("json", "json")):
+        save(rows, table, key="id", layout=layout)
+        equal(as_text(read(table, rows.schema, key="id", layout=layout)), as_text(rows))
+    one.select(one.columns[:-4]).write.parquet(str(HERE / "scalars"))
+    shell("use imported; import scalars --key id; export i.jsonl; use cells; export c.jsonl")
+    imported, cells = (set(Path(name).read_text().splitlines()) for name in ("i.jsonl", "c.jsonl"))
+    equal((len(imported), imported - cells), (11, set()))
 
 
 @check

@@ -8,6 +8,9 @@ import {
   secure,
   securityFlags,
 } from "../../../roles/tools/onebox/secured.ts";
+import { readClientSecurity } from "../../../roles/process/client_security.ts";
+import { readOptions } from "../../../roles/tools/spark/options.ts";
+import { openCluster } from "../../../src/client/mod.ts";
 import { ROOT } from "../../tools/tiers.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { withCluster } from "../../support/harness.ts";
@@ -17,6 +20,24 @@ import { prepareSpark, runInSpark } from "../../support/spark.ts";
 
 /** A short application does not repay the optimizing compiler. */
 const JVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC";
+
+const MANUAL = `${ROOT}docs/develop/spark.md`;
+
+async function checkApplication(dir, [meta]) {
+  const page = Deno.readTextFileSync(MANUAL);
+  const [, code, output] = /```ts\nimport .*\n([^]*?)```\n\n```text\n(.*)/.exec(page);
+  const login = { user: "admin", password_file: "admin.password", tls_ca: "ca.pem" };
+  const options = { meta, table: "users", ...login };
+  const security = await readClientSecurity(
+    readOptions("scan", { options, filesDir: `${dir}/security` }),
+  );
+  const printed = [];
+  await new Function("openCluster", "console", `return (async () => {${code}})()`)(
+    () => openCluster({ meta: [meta], timeoutMs: 60_000, ...security }),
+    { log: (value) => printed.push(value) },
+  );
+  assert.deepEqual(printed, [new Function(`return ${output}`)()]);
+}
 
 Deno.test("the data source works in Spark", needs("spark", "minio", "ps"), async (t) => {
   const { dir, settings } = makeStore();
@@ -54,13 +75,14 @@ Deno.test("the data source works in Spark", needs("spark", "minio", "ps"), async
       await ensureAdmin(dir, metas);
       const { out, log } = await runInSpark(dir, "spark-submit", [
         ...["--files", "pegasus,security/ca.pem", "application.py"],
-        ...[metas[0], `${ROOT}docs/develop/spark.md`],
+        ...[metas[0], MANUAL],
       ]);
       const results = JSON.parse(Deno.readTextFileSync(`${dir}/results.json`));
       assert.ok(results.length > 0);
       for (const [name, failure] of results) {
         await t.step(name, () => assert.ok(failure === "", failure));
       }
+      await t.step("the manual's application reads a row", () => checkApplication(dir, metas));
       const password = Deno.readTextFileSync(`${dir}/security/admin.password`).trim();
       for (const secret of [password, s3.place.secret]) assert.ok(!(out + log).includes(secret));
       assert.ok(results.every(([, failure]) => failure === ""), `Spark's logs are in ${dir}`);

@@ -2,12 +2,15 @@
 
 import assert from "node:assert/strict";
 import { readFrames, writeFrame } from "../../../../../roles/tools/spark/frames.ts";
-import { RowDecoder } from "../../../../../roles/tools/spark/input_rows.ts";
+import { RecordDecoder } from "../../../../../roles/tools/spark/input_rows.ts";
+import { mappingOf } from "../../../../../roles/tools/spark/mapping.ts";
 import { hashKeysOf, readOptions } from "../../../../../roles/tools/spark/options.ts";
 import { batchOf, schemaOf, step } from "../../../../support/spark_task.ts";
 
 const LIVE = { meta: "127.0.0.1:1", table: "t" };
 const read = (kind, options) => readOptions(kind, { options, filesDir: import.meta.dirname });
+const map = (schema, use, options = {}) =>
+  mappingOf(schemaOf(schema), { ...read("write", LIVE), ...options }, use);
 
 Deno.test("a wrong option is named, and a password is not repeated", () => {
   for (
@@ -17,6 +20,9 @@ Deno.test("a wrong option is named, and a password is not repeated", () => {
       ["scan", { ...LIVE, hash_key: "" }, /"hash_key" is invalid/],
       ["scan", { ...LIVE, password: "hunter2" }, /^(?!.*hunter2).*"password_file"/s],
       ["backup", { ...LIVE, store: "s" }, /"meta" for reading a backup.*\n.*"stores" is required/],
+      ["scan", { ...LIVE, layout: "json" }, /"layout" requires the option "key"/],
+      ["write", { ...LIVE, hash_key: "id" }, /Unknown option "hash_key"/],
+      ["scan", { ...LIVE, tll: "5" }, /Unknown option "tll"/],
       ["write", { ...LIVE, task_rows_per_second: "-1" }, /"task_rows_per_second" is invalid/],
       [
         "build",
@@ -25,7 +31,7 @@ Deno.test("a wrong option is named, and a password is not repeated", () => {
       ],
     ]
   ) assert.throws(() => read(kind, options), message);
-  for (const hash_keys of ["a,b", '"a"', "[1]", "[null]", '[{"base64":"!"}]']) {
+  for (const hash_keys of ["a,b", '"a"', "[1.5]", "[null]", '[{"base64":"!"}]']) {
     assert.throws(() => hashKeysOf(read("scan", { ...LIVE, hash_keys })), /"hash_keys" is invalid/);
   }
 });
@@ -44,23 +50,56 @@ Deno.test("a wrong column is named", () => {
         /Unknown column "values".*"value".*\nColumn "value" is missing/,
       ],
       [
-        "hash_key double, value array<float>",
-        /"hash_key" has the type double.*\n.*"value".*to_json/,
+        "hash_key double, value string",
+        /"hash_key" has the type double, which cannot be a key/,
       ],
       ["hash_key string, value string, expire_ts bigint", /"expire_ts" has the type bigint/],
       ["hash_key string, value string, expires_at timestamp_ntz", /"expires_at" has the type/],
       ["hashKey string, hash_key string, value string", /"hashKey" and "hash_key" mean the same/],
+      ["id int, name string", /Name the key column in the option "key", such as key="id"/],
+      ["hash_key string, value variant", /"value" has the type variant, which is not supported/],
       ["hash_key string, value string, version int", /Unknown column "version"/],
     ]
-  ) assert.throws(() => new RowDecoder(schemaOf(schema), false), message);
+  ) assert.throws(() => map(schema, "write"), message);
   assert.throws(
-    () => new RowDecoder(schemaOf("hash_key int, value int"), true),
+    () => map("hash_key int, value int", "versioned write"),
     /"version" is missing/,
   );
 });
 
+Deno.test("a SQL view has the options of reads and writes", () => {
+  const options = { ...LIVE, ttl: "5", on_mismatch: "skip" };
+  assert.equal(read("scan", options).onMismatch, "skip");
+  assert.equal(read("write", options).ttl, 5);
+});
+
+Deno.test("integers in a list of hash keys keep their digits", () => {
+  const keys = hashKeysOf(read("scan", { ...LIVE, hash_keys: "[9007199254740993]" }));
+  assert.equal(new TextDecoder().decode(keys[0]), "9007199254740993");
+});
+
+Deno.test("options that do not suit the columns are named", async () => {
+  const schema = "id int, day date, name string, score double";
+  for (
+    const [options, message, use = "write"] of [
+      [{ key: "idd" }, /"key" names the missing column "idd".*"id"/],
+      [{ key: "score" }, /"score" has the type double, which cannot be a key/],
+      [{ key: "id,day" }, /Two key columns require layout="json"/],
+      [{ key: "id,id", layout: "json" }, /already a key/],
+      [{ key: "id,day,name", layout: "json" }, /takes a hash key and a sort key/],
+      [{ key: "id", layout: "value" }, /one column besides the keys, found 3/],
+      [{ key: "id", expiryColumn: "day" }, /"day" has the type date, expected one of timestamp/],
+      [{ key: "id", versionColumn: "score" }, /layout="json"/, "versioned write"],
+      [{ key: "id", layout: "json" }, /"version_column"/, "versioned write"],
+    ]
+  ) assert.throws(() => map(schema, use, options), message);
+  assert.throws(() => map("id int, a int, a int", "write", { key: "id" }), /Several.*"a"/);
+  await assert.rejects(step("plan_read", { ...LIVE, key: "id" }), /requires a schema/);
+});
+
 Deno.test("a wrong row is named by its key, which keeps all its digits", () => {
-  const schema = schemaOf("hash_key bigint, value string, ttl bigint, version bigint");
+  const schema = "hash_key bigint, value string, ttl bigint, version bigint";
+  const decoder = new RecordDecoder(map(schema, "versioned write"), "");
   for (
     const [row, message] of [
       [[null, "v", 0, 1], /"hash_key" is null/],
@@ -70,7 +109,7 @@ Deno.test("a wrong row is named by its key, which keeps all its digits", () => {
     ]
   ) {
     assert.throws(
-      () => new RowDecoder(schema, true).forEach(batchOf(schema, [row]), () => {}),
+      () => decoder.forEach(batchOf(schemaOf(schema), [row]), () => {}),
       message,
     );
   }
