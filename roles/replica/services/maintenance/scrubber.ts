@@ -32,6 +32,8 @@ export interface ScrubCounters {
 
 /** Replicas are asked for damage that was found so often: all of them each time. */
 const TELL_MS = 1000;
+/** The interval at which a pass returns to replicas that were not members. */
+const RETRY_MS = 1000;
 /** An unused rate is saved up for so long. */
 const CREDIT_SECONDS_MAX = 0.5;
 
@@ -116,24 +118,43 @@ export class Scrubber implements ShardService {
   }
 
   async #run(): Promise<void> {
-    const { clock, drivers, chance, logger, intervalMs } = this.#options;
+    const { clock, drivers, chance, intervalMs } = this.#options;
     let turn = chance;
     while (!this.#closed) {
-      const startedAt = clock.now().mono;
+      const nextAt = clock.now().mono + intervalMs;
       const partitions = [...drivers.keys()].sort((a, b) => a - b);
       const first = partitions.length === 0 ? 0 : turn % partitions.length;
       turn = 0;
-      for (const partition of [...partitions.slice(first), ...partitions.slice(0, first)]) {
-        await this.#scrub(partition).catch((error) => {
-          // Too many open files, or closed under our feet: the next pass looks again.
-          const details = { partition: formatPartition(partition), error: String(error) };
-          logger.warn("A replica cannot be checked for corruption", details);
-        });
-      }
+      let skipped = await this.#scrubMembers([
+        ...partitions.slice(first),
+        ...partitions.slice(0, first),
+      ]);
       if (!this.#closed) this.counters.passes++;
-      this.#restUntil = startedAt + intervalMs;
-      await this.#pace(0);
+      // After a restart, replicas become members only when the first pass has begun.
+      do {
+        const retryAt = skipped.length === 0 ? Infinity : clock.now().mono + RETRY_MS;
+        this.#restUntil = Math.min(nextAt, retryAt);
+        await this.#pace(0);
+        if (clock.now().mono >= nextAt) break;
+        skipped = await this.#scrubMembers(skipped);
+      } while (!this.#closed);
     }
+  }
+
+  /** @returns The replicas that were skipped or left unfinished because they are not members now. */
+  async #scrubMembers(partitions: readonly PartitionId[]): Promise<PartitionId[]> {
+    const { drivers, logger } = this.#options;
+    const skipped: PartitionId[] = [];
+    for (const partition of partitions) {
+      await this.#scrub(partition).catch((error) => {
+        // Too many files are open, or the database was closed. The next pass tries again.
+        const details = { partition: formatPartition(partition), error: String(error) };
+        logger.warn("A replica cannot be checked for corruption", details);
+      });
+      const driver = drivers.get(partition);
+      if (driver !== undefined && !isMember(driver)) skipped.push(partition);
+    }
+    return skipped;
   }
 
   /** Waits until so many bytes more may be read. */

@@ -104,6 +104,10 @@ Deno.test("Scrubber reads every table of members, at its rate, once per interval
   const { bytes: once } = story.scrubber.counters;
   await story.pass(2000);
   assert.equal(story.scrubber.counters.bytes, once);
+  // This is what happens to every replica after a restart.
+  story.drivers.get(2).core.status = "secondary";
+  await story.until(() => story.scrubber.counters.bytes > once + 0.9 * bytesOf(stored));
+  assert.equal(story.scrubber.counters.passes, 1);
   assert.deepEqual(story.events, []);
   await story.scrubber.close();
   await Promise.all([member.close(), stored.close()]);
