@@ -22,7 +22,6 @@ import type { EngineLease } from "../engine/engine_memory.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
-import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { readActivity } from "./level_activity.ts";
@@ -85,19 +84,7 @@ const NATIVE_CHUNK_BYTES = 128 * 1024;
 /** Of one row of a native read, beside its bytes. */
 const ROOM_BYTES = 64;
 
-/**
- * What closed iterators and written batches hold until they are collected. Servers under scans of 100 rows
- * took 395 to 528 MB without this and take 146 to 164 with it.
- */
-const garbage = new ExternalMemory();
 const seal = new RowSeal();
-
-/** The addon frees a batch only when it is garbage collected, even after it was written or closed. */
-function release({ native, bytes }: Batch): void {
-  garbage.abandon(bytes);
-  // Closing only removes the batch from a list of its database.
-  native.close().catch(() => {});
-}
 
 /** An option of the built addon. Only `flush` makes rows durable, and replicas apply their own logs again after a crash. */
 const WITHOUT_LOG = isBuiltAddon ? { writeLog: false } : {};
@@ -325,7 +312,7 @@ class LevelEngine implements ClosableDatabase {
       try {
         for (const op of ops) this.#add(batch, op);
       } catch (error) {
-        release(batch);
+        this.#release(batch);
         throw error;
       }
       // LevelDB's worker threads may overtake each other: one write at a time.
@@ -353,7 +340,7 @@ class LevelEngine implements ClosableDatabase {
           this.#add(batch, op);
         }
       } catch (error) {
-        release(batch);
+        this.#release(batch);
         throw error;
       }
       await before;
@@ -383,9 +370,15 @@ class LevelEngine implements ClosableDatabase {
       await this.#moment.write(() => batch.native.write());
       this.#memory?.wrote(added);
     } finally {
-      release(batch);
+      this.#release(batch);
       this.#cold.changed();
     }
+  }
+
+  #release({ native, bytes }: Batch): void {
+    this.#guard.abandon?.(bytes);
+    // Closing only removes the batch from a list of its database.
+    native.close().catch(() => {});
   }
 
   #newBatch(): Batch {
@@ -415,7 +408,13 @@ class LevelEngine implements ClosableDatabase {
     this.#assertOpen();
     try {
       const native = this.#moment.read((now) => makeIterator(this.#db, options, now));
-      return new LevelIterator(native, this.#check, this.#iterators, this.#memory?.pinned());
+      return new LevelIterator(
+        native,
+        this.#check,
+        this.#guard,
+        this.#iterators,
+        this.#memory?.pinned(),
+      );
     } catch (error) {
       throw engineError("Cannot open a range", error);
     }
@@ -563,20 +562,23 @@ class LevelEngine implements ClosableDatabase {
 class LevelIterator implements EngineIterator {
   readonly #iterator: DbIterator;
   readonly #check: RowCheck;
+  readonly #guard: DatabaseGuard;
   readonly #open: Set<LevelIterator>;
-  /** Bytes of the last native read and room for its rows: the addon keeps them until this is collected. */
+  /** Bytes of the last native read and room for its rows: the published addon keeps them until this is collected. */
   #heldBytes = 0;
 
   /** @param open The open iterators of the database, to which this one belongs until it is closed. */
   constructor(
     iterator: DbIterator,
     check: RowCheck,
+    guard: DatabaseGuard,
     open: Set<LevelIterator>,
     readonly pinned: readonly PinnedBuffer[] | undefined,
   ) {
     this.#open = open.add(this);
     this.#iterator = iterator;
     this.#check = check;
+    this.#guard = guard;
   }
 
   async next(count: number, bytesMax = Infinity): Promise<Entry[]> {
@@ -616,7 +618,7 @@ class LevelIterator implements EngineIterator {
   async close(): Promise<void> {
     this.#open.delete(this);
     await this.#iterator.close();
-    garbage.abandon(this.#heldBytes);
+    this.#guard.abandon?.(this.#heldBytes);
     this.#heldBytes = 0;
   }
 }

@@ -24,7 +24,7 @@ const USER_ROWS = { gte: keyOf(0), lte: keyOf(199) };
 /** Runs a scenario of engine_patch_program.ts in a new process, and returns what it prints. */
 async function inProcess(scenario, dir, env = {}) {
   const program = import.meta.resolve("./engine_patch_program.ts");
-  const args = ["run", "-A", program, scenario, dir];
+  const args = ["run", "-A", "--v8-flags=--expose-gc", program, scenario, dir];
   const { signal, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, env })
     .output();
   assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
@@ -185,6 +185,14 @@ Deno.test("LevelDB's log stays empty, and closing a database keeps its rows", BU
   assert.deepEqual(logs.map(({ name }) => Deno.statSync(`${level.dir}/${name}`).size), [0]);
   await level.reopen();
   assert.deepEqual(level.engine.get(keyOf(500)), Uint8Array.of(7));
+});
+
+Deno.test("Written batches and closed ranges hold no native memory", BUILT, async () => {
+  const dir = Deno.makeTempDirSync();
+  // Each kind would hold 100 MiB.
+  const mebibytes = await inProcess("heldMebibytes", dir);
+  assert(mebibytes.every((held) => held < 50), `${mebibytes} MiB`);
+  Deno.removeSync(dir, { recursive: true });
 });
 
 Deno.test("Hits and misses of the block cache are counted", BUILT, async () => {

@@ -20,6 +20,8 @@ export interface DatabaseGuard {
   update?(tableFiles: TableFiles): Promise<void>;
   /** Runs about once a second. @param now Monotonic ms. */
   tick?(now: number, tableFiles: TableFiles): Promise<unknown> | undefined;
+  /** Reports the native memory of a batch or an iterator that is no longer used. */
+  abandon?(bytes: number): void;
   /** Follows the closing of the database. */
   close(): Promise<void>;
 }

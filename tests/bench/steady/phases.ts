@@ -90,7 +90,7 @@ export async function runPhase(store: Store, name: string, extent: Extent): Prom
   const catchUpSeconds = await catchUp(store, extent.signal);
   const rate = full.operations / (full.seconds + catchUpSeconds);
   const cpu = (cpuUs(store.pids()) - cpuBefore) / full.operations;
-  const shorter = { ...extent, seconds: extent.seconds / 4 };
+  const shorter = { ...extent, seconds: extent.seconds / 6 };
   const half = await runWorkload(store, workload, rate / 2, shorter, `half ${name}`);
   await catchUp(store, extent.signal);
   const [p99Ms, halfRateP99Ms] = [full.latency.p99 / 1000, half.latency.p99 / 1000];

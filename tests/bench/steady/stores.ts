@@ -44,7 +44,14 @@ export async function withPegasus(
   const limits = new MemoryLimits(mebibytes * MIB);
   const names = Array.from({ length: replicas }, (_, i) => `r${i + 1}`);
   const limit = mebibytes === 0 ? {} : { "memory-limit": `${mebibytes}MiB` };
-  const settings = { "lease": "5s", "grace": "6s", "log-level": "info", ...limit };
+  // With the default interval, the scrubber would rest for a day after its pass over the empty server.
+  const settings = {
+    "lease": "5s",
+    "grace": "6s",
+    "log-level": "info",
+    "scrub-interval": "1s",
+    ...limit,
+  };
   try {
     await withCluster({ replicas, settings }, async (cluster) => {
       const confine = (name: string) => mebibytes > 0 && limits.take(cluster.pidOf(name));

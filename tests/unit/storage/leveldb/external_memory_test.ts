@@ -1,7 +1,10 @@
 // How the garbage collector is told of memory behind objects of an addon.
 
 import assert from "node:assert/strict";
-import { ExternalMemory, TOLD_AFTER_BYTES } from "../../../src/runtime/external_memory.ts";
+import {
+  ExternalMemory,
+  TOLD_AFTER_BYTES,
+} from "../../../../storage/leveldb/addon/published/external_memory.ts";
 
 Deno.test("The collector is told once for every so many bytes", () => {
   const told: number[] = [];
@@ -28,7 +31,8 @@ Deno.test("Without addresses for the buffer nothing fails", () => {
 });
 
 Deno.test("V8 begins a full collection when it is told", async () => {
-  const module = new URL("../../../src/runtime/external_memory.ts", import.meta.url).href;
+  const module =
+    new URL("../../../../storage/leveldb/addon/published/external_memory.ts", import.meta.url).href;
   // Old objects are watched: whatever collection finds them garbage is a full one.
   const program = `
     const { ExternalMemory, TOLD_AFTER_BYTES } = await import("${module}");
