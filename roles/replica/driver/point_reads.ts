@@ -2,8 +2,10 @@
 // others are served, from a snapshot, so that the answer is of one moment all the same. Invariant: no bound of the
 // answer is exceeded, and what is missing in it lies behind its last row. docs/reference/data-operations.md, "Reads".
 
-import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
+import { expireTsOf, isExpired } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
+import { checkMiss, wholeValue } from "../../../storage/rows/redis/point_reads.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { type Caller, nextSlice } from "./long_work.ts";
 import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 
@@ -19,6 +21,7 @@ export interface PointsRequest {
   readonly now: () => number;
   readonly caller?: Caller | undefined;
   readonly scheduler?: Scheduler | undefined;
+  readonly redis?: RedisLayout | undefined;
   readonly count: number;
   readonly keyAt: (i: number) => Uint8Array;
   readonly rowsMax: number;
@@ -79,16 +82,17 @@ class Walk {
 
   /** Goes on until `end`, monotonic ms: a look at the clock costs 40 ns, a row 2 us. @returns Whether it has come to its end. */
   go(end: number): boolean {
-    const { count, keyAt, nowSeconds, rowsMax, bytesMax, add, now } = this.#request;
+    const { count, keyAt, nowSeconds, rowsMax, bytesMax, add, now, redis } = this.#request;
     while (this.#at < count) {
       const i = this.#at++;
-      const stored = this.#source.get(keyAt(i));
+      const key = keyAt(i);
+      const stored = this.#source.get(key);
       if (stored !== undefined && !isExpired(stored, nowSeconds)) {
         this.complete = this.#rows < rowsMax && this.#bytes < bytesMax;
         if (!this.complete) return true;
-        this.#bytes += add(i, userDataOf(stored), expireTsOf(stored));
+        this.#bytes += add(i, wholeValue(redis, this.#source, key, stored), expireTsOf(stored));
         this.#rows++;
-      }
+      } else checkMiss(redis, key);
       if (end !== Infinity && now() > end) return this.#at >= count;
     }
     return true;

@@ -33,6 +33,8 @@ import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_for
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
 import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
+import { checkMiss, wholeValue } from "../../../storage/rows/redis/point_reads.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { type Caller, hasLeft, nextSlice } from "./long_work.ts";
 import { readPoints } from "./point_reads.ts";
 import { RangeReader } from "./range_reader.ts";
@@ -82,6 +84,8 @@ export interface ReadScope extends LiveRead {
   readonly nowSeconds: number;
   /** Monotonic milliseconds, for time limits. */
   readonly now: () => number;
+  /** Set for a Redis table. */
+  readonly redis?: RedisLayout | undefined;
   /** Which rows ranges show. @default all */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** Runs work at the end of the turn of the event loop. @default long reads do not wait for it */
@@ -102,7 +106,8 @@ export function readGet(scope: ReadScope, request: GetRequest): Answer<typeof Ge
   if (!isUserKey(request.key)) return Err.INVALID_ARGUMENT;
   const stored = scope.engine.get(request.key);
   const lives = stored !== undefined && !isExpired(stored, scope.nowSeconds);
-  return { value: lives ? userDataOf(stored) : undefined };
+  if (!lives) checkMiss(scope.redis, request.key);
+  return { value: lives ? wholeValue(scope.redis, scope.engine, request.key, stored) : undefined };
 }
 
 /** ttl: whether the row exists, and its remaining seconds; -1 without TTL. */
@@ -110,6 +115,7 @@ export function readTtl(scope: ReadScope, request: RequestOf<typeof Ttl>): Answe
   if (!isUserKey(request.key)) return Err.INVALID_ARGUMENT;
   const stored = scope.engine.get(request.key);
   if (stored === undefined || isExpired(stored, scope.nowSeconds)) {
+    checkMiss(scope.redis, request.key);
     return { exists: false, seconds: 0 };
   }
   const expireTs = expireTsOf(stored);

@@ -50,6 +50,7 @@ import {
   readSortKeyCount,
   readTtl,
 } from "../driver/reads.ts";
+import { UnreadableKey } from "../../../storage/rows/redis/point_reads.ts";
 import type { ScanClient } from "../driver/scans.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
@@ -209,6 +210,7 @@ class ReadDesk {
   /** The client asks again: a damaged replica is about to be replaced, and one that was closed already is. */
   #fail<Q, A>({ rpc }: ReadKind<Q, A>, call: IncomingCall<A>, error: unknown): undefined {
     if (error instanceof CallerLeft) return call.fail(Err.TIMEOUT) as undefined;
+    if (error instanceof UnreadableKey) return call.fail(error.code, error.detail) as undefined;
     call.fail(Err.INVALID_STATE, reportReadFailure(this.#host.logger, rpc.name, error));
   }
 
@@ -371,6 +373,7 @@ function scopeOf(
     scheduler: schedulerOf(clock),
     isShared,
     shows,
+    redis: guard.envs.redis,
     caller,
   };
 }

@@ -41,7 +41,9 @@ export async function refusePartialRange(
   range: SortKeyRange,
 ): Promise<void> {
   const { table } = context;
-  const value = await table.get(hashKey, EMPTY);
+  // A range read returns the head as it is stored, whereas a get would assemble a chunked string.
+  const [first] = (await table.multiGet(hashKey, { countMax: 1 })).rows;
+  const value = first?.sortKey.length === 0 ? first.value : undefined;
   const key = value && StoredKey.of({ hashKey, sortKey: EMPTY, value, expireTs: 0 });
   if (key === undefined || key.isSingleRow) return;
   for await (const { sortKey } of table.scan(hashKey, { ...range, noValue: true })) {
