@@ -58,9 +58,16 @@ const STORIES = {
       assert.equal(heads.length, count(selected));
       await shell("tags", `clear_data -f; use slots; copy_data tags ${filter}`);
       assert.deepEqual(await tags.snapshot(), selected, filter);
-      const { result } = await shell("slots", `copy_data tags; use tags; clear_data ${filter}`, 1);
+      const { result } = await shell(
+        "slots",
+        `copy_data tags; use tags; clear_data ${filter} --all_databases`,
+        1,
+      );
       assert.equal(result.keys, count(selected));
       await shell("tags", `clear_data ${filter} -f`);
+      const isCleared = (key) => passes(key) && (key.db === 0 || filter.includes("--database"));
+      assert.deepEqual(await tags.snapshot(), only(all, (key) => !isCleared(key)), filter);
+      await shell("tags", `clear_data ${filter} --all_databases -f`);
       assert.deepEqual(await tags.snapshot(), only(all, (key) => !passes(key)), filter);
     }
     for (const order of ["largest", "oldest"]) {
@@ -103,7 +110,12 @@ const STORIES = {
     const before = await slots.snapshot();
     const [filter, passes] = FILTERS[0];
     await withProxy({ test: metas }, [], async ({ address }) => {
-      await shell("slots", `export ${dir}/proxy.jsonl; clear_data ${filter} -f`, 0, address);
+      await shell(
+        "slots",
+        `export ${dir}/proxy.jsonl; clear_data ${filter} --all_databases -f`,
+        0,
+        address,
+      );
       assert.deepEqual(await slots.snapshot(), only(before, (key) => !passes(key)));
       await slots.scramble(random);
       const changed = await slots.snapshot();

@@ -106,7 +106,7 @@ const STORIES = {
     );
     assert.match(refused.text, /a part of a Redis collection/);
     await shell("tags", `${rules} manual_compact tags`);
-    const kept = only(before, ({ key }) => !key.startsWith("user:"));
+    const kept = only(before, ({ key, db }) => db !== 0 || !key.startsWith("user:"));
     assert.deepEqual(
       await tags.snapshot(),
       retimed(kept, (ms, i) => i > 0 ? ms : 1000 * (ms < 0 ? seconds : seconds + 60)),

@@ -98,10 +98,14 @@ export async function clearKeys(
   const isForced = args.has("force");
   const writer = new KeyWriter(context.cluster, context.table, layout);
   const failures = new KeyFailures(context);
-  let [rows, keys] = [0, 0];
+  // Applications in different databases may use the same names, so a name alone must not delete the keys of all of them.
+  const isAnchored = (args.text("hash_key_filter_type") ?? "anywhere") !== "anywhere";
+  const reachesAll = !isAnchored || args.has("database") || args.has("all_databases");
+  let [rows, keys, spared] = [0, 0, 0];
   for await (const batch of selectKeys(args, layout, !layout.hasCollections, failures)) {
     await Promise.all([
       ...batch.keys.filter(({ name }) => !isInternal(name)).map(async (key) => {
+        if (key.name.database !== 0 && !reachesAll) return void spared++;
         if (isForced && !await writer.remove(key, filtersValues(args))) return;
         rows += key.rows;
         keys++;
@@ -110,6 +114,13 @@ export async function clearKeys(
         if (!isForced || await removeRow(row)) rows++;
       }),
     ]);
+  }
+  if (spared > 0) {
+    context.warn(
+      `Left ${
+        counted(spared, "matching key")
+      } in other databases: add --database N or --all_databases to include them`,
+    );
   }
   const { count: failed, summary } = failures;
   if (isForced) {

@@ -31,7 +31,8 @@ export const REDIS_LAYOUT: RowLayout = {
     const own = expireTsOf(stored);
     const expireTs = name ? keyExpireTs({ value: userDataOf(stored), expireTs: own }, wallMs) : own;
     if (expireTs === undefined) return undefined;
-    const named = name ? { ...row, hashKey: name.key } : row;
+    // In another database, a pattern sees the stored hash key, so that a prefix never deletes the keys of another application.
+    const named = name?.database === 0 ? { ...row, hashKey: name.key } : row;
     return { named, expireTs };
   },
   withExpiry(key, stored, expireTs, context) {
