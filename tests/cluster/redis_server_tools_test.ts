@@ -95,17 +95,15 @@ const STORIES = {
     const seconds = Number((await tags.call("time"))[0]) + 500_000;
     const rules = [
       "-o delete --hashkey_pattern user: --hashkey_match prefix",
+      "-o delete --sortkey_pattern e --sortkey_match prefix",
+      "-o delete --sortkey_pattern m --sortkey_match anywhere",
 
       `-o update-ttl -u timestamp -v ${seconds} --start_ttl 0 --stop_ttl 0`,
       `-o update-ttl -u timestamp -v ${seconds + 60} --start_ttl 1 --stop_ttl 400000`,
     ].map((rule) => `add_compaction_operation ${rule};`).join("");
-    const refused = await shell(
-      "tags",
-      "add_compaction_operation -o delete --sortkey_pattern a",
-      1,
-    );
-    assert.match(refused.text, /a part of a Redis collection/);
+    await shell("tags", "set native e1 v; set native other v");
     await shell("tags", `${rules} manual_compact tags`);
+    assert.equal((await shell("tags", "count native")).result, 1);
     const kept = only(before, ({ key, db }) => db !== 0 || !key.startsWith("user:"));
     assert.deepEqual(
       await tags.snapshot(),

@@ -1,7 +1,7 @@
 // What a table may be called, and why one of its variables cannot be set, with the one that was perhaps meant.
 
 import { suggestion } from "../../config/suggest.ts";
-import { envProblem, isEnvName, knownTableEnvs, parseTableEnvs } from "../../schema/table_envs.ts";
+import { envProblem, isEnvName, knownTableEnvs } from "../../schema/table_envs.ts";
 
 const NAME_PATTERN = /^[0-9A-Za-z._:-]{1,128}$/;
 
@@ -17,13 +17,4 @@ export function checkEnv(key: string, value: string): string | undefined {
   if (problem === undefined || isEnvName(key)) return problem;
   const hint = suggestion(key, knownTableEnvs().map(([name]) => name));
   return hint === "" ? problem : `Unknown table variable "${key}"${hint}`;
-}
-
-/** Why the compaction rules do not suit the table's other variables; `undefined` if they do. */
-export function rowRulesProblem(envs: ReadonlyMap<string, string>): string | undefined {
-  const { hasCollections, rowRules } = parseTableEnvs(envs);
-  const rules = rowRules.operations.flatMap((operation) => operation.rules);
-  if (!hasCollections || rules.every(({ on }) => on !== "sortKey")) return undefined;
-  return "A compaction rule with a sort key pattern would select a part of a Redis collection. " +
-    "Select whole keys by a hash key pattern or by their TTL";
 }

@@ -5,7 +5,7 @@
 import { Err } from "../../base/errors.ts";
 import { RIGHT_ENVS } from "../../schema/access.ts";
 import { PIPELINES_DEFAULT_ENV, visibleEnvs } from "../../schema/redis_policy.ts";
-import { fixedProblem, ROW_RULES } from "../../schema/table_envs.ts";
+import { fixedProblem } from "../../schema/table_envs.ts";
 import type { TableInfo } from "../../schema/types.ts";
 import type { TableState } from "../state/cluster_state.ts";
 import type { MetaBody, OwnOrder, Token } from "../state/io.ts";
@@ -19,7 +19,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
-import { checkEnv, nameProblem, rowRulesProblem } from "../state/table_rules.ts";
+import { checkEnv, nameProblem } from "../state/table_rules.ts";
 import { capacityProblem } from "./capacity.ts";
 import { giveUpName, whyNameWaits, whyRecallWaits } from "./names.ts";
 import { reservedProblem, whyShared } from "./shared.ts";
@@ -194,9 +194,6 @@ export function onUpdateTableEnvs(
       }
       break;
   }
-  const hasNewRules = envs.get(ROW_RULES) !== table.info.envs.get(ROW_RULES);
-  const badRule = hasNewRules ? rowRulesProblem(envs) : undefined;
-  if (badRule !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, badRule);
   const defaults = [...table.info.envs].filter(([key]) => key === PIPELINES_DEFAULT_ENV);
   changeTable(
     s,

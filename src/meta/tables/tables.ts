@@ -28,7 +28,7 @@ import {
 import { capacityProblem } from "./capacity.ts";
 import { namesAfter, namesChange } from "./name_history.ts";
 import { whyNameWaits } from "./names.ts";
-import { checkEnv, nameProblem, rowRulesProblem } from "../state/table_rules.ts";
+import { checkEnv, nameProblem } from "../state/table_rules.ts";
 import { foreignText } from "../recovery/recovery.ts";
 import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
@@ -67,8 +67,7 @@ function envsProblem(envs: ReadonlyMap<string, string>, own?: OwnOrder): string 
     const problem = checkEnv(key, value);
     if (problem !== undefined) return problem;
   }
-  // A restored table and the copy of another cluster's table keep the rules of their source.
-  return own !== undefined || envs.has(ROLE_ENV) ? undefined : rowRulesProblem(envs);
+  return undefined;
 }
 
 /** Why keys cannot be placed by slots in so many partitions; `undefined` if they can, or are not. */

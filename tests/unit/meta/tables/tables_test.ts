@@ -594,7 +594,7 @@ Deno.test("Tables and replica counts that exceed the memory of the servers are r
   w.ok("recallTable", recall);
 });
 
-Deno.test("A table with Redis collections refuses a new compaction rule on sort keys", () => {
+Deno.test("A Redis table accepts compaction rules on sort keys", () => {
   const w = new World(3);
   w.ok("createTable", creation({}));
   w.run(1000);
@@ -614,12 +614,7 @@ Deno.test("A table with Redis collections refuses a new compaction rule on sort 
   w.ok("updateTableEnvs", rule("FRT_SORTKEY_PATTERN"));
   w.ok("updateTableEnvs", setting("redis.types", "all"));
   w.ok("updateTableEnvs", rule("FRT_HASHKEY_PATTERN"));
-  assertRefused(
-    w.ask("updateTableEnvs", rule("FRT_SORTKEY_PATTERN")),
-    "INVALID_ARGUMENT",
-    "part of a Redis",
-  );
+  w.ok("updateTableEnvs", rule("FRT_SORTKEY_PATTERN"));
   const envs = rule("FRT_SORTKEY_PATTERN").set.set("redis.types", "all");
-  const created = w.ask("createTable", creation({ name: "other", envs }));
-  assertRefused(created, "INVALID_ARGUMENT", "part of a Redis");
+  w.ok("createTable", creation({ name: "other", envs }));
 });
