@@ -132,11 +132,12 @@ export class Front {
   }
 }
 
-function commandMetrics({ commands, errors, seconds }: Metrics["redis"]): CommandMetrics {
+function commandMetrics({ commands, errors, keyByKey, seconds }: Metrics["redis"]): CommandMetrics {
   const all = seconds.child();
   return {
     counterOf: (name) => commands.child(name),
     failed: (code) => errors.child(code).add(),
+    ranKeyByKey: (name) => keyByKey.child(name).add(),
     took: (ms) => all.record(ms / 1000),
   };
 }

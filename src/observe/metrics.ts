@@ -593,6 +593,11 @@ const REDIS = {
     labels: ["error"],
     doc: "Redis error replies, by error prefix",
   }),
+  keyByKey: counter({
+    name: "pegasus_redis_key_by_key_commands_total",
+    labels: ["command"],
+    doc: "Redis multi-key commands that ran without atomicity, because no transaction was possible",
+  }),
   seconds: histogram({
     name: "pegasus_redis_seconds",
     doc: "Latency of a batch of pipelined Redis commands, from its start to its last reply",

@@ -13,7 +13,7 @@ import { colocationOf } from "./redis_colocation.ts";
 export const PIPELINES_DEFAULT_ENV = "default.redis.pipelines";
 
 export const redisPolicy = struct({
-  /** "legacy" is "concurrent", except that commands beyond the transaction limits run key by key instead of failing. */
+  /** "legacy" is "concurrent", except that an MGET beyond the transaction limits runs key by key instead of from a snapshot. */
   pipelines: choice("legacy", "ordered", "concurrent"),
   /** False if another cluster writes to the table. */
   hasTransactions: bool,

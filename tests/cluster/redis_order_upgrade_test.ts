@@ -30,7 +30,7 @@ async function useSeveralKeys(redis) {
 }
 
 Deno.test(
-  "Only tables that are created after the upgrade are ordered, and refuse oversized commands",
+  "Only tables that are created after the upgrade are ordered",
   needs("git", releasesMissing),
   () =>
     withPrevious(async (dir, old) => {
@@ -79,8 +79,8 @@ Deno.test(
 
       const value = "x".repeat(7 * 1024 * 1024);
       const oversized = KEYS.slice(4).flatMap((key) => [key, value]);
-      await assert.rejects(redis.mset(oversized), /CROSSSLOT/);
-      assert.equal(await redis.exists(KEYS), 0);
+      assert.equal(await redis.mset(oversized), "OK");
+      assert.equal(await redis.exists(KEYS), KEYS.length - 4);
       // Together, these values exceed what a transaction may read.
       for (const key of KEYS) await redis.set(key, value);
       assert.equal(await redis.del(KEYS), KEYS.length);

@@ -315,7 +315,7 @@ test("a command beyond the transaction limits", async (gateways) => {
     keys.flatMap((key) => [value === "small" ? key : `{large}${key}`, value])
   );
   await history.straddle(
-    [["mset", ...pairs]],
+    [["msetnx", ...pairs]],
     keys[0],
     () => sleep(500).then(() => history.send([["exists", ...keys]])),
   );

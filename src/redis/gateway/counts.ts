@@ -25,6 +25,7 @@ export interface CommandMetrics {
   counterOf(name: string): { add(): void };
   /** @param code First word of an answer that is an error */
   failed(code: string): void;
+  ranKeyByKey(name: string): void;
   /** Commands that came together are answered. */
   took(ms: number): void;
 }
@@ -201,6 +202,9 @@ export class Counts {
     count.counter?.add();
     return count;
   }
+
+  /** A command on several keys runs without atomicity. */
+  readonly ranKeyByKey = (name: string): void => this.#metrics?.ranKeyByKey(name);
 
   /** An answer is an error. */
   failed(text: string): void {

@@ -100,10 +100,10 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
     edits: [["if (hadNoEffect(error)) return", "return"]],
   },
   {
-    name: "M615 a new table runs an oversized command key by key",
+    name: "M615 an oversized MSETNX runs key by key",
     file: `${EXECUTION}/transaction.ts`,
-    ...checker("limits"),
-    edits: [['policy.pipelines === "legacy"', "true"]],
+    test: "tests/unit/redis/gateway/order_test.ts",
+    edits: [['command.joining === "never" || ', ""]],
   },
   {
     name: "M616 a table that is only read is not validated",

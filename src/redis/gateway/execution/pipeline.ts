@@ -136,6 +136,7 @@ export class Pipeline {
         return (isWrite ? suspend(run) : run()).catch((error) => failureReply(error, isWrite));
       },
       suspend,
+      onKeyByKey: host?.counts.ranKeyByKey,
       runListing: this.#runListing,
     };
   }

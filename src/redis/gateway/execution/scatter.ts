@@ -19,6 +19,7 @@ import type { PendingCommand, Target } from "./plan.ts";
 /** Executes a command without atomicity, where no transaction is possible. */
 export async function runKeyByKey(target: Target, pending: PendingCommand): Promise<void> {
   const { command, args } = pending;
+  target.onKeyByKey?.(command.name);
   let reply!: Reply;
   const onReply = (combined: Reply): void => void (reply = combined);
   const batch = new PartitionBatch(target);

@@ -66,9 +66,16 @@ function maySucceedApart(error: unknown): boolean {
 }
 
 /** Whether a command gives up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
-function runsKeyByKey({ command }: PendingCommand, error: unknown, policy: RedisPolicy): boolean {
+function runsKeyByKey(
+  { command, args }: PendingCommand,
+  error: unknown,
+  policy: RedisPolicy,
+): boolean {
   if (command.joining === "never" || !(error instanceof StoreError)) return false;
-  if (error.code === Err.INVALID_DATA) return policy.pipelines === "legacy";
+  if (error.code === Err.INVALID_DATA) {
+    // MGET stays atomic if it can be read from a snapshot, which the servers of a legacy table may lack.
+    return policy.pipelines === "legacy" || routeOf(command, args, true).route === "none";
+  }
   // Servers of earlier builds require `read` for the transaction of a DEL. A user without `write` is refused again.
   const isDelete = command.joining === "sum" && command.access === "write";
   return error.code === Err.OPERATION_DISABLED || (error.code === Err.ACL_DENY && isDelete);

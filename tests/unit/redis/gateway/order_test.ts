@@ -90,18 +90,17 @@ test(
 );
 
 test(
-  "Beyond the transaction limits, only a table of an earlier build runs commands key by key",
+  "Beyond the transaction limits, commands that can be split run key by key and are counted",
   async (talk, table) => {
     table.transactionFailure = new StoreError(Err.INVALID_DATA, "too large");
-    for (const mode of ["ordered", "concurrent"]) {
+    const counted = [];
+    talk.host.counts.ranKeyByKey = (name) => counted.push(name);
+    for (const mode of ["ordered", "concurrent", "legacy"]) {
       table.policy.pipelines = mode;
-      assert.match(
-        await talk.say("MSET a 1 b 1", "DEL a b", "EXISTS a b"),
-        /^-CROSSSLOT .* -CROSSSLOT .* :0$/,
-      );
+      assert.equal(await talk.say("MSET a 1 b 1", "DEL a b"), "+OK :2");
+      assert.match(await talk.say("MSETNX a 1 b 1", "EXISTS a b"), /^-CROSSSLOT .* :0$/);
+      assert.deepEqual(counted.splice(0), ["mset", "del"]);
     }
-    table.policy.pipelines = "legacy";
-    assert.equal(await talk.say("MSET a 1 b 1", "DEL a b"), "+OK :2");
   },
 );
 
