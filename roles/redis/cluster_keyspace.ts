@@ -476,7 +476,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const keys: Uint8Array[] = [];
     if (count === 0) return keys;
     for await (const row of slotHeads(this.rows, slot, partitionCount)) {
-      const found = isShown(row, 0) ? await this.#listing.found(row, false) : undefined;
+      const found = isShown(row, 0, { isSlotted })
+        ? await this.#listing.found(row, false)
+        : undefined;
       if (found !== undefined && keys.push(found.key) === count) break;
     }
     return keys;

@@ -1,6 +1,6 @@
 // Lists the Redis keys of a table for SCAN, and for the commands that count or delete all keys.
 
-import { equalBytes, toHex } from "../../src/base/bytes.ts";
+import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
 import { Err, StoreError, type Table, type TableRow } from "../../src/client/mod.ts";
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
@@ -12,6 +12,7 @@ import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { databaseOfName } from "../../src/redis/evaluator/values/databases.ts";
 import { hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
 import { BEHIND_MEMBERS } from "./slot_keys.ts";
+import type { KeyPlacement } from "../../src/schema/redis_colocation.ts";
 
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 export const PAGE = 1000;
@@ -28,11 +29,21 @@ interface Ahead {
   readonly until: number;
 }
 
-/** Whether a row is the head of a key that users see. @param database Its database within the table; `undefined` = any */
-export function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): boolean {
+/**
+ * Whether a row is the head of a key that Redis clients see. A native row is not one if they would look for its name under another
+ * hash key. A scan resumes from the name of its last key, so it would otherwise continue at that other hash key.
+ *
+ * @param database Its database within the table; `undefined` = any
+ */
+export function isShown(
+  { hashKey, sortKey }: TableRow,
+  database: number | undefined,
+  placement: KeyPlacement,
+): boolean {
   if (sortKey.length > 0) return false;
   const name = keyFrom(hashKey);
-  return !isHidden(name) && (database === undefined || databaseOfName(name) === database);
+  return !isHidden(name) && (database === undefined || databaseOfName(name) === database) &&
+    equalBytes(hashKeyFor(name, placement), hashKey);
 }
 
 /** Names keys that were read from a place on. */
@@ -105,32 +116,23 @@ export class KeyListing {
     return { keys: [], goesOn: false, until };
   }
 
-  /**
-   * First rows of keys, from a place on to the end of its partition. The rows of a
-   * large collection, and what is left of one that has ended, are passed over.
-   */
+  /** Yields the head rows of keys from a place to the end of its partition. The server skips their members. */
   async *heads(
     { partition, after }: ScanPlace,
     database?: number,
   ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
-    let behind = after && hashKeyFor(after, await this.routes());
-    for (let isOver = false; !isOver;) {
-      const scan = this.rows.scanKnownPartitions({
-        partitions: [partition],
-        batchSize: PAGE,
-        noValue: true,
-        returnExpireTs: true,
-        ...(behind === undefined ? {} : { after: { hashKey: behind, sortKey: BEHIND_MEMBERS } }),
-      });
-      isOver = true;
-      for await (const rows of scan.batches()) {
-        const last = rows.at(-1)!;
-        yield { heads: rows.filter((row) => isShown(row, database)) };
-        if (last.sortKey.length === 0 || !equalBytes(rows[0]!.hashKey, last.hashKey)) continue;
-        behind = last.hashKey.slice();
-        isOver = false;
-        break;
-      }
+    const routes = await this.routes();
+    const hashKey = after && hashKeyFor(after, routes);
+    const scan = this.rows.scanKnownPartitions({
+      partitions: [partition],
+      batchSize: PAGE,
+      noValue: true,
+      returnExpireTs: true,
+      sortKeyFilter: { type: "exact", pattern: EMPTY },
+      ...(hashKey === undefined ? {} : { after: { hashKey, sortKey: BEHIND_MEMBERS } }),
+    });
+    for await (const rows of scan.batches()) {
+      yield { heads: rows.filter((row) => isShown(row, database, routes)) };
     }
   }
 

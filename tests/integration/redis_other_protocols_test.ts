@@ -1,6 +1,7 @@
 // What native clients see of Redis keys, and what Redis clients see of native rows.
 
 import assert from "node:assert/strict";
+import { sleep } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
@@ -54,5 +55,27 @@ test(
     assert.equal(fromUtf8(await table.get("other", "")), "2");
     assert.equal(await table.get("absent", ""), undefined);
     assert.equal(await table.get("rq:a", "native"), undefined);
+  },
+);
+
+test(
+  "SCAN returns every Redis key beside native rows, and no row that GET cannot find",
+  {},
+  async ({ redis, table }) => {
+    const keys = Array.from({ length: 60 }, (_, i) => `session:${10_000 + i}`);
+    await redis.say("mset", ...keys.flatMap((key) => [key, "1"]));
+    for (let i = 100; i < 160; i++) await table.set(`{u${i}}:a`, "", "native");
+    await table.set("a native hash key that sorts last", new Uint8Array(12).fill(0xff), "native");
+    const found = [];
+    for (let cursor; cursor !== "0";) {
+      const [next, ...page] = (await redis.say("scan", cursor ?? "0", "count", "5")).words;
+      found.push(...page);
+      cursor = next;
+      // The keys that the gateway has read ahead expire.
+      await sleep(1100);
+    }
+    assert.deepEqual(found.sort(), keys);
+    await redis.say("flushdb");
+    assert.equal(await table.fullScan().count(), 61);
   },
 );

@@ -3,6 +3,7 @@
 // handed out per turn of the event loop: LevelDB's threads bring the next one while this one is used, for as many
 // readers as there are, and a turn would last until the last of them is done.
 
+import { compareBytes } from "../../../src/base/bytes.ts";
 import { isExpired } from "../../../src/schema/value_format.ts";
 import type { EngineIterator, Entry } from "../../../storage/engine/engine.ts";
 
@@ -17,6 +18,9 @@ export const BLOCK: BlockSize = { rows: 256, bytes: 128 * 1024 };
 /** Inside a run of expired rows. With small blocks, a read would advance no faster than the sweeper that shares its turns. */
 const SKIPPING_BLOCK: BlockSize = { rows: 4096, bytes: 512 * 1024 };
 
+/** A seek is made if a block ends with this many rows that it would have skipped. Shorter runs are cheaper to read. */
+const SEEK_RUN_ROWS = 8;
+
 /** How a range is read. */
 export interface ReaderOptions {
   /** The caller skips rows that have expired by this time, in seconds since 2016. */
@@ -25,6 +29,8 @@ export interface ReaderOptions {
   readonly readsAhead?: boolean;
   /** Rows that are not shown are passed over. @default all are */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
+  /** For a row that the caller will discard, returns a later key before which it discards all. Only for ascending ranges. */
+  readonly skipTo?: ((key: Uint8Array) => Uint8Array | undefined) | undefined;
   /** The size of the next block. @default 256 rows, 128 KiB */
   readonly atOnce?: () => BlockSize;
   /** Runs work at the end of the turn of the event loop. @default turns are as long as they are */
@@ -39,6 +45,8 @@ export class RangeReader {
   #at = 0;
   #ahead: Promise<readonly Entry[]> | undefined;
   #ended = false;
+  /** Blocks are small after a seek, because another one may follow, and then double. */
+  #rowsMax = Infinity;
 
   constructor(iterator: EngineIterator, options: ReaderOptions = {}) {
     this.#iterator = iterator;
@@ -61,14 +69,16 @@ export class RangeReader {
     const atOnce = isSkipping ? SKIPPING_BLOCK : this.#options.atOnce?.() ?? BLOCK;
     const wanted = isSkipping && rows > 1 ? Math.max(rows, 16 * this.#block.length) : rows;
     const count = readsAhead ? atOnce.rows : Math.max(1, Math.min(wanted, atOnce.rows));
-    const reading = this.#ahead ?? this.#iterator.next(count, atOnce.bytes);
+    const reading = this.#ahead ??
+      this.#iterator.next(Math.min(count, this.#rowsMax), atOnce.bytes);
     this.#ahead = undefined;
     this.#block = await reading;
     this.#at = 0;
     this.#ended = this.#block.length === 0;
     if (this.#ended) return false;
+    this.#seekIfUseful();
     if (readsAhead) {
-      this.#ahead = this.#iterator.next(atOnce.rows, atOnce.bytes);
+      this.#ahead = this.#iterator.next(Math.min(atOnce.rows, this.#rowsMax), atOnce.bytes);
       // The reader of the block hears of its failure.
       this.#ahead.catch(() => {});
     }
@@ -76,6 +86,15 @@ export class RangeReader {
       await new Promise<void>((resolve) => endOfTurn(resolve));
     }
     return true;
+  }
+
+  #seekIfUseful(): void {
+    // A block of large values has few rows.
+    const [first] = this.#block.at(-SEEK_RUN_ROWS) ?? this.#block[0]!;
+    const target = this.#options.skipTo?.(first);
+    const isUseful = target !== undefined && compareBytes(this.#block.at(-1)![0], target) < 0;
+    if (isUseful) this.#iterator.seek(target);
+    this.#rowsMax = isUseful ? 2 * SEEK_RUN_ROWS : 2 * this.#rowsMax;
   }
 
   /** An estimate of its memory: the block, the one that is read ahead, and the engine's copy of that. */

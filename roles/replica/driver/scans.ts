@@ -2,7 +2,7 @@
 // sees one moment. Invariant: every context is either in the map or in the hands of exactly one running
 // batch; its name is used once, so a repeated request never skips rows. docs/reference/data-operations.md, "Scans".
 
-import { compareBytes, EMPTY } from "../../../src/base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type {
   GetScanner,
@@ -139,7 +139,8 @@ export class ScanContexts {
       const goesOn = scan.idleUntil > 0;
       return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
     };
-    const options = { readsAhead: true, atOnce, endOfTurn, shows, nowSeconds };
+    const skipTo = (key: Uint8Array): Uint8Array | undefined => nextCandidate(key, request);
+    const options = { readsAhead: true, skipTo, atOnce, endOfTurn, shows, nowSeconds };
     const reader = new RangeReader(engine.range(range), options);
     const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
     const scan: OpenScan = { owner, client, reader, request, nowSeconds, ...idle };
@@ -296,6 +297,27 @@ function matches([key, stored]: Entry, request: GetScannerRequest, nowSeconds: n
   const parts = decodeKey(key);
   return parts !== undefined && matchesFilter(parts.hashKey, hashKeyFilter) &&
     matchesFilter(parts.sortKey, sortKeyFilter);
+}
+
+/** If the filters exclude a row and a run of rows after it, returns the first key that they may pass. */
+function nextCandidate(
+  key: Uint8Array,
+  { hashKeyFilter, sortKeyFilter }: GetScannerRequest,
+): Uint8Array | undefined {
+  const parts = decodeKey(key);
+  if (parts === undefined) return undefined;
+  const { hashKey, sortKey } = parts;
+  const { type, pattern } = hashKeyFilter;
+  if (type === "prefix" && !matchesFilter(hashKey, hashKeyFilter)) {
+    // Keys sort by the length of their hash key first, so a prefix has one range for each length.
+    const length = Math.max(
+      pattern.length,
+      hashKey.length + Number(compareBytes(hashKey, pattern) > 0),
+    );
+    return concatBytes([Uint8Array.of(length >> 8, length), pattern]);
+  }
+  const isPast = sortKeyFilter.type === "exact" && compareBytes(sortKey, sortKeyFilter.pattern) > 0;
+  return isPast ? nextHashKey(hashKey) : undefined;
 }
 
 function addRow(rows: RowBlock, [key, stored]: Entry, request: GetScannerRequest): void {

@@ -22,7 +22,7 @@ import {
   placementOf,
   type Target,
 } from "./plan.ts";
-import { isTooLarge } from "./route.ts";
+import { isTooLarge, routeOf } from "./route.ts";
 import { runKeyByKey } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */

@@ -364,3 +364,39 @@ Deno.test("ScanBound closes the scans of slow clients when they exceed their sha
   assert.equal(ok(await contexts.next(scope, next(recent))).rows.count, 1);
   await contexts.close();
 });
+
+Deno.test("A scan seeks past rows that a hash key prefix or an exact sort key excludes", async () => {
+  const hashKeys = ["a", "p", "z", "ab", "pa", "pz", "qa", "aaaa", "pppp", "zzzz", "zzzzzzz"];
+  const members = Array.from({ length: 2000 }, (_, i) => `m${i}`);
+  const engine = engineOf(
+    ...hashKeys.flatMap((hash) => ["", ...members].map((sort) => `${hash}/${sort}=v`)),
+  );
+  let read = 0;
+  const range = engine.range.bind(engine);
+  engine.range = (options) => {
+    const iterator = range(options);
+    return {
+      next: async (count, bytesMax) => {
+        const rows = await iterator.next(count, bytesMax);
+        read += rows.length;
+        return rows;
+      },
+      seek: (key) => iterator.seek(key),
+      close: () => iterator.close(),
+    };
+  };
+  const scan = (
+    filters,
+  ) => (read = 0, scanAll(new ScanContexts(1), scopeOf(engine), scanRequest(filters)));
+  const prefixed = await scan({ hashKeyFilter: filter("prefix", "p"), countOnly: true });
+  assert.equal(prefixed.count, 4 * 2001);
+  assert.ok(read < prefixed.count + 1200, `${read} rows`);
+  const heads = await scan({ sortKeyFilter: filter("exact", "") });
+  assert.equal(heads.text, hashKeys.map((hash) => `${hash}/=v`).join(" "));
+  assert.ok(read < 600, `${read} rows`);
+  const both = await scan({
+    hashKeyFilter: filter("prefix", "pp"),
+    sortKeyFilter: filter("exact", "m5"),
+  });
+  assert.equal(both.text, "pppp/m5=v");
+});
