@@ -1,7 +1,6 @@
 // What native clients see of Redis keys, and what Redis clients see of native rows.
 
 import assert from "node:assert/strict";
-import { sleep } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
@@ -58,24 +57,24 @@ test(
   },
 );
 
-test(
-  "SCAN returns every Redis key beside native rows, and no row that GET cannot find",
-  {},
-  async ({ redis, table }) => {
-    const keys = Array.from({ length: 60 }, (_, i) => `session:${10_000 + i}`);
-    await redis.say("mset", ...keys.flatMap((key) => [key, "1"]));
-    for (let i = 100; i < 160; i++) await table.set(`{u${i}}:a`, "", "native");
-    await table.set("a native hash key that sorts last", new Uint8Array(12).fill(0xff), "native");
-    const found = [];
-    for (let cursor; cursor !== "0";) {
-      const [next, ...page] = (await redis.say("scan", cursor ?? "0", "count", "5")).words;
-      found.push(...page);
-      cursor = next;
-      // The keys that the gateway has read ahead expire.
-      await sleep(1100);
-    }
-    assert.deepEqual(found.sort(), keys);
-    await redis.say("flushdb");
-    assert.equal(await table.fullScan().count(), 61);
-  },
-);
+Deno.test("SCAN returns every Redis key beside native rows, and no row that GET cannot find", async () => {
+  await using gateway = await Gateway.start();
+  const [redis, table] = [await gateway.connect("admin", 1), gateway.cluster.table("second")];
+  const keys = Array.from({ length: 60 }, (_, i) => `session:${10_000 + i}`);
+  assert.equal(await redis.say(`MSET ${keys.join(" 1 ")} 1`), "+OK");
+  await Promise.all(keys.map((_, i) => table.set(`{u${100 + i}}:a`, "", "native")));
+  await table.set("a native hash key that sorts last", new Uint8Array(12).fill(0xff), "native");
+  const found = [];
+  for (let cursor, page = 0; cursor !== "0"; page++) {
+    // A page with other options cannot use the keys that the gateway has read ahead.
+    const options = page % 2 === 0 ? "COUNT 5" : "COUNT 5 TYPE string";
+    const words = (await redis.say(`SCAN ${cursor ?? 0} ${options}`)).split(" ");
+    assert.equal(words[0], "*2", words.join(" "));
+    cursor = words[2];
+    found.push(...words.slice(4).filter((word) => !word.startsWith("$")));
+  }
+  assert.deepEqual(found, keys);
+  assert.equal(await redis.say("DBSIZE"), ":60");
+  await redis.say("FLUSHDB");
+  assert.equal(await table.fullScan().count(), 61);
+});
