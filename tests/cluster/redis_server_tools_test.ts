@@ -72,7 +72,10 @@ const STORIES = {
     await make("plain");
     assert.match(await load("empty", "plain", 1), /--redis tags --colocate 'user:'/);
     await make("colocated", "--redis", "tags", "--colocate", "user:");
+    await shell("empty", "set unrelated '' kept");
     await load("empty", "colocated");
+    assert.equal((await shell("empty", "get unrelated ''")).result, "kept");
+    await shell("empty", "check_redis_keys");
     assert.match(await load("tags", "plain", 1), /has Redis collections.*--replace/);
     assert.match(await load("slots", "plain --replace", 1), /--redis slots/);
 

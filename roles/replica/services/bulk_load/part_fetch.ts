@@ -47,8 +47,11 @@ export interface PartProgress {
   readonly fresh: number;
 }
 
+/** The files of a part. `collections` is the result of `RedisCheck.end`, for a Redis table. */
+export type FetchedPart = TableRun & { readonly collections?: Uint8Array | undefined };
+
 /** What fetches a part: a thread, or a stand-in of a test. @throws {PartProblem} */
-export type FetchPart = (job: PartJob, context: CallContext<PartProgress>) => Promise<TableRun>;
+export type FetchPart = (job: PartJob, context: CallContext<PartProgress>) => Promise<FetchedPart>;
 
 /** What the thread does. */
 export interface PartProgram {
@@ -131,7 +134,7 @@ export async function fetchPart(
   from: Reads,
   pace: BytePace,
   { signal, progress }: CallContext<PartProgress>,
-): Promise<TableRun> {
+): Promise<FetchedPart> {
   const store: Reads = { get: (name, range) => endsWith(signal, from.get(name, range)) };
   const { part, parts } = await readPart(job, store);
   const { freeBytes, totalBytes } = diskSpaceOf(job.to);
@@ -152,11 +155,19 @@ export async function fetchPart(
   for (const name of diskFiles.list(job.to)) {
     if (!names.includes(name)) diskFiles.remove(`${job.to}/${name}`);
   }
-  const run = await inspect(job.to, names, part.index, parts, signal, job.redis);
+  const { collections, ...run } = await inspect(
+    job.to,
+    names,
+    part.index,
+    parts,
+    signal,
+    job.redis,
+  );
   if (run.rows !== part.rows) {
     throw new PartProblem(`Part ${part.index} has ${run.rows} rows, but declares ${part.rows}`);
   }
-  return await made(job, run, parts, signal);
+  const files = await made(job, run, parts, signal);
+  return collections?.length ? { ...files, collections } : files;
 }
 
 /** The part that has the rows of a partition, and perhaps those of others: a set may have fewer parts. */
@@ -270,14 +281,13 @@ async function inspect(
   count: number,
   signal: AbortSignal,
   redis?: RedisTarget,
-): Promise<TableRun> {
+): Promise<FetchedPart> {
   // Shards import this file too, and only the thread needs the check.
   const check = redis && new (await import("./redis_check.ts")).RedisCheck(redis);
   const owns = (key: Uint8Array) => ownsKey(key, index, count);
   try {
     const run = await inspectSlowly(to, names, owns, () => signal.throwIfAborted(), check?.add);
-    check?.end();
-    return run;
+    return { ...run, collections: check?.end() };
   } catch (error) {
     if (!(error instanceof RunProblem)) throw error;
     throw new PartProblem(`Part ${index}: ${error.message}`, { cause: error });

@@ -12,15 +12,22 @@ import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
 import { makeShallow } from "../../../../storage/leveldb/joined_tables.ts";
-import type { TableRun } from "../../../../storage/leveldb/table_run.ts";
 import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable } from "../../orders.ts";
-import { type FetchPart, type PartProgress, PartThreads } from "./part_fetch.ts";
+import {
+  type FetchedPart,
+  type FetchPart,
+  PartProblem,
+  type PartProgress,
+  PartThreads,
+} from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
-import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import { encodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import { EMPTY, fromUtf8, startsWithBytes } from "../../../../src/base/bytes.ts";
+import { unpackBytes } from "../../../../src/schema/packed_bytes.ts";
 
 type Order = RequestOf<typeof TakePart>;
 type Report = ResponseOf<typeof TakePart>;
@@ -64,7 +71,7 @@ class Copy implements Job {
   readonly #order: Order;
   readonly #before: Promise<void>;
   readonly #abort = new AbortController();
-  #fetching: Promise<TableRun> | undefined;
+  #fetching: Promise<FetchedPart> | undefined;
 
   /** @param before Nothing of an earlier copy runs any more */
   constructor(
@@ -130,7 +137,8 @@ class Copy implements Job {
       reserveBytes: this.#options.reserveBytes,
       ...layout && { redis: { layout, isMerged, nowMs: this.#options.clock.now().wall } },
     }, { signal, progress });
-    const run = await this.#fetching;
+    const { collections, ...run } = await this.#fetching;
+    if (collections !== undefined) await refuseMixing(driver, collections, signal);
     signal.throwIfAborted();
     if (driver.engine === undefined) throw new Error("The replica was closed");
     if (!isReplacing) await makeShallow({ path: enginePath, engine: driver.engine });
@@ -241,6 +249,33 @@ async function forget(driver: Replica, load: number, ended: Promise<void>): Prom
   if (driver.core.takesIn === true) return;
   await ended;
   await driver.store.dropParts((number) => number <= load);
+}
+
+/** Ingestion cannot delete the old members of a Redis collection, so they could become a part of the loaded one. */
+async function refuseMixing(
+  { engine }: Replica,
+  hashKeys: Uint8Array,
+  signal: AbortSignal,
+): Promise<void> {
+  if (engine === undefined) throw new Error("The replica was closed");
+  const rows = engine.range({ gte: USER_KEYS_START, lt: USER_KEYS_END });
+  try {
+    for (const hashKey of unpackBytes(hashKeys)) {
+      signal.throwIfAborted();
+      const head = encodeKey(hashKey, EMPTY);
+      rows.seek(head);
+      const [row] = await rows.next(1, 1);
+      if (row === undefined || !startsWithBytes(row[0], head)) continue;
+      throw new PartProblem(
+        `The dataset has Redis collections whose keys have rows in the table, such as ${
+          JSON.stringify(fromUtf8(hashKey.subarray(0, 100)))
+        }. ` +
+          "Load it with --replace, or merge its input files with import",
+      );
+    }
+  } finally {
+    await rows.close();
+  }
 }
 
 async function hasRows({ engine }: Replica): Promise<boolean> {

@@ -1,11 +1,12 @@
 // Checks a part of a dataset before a Redis table ingests it. Ingestion cannot rewrite rows, so a part that would leave an
 // inconsistent or unreachable key fails the load. docs/operate/redis-tables.md, "Bulk load".
 
-import { fromUtf8 } from "../../../../src/base/bytes.ts";
+import { equalBytes, fromUtf8 } from "../../../../src/base/bytes.ts";
 import { SortedGrouper } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
 import { hasMemberRows } from "../../../../src/redis/evaluator/formats/head_row.ts";
 import { isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
 import { StoredKey } from "../../../../src/redis/evaluator/key_rows/stored_key.ts";
+import { BytesPacker } from "../../../../src/schema/packed_bytes.ts";
 import { decodeKey } from "../../../../src/schema/key_format.ts";
 import type { RedisLayout } from "../../../../src/schema/redis_layout.ts";
 import { expireTsOf, userDataOf } from "../../../../src/schema/value_format.ts";
@@ -26,6 +27,8 @@ const NAME_BYTES_SHOWN = 100;
 export class RedisCheck {
   readonly #target: RedisTarget;
   readonly #grouper: SortedGrouper;
+  readonly #collections = new BytesPacker();
+  #last: Uint8Array | undefined;
 
   constructor(target: RedisTarget) {
     this.#target = target;
@@ -38,17 +41,17 @@ export class RedisCheck {
     const row = { ...decodeKey(rawKey)!, value: userDataOf(stored), expireTs: expireTsOf(stored) };
     const key = this.#grouper.add(row);
     const { layout, isMerged } = this.#target;
-    if (
-      !isMerged || !(key === undefined ? isMemberRow(layout, row) : hasMemberRows(key.row.value))
-    ) return;
-    throw new RunProblem(
-      "the dataset has Redis collections, whose rows could mix with those of the table's keys. " +
-        "Load it with --replace, or merge its input files with import",
-    );
+    const isCollection = key === undefined
+      ? isMemberRow(layout, row)
+      : hasMemberRows(key.row.value);
+    if (!isMerged || !isCollection || (this.#last && equalBytes(this.#last, row.hashKey))) return;
+    this.#collections.add(this.#last = new Uint8Array(row.hashKey));
   };
 
-  end(): void {
+  /** @returns The packed hash keys of the collections that are merged into the partition, which must have no rows there. */
+  end(): Uint8Array {
     this.#grouper.end();
+    return this.#collections.take();
   }
 
   #check(key: StoredKey): void {
