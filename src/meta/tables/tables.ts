@@ -59,7 +59,7 @@ export function replicaCountProblem(
 }
 
 /** What is wrong with the variables of a new table; `undefined` = nothing. */
-function envsProblem(envs: ReadonlyMap<string, string>, own?: OwnOrder): string | undefined {
+function envsProblem(envs: ReadonlyMap<string, string>): string | undefined {
   for (const [key, value] of envs) {
     // The copy of another cluster's table is born as one.
     const isInherited = key === ROLE_ENV || (key === PIPELINES_DEFAULT_ENV && value === "ordered");
@@ -120,7 +120,7 @@ export function onCreateTable(
   if (!allows(levelNow(s, reign), "steady")) {
     return refuse(Err.STATE_FREEZED, levelText(s, reign));
   }
-  const strange = envsProblem(envs, own);
+  const strange = envsProblem(envs);
   if (strange !== undefined) return refuse(Err.INVALID_ARGUMENT, strange);
   const { partitionCountMax, storeBatch } = s.settings;
   if (partitionCount < 1 || partitionCount > partitionCountMax) {
