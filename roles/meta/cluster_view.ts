@@ -13,11 +13,11 @@ import type { PartitionConfig, TableInfo } from "../../src/schema/types.ts";
 
 /** See the file comment. */
 export class CoreView implements ClusterView {
-  readonly #core: Pick<MetaCore, "cluster" | "unsteady" | "reign" | "reservations">;
+  readonly #core: Pick<MetaCore, "cluster" | "unsteady" | "reign" | "reservations" | "loadedAt">;
   readonly #stores: () => readonly string[];
 
   constructor(
-    core: Pick<MetaCore, "cluster" | "unsteady" | "reign" | "reservations">,
+    core: Pick<MetaCore, "cluster" | "unsteady" | "reign" | "reservations" | "loadedAt">,
     stores: () => readonly string[] = () => [],
   ) {
     this.#core = core;
@@ -67,6 +67,10 @@ export class CoreView implements ClusterView {
   tableNamed(name: string): TableInfo | undefined {
     const table = this.#reign.cluster.byName(name);
     return table !== undefined && this.#isUsable(table) ? table.info : undefined;
+  }
+
+  loadedAt(id: TableId): number {
+    return this.#core.loadedAt(id);
   }
 
   successorOf(id: TableId, since: number): TableId | "pending" | undefined {

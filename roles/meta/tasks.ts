@@ -31,11 +31,12 @@ export function tasksOf(
   { backups = { stores: NO_STORES, settings: BACKUP_DEFAULTS }, peers }: TaskSettings,
 ): LeaderTask[] {
   const { open } = backups.stores;
-  const restores = new RestoreTask(host, open);
+  const restores: RestoreTask = new RestoreTask(host, open, (store) => backup.isRecovering(store));
+  const backup = new BackupTask(host, backups, restores.verify);
   return [
-    new LoadTask(host, open),
+    new LoadTask(host, open, backup),
     restores,
-    new BackupTask(host, backups, restores.verify),
+    backup,
     ...peers === undefined ? [] : [new RegionTask(host, peers)],
   ];
 }

@@ -1,5 +1,6 @@
 // Finds the backups in a repository without a cluster.
 
+import { notASnapshot } from "../../src/backup/snapshot_warning.ts";
 import { chooseBackup, entryOf } from "../../src/backup/restore_plan.ts";
 import type { BackupManifest } from "../../src/schema/backup_records.ts";
 import { type ObjectStore, StoreProblem } from "../../storage/objects/object_store.ts";
@@ -22,7 +23,7 @@ export async function manifestsOf(store: ObjectStore): Promise<Shelf> {
   return shelf;
 }
 
-/** Selects a backup; an empty `backup` means the newest one that has the table. @throws {Error} If there is none */
+/** Selects a backup; an empty `backup` means the newest one that has the table. Warns if it is not a consistent snapshot. @throws {Error} If there is none */
 export function pick(
   shelf: Shelf,
   { backup, table, store }: Readonly<Record<"backup" | "table" | "store", string>>,
@@ -31,5 +32,7 @@ export function pick(
   const wanted = { backup: Number(backup), untilMs: 0, table, store };
   const chosen = chooseBackup(entries, wanted, (ms) => new Date(ms).toISOString());
   if (typeof chosen === "string") throw new Error(chosen);
-  return shelf.get(chosen.object)!;
+  const manifest = shelf.get(chosen.object)!;
+  if (manifest.cut === "partition") console.error(`Warning: ${notASnapshot(manifest.backup)}`);
+  return manifest;
 }

@@ -7,6 +7,7 @@ import { type AnySetting, choice, path, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
+import { notASnapshot } from "../../src/backup/snapshot_warning.ts";
 import { mayHold } from "../../src/backup/restore_plan.ts";
 import type { BackupManifest, BackupTable } from "../../src/schema/backup_records.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
@@ -147,6 +148,7 @@ function list(shelf: Shelf, { table }: Values): number {
     const moment = new Date(cutAt).toISOString();
     const names = tables.map(({ name }) => name).join(",");
     console.log([backup, moment, cut, bytes.all, names].join("\t"));
+    if (cut === "partition") console.error(`Warning: ${notASnapshot(backup)}`);
   }
   if (rows.length === 0) console.error("There is no backup");
   return rows.length === 0 ? 1 : 0;

@@ -79,10 +79,12 @@ export interface PolicyTables {
   busy: boolean;
   /** Since when no table has had the name of a renamed one, monotonic ms. */
   readonly freeSince: Map<TableId, number>;
-  /** Archived tables that have a backup in this store. */
+  /** Archived tables that have a backup, with its repository and the time of the last bulk load before it. */
   readonly based: Map<TableId, string>;
   /** When archived tables without a backup get one, monotonic ms. */
   readonly firstAt: Map<TableId, number>;
+  /** The time of the last bulk load that `firstAt` takes into account. */
+  readonly loadedAt: Map<TableId, number>;
   lookAt: number;
 }
 
@@ -95,6 +97,7 @@ export function newPolicyTables(): PolicyTables {
     freeSince: new Map(),
     based: new Map(),
     firstAt: new Map(),
+    loadedAt: new Map(),
     lookAt: -Infinity,
   };
 }

@@ -6,7 +6,13 @@
 import type { TableId } from "../base/ids.ts";
 import { ARCHIVE_ENV } from "../schema/table_envs.ts";
 import { putChange, type StoreChange } from "../meta/state/io.ts";
-import { type BackupState, note, persist, type PolicyState } from "./backup_state.ts";
+import {
+  type BackupReign,
+  type BackupState,
+  note,
+  persist,
+  type PolicyState,
+} from "./backup_state.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import { archives, unarchive } from "./points/switches.ts";
 import { NAMES_PATH, namesValue, policyPath, type PolicyRecord, policyValue } from "./records.ts";
@@ -101,7 +107,7 @@ function store(
   });
 }
 
-/** Begins a backup of policies that archive a table which has none: until then no moment of it can be restored. */
+/** Starts a backup for each policy with an archived table that has none since its creation or its last bulk load. */
 export function startFirst(s: BackupState): void {
   const { policies, runs, tables } = s.reign!;
   if (s.now.mono < tables.lookAt) return;
@@ -120,10 +126,16 @@ export function startFirst(s: BackupState): void {
 }
 
 function isFirstDue(s: BackupState, store: string, id: TableId): boolean {
-  const { based, firstAt } = s.reign!.tables;
-  if (based.get(id) === store || s.view.table(id)!.envs.get(ARCHIVE_ENV) !== store) return false;
-  if (hasBackup(s, store, id)) {
-    based.set(id, store);
+  const { based, firstAt, loadedAt: seenLoads } = s.reign!.tables;
+  if (s.view.table(id)!.envs.get(ARCHIVE_ENV) !== store) return false;
+  const loadedAt = s.view.loadedAt(id);
+  // The pause after an earlier attempt must not delay the backup of a new load.
+  if (seenLoads.get(id) !== loadedAt) firstAt.delete(id);
+  seenLoads.set(id, loadedAt);
+  const need = `${store} ${loadedAt}`;
+  if (based.get(id) === need) return false;
+  if (hasBackup(s, store, id, loadedAt)) {
+    based.set(id, need);
     firstAt.delete(id);
     return false;
   }
@@ -132,9 +144,20 @@ function isFirstDue(s: BackupState, store: string, id: TableId): boolean {
   return s.now.mono >= at;
 }
 
-/** Whether meta knows of a good backup of a table. */
-export function hasBackup({ reign }: BackupState, store: string, id: TableId): boolean {
+/** Whether meta knows of a good backup of a table. @param since The earliest time of its snapshot, Unix ms */
+export function hasBackup(
+  { reign }: Pick<BackupState, "reign">,
+  store: string,
+  id: TableId,
+  since = 0,
+): boolean {
   return [...reign!.over.values(), ...reign!.runs.values()].some(({ record }) =>
-    record.state === "done" && record.store === store && record.tables.includes(id)
+    record.state === "done" && record.store === store && record.tables.includes(id) &&
+    record.cutAt >= since
   );
+}
+
+/** Whether a repository has a restored policy that no operator has enabled yet. */
+export function isRecovering({ policies }: BackupReign, store: string): boolean {
+  return policies.values().some(({ record }) => record.store === store && record.retentionPaused);
 }

@@ -526,5 +526,8 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     replicaCount: record.maxReplicaCount,
     reducedFrom: record.reducedFrom ?? 0,
     group: record.group ?? 0,
+    cluster: record.cluster,
+    inconsistentBackup: cut === "partition" && record.untilUs === 0,
+    lostCluster: record.isOfLostCluster ?? false,
   };
 }

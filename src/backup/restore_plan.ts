@@ -39,6 +39,8 @@ export interface RestoreRecord {
   readonly store: string;
   /** Cluster that made the backup. */
   readonly cluster: string;
+  /** That cluster is not this one, although it may have the same name. */
+  readonly isOfLostCluster?: boolean;
   /** The manifest. */
   readonly manifest: string;
   readonly backup: number;
@@ -97,7 +99,18 @@ export interface ShelfEntry {
   readonly backup: number;
   readonly cutAt: number;
   /** `lastUs`: when the last write in it was made, by the clock of its partition, microseconds; 0 = not known. */
-  readonly tables: readonly (Known & { readonly name: string; readonly lastUs: number })[];
+  readonly tables: readonly (Known & {
+    readonly name: string;
+    readonly lastUs: number;
+    /** It had never been written to. */
+    readonly isEmpty?: boolean;
+    /** The repository of its log archive. */
+    readonly archive?: string | undefined;
+  })[];
+  /** As in the manifest. */
+  readonly policy?: string;
+  readonly identity?: string | undefined;
+  readonly isRecovering?: boolean | undefined;
 }
 
 /** What of the cluster counts for a plan. */
@@ -133,16 +146,20 @@ const ID_DISTANCE = 100;
 
 /** Name of the manifest as its object has it: the backup, then the reign that wrote it. */
 export function entryOf(object: string, manifest: BackupManifest): ShelfEntry {
-  const { backup, cutAt, tables } = manifest;
+  const { backup, cutAt, tables, policy, identity, isRecovering } = manifest;
   return {
     object,
     backup,
     cutAt,
-    tables: tables.map(({ id, name, createdAt, parts }) => {
+    policy,
+    identity,
+    isRecovering,
+    tables: tables.map(({ id, name, createdAt, parts, envs }) => {
       const times = parts.map(({ timestampUs = 0 }) => timestampUs);
       // A table without a write is older than each of its writes, whatever the clock of the leader said.
       const isNew = parts.every(({ decree }) => decree === 0);
-      return { id, name, createdAt, lastUs: times.reduce((a, b) => Math.max(a, b), isNew ? 1 : 0) };
+      const lastUs = times.reduce((a, b) => Math.max(a, b), isNew ? 1 : 0);
+      return { id, name, createdAt, lastUs, isEmpty: isNew, archive: envs[ARCHIVE_ENV] };
     }),
   };
 }

@@ -36,6 +36,7 @@ const ALL = {
   dryRun: false,
   exact: false,
   tableId: 0,
+  lostCluster: false,
 } as const;
 
 /** Options of {@link Restores.metadata}. */

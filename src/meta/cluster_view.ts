@@ -18,6 +18,8 @@ export interface ClusterView {
   tableNamed(name: string): TableInfo | undefined;
   /** The table that a restore has put in this one's place since a time, Unix ms; "pending" while neither has the name. */
   successorOf(id: TableId, since: number): TableId | "pending" | undefined;
+  /** When a bulk load last finished changing a table, Unix ms; 0 if none has. */
+  loadedAt(id: TableId): number;
   /** Configurations of a table, by index. */
   partitions(id: TableId): readonly PartitionConfig[];
   config(partition: PartitionId): PartitionConfig | undefined;

@@ -101,6 +101,8 @@ export interface MetaOptions {
 /** See the file comment. */
 export class MetaCore {
   readonly #s: MetaState;
+  /** See `ClusterView.loadedAt`. The task that runs bulk loads sets it. */
+  loadedAt: (table: TableId) => number = () => 0;
 
   constructor(options: MetaOptions) {
     this.#s = {

@@ -113,6 +113,8 @@ export interface ArchiveHole {
   readonly last: number;
   /** As in a section. */
   readonly madeAt?: number;
+  /** If the missing mutation is a bulk load, its timestamp in microseconds. */
+  readonly loadedUs?: number;
 }
 
 /** The index of a bundle of the archive. */
@@ -206,6 +208,10 @@ export interface BackupManifest extends Versioned {
   readonly bytes: { readonly all: number; readonly new: number };
   /** Names of tables that were dropped while it was made, and are not in it. Absent = none. */
   readonly dropped?: readonly string[];
+  /** The identity of the cluster's metadata store. Builds up to 6052a369 wrote none. */
+  readonly identity?: string;
+  /** The cluster had a restored backup policy that no operator had enabled yet. */
+  readonly isRecovering?: boolean;
 }
 
 /** One moment of some tables: a restore point, or the cut of a backup that is being made. */

@@ -147,6 +147,8 @@ class LogReading {
   #lastUs: number;
   #waiting: Found[] = [];
   #lost = 0;
+  /** The timestamps of bulk loads in microseconds, by their decrees. */
+  readonly #loads = new Map<Decree, number>();
   /** What the newest bundle says that says something. */
   #told: Told = { at: 0, last: 0, isOver: false, count: 0 };
   /** The least that was committed after the wanted moment: nothing else was before it. */
@@ -168,6 +170,9 @@ class LogReading {
 
   /** Everything up to the wanted moment is there. */
   get isWhole(): boolean {
+    const { untilUs, to = 0 } = this.#start;
+    // The next mutation is a bulk load, and it came after the requested time.
+    if (untilUs > 0 && to < this.#next && (this.#loads.get(this.#next) ?? 0) > untilUs) return true;
     const enough = this.#enough;
     const last = Math.max(enough?.last ?? Infinity, this.#start.to ?? 0);
     return last < this.#next;
@@ -183,6 +188,7 @@ class LogReading {
     for (const hole of index.holes) {
       if (hole.partition === partition && isSameTable(hole.madeAt, createdAt)) {
         this.#lost = Math.max(this.#lost, hole.last);
+        if (hole.loadedUs !== undefined) this.#loads.set(hole.first, hole.loadedUs);
       }
     }
     for (const section of index.sections) {
@@ -248,6 +254,15 @@ class LogReading {
     const ends = this.#waiting.map(({ section }) => section.first - 1);
     for (const end of [this.#lost, last]) if (end >= this.#next) ends.push(end);
     if (ends.length === 0) return;
+    const loadedUs = this.#loads.get(this.#next);
+    if (loadedUs !== undefined) {
+      throw new StoreProblem(
+        "wrong",
+        `Partition ${this.#start.partition} ingested a bulk load at ` +
+          `${new Date(loadedUs / 1000).toISOString()}, which is not in the log archive: no time ` +
+          "between then and the next backup can be restored. Choose another time with --time",
+      );
+    }
     const text = `The log archive lacks the mutations ${this.#next} to ${Math.min(...ends)}`;
     throw new StoreProblem(
       "wrong",

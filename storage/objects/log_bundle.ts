@@ -89,9 +89,15 @@ export class BundleWriter {
     partition: string,
     first: Decree,
     last: Decree,
-    { madeAt }: Pick<ArchiveHole, "madeAt"> = {},
+    { madeAt, loadedUs }: Pick<ArchiveHole, "madeAt" | "loadedUs"> = {},
   ): void {
-    this.#holes.push({ partition, first, last, ...(madeAt === undefined ? {} : { madeAt }) });
+    this.#holes.push({
+      partition,
+      first,
+      last,
+      ...(madeAt === undefined ? {} : { madeAt }),
+      ...(loadedUs === undefined ? {} : { loadedUs }),
+    });
   }
 
   /** Notes where everything is archived that was committed at a moment. @param at Unix ms. */

@@ -22,6 +22,13 @@ import { handler, type LeaderTask, type TaskHost, type TaskReign } from "../lead
 import type { VerifyBackup } from "./restore_task.ts";
 import { type OpenStores, StoreWorker, troubleOf } from "./store_worker.ts";
 import { newestOf } from "../../../src/backup/policies.ts";
+import type { Stored } from "../../../src/backup/backup_state.ts";
+import { archives } from "../../../src/backup/points/switches.ts";
+import { hasBackup, isRecovering } from "../../../src/backup/policy_tables.ts";
+import type { RunRecord } from "../../../src/backup/records.ts";
+import type { LoadStatus } from "../../../src/schema/messages/part_rpc.ts";
+import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
+import type { TableInfo } from "../../../src/schema/types.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";
 
 /** From one look at the operator's file of stores to the next, ms. */
@@ -109,6 +116,28 @@ export class BackupTask implements LeaderTask {
       [...policies.values(), ...runs.values(), ...done].map(({ record }) => record.store),
     );
     return new Map(this.#worker.names.map((name) => [name, used.has(name)]));
+  }
+
+  /** Whether a repository has a restored policy that no operator has enabled yet. @throws {StoreError} If that is not known yet */
+  isRecovering(store: string): boolean {
+    const { reign } = this.#core;
+    if (reign !== undefined) return isRecovering(reign, store);
+    throw new StoreError(Err.SERVICE_NOT_ACTIVE, "The meta leader is loading the backup policies");
+  }
+
+  /** The state of the backup from which a table's log archive continues after a bulk load. @param loadedAt Unix ms */
+  backupAfterLoad({ tableId, envs }: TableInfo, loadedAt: number): LoadStatus["backup"] {
+    const store = envs.get(ARCHIVE_ENV) ?? "";
+    const { reign } = this.#core;
+    if (store === "") return "unneeded";
+    if (reign === undefined) return "pending";
+    if (hasBackup({ reign }, store, tableId, loadedAt)) return "done";
+    const isOwn = ({ record }: Stored<RunRecord>): boolean =>
+      record.store === store && record.backup >= loadedAt && record.tables.includes(tableId);
+    if (reign.runs.values().some(isOwn)) return "pending";
+    const hasPolicy = reign.policies.values()
+      .some(({ record }) => record.enabled && record.store === store && archives(record, tableId));
+    return hasPolicy && !reign.over.values().some(isOwn) ? "pending" : "missing";
   }
 
   /** Adds a policy of a metadata backup. @throws {StoreError} */

@@ -7,14 +7,25 @@ import {
   type BackupPin,
   type BackupPoint,
 } from "../../../src/schema/backup_records.ts";
+import type { LostCluster } from "../../../src/backup/lost_cluster.ts";
+import { isSame } from "../../../src/backup/names.ts";
 import { entryOf, type ShelfEntry } from "../../../src/backup/restore_plan.ts";
 import {
   type ExactRestore,
   findCut,
   type FoundCut,
 } from "../../../storage/objects/archived_transactions.ts";
-import { archiveFolder } from "../../../storage/objects/log_bundle.ts";
-import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
+import {
+  archiveFolder,
+  bundlePrefix,
+  bundleTime,
+  readBundleIndex,
+} from "../../../storage/objects/log_bundle.ts";
+import {
+  type ListedObject,
+  type ObjectStore,
+  StoreProblem,
+} from "../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
 
 /** How long a pin holds, ms: longer than a restore should take. */
@@ -90,6 +101,29 @@ export class RestoreShelf {
     const store = await this.#open(name, cluster);
     for await (const _ of store.list("log/", archiveFolder(since))) return true;
     return false;
+  }
+
+  /** When a lost cluster last wrote to its log archive in Unix ms, or when it made its last backup if that is later. */
+  async lastWrite(name: string, cluster: string, lost: LostCluster): Promise<number> {
+    const store = await this.#open(name, cluster);
+    const backupAt = Math.max(...lost.backups.map(({ cutAt }) => cutAt));
+    const tables = lost.backups.flatMap((entry) => entry.tables);
+    const isLost = (id: number, createdAt: number | undefined): boolean =>
+      tables.some((table) => isSame(table, { id, createdAt }));
+    const bundles: ListedObject[] = [];
+    for await (const bundle of store.list("log/", bundlePrefix(backupAt))) {
+      if (bundleTime(bundle.name) > lost.replacedAt) break;
+      bundles.push(bundle);
+    }
+    for (const bundle of bundles.reverse()) {
+      const { sections, holes, whole = [] } = await readBundleIndex(store, bundle);
+      const isOwn = whole.some(({ table, madeAt }) => isLost(table, madeAt)) ||
+        [...sections, ...holes].some((one) => isLost(parseInt(one.partition), one.madeAt));
+      if (!isOwn) continue;
+      const times = sections.map(({ lastUs }) => Math.ceil(lastUs / 1000));
+      return Math.max(bundleTime(bundle.name), ...times);
+    }
+    return backupAt;
   }
 
   /** Where the logs of a table must end so that its transactions are whole. @throws {StoreProblem} */

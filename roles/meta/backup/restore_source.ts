@@ -4,6 +4,7 @@
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";
+import { chooseCluster, lastTables, type LostCluster } from "../../../src/backup/lost_cluster.ts";
 import {
   historyOf,
   holderOf,
@@ -15,6 +16,7 @@ import {
 import {
   archivedTable,
   chooseBackups,
+  idAboveOf,
   lastMoment,
   lastWriteOf,
   pointProblem,
@@ -38,10 +40,19 @@ export interface SourceOptions extends Pick<TaskHost, "clock" | "client" | "paus
   readonly core: Pick<MetaCore, "cluster" | "reign">;
   readonly view: CoreView;
   readonly shelf: RestoreShelf;
+  /** Whether a repository has a restored policy that no operator has enabled yet. */
+  readonly isRecovering: (store: string) => boolean;
 }
 
 /** What was found. */
-export interface FoundSource {
+export interface FoundSource extends Source {
+  /** The new table gets a higher ID. */
+  readonly idAbove: number;
+  /** If the source is a lost cluster, the names of all tables that it had. */
+  readonly lostTables?: readonly string[];
+}
+
+interface Source {
   readonly shelf: readonly ShelfEntry[];
   /** The manifest, and the restore point; "" = none. */
   readonly object: string;
@@ -75,8 +86,75 @@ export class RestoreSources {
 
   /** @throws {StoreError} With what there is instead. @throws {StoreProblem} */
   async find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
+    const shelf = await this.#options.shelf.entries(asked.store, cluster);
+    const idAbove = idAboveOf(shelf);
+    const lost = this.#lostCluster(asked, cluster, shelf);
+    if (lost === undefined) return { ...await this.#findIn(shelf, asked, cluster), idAbove };
+    const found = await this.#findLost(lost, asked, cluster);
+    return { ...found, idAbove, lostTables: lastTables(lost.backups, asked.untilMs) };
+  }
+
+  /** The earlier cluster whose data the request is for, if it is not for this cluster's. */
+  #lostCluster(
+    asked: RestoreRequest,
+    cluster: string,
+    shelf: readonly ShelfEntry[],
+  ): LostCluster | undefined {
+    const { core, isRecovering } = this.#options;
+    const isOwnName = cluster === core.cluster;
+    if (asked.backup !== 0 || asked.point !== "") {
+      if (asked.lostCluster) {
+        refuse("--lost_cluster cannot be combined with a backup ID or --point");
+      }
+      return undefined;
+    }
+    // A verification is of the newest backup, whoever made it.
+    const wantsRows = asked.work === "restore" || asked.work === "read" || asked.dryRun;
+    if (!asked.lostCluster && !(isOwnName && wantsRows)) return undefined;
+    const reign = isOwnName ? core.reign : undefined;
+    const chosen = chooseCluster(shelf, {
+      identities: reign === undefined ? [] : [reign.identity.store, ...reign.identity.former],
+      tables: Array.from(reign?.cluster.tables ?? [], ([id, { info }]) => ({ ...info, id })),
+      isRecovering: isOwnName && isRecovering(asked.store),
+    }, asked);
+    return typeof chosen === "string" ? refuse(chosen) : chosen;
+  }
+
+  /** Without a time, the source is the newest data of the lost cluster: its log archive if there is one, or else its last backup. */
+  async #findLost(lost: LostCluster, asked: RestoreRequest, cluster: string): Promise<Source> {
+    const { store, table } = asked;
+    const lastMs = await this.#options.shelf.lastWrite(store, cluster, lost);
+    const isNewest = asked.untilMs === 0 || (asked.exact && asked.untilMs >= lastMs);
+    const untilMs = isNewest ? lastMs : asked.untilMs;
+    const request = { ...asked, untilMs, exact: asked.exact || isNewest };
+    const points = (await this.#options.shelf.points(store, cluster))
+      .filter(({ at }) => at < lost.replacedAt);
+    const search = { request, cluster, shelf: lost.backups, points, isLost: true };
+    const known = table === "" ? undefined : await this.#tableOf(search);
+    if (known === undefined) return await this.#reach(search, {});
+    const point = await this.#lastPoint(search, known);
+    if (!request.exact) return await this.#reach(search, { known, point });
+    const base = lost.backups.findLast(({ tables }) => tables.some((one) => isSame(one, known)));
+    const isArchived = point !== undefined ||
+      base?.tables.find((one) => isSame(one, known))?.archive === store ||
+      // The archive may have been enabled after the backup, and before the first restore point.
+      (points.every(({ at }) => at <= (base?.cutAt ?? 0)) && await this.#isArchived(search, known));
+    if (!isArchived || (isNewest && base?.cutAt === lastMs)) {
+      return await this.#reach({ ...search, request: { ...request, exact: false } }, { known });
+    }
+    const found = await this.#reach(search, { known });
+    return {
+      ...found,
+      cut: await this.#cut(found, cluster, known, { isFlushed: true, isLost: true }),
+    };
+  }
+
+  async #findIn(
+    shelf: readonly ShelfEntry[],
+    asked: RestoreRequest,
+    cluster: string,
+  ): Promise<Source> {
     const { store, table, point: name, untilMs } = asked;
-    const shelf = await this.#options.shelf.entries(store, cluster);
     const isOfMoment = asked.exact || (untilMs > 0 && asked.backup === 0);
     if (table === "" || name !== "" || !isOfMoment) {
       const point = name === "" ? undefined : await this.#named(asked, cluster);
@@ -112,15 +190,17 @@ export class RestoreSources {
     const isFlushed = await this.#archiveNow(request, known);
     const found = await this.#reach({ ...search, request: { ...request, exact: true } }, { known });
     const readsRows = request.work === "restore" || request.work === "read";
-    return readsRows ? { ...found, cut: await this.#cut(found, cluster, known, isFlushed) } : found;
+    return readsRows
+      ? { ...found, cut: await this.#cut(found, cluster, known, { isFlushed }) }
+      : found;
   }
 
   /** Where the table's logs end. That also depends on the tables with which it shares transactions. */
   async #cut(
-    { request, shelf: backups, source: { manifest } }: FoundSource,
+    { request, shelf: backups, source: { manifest } }: Source,
     cluster: string,
     known: Known,
-    isFlushed: boolean,
+    { isFlushed, isLost = false }: { isFlushed: boolean; isLost?: boolean },
   ): Promise<RestoreCut> {
     const { core, shelf } = this.#options;
     const { store, untilMs } = request;
@@ -140,7 +220,7 @@ export class RestoreSources {
         },
       });
       const others = [...tables.difference(flushed)].flatMap((id) => {
-        const info = cluster === core.cluster
+        const info = cluster === core.cluster && !isLost
           ? core.reign?.cluster.tables.get(id)?.info
           : undefined;
         return info?.envs.get(ARCHIVE_ENV) === store ? [{ id, createdAt: info.createdAt }] : [];
@@ -157,7 +237,7 @@ export class RestoreSources {
   async #reach(
     { request, cluster, shelf }: Search,
     { known, point }: { readonly known?: Known; readonly point?: ReadPoint | undefined },
-  ): Promise<FoundSource> {
+  ): Promise<Source> {
     const { store, table } = request;
     const then = point && archivedTable(point.record, known ?? table, store)!;
     const wanted = known ?? then;
@@ -201,7 +281,7 @@ export class RestoreSources {
     const { request: { table, untilMs, backup, tableId }, cluster, shelf, points } = search;
     if (backup !== 0) return sightingsOf(shelf.filter((one) => one.backup === backup), table)[0];
     const { core } = this.#options;
-    const own = cluster === core.cluster ? core.reign?.cluster : undefined;
+    const own = cluster === core.cluster && !search.isLost ? core.reign?.cluster : undefined;
     const before = points.find(({ at }) => at <= untilMs);
     const after = points.findLast(({ at }) => at > untilMs);
     const seen: Sighting[] = sightingsOf(shelf, table);
@@ -321,6 +401,8 @@ interface Search {
   readonly shelf: readonly ShelfEntry[];
   /** Newest first. */
   readonly points: readonly StoredPoint[];
+  /** The table is one of a lost cluster, so this cluster's table names are irrelevant. */
+  readonly isLost?: boolean;
 }
 
 /** A moment for people, also as a part of a name: "20261221T221500Z". @param wall Unix ms. */

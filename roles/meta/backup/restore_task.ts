@@ -23,7 +23,6 @@ import {
   type RestoreView,
 } from "../../../src/backup/restore.ts";
 import {
-  idAboveOf,
   isFormer,
   isHidden,
   planRestore,
@@ -41,6 +40,7 @@ import {
   unfinishedEnvs,
 } from "../../../src/backup/restore_rights.ts";
 import { type GroupStage, stageOf } from "../../../src/backup/restore_group.ts";
+import { sharedChoice } from "../../../src/backup/lost_cluster.ts";
 import { toJson } from "../../../src/schema/codec/json_record.ts";
 import type { Stored } from "../../../src/backup/backup_state.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
@@ -116,6 +116,7 @@ const WHOLE_BACKUP: Omit<RestoreRequest, "work" | "store" | "backup"> = {
   skipDamaged: false,
   dryRun: false,
   exact: false,
+  lostCluster: false,
 };
 
 type StoredRestore = Stored<RestoreRecord>;
@@ -162,7 +163,7 @@ export class RestoreTask implements LeaderTask {
   /** The users by which its user was judged last. */
   readonly #judged = new WeakMap<RestoreRun, unknown>();
 
-  constructor(host: TaskHost, openStore: OpenStore) {
+  constructor(host: TaskHost, openStore: OpenStore, isRecovering: (store: string) => boolean) {
     this.#host = host;
     this.#cluster = new CoreView(host.core);
     host.core.reservations = {
@@ -177,7 +178,12 @@ export class RestoreTask implements LeaderTask {
       successorOf: (table, since) => this.#successorOf(table, since),
     };
     this.#shelf = new RestoreShelf(openStore);
-    this.#sources = new RestoreSources({ ...host, view: this.#cluster, shelf: this.#shelf });
+    this.#sources = new RestoreSources({
+      ...host,
+      view: this.#cluster,
+      shelf: this.#shelf,
+      isRecovering,
+    });
   }
 
   begin(reign: TaskReign, stored: readonly StoredNode[]): void {
@@ -384,7 +390,11 @@ export class RestoreTask implements LeaderTask {
       if (isGroup) run.record = { ...run.record, group: first.record.restore };
       run.saved = run.record;
     }
-    if (asked.dryRun) return infoOf(first, clock.now().mono);
+    if (asked.dryRun) {
+      const info = infoOf(first, clock.now().mono);
+      const all = asked.table === "" ? sources[0]!.lostTables : undefined;
+      return all === undefined ? info : { ...info, tables: [...all] };
+    }
     if (asked.work === "restore") await this.#register(runs, own);
     if (this.#reign !== own) throw new StoreError(Err.OUTCOME_UNKNOWN, BEGUN_ANEW);
     for (const run of runs) {
@@ -398,21 +408,28 @@ export class RestoreTask implements LeaderTask {
   /** The sources of all tables of one backup. */
   async #findAll(asked: RestoreRequest, cluster: string): Promise<FoundSource[]> {
     if (asked.target !== "") refuse('A new name applies to one table, and "*" means all');
-    const { source } = await this.#sources.find({ ...asked, table: "" }, cluster);
-    const { backup } = source.manifest;
+    const { source, request, lostTables } = await this.#sources.find(
+      { ...asked, table: "" },
+      cluster,
+    );
+    const choice = sharedChoice(asked, {
+      backup: source.manifest.backup,
+      at: request.untilMs,
+      lostCluster: lostTables !== undefined,
+    });
     const found: FoundSource[] = [];
-    for (const { name: table } of tablesOf(source, [])) {
-      found.push(await this.#sources.find({ ...asked, table, backup }, cluster));
+    for (const table of lostTables ?? tablesOf(source, []).map(({ name }) => name)) {
+      found.push(await this.#sources.find({ ...asked, ...choice, table }, cluster));
     }
     return found;
   }
 
   #plan(found: FoundSource, reign: Reign, who: Principal | undefined): RestoreRun {
     const { core, clock } = this.#host;
-    const { request, shelf, object, source, point, known, cut } = found;
+    const { request, idAbove, object, source, point, known, cut, lostTables } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);
-    const from = { object, point, idAbove: idAboveOf(shelf) };
+    const from = { object, point, idAbove };
     const planned = planRestore(request, restore, from, source, {
       cluster: core.cluster,
       wall,
@@ -425,7 +442,11 @@ export class RestoreTask implements LeaderTask {
     if (typeof planned === "string") refuse(planned);
     const by = starterOf(who);
     const plan = cut === undefined ? planned : withCut(planned, cut);
-    const record = { ...this.#withAccess(plan, source), ...by && { by } };
+    const record = {
+      ...this.#withAccess(plan, source),
+      ...by && { by },
+      ...lostTables && { isOfLostCluster: true },
+    };
     return newRun(record, source, mono, false);
   }
 

@@ -15,10 +15,10 @@ import {
 import type { RequestOf } from "../../../src/schema/messages/rpc.ts";
 import type { Principal } from "../../../src/schema/access.ts";
 import { tableDups, takesWrites } from "../../../src/schema/dup_records.ts";
-import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import type { ObjectStore } from "../../../storage/objects/object_store.ts";
 import { SETS_FOLDER } from "../../process/backup_stores.ts";
+import type { BackupTask } from "../backup/backup_task.ts";
 import { CoreView } from "../cluster_view.ts";
 import {
   handler,
@@ -57,6 +57,7 @@ export class LoadTask implements LeaderTask {
   readonly #host: TaskHost;
   /** Opens a folder of a store. */
   readonly #openStore: (store: string, folder: string) => Promise<ObjectStore>;
+  readonly #backups: Pick<BackupTask, "backupAfterLoad">;
   readonly #view: CoreView;
   readonly #entries = new Map<number, Entry>();
   /** Tables that a load is being prepared for: from now on no split of them begins. */
@@ -66,8 +67,11 @@ export class LoadTask implements LeaderTask {
   constructor(
     host: TaskHost,
     openStore: (store: string, folder: string) => Promise<ObjectStore>,
+    backups: Pick<BackupTask, "backupAfterLoad">,
   ) {
     this.#host = host;
+    this.#backups = backups;
+    host.core.loadedAt = (table) => this.#entries.get(table)?.load.stored.loadedAt ?? 0;
     this.#openStore = openStore;
     this.#view = new CoreView(host.core);
     host.core.awaitLoads();
@@ -146,7 +150,12 @@ export class LoadTask implements LeaderTask {
     const { load } = entry;
     const isEnd = ["succeeded", "canceled", "failed"].includes(change.state ?? "");
     const endedAt = isEnd ? Math.floor(this.#host.clock.now().wall) : 0;
-    const next: StoredLoad = { ...load.stored, ...change, endedAt };
+    const next: StoredLoad = {
+      ...load.stored,
+      ...change,
+      endedAt,
+      ...isEnd && load.stored.state === "ingesting" && { loadedAt: endedAt },
+    };
     entry.isStoring = true;
     try {
       entry.version = await this.#reign!.save(next.tableId, next, entry.version);
@@ -175,7 +184,12 @@ export class LoadTask implements LeaderTask {
     if (request?.action === "start") await this.#start(table, request, who);
     else if (request !== undefined) await this.#control(table, request.action);
     const load = this.#entries.get(table.tableId)?.load;
-    return { status: load?.status(this.#view) ?? NO_LOAD };
+    if (load === undefined) return { status: NO_LOAD };
+    const { loadedAt = 0 } = load.stored;
+    const backup = load.isOver && loadedAt > 0
+      ? this.#backups.backupAfterLoad(table, loadedAt)
+      : "unneeded";
+    return { status: { ...load.status(this.#view), backup } };
   }
 
   async #start(table: TableInfo, request: Request, who: Principal | undefined): Promise<void> {
@@ -195,13 +209,6 @@ export class LoadTask implements LeaderTask {
     const unsteady = this.#view.unsteady;
     if (unsteady !== "") throw new StoreError(Err.STATE_FREEZED, unsteady);
     this.#refuseSplit(table);
-    if ((table.envs.get(ARCHIVE_ENV) ?? "") !== "") {
-      throw new StoreError(
-        Err.INVALID_STATE,
-        `Table "${name}" has a log archive, and bulk-loaded rows bypass the log: clear ` +
-          `"${ARCHIVE_ENV}", load the dataset, set the variable again and take a backup`,
-      );
-    }
     const { role } = tableDups(table.envs);
     if (role !== undefined && !takesWrites(role)) {
       throw new StoreError(
@@ -241,6 +248,7 @@ export class LoadTask implements LeaderTask {
         detail: "",
         startedAt,
         endedAt: 0,
+        loadedAt: running?.stored.loadedAt ?? 0,
         by: starterOf(who),
       });
     } finally {
@@ -299,6 +307,7 @@ const NO_LOAD: LoadStatus = {
   partitions: 0,
   ready: 0,
   taken: 0,
+  backup: "unneeded",
   detail: "",
 };
 

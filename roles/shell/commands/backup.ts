@@ -1,5 +1,6 @@
 // Single backups: make, list, look at, cancel, remove; restore points. docs/operate/backup-restore.md.
 
+import { notASnapshot } from "../../../src/backup/snapshot_warning.ts";
 import { counted } from "../../../src/base/format.ts";
 import type { BackupInfo } from "../../../src/client/mod.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
@@ -81,12 +82,16 @@ const backupApp: Command = {
     if (info.state !== "done") throw new Error(`Backup ${backup} ${info.state}: ${info.detail}`);
     context.answer(shown(info), String(backup));
     const size = `${formatBytes(info.bytesAll)}, of which ${formatBytes(info.bytesNew)} are new`;
-    context.note(`${counted(info.tables.length, "table")}, ${size}${cutText(info)}`);
+    context.note(`${counted(info.tables.length, "table")}, ${size}`);
+    warnOfInconsistent(context, [info]);
   },
 };
 
-function cutText({ cut }: BackupInfo): string {
-  return cut === "partition" ? "; each partition has its own snapshot time" : "";
+/** Prints a warning for each backup that is not a consistent snapshot. */
+export function warnOfInconsistent(context: Context, backups: readonly BackupInfo[]): void {
+  for (const { backup, cut } of backups) {
+    if (cut === "partition") context.note(`Warning: ${notASnapshot(backup)}`);
+  }
 }
 
 /** Waits for the end of a run, or for Ctrl-C. */
@@ -141,6 +146,7 @@ const lsBackup: Command = {
     for (const { backup, detail, state } of backups) {
       if (state === "failed") context.note(`${backup} failed: ${detail}`);
     }
+    warnOfInconsistent(context, backups);
     context.note(counted(backups.length, "backup"));
   },
 };
@@ -195,6 +201,7 @@ const queryBackupStatus: Command = {
     const json = { ...info, tables: info.tables.map((one) => ({ ...one })), phase, progress };
     const own = isDetailed ? { ...json, parts: parts.map((part) => ({ ...part })) } : json;
     context.answer(own, lines.join("\n"));
+    warnOfInconsistent(context, [info]);
     if (info.state === "failed") context.isNegative = true;
   },
 };

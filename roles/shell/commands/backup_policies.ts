@@ -7,7 +7,7 @@ import type { PolicyChange, PolicyState } from "../../../src/client/backups.ts";
 import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { formatSeconds, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
-import { backupRows, needFlag, STORE, storeOf } from "./backup.ts";
+import { backupRows, needFlag, STORE, storeOf, warnOfInconsistent } from "./backup.ts";
 
 const POLICY = option("-p, --policy_name", "text", "Name of the policy");
 const INTERVAL = option(
@@ -290,6 +290,7 @@ const queryPolicy: Command = {
     const texts = policies.map((state) => {
       const { policy, newestAt, nextAt, backups, healthy, moments } = state;
       const { head, rows } = backupRows(backups);
+      warnOfInconsistent(context, backups);
       const lines = [
         ...pairsOf(policy).map(([name, value]) => `${name.padEnd(10)} : ${value}`),
         `newest     : ${formatTime(Math.floor(newestAt / 1000))}${healthy ? "" : ageText(state)}`,

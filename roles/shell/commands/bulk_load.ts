@@ -22,7 +22,11 @@ const REPLACE = option(
   "bool",
   "With start: replace all rows of the table with those of the dataset",
 );
-const WAIT = option("-w, --wait", "bool", "With start: wait for completion");
+const WAIT = option(
+  "-w, --wait",
+  "bool",
+  "With start: wait for the load, and for the backup that a table with a log archive then needs",
+);
 
 const bulkLoad: Command = {
   name: "bulk_load",
@@ -135,7 +139,8 @@ async function load(context: Context, args: Args, action: Action): Promise<void>
     const progress = context.progress(1000);
     status = await context.poll(() => context.admin.bulkLoad(table, "query"), (now) => {
       progress.update(shareOf(now), 0);
-      return !isRunning(now);
+      progress.waitsFor(now.backup === "pending" ? "the backup that follows the load" : "");
+      return !isRunning(now) && now.backup !== "pending";
     });
     if (status.state !== "succeeded") context.isNegative = true;
   }
@@ -151,6 +156,14 @@ function shareOf({ state, bytesAll, bytesDone, partitions, taken }: LoadStatus):
   if (state !== "copying") return 900 + Math.floor(100 * taken / Math.max(1, partitions));
   return Math.floor(900 * bytesDone / Math.max(1, bytesAll));
 }
+
+const BACKUP_TEXTS = {
+  pending: "Point-in-time recovery resumes when the table's backup policy has made a new backup",
+  done: "Point-in-time recovery has resumed with a new backup; times between the load and that " +
+    "backup cannot be restored",
+  missing: "Warning: no time after the load can be restored until the table is backed up. Run " +
+    "backup_app, and check the table's policy with query_backup_policy",
+} as const;
 
 function textOf(table: string, status: LoadStatus): string {
   const { state, store, folder, rows, partitions, ready, taken, detail } = status;
@@ -169,6 +182,7 @@ function textOf(table: string, status: LoadStatus): string {
     lines.push(`${taken} of ${partitions} partitions have ingested it`);
   }
   if (detail !== "") lines.push(isRunning(status) ? `Waiting for ${detail}` : detail);
+  if (status.backup !== "unneeded") lines.push(BACKUP_TEXTS[status.backup]);
   return lines.join("\n");
 }
 

@@ -1,12 +1,14 @@
 // Commands that make something of a backup: a table, a proof that it would work, some rows of one. Meta does the work, so
 // they only ask, and show how far it is. docs/internals/backup-format.md, "Restoring".
 
+import { sharedChoice } from "../../../src/backup/lost_cluster.ts";
 import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { RESTORE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { RestoreInfo, RestoreOptions } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, eitherText, type Flag, option } from "../declare.ts";
+import { notASnapshot } from "../../../src/backup/snapshot_warning.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { endOf } from "../life.ts";
 import { formatBytes, type Json } from "../render.ts";
@@ -62,6 +64,7 @@ const restoreApp: Command = {
     "restore_app orders -b local -n orders_old",
     'restore_app orders -b local --time "2026-12-21 22:15" --replace',
     "restore_app '*' -b local  # all tables of the latest backup",
+    "restore_app '*' -b local --lost_cluster  # after the loss of a whole cluster",
   ],
   positionals: [argument("[table]", "text", "Name of the table in the backup, or * for all")],
   flags: [
@@ -83,6 +86,11 @@ const restoreApp: Command = {
       "text",
       "Expiry times: keep them, shift them by the age of the backup, or remove them",
       { choices: ["keep", "shift", "none"], default: "keep" },
+    ),
+    option(
+      "--lost_cluster",
+      "bool",
+      "Restore the newest data of the cluster that this one replaces, including its log archive",
     ),
     option("--replace", "bool", "Take over the name from an existing table"),
     option(
@@ -124,14 +132,17 @@ const restoreApp: Command = {
       hashKeys: await hashKeysOf(context, args.text("hash_keys")),
       ttl: (args.text("ttl") ?? "keep") as "keep" | "shift" | "none",
       replace: args.has("replace"),
+      lostCluster: args.has("lost_cluster"),
       skipDamaged: args.has("skip_bad_partition"),
     };
     if (args.has("dry_run")) return await dryRun(context, options);
     const infos: RestoreInfo[] = [];
     const { restores } = context.admin;
-    const { tables, backup } = await tablesOf(context, options);
-    for (const table of tables) {
-      const first = await restores.start({ ...options, table, backup });
+    const plan = await planOf(context, options);
+    context.note(`Restoring ${planText(plan)}`);
+    const choice = options.table === "*" ? sharedChoice(options, plan) : {};
+    for (const table of namesOf(context, options, plan)) {
+      const first = await restores.start({ ...options, ...choice, table });
       const started = table === "*" ? await membersOf(context, first) : [first];
       infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
     }
@@ -139,27 +150,52 @@ const restoreApp: Command = {
   },
 };
 
-/** The names that are meant. All of them are of one backup: the next one may be finished while these are restored. */
-async function tablesOf(
-  context: Context,
-  options: RestoreOptions,
-): Promise<{ readonly tables: readonly string[]; readonly backup: number }> {
-  const { table = "", backup = 0, target } = options;
-  if (table !== "*") return { tables: [table], backup };
-  if (target !== "") throw new UsageProblem("-n names one table, and * means all");
-  const look: RestoreOptions = { ...options, table: "", work: "files", dryRun: true };
-  const found = await context.admin.restores.start(look);
-  if (!options.replace) return found;
-  if (found.replicaCount > 0) return { tables: ["*"], backup: found.backup };
+/** What the meta leader would restore. */
+async function planOf(context: Context, options: RestoreOptions): Promise<RestoreInfo> {
+  const isAll = options.table === "*";
+  if (isAll && options.target !== "") throw new UsageProblem("-n names one table, and * means all");
+  const all = isAll ? { table: "", work: "files" as const } : {};
+  const plan = await context.admin.restores.start({ ...options, ...all, dryRun: true });
+  if (options.lostCluster && !plan.lostCluster) {
+    throw new Error("The meta leader runs an earlier build without --lost_cluster; upgrade it");
+  }
+  if (plan.inconsistentBackup) context.warn(`Warning: ${notASnapshot(plan.backup)}`);
+  return plan;
+}
+
+function planText({ tables, cluster, lostCluster, backup, at }: RestoreInfo): string {
+  const whose = `${lostCluster ? "the lost " : ""}cluster${cluster && ` "${cluster}"`}`;
+  return `${tables.join(", ")} of ${whose} as of ${timeOf(at)} (backup ${backup})`;
+}
+
+/** The table names of the requests that start the restore. */
+function namesOf(context: Context, options: RestoreOptions, plan: RestoreInfo): readonly string[] {
+  if (options.table !== "*") return [options.table!];
+  if (!options.replace) return plan.tables;
+  if (plan.replicaCount > 0) return ["*"];
   context.note("The meta leader runs an earlier build, which replaces the tables one at a time");
-  return found;
+  return plan.tables;
 }
 
 async function dryRun(context: Context, options: RestoreOptions): Promise<void> {
-  const table = options.table === "*" ? "" : options.table!;
-  if (table !== "") await context.admin.restores.start({ ...options, dryRun: true });
-  const look: RestoreOptions = { ...options, table, target: "", hashKeys: [], work: "files" };
-  const info = await waitFor(context, await context.admin.restores.start(look));
+  const plan = await planOf(context, options);
+  context.note(`This would restore ${planText(plan)}`);
+  const look: RestoreOptions = { ...options, target: "", hashKeys: [], work: "files" };
+  // The tables of a lost cluster can be in different backups.
+  const looks: RestoreOptions[] = plan.lostCluster
+    ? plan.tables.map((table) => ({ ...look, ...sharedChoice(options, plan), table }))
+    : [{ ...look, table: options.table === "*" ? "" : options.table! }];
+  const infos: RestoreInfo[] = [];
+  for (const one of looks) {
+    infos.push(await waitFor(context, await context.admin.restores.start(one)));
+  }
+  const sum = (key: "parts" | "bytesAll"): number => infos.reduce((n, one) => n + one[key], 0);
+  const info = infos.find(({ state }) => state !== "done") ?? {
+    ...infos[0]!,
+    tables: infos.flatMap(({ tables }) => tables),
+    parts: sum("parts"),
+    bytesAll: sum("bytesAll"),
+  };
   const text = info.state === "done"
     ? `Backup ${info.backup}, as of ${timeOf(info.at)}, has all ${
       counted(info.parts, "partition")
@@ -238,6 +274,7 @@ function textOf(info: RestoreInfo): string {
     case "done": {
       const cut = info.cut === "all" ? "" : ", by each partition's own clock";
       const partial = info.partialTransactions ? `\n  ${PARTIAL_TRANSACTIONS}` : "";
+      const snapshot = info.inconsistentBackup ? `\n  Warning: ${notASnapshot(backup)}` : "";
       const former = info.former === ""
         ? ""
         : `; the previous table was renamed to "${info.former}"`;
@@ -249,7 +286,7 @@ function textOf(info: RestoreInfo): string {
         : `; MISSING: partition ${listNames(skipped)}, ${detail}`;
       const done = work === "restore" ? `has ${counted(rows, "row")}` : "is intact";
       const access = info.access === "" ? "" : `\n  Permissions: ${info.access}`;
-      return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${partial}${access}`;
+      return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${snapshot}${partial}${access}`;
     }
     default:
       return `Restore ${restore} of ${what} ${state}: ${detail}`;

@@ -24,6 +24,7 @@ import { type Cut, lacksPartition, pointTable, takeCut } from "./cut.ts";
 import type { Trouble } from "../io.ts";
 import { runPath, type RunRecord, runValue } from "../records.ts";
 import { keptOf, newPart, NOT_CUT, type Part, retryMs, type Run, startOver } from "./run_state.ts";
+import { isRecovering } from "../policy_tables.ts";
 import { retain } from "../removal.ts";
 import { backupsOf, lookAt, manifestName, shownOf } from "../shelf.ts";
 
@@ -332,7 +333,11 @@ function seal(s: BackupState, run: Run): void {
   run.phase = "sealing";
   const { backup, store: name } = run.record;
   const object = manifestName(backup, s.reign!.epoch);
-  const record = manifestOf(s.view.cluster, run);
+  const record: BackupManifest = {
+    ...manifestOf(s.view.cluster, run),
+    identity: s.view.identities[0]!,
+    ...isRecovering(s.reign!, run.record.store) && { isRecovering: true },
+  };
   atStore(s, name, { op: "put", name: object, record }, () => {
     s.reign!.shelves.get(name)?.backups.set(object, shownOf(record, object, name));
     run.ending = { state: "done", point: object };

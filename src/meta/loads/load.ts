@@ -28,6 +28,8 @@ export interface StoredLoad {
   readonly detail: string;
   readonly startedAt: number;
   readonly endedAt: number;
+  /** When this load or an earlier one last finished changing the table, Unix ms. */
+  readonly loadedAt?: number;
   /** Absent = no rights were asked for. */
   readonly by?: Starter | undefined;
 }
@@ -172,7 +174,7 @@ export class Load {
     return { state: "failed", detail: `No progress for an hour: ${this.#waitsFor(configs)}` };
   }
 
-  status(view: ClusterView): LoadStatus {
+  status(view: ClusterView): Omit<LoadStatus, "backup"> {
     const { stored } = this;
     const configs = this.#parents(view);
     const { done, all } = this.#bytes();

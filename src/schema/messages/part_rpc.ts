@@ -76,6 +76,11 @@ export const loadStatus = struct({
   detail: str,
   /** Rows of the set that had expired when the load began. */
   expired: withDefault(u53, 0),
+  /**
+   * Loaded rows bypass the log, so a table with a log archive needs a backup after the load. `pending`: its policy is making one.
+   * `missing`: that has failed, or no enabled policy archives the table.
+   */
+  backup: withDefault(choice("unneeded", "pending", "done", "missing"), "unneeded"),
 });
 export type LoadStatus = Of<typeof loadStatus>;
 

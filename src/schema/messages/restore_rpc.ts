@@ -59,6 +59,12 @@ export const restoreInfo = struct({
   reducedFrom: withDefault(u16, 0),
   /** The same for all restores that replace their tables together; 0 for others. */
   group: withDefault(u53, 0),
+  /** The name of the cluster that made the backup; "" from a leader of 6052a369 or earlier. */
+  cluster: withDefault(str, ""),
+  /** The data is that of an earlier cluster, which this one replaces. */
+  lostCluster: withDefault(bool, false),
+  /** The rows are those of a backup in which each partition has its own snapshot time. */
+  inconsistentBackup: withDefault(bool, false),
 });
 export type RestoreInfo = Of<typeof restoreInfo>;
 
@@ -102,6 +108,8 @@ export const StartRestore = defineTableChange({
     tableId: withDefault(u32, 0),
     meant: meantTable,
     revision: seenRevision,
+    /** Ignore this cluster's own backups. Without a time, the lost cluster's log archive is applied up to its end. */
+    lostCluster: withDefault(bool, false),
   },
   response: { info: restoreInfo },
 });

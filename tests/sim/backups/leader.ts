@@ -249,6 +249,7 @@ function viewOf(servers: SimServers): ClusterView {
     stores: ["store"],
     unsteady: "",
     successorOf: () => undefined,
+    loadedAt: () => 0,
     get tables() {
       return [...servers.tables.values()];
     },

@@ -19,7 +19,7 @@ export interface Plan {
    * command. `undefined` = the line carries everything at once.
    */
   readonly line: LineRates | undefined;
-  /** Every write goes into the archive, which takes no loads. */
+  /** Every write goes into the archive. */
   readonly archives: boolean;
   /** Clusters that split the shared table: a split of one side makes the other one compare, which mends what was lost. */
   readonly splitters: readonly number[];
@@ -68,7 +68,7 @@ export function drawPlan(draw: Prng): Plan {
   const hasThird = clusters === 2 && draw.chance(0.3);
   const archives = draw.chance(0.6);
   for (const name of LATER) if (draw.chance(1 / 4)) without.add(name);
-  without.add(archives ? "load" : "archive");
+  if (!archives) without.add("archive");
   return {
     ...{ clusters: hasThird ? 3 : clusters, peers, busyMs, without, line, splitters, archives },
   };

@@ -445,7 +445,7 @@ function addSections(
     const { decree, timestampUs, body } = mutation;
     if (ingestIn(body) !== undefined) {
       end({ ...same, afterUs: timestampUs });
-      writer.miss(name, decree, decree, same);
+      writer.miss(name, decree, decree, { ...same, loadedUs: timestampUs });
       continue;
     }
     section.push(mutation);

@@ -222,3 +222,18 @@ Deno.test("A half comes before the one that it gave away, whichever was archived
   const { starts } = await new ArchiveReader(store).halves(startAt(1), 4);
   assert.deepEqual(starts.map(({ partition }) => partition), ["3.4", "3.12"]);
 });
+
+Deno.test("Every time before a bulk load can be read, and a later one names the load", async () => {
+  const store = new MapStore();
+  const writer = new BundleWriter();
+  const loadedUs = MUTATIONS[50]!.timestampUs;
+  writer.add("3.0", MUTATIONS.slice(0, 50));
+  writer.miss("3.0", 51, 51, { loadedUs });
+  const body = writer.finish();
+  await store.put(bundleName(FIRST_US / 1000, "a:1", 0), body, sha256Hex(body));
+  const before = new ArchiveReader(store).read(startAt(1, { untilUs: loadedUs - 1 }));
+  assert.equal((await Array.fromAsync(before.mutations)).length, 50);
+  assert.equal(before.wholeUntil, Infinity);
+  const after = new ArchiveReader(store).read(startAt(1, { untilUs: loadedUs }));
+  await assert.rejects(Array.fromAsync(after.mutations), /3\.0 ingested a bulk load at 20/);
+});

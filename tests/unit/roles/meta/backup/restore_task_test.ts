@@ -72,7 +72,9 @@ async function leader() {
     },
     // deno-lint-ignore no-explicit-any -- no server is asked before the table is there
   } as any;
-  const tasks = new LeaderTasks(host, [new RestoreTask(host, () => Promise.resolve(store))]);
+  const tasks = new LeaderTasks(host, [
+    new RestoreTask(host, () => Promise.resolve(store), () => false),
+  ]);
   const beats = async () => {
     for (let i = 0; i < 4; i++) {
       beat();

@@ -69,7 +69,9 @@ async function world(state: string) {
     },
     // deno-lint-ignore no-explicit-any -- only what a beat looks at
   } as any;
-  const tasks = new LeaderTasks(host, [new LoadTask(host, host.openStore)]);
+  const tasks = new LeaderTasks(host, [
+    new LoadTask(host, host.openStore, { backupAfterLoad: () => "unneeded" }),
+  ]);
   const beats = async () => {
     for (let i = 0; i < 3; i++) {
       beat();

@@ -103,7 +103,7 @@ Deno.test("Tables from outside are a hole", async () => {
   const one = leader(0, [mutation(1), mutation(2), ingest, mutation(4)]);
   const [bundle] = await collect([one]);
   assert.deepEqual(bundle!.sections.map(({ first, last }) => [first, last]), [[1, 2], [4, 4]]);
-  assert.deepEqual(bundle!.holes, [{ partition: "1.0", first: 3, last: 3 }]);
+  assert.deepEqual(bundle!.holes, [{ partition: "1.0", first: 3, last: 3, loadedUs: 3 }]);
   assert.equal(archivedIn(one.core.holds), 4);
 });
 

@@ -1,0 +1,7 @@
+// The warning that every command prints when it lists or reads a backup with `cut: "partition"`.
+// docs/operate/backup-restore.md, "Consistency".
+
+/** Explains that a backup is not a consistent snapshot. */
+export function notASnapshot(backup: number): string {
+  return `backup ${backup} is not a consistent snapshot: each partition has its own snapshot time`;
+}
