@@ -67,6 +67,8 @@ export interface RestoreRecord {
   readonly idAbove: number;
   readonly partitionCount: number;
   readonly maxReplicaCount: number;
+  /** The expected size of each new partition; absent if it is not known. */
+  readonly partitionBytes?: number;
   /** The replica count in the backup, if the cluster has too few servers for it. */
   readonly reducedFrom?: number;
   /** The ID of the first of the restores that replace their tables together (restore_group.ts). */
@@ -369,6 +371,8 @@ export function planRestore(
     idAbove: from.idAbove,
     partitionCount,
     maxReplicaCount,
+    ...makes && hashKeys.length === 0 &&
+      { partitionBytes: Math.ceil(bytesOf(table) / partitionCount) },
     ...isReduced && { reducedFrom: table.maxReplicaCount },
     hashKeys: hashKeys.map(toHex),
     store,
@@ -402,6 +406,10 @@ export function tablesOf(
     const base = manifest.tables.find(({ id }) => id === then.id);
     return base === undefined ? [] : [{ ...then, parts: base.parts }];
   });
+}
+
+function bytesOf({ parts }: BackupTable): number {
+  return parts.reduce((sum, { data = 0 }) => sum + data, 0);
 }
 
 function pickPlain({ work, ttl, replace, skipDamaged }: RestoreRequest) {

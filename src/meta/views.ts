@@ -239,6 +239,7 @@ function warnings(s: MetaState, reign: Reign): [string, string][] {
     foreignText(reign),
     aheadText(reign),
     reign.backupWarning ?? "",
+    spaceText(s, reign),
     doubt === undefined || !isLong ? "" : doubtText(reign, doubt),
     doubt === undefined ? outdatedText(reign) : "",
   ]);
@@ -255,6 +256,12 @@ function engineDetails({ detector }: Reign): [string, string][] {
     "storage_engine",
     `not built on ${names}; install g++, run "pegasus engine" and restart`,
   ]];
+}
+
+/** The cure repeats this finding at each of its intervals, for as long as it holds. */
+function spaceText({ now, settings }: MetaState, { spaceWarning }: Reign): string {
+  const { text = "", at = -Infinity } = spaceWarning ?? {};
+  return now.mono - at < 3 * settings.cureIntervalMs ? text : "";
 }
 
 /** Copies that hold committed writes which their partitions have lost. */

@@ -50,6 +50,7 @@ import {
   type OwnOrder,
   putChange,
 } from "../../../src/meta/state/io.ts";
+import { claimTableSpace } from "../../../src/meta/state/disk_use.ts";
 import { type Hold, notWhile } from "../../../src/meta/state/reserved.ts";
 import type { Reign } from "../../../src/meta/state/meta_state.ts";
 import { whyKept } from "../../../src/meta/tables/shared.ts";
@@ -176,6 +177,10 @@ export class RestoreTask implements LeaderTask {
         isHidden(table) &&
         (!this.#isKnown || this.#open().some(({ hidden }) => table === hidden)),
       successorOf: (table, since) => this.#successorOf(table, since),
+      expectedBytes: (table) =>
+        isHidden(table)
+          ? this.#open().find(({ hidden }) => table === hidden)?.partitionBytes ?? 0
+          : 0,
     };
     this.#shelf = new RestoreShelf(openStore);
     this.#sources = new RestoreSources({
@@ -385,6 +390,7 @@ export class RestoreTask implements LeaderTask {
     const [reign, own] = [core.reign, this.#reign];
     if (reign === undefined || own === undefined) throw new StoreError(Err.FORWARD_TO_OTHERS, "");
     const runs = sources.map((found) => this.#plan(found, reign, who));
+    this.#checkSpace(runs, reign);
     const first = runs[0] ?? refuse("The backup has no tables");
     for (const run of runs) {
       if (isGroup) run.record = { ...run.record, group: first.record.restore };
@@ -403,6 +409,22 @@ export class RestoreTask implements LeaderTask {
       logger.info("Restore started", { restore, backup, target });
     }
     return infoOf(first, clock.now().mono);
+  }
+
+  /** @throws {StoreError} If the servers lack the disk space for the new tables */
+  #checkSpace(runs: readonly RestoreRun[], reign: Reign): void {
+    const uses = [...reign.detector.nodes]
+      .filter(({ node, alive }) => alive && !isDrained(reign, node))
+      .map(({ diskUse }) => diskUse && { ...diskUse });
+    for (const { record } of runs) {
+      const { target, partitionCount, maxReplicaCount, partitionBytes = 0 } = record;
+      const problem = claimTableSpace(uses, partitionCount, maxReplicaCount, partitionBytes);
+      if (problem === undefined) continue;
+      refuse(
+        `Cannot restore "${target}". ${problem}: free some space, add servers, or choose a lower ` +
+          "--replica_count",
+      );
+    }
   }
 
   /** The sources of all tables of one backup. */

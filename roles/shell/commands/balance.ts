@@ -79,7 +79,7 @@ const balance: Command = {
     await admin.balance("start");
     if (args.has("no_wait")) return context.answer({ started: true }, "OK, started");
     const startedAt = performance.now();
-    const { started, isDone } = await watchBalance(context);
+    const { started, isDone, spaceLimits } = await watchBalance(context);
     // A run that was going on has begun some already.
     const moves = started - (plan.running ? plan.started : 0);
     const seconds = Math.round(performance.now() - startedAt) / 1000;
@@ -88,9 +88,10 @@ const balance: Command = {
       ? `Interrupted after ${counted(moves, "move")}; the balancer is still running, balance ` +
         "--stop stops it"
       : moves === 0
-      ? "OK, the cluster is balanced"
+      ? `OK, the cluster is ${balancedText(spaceLimits)}`
       : `OK, after ${counted(moves, "move")} in ${formatSeconds(seconds)}`;
-    context.answer({ moves, seconds, done: isDone }, text);
+    const result = { moves, seconds, done: isDone, ...limitsJson(spaceLimits) };
+    context.answer(result, [text, ...limitLines(spaceLimits)].join("\n"));
   },
 };
 
@@ -136,7 +137,22 @@ function sharesOf({ next }: BalanceState, nodes: readonly NodeInfo[]): Json[][] 
   });
 }
 
-function planJson({ next, waitsFor, isMore }: BalanceState, shares: readonly Json[][]): Json {
+function balancedText(spaceLimits: readonly string[]): string {
+  return spaceLimits.length === 0 ? "balanced" : "as balanced as its disks allow";
+}
+
+function limitLines(spaceLimits: readonly string[]): string[] {
+  return spaceLimits.map((limit) => `Other replicas stay, because ${limit}`);
+}
+
+function limitsJson(spaceLimits: readonly string[]): Record<string, Json> {
+  return spaceLimits.length === 0 ? {} : { space_limits: [...spaceLimits] };
+}
+
+function planJson(
+  { next, waitsFor, isMore, spaceLimits }: BalanceState,
+  shares: readonly Json[][],
+): Json {
   return {
     moves: next.map(({ partition, kind, from, to }) => ({
       partition: formatPartition(partition),
@@ -146,17 +162,21 @@ function planJson({ next, waitsFor, isMore }: BalanceState, shares: readonly Jso
     })),
     is_more: isMore,
     waits_for: waitsFor,
+    ...limitsJson(spaceLimits),
     servers: rowObjects(SHARE_HEAD, shares),
   };
 }
 
 function planText(
   context: Context,
-  { next, waitsFor, isMore }: BalanceState,
+  { next, waitsFor, isMore, spaceLimits }: BalanceState,
   shares: readonly Json[][],
 ): string {
   const wait = waitsFor === "" ? [] : [`Nothing can move now: ${waitsFor}`];
-  if (next.length === 0) return wait[0] ?? "Nothing to move: the cluster is balanced";
+  if (next.length === 0) {
+    const text = wait[0] ?? `Nothing to move: the cluster is ${balancedText(spaceLimits)}`;
+    return [text, ...limitLines(spaceLimits)].join("\n");
+  }
   const rows = next.slice(0, SHOWN_MAX)
     .map(({ partition, kind, from, to }) => [formatPartition(partition), kind, from, to]);
   const rest = next.length - rows.length;
@@ -169,12 +189,13 @@ function planText(
     `${counted(next.length, "move")}${isMore ? ", more to come" : ""}: ${kinds.join(", ")}`,
     "",
     context.renderTable(SHARE_HEAD, shares),
+    ...limitLines(spaceLimits),
     ...wait,
   ].join("\n");
 }
 
 /** Until shares are equal, or Ctrl-C. @returns Moves the run has begun, and whether it has ended */
-async function watchBalance(context: Context): Promise<{ started: number; isDone: boolean }> {
+async function watchBalance(context: Context): Promise<BalanceState & { isDone: boolean }> {
   const startedAt = performance.now();
   let shown = "";
   // At level lively it never stops running: equal shares end the wait.
@@ -195,7 +216,7 @@ async function watchBalance(context: Context): Promise<{ started: number; isDone
     shown = figures + wait;
     return false;
   });
-  return { started: last.started, isDone: isDone(last) };
+  return { ...last, isDone: isDone(last) };
 }
 
 const drain: Command = {
@@ -262,8 +283,11 @@ async function whyNotTaken(
   const usable = roomy.filter(({ node }) => !blackList.includes(node));
   if (usable.length < wanted) return "the other servers with free space are on the blacklist";
   const hosts = new Set(usable.map(({ node, labels }) => placeOf(node, labels).host)).size;
+  const { spaceLimits } = await admin.balance("status");
   return hosts < wanted
     ? `${wanted} replicas need separate hosts, but the other servers are on only ${hosts}`
+    : spaceLimits.length > 0
+    ? spaceLimits.join("; ")
     : "the other servers restarted too often recently and get no new replicas for now";
 }
 

@@ -11,6 +11,8 @@ import type { Action, PartitionState } from "../state/cluster_state.ts";
 import { membersOf } from "../state/config_change.ts";
 import { crowdingOf, placeOf } from "../state/domains.ts";
 import { isDrained } from "../servers/drain.ts";
+import { fits, noSpaceText } from "../state/disk_use.ts";
+import { replicaBytes } from "../state/replica_sizes.ts";
 import { isFull } from "../state/failure_detector.ts";
 import { startActions } from "../partitions/cure.ts";
 import type { MetaBody, Token } from "../state/io.ts";
@@ -34,6 +36,9 @@ const ROUND_MOVES_MAX = 10;
 
 /** Moves a plan shows at most. */
 const PLAN_MOVES_MAX = 1000;
+
+/** Servers for which a plan explains why they get no more replicas. */
+const LIMITS_MAX = 20;
 
 /** Moves times servers and partitions that a plan may take. */
 const PLAN_WORK = 300_000;
@@ -172,7 +177,13 @@ function* foresee(s: MetaState, reign: Reign): Work<void> {
   const next = yield* plan.round(ROUND_MOVES_MAX, false);
   const rest = [...next, ...yield* plan.rounds(movesMax - next.length)];
   const until = s.now.mono + items / FORECAST_ITEMS_PER_MS;
-  const forecast = { next, rest, isMore: rest.length >= movesMax, until };
+  const forecast = {
+    next,
+    rest,
+    isMore: rest.length >= movesMax,
+    spaceLimits: plan.spaceLimits.slice(0, LIMITS_MAX),
+    until,
+  };
   balance.forecast = forecast;
   for (const tell of balance.waiting.splice(0)) tell(forecast);
 }
@@ -196,7 +207,7 @@ export function onBalance(
   const moving = hindrance === undefined ? 0 : movesNow(reign);
   const waitsFor = allows(level, "steady") ? hindrance ?? "" : levelText(s, reign);
   reign.waiting.add(token);
-  withForecast(s, reign, ({ next, rest, isMore }) =>
+  withForecast(s, reign, ({ next, rest, isMore, spaceLimits }) =>
     reply<"balance">(s, token, {
       running: wantsAll(s, reign),
       waitsFor,
@@ -205,6 +216,7 @@ export function onBalance(
       next: action === "plan" ? [...rest] : waitsFor === "" ? [...next] : [],
       remaining: Math.max(0, rest.length - moving),
       isMore,
+      spaceLimits: [...spaceLimits],
     }));
   if (action === "start" && hindrance === undefined && isTime(s, reign)) beginRound(s, reign);
 }
@@ -235,7 +247,13 @@ export function onMoveReplica(
   if (partition.inFlight !== undefined || partition.actions.length > 0) {
     return fail(s, token, Err.BUSY, `${name} is being changed; try again`);
   }
-  const refusal = refusalOf(reign, table.info.maxReplicaCount, partition, move);
+  const refusal = refusalOf(
+    reign,
+    table.info.maxReplicaCount,
+    partition,
+    move,
+    replicaBytes(s.reservations, table, partition),
+  );
   if (refusal !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, `${name}: ${refusal}`);
   note(s, "balance", { done: false, moves: 1 });
   startActions(s, reign, table, partition, actionsOf(move, partition, s.now.mono));
@@ -248,6 +266,7 @@ function refusalOf(
   replicaCount: number,
   partition: PartitionState,
   { kind, from, to }: Move,
+  bytes: number,
 ): string | undefined {
   const { config } = partition;
   if (!isHealthy(reign, partition, replicaCount)) {
@@ -266,6 +285,7 @@ function refusalOf(
   if (membersOf(config).includes(to)) return `${to} is already a member`;
   if (state?.alive !== true) return `${to} is not alive`;
   if (isFull(state)) return `${to} has no free space for new replicas`;
+  if (!fits(state.diskUse, bytes)) return noSpaceText(to, state.diskUse!, bytes);
   if (reign.blackList.nodes.has(to)) return `${to} is on the blacklist`;
   const places = (members: readonly NodeId[]) =>
     members.map((node) => placeOf(node, reign.detector.get(node)?.labels ?? new Map()));

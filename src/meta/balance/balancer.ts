@@ -1,6 +1,6 @@
 // Where replicas should go so that servers carry equal shares: a pure plan over a picture of the cluster.
 // Invariants: no step leaves a partition with fewer members, or more of them in one failure domain; every group of
-// steps lowers an ordered list of imbalances (crowding, primaries per table, primaries, replicas per table,
+// steps lowers an ordered list of imbalances (crowding, disk use, primaries per table, primaries, replicas per table,
 // replicas, primaries per shard), so planning always ends. Rules: docs/internals/meta.md, "Balancer".
 
 import { type NodeId, type PartitionId, type TableId, tableOf } from "../../base/ids.ts";
@@ -12,9 +12,11 @@ import {
   membersIn,
   type Move,
   Shares,
+  type SpaceView,
 } from "../state/shares.ts";
 import type { Work } from "../state/work.ts";
 import { compareCosts, moveOf, type Shift, Shifts } from "./shifts.ts";
+import { SpacePlan } from "./space_plan.ts";
 
 /** To count a partition, in looks at one. */
 const COUNTED = 3;
@@ -23,20 +25,23 @@ const COUNTED = 3;
 export class Plan implements KeptPlan {
   readonly shares: Shares;
   readonly #taken = new Set<PartitionId>();
-  readonly #shifts: Shifts;
+  #space!: SpacePlan;
+  #shifts!: Shifts;
+  /** Partitions that could not be drained or spread, which may change with the disk space. */
+  readonly #postponed = new Set<PartitionId>();
   /** Partitions with members that may have to leave a drained server, or a shared failure domain. */
   readonly #toDrain = new Set<PartitionId>();
   readonly #toSpread = new Set<PartitionId>();
   /** Tables whose primaries cannot be made more equal, as long as none of their partitions changes. */
   readonly #evenTables = new Set<TableId>();
 
-  private constructor(shares: Shares) {
+  private constructor(shares: Shares, space: SpaceView | undefined) {
     this.shares = shares;
-    this.#shifts = new Shifts(shares, this.#taken);
+    this.#useSpace(space);
   }
 
-  static *of({ nodes, partitions }: BalanceView): Work<Plan> {
-    const plan = new Plan(new Shares(nodes));
+  static *of({ nodes, partitions, space }: BalanceView): Work<Plan> {
+    const plan = new Plan(new Shares(nodes), space);
     for (const p of partitions) {
       plan.shares.add(p);
       plan.#watch(p);
@@ -49,10 +54,35 @@ export class Plan implements KeptPlan {
     this.shares.remove(id);
     this.#toSpread.delete(id);
     this.#toDrain.delete(id);
+    this.#postponed.delete(id);
     this.#evenTables.delete(tableOf(id));
     if (p === undefined) return;
     this.shares.add(p);
     this.#watch(p);
+  }
+
+  setSpace(space: SpaceView | undefined): void {
+    if (this.#space.refusals.size > 0) {
+      for (const id of this.#postponed) this.#watch(this.shares.get(id));
+      this.#evenTables.clear();
+    }
+    this.#postponed.clear();
+    this.#useSpace(space);
+  }
+
+  #useSpace(space: SpaceView | undefined): void {
+    this.#space = new SpacePlan(space, this.shares.targets);
+    this.#shifts = new Shifts(this.shares, this.#taken, this.#space);
+  }
+
+  /** Why servers end up with fewer replicas than the others, or leave some on a drained server. */
+  get spaceLimits(): string[] {
+    const { shares } = this;
+    const most = Math.max(...shares.targets.map((node) => shares.of(node).replicas));
+    const isStuck = this.#postponed.size > 0;
+    return [...this.#space.refusals]
+      .filter(([node]) => isStuck || shares.of(node).replicas < most - 1)
+      .map(([, reason]) => reason);
   }
 
   *round(movesMax: number, drainOnly: boolean): Work<Move[]> {
@@ -87,6 +117,7 @@ export class Plan implements KeptPlan {
 
   #apply(move: Move): void {
     this.shares.apply(move);
+    this.#space.apply(move);
     this.#taken.add(move.partition);
     this.#watch(this.shares.get(move.partition));
   }
@@ -107,6 +138,7 @@ export class Plan implements KeptPlan {
     const spread = yield* this.#spread();
     if (spread !== undefined) return [spread];
     const stages = [
+      this.#diskUse,
       this.#tablePrimaries,
       this.#allPrimaries,
       this.#tableReplicas,
@@ -141,6 +173,7 @@ export class Plan implements KeptPlan {
       if (to !== undefined) return moveOf(p, { from, to });
       // No server has room, and none will have in this plan.
       this.#toDrain.delete(partition);
+      this.#postponed.add(partition);
     }
     return undefined;
   }
@@ -188,8 +221,27 @@ export class Plan implements KeptPlan {
       }
       if (best !== undefined) return best.move;
       this.#toSpread.delete(partition);
+      if (!isSpread) this.#postponed.add(partition);
     }
     return undefined;
+  }
+
+  /** Moves a replica from a server whose disks are much fuller than the others' to the emptiest server that can take it. */
+  *#diskUse(): Work<Move[]> {
+    const [shares, space] = [this.shares, this.#space];
+    const sources = shares.targets.filter((node) => space.isExcessive(node));
+    if (sources.length === 0) return [];
+    const targets = shares.targets.filter((node) => !space.isExcessive(node))
+      .sort((a, b) => space.utilizationOf(a) - space.utilizationOf(b));
+    for (const p of shares.all()) {
+      yield 1;
+      const from = membersIn(p).find((node) => sources.includes(node));
+      if (from === undefined || space.bytesOf(p.partition) === 0) continue;
+      yield targets.length;
+      const to = targets.find((to) => this.#shifts.canCopy(p, { from, to }));
+      if (to !== undefined) return [moveOf(p, { from, to })];
+    }
+    return [];
   }
 
   /** Primaries of each table within 1 of each other. */
@@ -317,8 +369,11 @@ export class Plan implements KeptPlan {
   #load(node: NodeId, p: BalancePartition): number[] {
     const shares = this.shares;
     const [own, all] = [shares.of(node, p.table), shares.of(node)];
-    return p.secondaries.includes(node)
-      ? [own.primaries, all.primaries, all.replicas]
-      : [own.replicas, all.replicas, all.primaries];
+    return p.secondaries.includes(node) ? [own.primaries, all.primaries, all.replicas] : [
+      this.#space.staysEven(p.partition, node) ? 0 : 1 + this.#space.utilizationOf(node),
+      own.replicas,
+      all.replicas,
+      all.primaries,
+    ];
   }
 }

@@ -8,7 +8,8 @@ import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import { placeOf } from "../state/domains.ts";
 import { isFull } from "../state/failure_detector.ts";
 import { isExcluded, type MetaState, type Reign } from "../state/meta_state.ts";
-import type { BalancePartition, BalanceView, KeptPlan } from "../state/shares.ts";
+import { replicaBytes } from "../state/replica_sizes.ts";
+import type { BalancePartition, BalanceView, KeptPlan, SpaceView } from "../state/shares.ts";
 import type { Work } from "../state/work.ts";
 import { Plan } from "./balancer.ts";
 
@@ -23,7 +24,7 @@ export interface Sight extends BalanceView {
 
 /** What can be seen now; the partitions as they are when they are asked for. */
 export function sightOf(
-  { now, settings }: Pick<MetaState, "now" | "settings">,
+  { now, settings, reservations }: Pick<MetaState, "now" | "settings" | "reservations">,
   reign: Reign,
 ): Sight {
   const { detector, complaints, blackList, cluster } = reign;
@@ -44,7 +45,21 @@ export function sightOf(
   );
   const tables = [...cluster.tables.values()].filter(({ info }) => info.status === "available");
   const basis = JSON.stringify([nodes, [...withDisks], tables.map(({ info }) => info.tableId)]);
-  return { nodes, names, withDisks, basis, partitions: partitionsIn(tables, { names, withDisks }) };
+  const space: SpaceView = {
+    uses: new Map(heard.flatMap(({ node, diskUse }) => diskUse ? [[node, diskUse] as const] : [])),
+    bytesOf(id) {
+      const known = cluster.partition(id);
+      return known === undefined ? 0 : replicaBytes(reservations, known.table, known.partition);
+    },
+  };
+  return {
+    nodes,
+    names,
+    withDisks,
+    basis,
+    space,
+    partitions: partitionsIn(tables, { names, withDisks }),
+  };
 }
 
 function* partitionsIn(
@@ -94,6 +109,7 @@ export function* currentPlan(s: MetaState, reign: Reign): Work<KeptPlan> {
     plan.set(id, isServed ? seenIn(sight, known.partition) : undefined);
     yield 1;
   }
+  plan.setSpace(sight.space);
   return plan;
 }
 

@@ -6,6 +6,7 @@ import type { NodeId, PartitionId, TableId } from "../../base/ids.ts";
 import { compareCrowding } from "../state/domains.ts";
 import type { Work } from "../state/work.ts";
 import { type BalancePartition, membersIn, type Move, type Shares } from "../state/shares.ts";
+import type { SpacePlan } from "./space_plan.ts";
 
 /** All partitions are looked at in pieces of so many. */
 const LOOKS_PER_PIECE = 500;
@@ -24,8 +25,10 @@ export class Shifts {
   readonly #shares: Shares;
   /** Partitions that move already. */
   readonly #taken: ReadonlySet<PartitionId>;
+  readonly #space: SpacePlan;
 
-  constructor(shares: Shares, taken: ReadonlySet<PartitionId>) {
+  constructor(shares: Shares, taken: ReadonlySet<PartitionId>, space: SpacePlan) {
+    this.#space = space;
     this.#shares = shares;
     this.#taken = taken;
   }
@@ -35,13 +38,15 @@ export class Shifts {
     const members = membersIn(p);
     if (!members.includes(from) || !this.canTake(p, to)) return false;
     const after = members.map((node) => node === from ? to : node);
-    return compareCrowding(this.#shares.crowding(after), this.#shares.crowding(members)) <= 0;
+    return compareCrowding(this.#shares.crowding(after), this.#shares.crowding(members)) <= 0 &&
+      this.#space.permits(p.partition, to);
   }
 
   /** Whether a server could be a new member. */
   canTake(p: BalancePartition, to: NodeId): boolean {
     const isMember = p.primary === to || p.secondaries.includes(to);
-    return !isMember && this.#shares.nodes.get(to)?.full === false;
+    return !isMember && this.#space.fits(p.partition, to) &&
+      this.#shares.nodes.get(to)?.full === false;
   }
 
   /**

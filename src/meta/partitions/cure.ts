@@ -35,6 +35,8 @@ import {
   type Reign,
 } from "../state/meta_state.ts";
 import { PartitionList } from "../state/partition_list.ts";
+import { addReplica } from "../state/disk_use.ts";
+import { addsReplica, replicaBytes } from "../state/replica_sizes.ts";
 import { beginWork, type Work } from "../state/work.ts";
 import { changeConfig, sendProposal } from "./update_config.ts";
 
@@ -191,6 +193,12 @@ export function curePartition(
     }
     case "wait":
       if (cure.hasSearched === true) reign.vainSearches++;
+      if (cure.lacksSpace === true) {
+        const text = `Partition ${
+          formatPartition(partition.partition)
+        } lacks a replica: ${cure.reason}`;
+        reign.spaceWarning = { text, at: s.now.mono };
+      }
       // The next tick may find room: learners of other partitions finish all the time.
       if (cure.retrySoon === true) reign.nextIllAt = s.now.mono;
       else if (primary === NO_NODE) noteStuck(s, partition, cure.reason);
@@ -284,6 +292,7 @@ export function contextOf(s: MetaState, reign: Reign): CureContext {
     forgotten,
     blackList,
     isExcluded: excluded,
+    bytesOf: (table: TableState, p: PartitionState) => replicaBytes(s.reservations, table, p),
     health: reign.exclusions.detector,
   };
   return { cluster, detector, complaints, ...lists, settings: s.settings, now: s.now.mono };
@@ -297,6 +306,15 @@ export function startActions(
   partition: PartitionState,
   actions: Action[],
 ): void {
+  // Servers report their free space only every few seconds, and more copies may be planned meanwhile.
+  for (const action of actions) {
+    const use = reign.detector.get(action.node)?.diskUse;
+    if (use === undefined) continue;
+    const stored = partition.reports.bytesOf(action.node);
+    const bytes = replicaBytes(s.reservations, table, partition);
+    if (addsReplica(action)) addReplica(use, Math.max(0, bytes - stored));
+    else if (action.change === "REMOVE") addReplica(use, -bytes);
+  }
   reign.cluster.setActions(table, partition, actions);
   propose(s, reign, table, partition);
 }

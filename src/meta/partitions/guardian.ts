@@ -26,6 +26,7 @@ import {
 } from "../state/failure_detector.ts";
 import type { MetaSettings } from "../state/io.ts";
 import { isHandedOver, isHeld, isNextParent, knowsNoSplits } from "./split.ts";
+import { type DiskUse, fits, noSpaceText, Utilization } from "../state/disk_use.ts";
 import {
   type Candidates,
   formerLeaderOf,
@@ -56,6 +57,8 @@ export type Cure =
     readonly reason: string;
     readonly retrySoon?: boolean;
     readonly hasSearched?: boolean;
+    /** A server would qualify if it had more disk space. */
+    readonly lacksSpace?: boolean;
   };
 
 /** What a choice depends on. */
@@ -71,6 +74,8 @@ export interface CureContext {
   readonly blackList: ReadonlySet<NodeId>;
   /** Whether a server is degraded or an operator excluded it: it keeps only what a partition cannot do without. */
   readonly isExcluded: (node: NodeId) => boolean;
+  /** The size of a new replica of a partition. */
+  readonly bytesOf: (table: TableState, p: PartitionState) => number;
   readonly health: Pick<
     DegradationDetector,
     "findingOf" | "reportOf" | "blocksWrites" | "isLinkDown"
@@ -392,25 +397,49 @@ function isDamagedAndAhead({ config, reports }: PartitionState, node: NodeId): b
 
 /** Rule 2: a new partition. */
 function assignNew(c: CureContext, table: TableState, p: PartitionState): Cure {
+  const bytes = c.bytesOf(table, p);
+  const unevenness = unevennessOf(c, bytes);
+  const qualifies = (node: NodeId): boolean => canTake(c, node) && !c.blackList.has(node);
   const may = (state: NodeState) =>
-    canTake(c, state.node) && !isFull(state) && !c.blackList.has(state.node);
-  const node = leastOf(c.detector.nodes, may, ({ node }, cost) => {
+    qualifies(state.node) && !isFull(state) && fits(state.diskUse, bytes);
+  const node = leastOf(c.detector.nodes, may, ({ node, diskUse }, cost) => {
     const ofTable = c.cluster.load(node, table.info.tableId);
     const all = c.cluster.load(node);
     cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
-    cost[2] = ofTable.primaries;
-    cost[3] = ofTable.replicas;
-    cost[4] = all.primaries;
-    cost[5] = all.replicas;
+    cost[2] = unevenness(diskUse);
+    cost[3] = ofTable.primaries;
+    cost[4] = ofTable.replicas;
+    cost[5] = all.primaries;
+    cost[6] = all.replicas;
   });
-  if (node === undefined) {
-    return { kind: "wait", reason: "no server can accept a replica", hasSearched: true };
-  }
+  if (node === undefined) return noServer(c, "no server can accept a replica", bytes, qualifies);
   // A server makes a few at a time: what is asked of it too early is asked again and again, and then of others as well.
   const most = Math.max(1, c.settings.addSecondaryMax);
   if (c.cluster.assigning(node) >= most) return takesInOthers(node);
   return { kind: "propose", change: "ASSIGN_PRIMARY", target: node, node };
+}
+
+/** The cost of a replica for a server's disks: 0 unless they would be much fuller than those of the others. */
+function unevennessOf(c: CureContext, bytes: number): (use: DiskUse | undefined) => number {
+  const alive = c.detector.nodes.filter(({ alive }) => alive);
+  const utilization = new Utilization(alive.map(({ diskUse }) => diskUse));
+  return (use) => utilization.allows(use, bytes) ? 0 : utilization.of(use, bytes);
+}
+
+/** Waits for a server, and names one that lacks only the disk space. */
+function noServer(
+  c: CureContext,
+  reason: string,
+  bytes: number,
+  qualifies: (node: NodeId) => boolean,
+): Cure {
+  const small = c.detector.nodes.find(({ node, diskUse }) =>
+    !fits(diskUse, bytes) && qualifies(node)
+  );
+  if (small === undefined) return { kind: "wait", reason, hasSearched: true };
+  const why = noSpaceText(small.node, small.diskUse!, bytes);
+  return { kind: "wait", reason: `${reason}; ${why}`, hasSearched: true, lacksSpace: true };
 }
 
 function takesInOthers(node: NodeId): Cure {
@@ -470,11 +499,16 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     }
     return { kind: "propose", change: "ADD_SECONDARY", target, node };
   };
-  const usable = (node: NodeId) => canTake(c, node) && mayJoin(c, config, node);
+  const bytes = c.bytesOf(table, p);
+  // A former member that still has its replica only catches up.
+  const hasSpace = (node: NodeId): boolean =>
+    p.reports.bytesOf(node) > 0 || fits(c.detector.get(node)?.diskUse, bytes);
+  const qualifies = (node: NodeId): boolean => canTake(c, node) && mayJoin(c, config, node);
+  const usable = (node: NodeId) => qualifies(node) && hasSpace(node);
   const isFresh = (state: NodeState) => !isFull(state) && usable(state.node);
   const mayReturn = (node: NodeId): boolean =>
     c.isExcluded(node) && isNeeded(c, config, node) && isAvailable(c, node) &&
-    mayJoin(c, config, node);
+    mayJoin(c, config, node) && hasSpace(node);
   // Writes have stopped, and a slow server that has the data ends that sooner than a rebuild.
   const slow = writingMembers(c, config) >= writeMinimum(c, config)
     ? undefined
@@ -482,7 +516,10 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
       mayReturn(node) && node !== p.avoid.at(-1) && c.health.findingOf(node).cause !== "network"
     );
   if (slow !== undefined) return propose(slow.node);
-  if (newest !== undefined && !isUrgent(c, config, newest)) {
+  if (
+    newest !== undefined && !isUrgent(c, config, newest) &&
+    (!c.detector.isAlive(newest.node) || hasSpace(newest.node))
+  ) {
     // It is expected back; its data is nearly complete.
     const { node } = newest;
     const isOther = (state: NodeState) => state.node !== node && isFresh(state);
@@ -497,10 +534,8 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     c.detector.nodes.find((state) =>
       mayReturn(state.node) && (!isFull(state) || p.reports.get(state.node) !== undefined)
     )?.node;
-  if (node === undefined) {
-    return { kind: "wait", reason: "no other server can accept a replica", hasSearched: true };
-  }
-  return propose(node);
+  if (node !== undefined) return propose(node);
+  return noServer(c, "no other server can accept a replica", bytes, qualifies);
 }
 
 /** Whether the blacklist, the placement rules and its link to the primary let a server join these members. */
@@ -517,9 +552,12 @@ function chooseNewMember(
   config: PartitionConfig,
 ): NodeId | undefined {
   const places = membersOf(config).map((node) => placeIn(c, node));
+  const bytes = c.bytesOf(table, p);
+  const unevenness = unevennessOf(c, bytes);
   const may = (state: NodeState): boolean =>
-    !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node);
-  return leastOf(c.detector.nodes, may, ({ node, place }, cost) => {
+    !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node) &&
+    fits(state.diskUse, bytes);
+  return leastOf(c.detector.nodes, may, ({ node, place, diskUse }, cost) => {
     cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
     cost[2] = cost[3] = cost[4] = 0;
@@ -528,8 +566,9 @@ function chooseNewMember(
       if (zone === place.zone) cost[3]++;
       if (rack === place.rack) cost[4]++;
     }
-    cost[5] = c.cluster.load(node, table.info.tableId).replicas;
-    cost[6] = c.cluster.load(node).replicas;
+    cost[5] = unevenness(diskUse);
+    cost[6] = c.cluster.load(node, table.info.tableId).replicas;
+    cost[7] = c.cluster.load(node).replicas;
   });
 }
 
@@ -622,8 +661,8 @@ function leastOf(
   fill: (state: NodeState, cost: number[]) => void,
 ): NodeId | undefined {
   let winner: NodeId | undefined;
-  let least = [0, 0, 0, 0, 0, 0, 0];
-  let cost = [0, 0, 0, 0, 0, 0, 0];
+  let least = [0, 0, 0, 0, 0, 0, 0, 0];
+  let cost = [0, 0, 0, 0, 0, 0, 0, 0];
   for (const state of nodes) {
     // Few are better than all before them, and only those are looked at closely.
     fill(state, cost);

@@ -17,6 +17,7 @@ import { hearLeader, limitDropped } from "../tables/drops.ts";
 import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { PartitionList } from "../state/partition_list.ts";
+import { measureDiskUse } from "../state/replica_sizes.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { findShrunkReplicas } from "./blocking_servers.ts";
 import { deletionTime } from "../../base/clock.ts";
@@ -38,6 +39,7 @@ export function onConfigSync(
   node.stats = request.stats;
   const reported = new Map(replicas.map((report) => [report.partition, report]));
   const isNewer = learnReports(s, reign, node, reported);
+  node.diskUse = measureDiskUse(s.reservations, reign.cluster, request);
   hearLeader(reign, name, reported);
   node.collected = true;
   node.isRecovering = replicas.some(({ restarted }) => restarted);

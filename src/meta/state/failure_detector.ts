@@ -17,6 +17,7 @@ import { votersOf } from "../../schema/messages/outage_rpc.ts";
 import type { WriteObstacle } from "../../schema/messages/write_obstacles.ts";
 import { type Place, placeOf } from "./domains.ts";
 import type { MetaBody, MetaEvent, MetaSettings } from "./io.ts";
+import type { DiskUse } from "./disk_use.ts";
 import { PartitionList } from "./partition_list.ts";
 
 /** A replica server. */
@@ -64,6 +65,8 @@ export interface NodeState {
   reported: PartitionList;
   /** Of its last config sync; absent until this process has made one. */
   stats: NodeStats | undefined;
+  /** As of that config sync, plus the copies that have been started since. */
+  diskUse?: DiskUse | undefined;
   /** Whether this incarnation has said what it stores since it was last declared dead. */
   collected: boolean;
   /** The server has restarted, and a replica of it was not confirmed as complete since. */

@@ -258,6 +258,8 @@ export interface Reign {
   readonly listings: Listing[];
   /** Set while a backup has metadata that was lost with the previous store. */
   backupWarning?: string;
+  /** Why a partition was last left without a replica for lack of disk space, and when, in monotonic ms. */
+  spaceWarning?: { readonly text: string; readonly at: number };
   /** Tables that take rows in from outside now: none of them is split (docs/develop/bulk-load.md). `undefined` = not known yet. */
   loading: ReadonlySet<TableId> | undefined;
   /** Partitions whose configuration changed in this step: looked at again before it ends. */

@@ -115,6 +115,12 @@ export class ReportStore {
     return row === NO_ROW ? undefined : this.#names.at(this.#get(row, DISK));
   }
 
+  /** The size of that replica; 0 if there is none. */
+  bytesOf(of: Reported, node: NodeId): number {
+    const row = this.#find(of, node);
+    return row === NO_ROW ? 0 : this.#get(row, BYTES);
+  }
+
   /** Who reported what, in the order in which they did so first. */
   *all(of: Reported): Generator<readonly [NodeId, ReplicaReport]> {
     for (let row = of.firstReport; row !== NO_ROW; row = this.#get(row, NEXT)) {
@@ -220,6 +226,11 @@ export class Reports {
   /** The disk alone: the balancer asks for those of all partitions. */
   diskOf(node: NodeId): string | undefined {
     return this.#store.diskOf(this.#of, node);
+  }
+
+  /** The size alone; 0 if the server has not reported a replica. */
+  bytesOf(node: NodeId): number {
+    return this.#store.bytesOf(this.#of, node);
   }
 
   /** Who reported what, in the order in which they did so first. */

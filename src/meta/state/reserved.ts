@@ -22,6 +22,8 @@ export interface Reservations {
   readonly isUnfinished: (table: string) => boolean;
   /** See `ClusterView.successorOf`. */
   readonly successorOf: (table: string, since: number) => number | "pending" | undefined;
+  /** The size that each partition of a table will have when its restore is complete; 0 for other tables. */
+  readonly expectedBytes: (table: string) => number;
 }
 
 /** Nothing runs. */
@@ -30,6 +32,7 @@ export const NO_RESERVATIONS: Reservations = {
   whyUnfinished: () => undefined,
   isUnfinished: () => false,
   successorOf: () => undefined,
+  expectedBytes: () => 0,
 };
 
 /** "Not while ..." */

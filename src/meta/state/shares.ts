@@ -4,6 +4,7 @@
 import { type NodeId, type PartitionId, type TableId, tableOf } from "../../base/ids.ts";
 import { type Load, NO_LOAD } from "./cluster_state.ts";
 import { type Crowding, crowdingOf, leastCrowding, type Place } from "./domains.ts";
+import type { DiskUse } from "./disk_use.ts";
 import type { Work } from "./work.ts";
 
 /** A server that is alive. */
@@ -33,6 +34,14 @@ export interface BalancePartition {
 export interface BalanceView {
   readonly nodes: readonly BalanceNode[];
   readonly partitions: Iterable<BalancePartition>;
+  /** @default every replica fits everywhere */
+  readonly space?: SpaceView;
+}
+
+/** The disk space of the servers that have reported it, and the size of a new replica of each partition. */
+export interface SpaceView {
+  readonly uses: ReadonlyMap<NodeId, Readonly<DiskUse>>;
+  readonly bytesOf: (partition: PartitionId) => number;
 }
 
 /** How a replica moves; `copyPrimary` and `copySecondary` have one member more for a while. */
@@ -50,6 +59,8 @@ export interface Move {
 export interface KeptPlan {
   /** A partition is as it is now; `undefined` = it cannot be planned for. */
   set(id: PartitionId, p: BalancePartition | undefined): void;
+  /** Replaces the disk space, which changes all the time. */
+  setSpace(space: SpaceView | undefined): void;
   /**
    * One round: at most one move per partition, about `movesMax` in all; later rounds continue from what this one
    * brought. Empty = nothing to improve.
@@ -65,6 +76,8 @@ export interface Forecast {
   readonly rest: readonly Move[];
   /** The rest is cut off. */
   readonly isMore: boolean;
+  /** The servers that get fewer replicas than they should for lack of disk space, each with the reason. */
+  readonly spaceLimits: readonly string[];
   /** Monotonic ms. */
   readonly until: number;
 }

@@ -507,6 +507,8 @@ export const Balance = defineRpc({
     remaining: withDefault(u32, 0),
     /** There are more than that: the plan does not look further ahead. */
     isMore: withDefault(bool, false),
+    /** Why servers get fewer replicas than they should, for people. */
+    spaceLimits: withDefault(list(str, 100), []),
   },
 });
 

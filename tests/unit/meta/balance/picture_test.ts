@@ -110,7 +110,8 @@ Deno.test("The kept picture of the balancer equals a new one, whatever happens",
   const checked: typeof round = function* (this: Plan, movesMax, drainOnly) {
     const reign = w.core.reign!;
     const now = { mono: w.mono, wall: w.wall };
-    const sight = sightOf({ now, settings: META_DEFAULTS }, reign);
+    const state = { now, settings: META_DEFAULTS, reservations: w.core.reservations };
+    const sight = sightOf(state, reign);
     const { kept } = reign.balance;
     // What has happened to servers since the round began ends it, or is seen by the next one.
     const isNow = kept?.plan === this && kept.basis === sight.basis;
@@ -119,7 +120,7 @@ Deno.test("The kept picture of the balancer equals a new one, whatever happens",
     const fresh = new Shares(sight.nodes);
     for (const p of sight.partitions) fresh.add(p);
     assert.deepEqual(countsIn(this.shares), countsIn(fresh));
-    const plan = finished(Plan.of(sightOf({ now, settings: META_DEFAULTS }, reign)));
+    const plan = finished(Plan.of(sightOf(state, reign)));
     const anew = finished(round.call(plan, movesMax, drainOnly));
     const moves = yield* round.call(this, movesMax, drainOnly);
     assert.equal(moves.length > 0, anew.length > 0, "Both find something to improve, or neither");
