@@ -176,7 +176,7 @@ export class Accounts {
     }
   }
 
-  /** His connections ended with his password, and the next one shows it. */
+  /** Checks that a password which was right still is. */
   async #askAgain(account: ClusterAccount): Promise<Outcome> {
     try {
       await checkLogin(account.cluster);
@@ -189,8 +189,8 @@ export class Accounts {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       if (error.code !== Err.UNAUTHENTICATED) return { refusal: `TRYAGAIN ${error.detail}` };
-      if (this.#known.get(account.name)?.account === account) this.#known.delete(account.name);
-      await account.end();
+      // The password becomes valid again if the users are restored. Open connections then continue, because their clients do
+      // not log in again; until then the servers refuse their requests.
       return { refusal: WRONG };
     }
   }

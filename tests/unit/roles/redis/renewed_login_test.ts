@@ -20,4 +20,6 @@ Deno.test("an embedded gateway serves a user whose password was set again, or wh
   assert.equal(await fresh.say("INCR n"), ":2");
   await users.setPassword("app", "another password");
   assert.match(await fresh.say('AUTH app "app password"'), /^-WRONGPASS/);
+  await users.setPassword("app", "app password");
+  assert.equal(await fresh.say("INCR n"), ":3", "a refused login ends no open connection");
 });
