@@ -161,6 +161,7 @@ export class MetaClient {
     const { timeoutMs, findMs = timeoutMs } = options;
     let attemptMs = options.isRead === true ? options.attemptMs ?? ATTEMPT_MS : Infinity;
     let last: Outcome<A> | undefined;
+    let recovering: Outcome<A> | undefined;
     for (let failures = 0;; failures++) {
       const spent = this.#clock.now().mono - startedAt;
       const remaining = timeoutMs - spent;
@@ -171,6 +172,7 @@ export class MetaClient {
       const attempt = () => this.#attempt(address, rpc, request, Math.min(remaining, attemptMs));
       last = await abortable(options.signal, attempt, options.isRead !== true);
       if (last.code === Err.OK) return last.response!;
+      if (last.code === Err.UNDER_RECOVERY) recovering = last;
       if (last.code === Err.TIMEOUT) attemptMs *= 2;
       const advice = adviceOf(last.code);
       const isUnknown = advice === "unknownOutcome";
@@ -182,6 +184,8 @@ export class MetaClient {
         throw this.#failure(rpc.name, last, options);
       }
       const isRoundOver = this.#chooseNext(address, last);
+      // This explains more than the failures of the meta servers that are tried next.
+      if (advice !== "backoff") last = recovering ?? last;
       // Two servers may name each other for ever: after as many failures as servers, always pause.
       const isTired = failures >= this.#addresses.length;
       if (isTired && options.asksOnce === true) throw this.#failure(rpc.name, last, options);
@@ -209,8 +213,8 @@ export class MetaClient {
       this.#leader = outcome.detail;
       return outcome.detail === asked;
     }
-    // A leader that is busy or starting is still the leader.
-    if (adviceOf(outcome.code) === "backoff") return true;
+    // A leader that is busy or starting is still the leader, but one with an outdated store may have been replaced.
+    if (adviceOf(outcome.code) === "backoff" && outcome.code !== Err.UNDER_RECOVERY) return true;
     const next = (this.#addresses.indexOf(asked) + 1) % this.#addresses.length;
     this.#leader = this.#addresses[next]!;
     this.#log("debug", "Meta server failed, trying the next", {

@@ -193,12 +193,7 @@ export function curePartition(
     }
     case "wait":
       if (cure.hasSearched === true) reign.vainSearches++;
-      if (cure.lacksSpace === true) {
-        const text = `Partition ${
-          formatPartition(partition.partition)
-        } lacks a replica: ${cure.reason}`;
-        reign.spaceWarning = { text, at: s.now.mono };
-      }
+      if (cure.lacksSpace === true) warnOfSpace(s, reign, partition, cure.reason);
       // The next tick may find room: learners of other partitions finish all the time.
       if (cure.retrySoon === true) reign.nextIllAt = s.now.mono;
       else if (primary === NO_NODE) noteStuck(s, partition, cure.reason);
@@ -253,6 +248,16 @@ function directExcludedLearners(
     const change = "DOWNGRADE_TO_INACTIVE";
     sendProposal(s, reign, table, config, { change, node, target: config.primary }, trails);
   }
+}
+
+function warnOfSpace(
+  s: MetaState,
+  reign: Reign,
+  { partition }: PartitionState,
+  reason: string,
+): void {
+  const text = `Partition ${formatPartition(partition)} lacks a replica: ${reason}`;
+  reign.spaceWarning = { text, at: s.now.mono };
 }
 
 /** No server leads, and none can: said once. */

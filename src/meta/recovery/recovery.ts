@@ -52,6 +52,16 @@ export function isForeign(
     !(isOfStore(identity, store) && knows(history, revision, mark));
 }
 
+/**
+ * Whether most servers that hold members follow a newer state of this store. Another meta server has then taken over with
+ * `recover` while this one was stopped. A minority proves nothing, because it may itself have followed an outdated store.
+ */
+export function isSuperseded({ foreign, cluster }: Reign): boolean {
+  if (foreign.size === 0) return false;
+  const { members } = cluster;
+  return 2 * members.filter((node) => foreign.get(node)?.isNewer).length > members.length;
+}
+
 /** Why tables cannot be used or made now; `undefined` if nothing is lost. */
 export function recoveryHold(reign: Reign): string | undefined {
   const state = reign.recovery?.state;
@@ -60,6 +70,8 @@ export function recoveryHold(reign: Reign): string | undefined {
   }
   // "There is no such table" would be a lie that clients believe.
   if (reign.foreign.size > 0 && reign.cluster.tables.size === 0) return foreignText(reign);
+  // While there is doubt, its own rules hold requests back.
+  if (reign.doubt === undefined && isSuperseded(reign)) return foreignText(reign);
   if (!reign.identity.recovering) return undefined;
   return "Rebuilding the tables from replica servers was interrupted: run recover again";
 }

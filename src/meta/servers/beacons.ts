@@ -16,7 +16,7 @@ import { leads, type MetaState, note, type Reign, reply } from "../state/meta_st
 import { markOf } from "../state/history.ts";
 import { recordContact } from "../state/witnesses.ts";
 import { confirmReadTime } from "../tables/name_history.ts";
-import { isForeign, isOfStore, wantsStored } from "../recovery/recovery.ts";
+import { isForeign, isOfStore, isSuperseded, wantsStored } from "../recovery/recovery.ts";
 
 /** The rest of a response that grants nothing. */
 const NO_LEASE = {
@@ -57,7 +57,8 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
   const isRefused = reign !== undefined && refuses(s, reign, beacon);
   if (!isRefused) s.clocks.hear(machineNow(s.now), node, beacon.clock);
   countClocks(s);
-  const isDeferred = reign !== undefined && !isRefused && exceedsLeaseBound(reign, beacon.leaseMs);
+  const isDeferred = reign !== undefined && !isRefused &&
+    (exceedsLeaseBound(reign, beacon.leaseMs) || isSuperseded(reign));
   if (reign === undefined || !leads(s) || isDeferred) {
     // An ack would prolong a lease that the next leader knows nothing of (M10). Hearing is
     // harmless: a store that was slow for a while must not make everybody look dead.

@@ -128,3 +128,25 @@ virtualTest(
     assert.deepEqual(asked, [3, 4, 5].map((seen) => ({ ...rename, meant: 10, revision: seen })));
   },
 );
+
+virtualTest(
+  "a meta server with an outdated store does not keep a client from the next one",
+  async () => {
+    const codes: Record<string, number> = { "old:1": Err.UNDER_RECOVERY, "new:1": Err.OK };
+    const start = (to: string, _rpc: unknown, _request: unknown, _ms: number, done) =>
+      done(codes[to], {}, "");
+    let mono = 0;
+    const clock = { now: () => ({ mono: mono += 10, wall: 0 }) };
+    const meta = new MetaClient(
+      { start } as unknown as RpcClient,
+      Object.keys(codes),
+      clock,
+      () => {},
+    );
+    await meta.call(ListTables, {} as never, { timeoutMs: 1000 });
+    codes["new:1"] = Err.CONNECT_FAILED;
+    for (const timeoutMs of [1000, 1010]) {
+      await assert.rejects(meta.call(ListTables, {} as never, { timeoutMs }), /UNDER_RECOVERY/);
+    }
+  },
+);

@@ -191,3 +191,19 @@ Deno.test("A table can be made in a new store before any server has shown itself
   w.beacons();
   w.ok("createTable", CREATE);
 });
+
+Deno.test("A leader that most servers have left for a newer store gives no routes or leases", () => {
+  const w = new World(3);
+  w.table("t");
+  const route = () => w.ask("queryConfig", { table: "t", indices: [0], known: undefined })!.error;
+  const leave = (name: string) => {
+    w.node(name).mark = { reign: "of the new meta server", revision: 1000 };
+    w.beacons();
+  };
+  leave("n2:1");
+  assert.deepEqual([route(), w.beacon(w.node("n1:1")).response!.isLeader], [Err.OK, true]);
+  leave("n3:1");
+  assert.equal(route(), Err.UNDER_RECOVERY);
+  assert.equal(w.ask("createTable", CREATE)!.error, Err.UNDER_RECOVERY);
+  assert.equal(w.beacon(w.node("n1:1")).response!.isLeader, false);
+});
