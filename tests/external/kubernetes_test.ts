@@ -24,6 +24,33 @@ class ControlPlane implements AsyncDisposable {
     return { code, said: decoder.decode(stdout) + decoder.decode(stderr) };
   }
 
+  kubectl(...args: string[]): Promise<{ code: number; said: string }> {
+    return this.run("kubectl", "--namespace=pegasus", ...args);
+  }
+
+  /** The UIDs of the pods, by name. */
+  async pods(): Promise<Map<string, string>> {
+    const { items } = JSON.parse((await this.kubectl("get", "pods", "-o", "json")).said);
+    return new Map(items.map(({ metadata }) => [metadata.name, metadata.uid]));
+  }
+
+  /** Reports a running pod, as a kubelet would. */
+  async setReady(name: string, isReady: boolean): Promise<void> {
+    const since = "2020-01-01T00:00:00Z";
+    const status = {
+      phase: "Running",
+      conditions: [{
+        type: "Ready",
+        status: isReady ? "True" : "False",
+        lastTransitionTime: since,
+      }],
+      containerStatuses: [{ name: "replica", state: { running: { startedAt: since } } }],
+    };
+    const patch = ["--subresource=status", "--type=merge", "-p", JSON.stringify({ status })];
+    const { code, said } = await this.kubectl("patch", "pod", name, ...patch);
+    assert.equal(code, 0, said);
+  }
+
   #start(name: string, flags: Readonly<Record<string, string>>): void {
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const options = { args, cwd: this.#dir, stdout: "null", stderr: "null" } as const;
@@ -88,12 +115,46 @@ class ControlPlane implements AsyncDisposable {
   }
 }
 
+async function checkRollout(plane: ControlPlane): Promise<void> {
+  const set = "pegasus-replica";
+  const names = [0, 1, 2].map((ordinal) => `${set}-${ordinal}`);
+  const before = await plane.pods();
+  const replaced = async () => {
+    const now = await plane.pods();
+    return names.filter((name) => now.get(name) !== before.get(name));
+  };
+  const rollOut = (seconds: number) =>
+    plane.run("env", `WAIT_SECONDS=${seconds}`, "sh", `${FOLDER}/rollout.sh`, set);
+  for (const name of names) await plane.setReady(name, name !== names[0]);
+  await plane.kubectl("rollout", "restart", `statefulset/${set}`);
+  const isObserved = "--for=jsonpath={.status.observedGeneration}=3";
+  await plane.kubectl("wait", isObserved, `statefulset/${set}`, "--timeout=120s");
+  assert.match((await rollOut(1)).said, /Stopping, because pegasus-replica is not available/);
+  assert.deepEqual(await replaced(), [], "nothing stops while a pod is unready");
+
+  await plane.setReady(names[0], true);
+  const rollout = rollOut(WAIT_MS / 1000);
+  for (const [i, name] of names.entries()) {
+    const isNew = async () =>
+      ![undefined, before.get(name)].includes((await plane.pods()).get(name));
+    await waitFor(`${name} is replaced`, isNew, { timeoutMs: WAIT_MS, intervalMs: 1000 });
+    assert.deepEqual(await replaced(), names.slice(0, i + 1));
+    await plane.setReady(name, true);
+  }
+  const { code, said } = await rollout;
+  assert.equal(code, 0, said);
+}
+
 Deno.test(
-  "Kubernetes takes the manifests, and makes all pods",
+  "Kubernetes takes the manifests, and a rollout stops one server at a time",
   needs("kubernetes", "etcd", "openssl"),
   async () => {
     await using plane = new ControlPlane();
     await plane.start();
+    // Earlier manifests had no update strategy, so their clusters have the default one.
+    const earlier =
+      `kubectl kustomize ${FOLDER} | grep -Ev 'updateStrategy:|OnDelete|rollingUpdate:'`;
+    assert.equal((await plane.run("sh", "-c", `${earlier} | kubectl apply -f -`)).code, 0);
     const { code, said } = await plane.run("kubectl", "apply", "-k", FOLDER);
     assert.equal(code, 0, said);
     assert.doesNotMatch(said, /Warning/);
@@ -103,5 +164,6 @@ Deno.test(
       return pods.match(/^pod\//gm)?.length === PODS;
     };
     await waitFor(() => pods, areMade, { timeoutMs: WAIT_MS, intervalMs: 500 });
+    await checkRollout(plane);
   },
 );

@@ -40,6 +40,8 @@ spec:
   serviceName: pegasus-meta
   replicas: 3
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update would stop a pod while another is unready. rollout.sh replaces the pods instead.
+  updateStrategy: { type: OnDelete }
   selector: { matchLabels: { app: pegasus-meta } }
   template:
     metadata:

@@ -30,7 +30,9 @@ spec:
   serviceName: pegasus-replica
   replicas: 3
   podManagementPolicy: Parallel
-  # A rollout stops the next server when this one has been ready for this many seconds.
+  # With Parallel, a rolling update would stop a pod while another is unready. rollout.sh replaces the pods instead.
+  updateStrategy: { type: OnDelete }
+  # rollout.sh stops the next server when this one has been ready for this many seconds.
   minReadySeconds: 30
   selector: { matchLabels: { app: pegasus-replica } }
   template:

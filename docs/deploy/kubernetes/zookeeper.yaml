@@ -30,6 +30,8 @@ spec:
   serviceName: pegasus-zookeeper
   replicas: 3
   podManagementPolicy: Parallel
+  # With Parallel, a rolling update would stop a pod while another is unready. rollout.sh replaces the pods instead.
+  updateStrategy: { type: OnDelete }
   minReadySeconds: 10
   selector: { matchLabels: { app: pegasus-zookeeper } }
   template:
