@@ -2,6 +2,7 @@
 // cluster's directory, so the same command continues after an interruption. Page: docs/operate/deploy-systemd.md.
 
 import { randomBytes } from "node:crypto";
+import { messageOf } from "../../../src/base/errors.ts";
 import { counted } from "../../../src/base/format.ts";
 import {
   type Admin,
@@ -17,6 +18,7 @@ import { NO_SECURITY_FLAGS, readClientSecurity } from "../../process/client_secu
 import { refuseWords, runCommand, UsageError } from "../../process/command_line.ts";
 import { readSecret } from "../../process/security.ts";
 import type { KeyPair } from "../../process/x509.ts";
+import { shellWord } from "../onebox/secured.ts";
 import {
   checkHosts,
   ClusterDirectory,
@@ -42,14 +44,16 @@ export const FLAGS = {
   }),
   command: text({
     default: "",
-    doc: "With restart: run this instead of ssh, with @ for each name; the shell's PEGASUS_* " +
-      "variables provide the credentials",
+    doc:
+      "With restart: run this instead of ssh, with @ or {name} for each name and @@ for @NAME; the " +
+      "shell's PEGASUS_* variables provide the credentials",
   }),
   meta: text({ default: "", doc: "With --command: the meta servers; defaults to PEGASUS_META" }),
   pause: bool({
     default: false,
     doc: "Stop a rotation while both secrets are valid, to update other programs",
   }),
+  "dry-run": bool({ default: false, doc: "Print the steps, and change nothing" }),
 } as const;
 
 type Flags = Values<typeof FLAGS>;
@@ -76,6 +80,12 @@ The hosts are reached with ssh, scp and sudo.`;
 const SECRET = "secrets/cluster.secret";
 const ALTERNATE = "secrets/alternate.secret";
 const HOSTS_MIN = 3;
+/** What each step of a rotation achieves, the secret that servers present, and the one that they also accept. */
+const ROTATION_STEPS = [
+  ["accept the new secret", "old", "next"],
+  ["present the new secret", "next", "old"],
+  ["refuse the old secret", "next", undefined],
+] as const;
 
 /** A rotation in progress. */
 interface Rotation {
@@ -113,13 +123,39 @@ function connect(dir: ClusterDirectory): Cluster {
 
 async function install(
   dir: ClusterDirectory,
-  _flags: Flags,
+  flags: Flags,
   names: readonly string[],
 ): Promise<void> {
   const plan = dir.needPlan();
   const hosts = checkHosts(plan, names);
+  if (flags["dry-run"]) {
+    return printSteps([`Update and install the bundles of ${hosts.join(", ")}`]);
+  }
   await writeBundles(dir, plan);
-  for (const host of hosts) await installBundle(host, dir.path(`hosts/${host}`));
+  const failures = new Map<string, string>();
+  for (const host of hosts) {
+    await installBundle(host, dir.path(`hosts/${host}`)).catch((error) =>
+      failures.set(host, messageOf(error))
+    );
+  }
+  if (failures.size === 0) return;
+  const next = flags.dir === DIR_FLAG.default ? "" : ` --dir ${shellWord(flags.dir)}`;
+  throw new Error(
+    [
+      ...failures.values(),
+      `Installed ${hosts.length - failures.size} of ${counted(hosts.length, "host")}. ` +
+      (dir.has(ROTATION)
+        ? `When ${
+          [...failures.keys()].join(", ")
+        } can be installed, repeat the command that started the rotation`
+        : `For the rest, run: pegasus cluster install ${[...failures.keys()].join(" ")}${next}`),
+    ].join("\n"),
+  );
+}
+
+function printSteps(steps: readonly string[]): void {
+  for (const [index, step] of steps.entries()) console.log(`${index + 1}. ${step}`);
+  console.log("This was a dry run; nothing was changed.");
 }
 
 async function restart(
@@ -131,6 +167,14 @@ async function restart(
   const plan = dir.needPlan();
   const hosts = checkHosts(plan, names);
   const metas = metaHosts(plan);
+  if (flags["dry-run"]) {
+    return printSteps([
+      ...hosts.filter((host) => metas.includes(host)).map((host) =>
+        `Restart pegasus-meta on ${host}`
+      ),
+      ...hosts.map((host) => `Restart pegasus-replica on ${host}`),
+    ]);
+  }
   const servers = [
     ...metas.map((host) => `${host}:${META_PORT}`),
     ...plan.hosts.map((host) => `${host}:${REPLICA_PORT}`),
@@ -151,19 +195,42 @@ async function restart(
 
 /** A rolling restart of any cluster, with the operator's own command. */
 async function restartWith(
-  { command, wait, meta: given }: Flags,
+  { command, wait, meta: given, "dry-run": isDryRun }: Flags,
   names: readonly string[],
 ): Promise<void> {
   if (names.length === 0) throw new UsageError("--command needs the names that replace its @");
+  if (isDryRun) return printSteps(names.map((name) => `Run: ${commandFor(command, name)}`));
   const meta = (given || Deno.env.get("PEGASUS_META") || `127.0.0.1:${META_PORT}`).split(",").map((
     one,
   ) => one.trim());
   await using cluster = openCluster({ meta, ...await readClientSecurity(NO_SECURITY_FLAGS) });
   const servers = await liveServers(cluster.admin);
-  const act = (name: string): Promise<string> =>
-    run("sh", ["-c", command.replaceAll("@", () => name)]);
+  const act = (name: string): Promise<string> => run("sh", ["-c", commandFor(command, name)]);
   await rollingRestart(names, act, () => healthProblem(cluster.admin, servers), wait);
   console.log(`Restarted ${counted(names.length, "server")}`);
+}
+
+/** Puts a name into a command. "${name}" is left to the shell. */
+function commandFor(command: string, name: string): string {
+  const placeholder = /(?<!\$)\{name\}/g;
+  if (command.match(placeholder) !== null) return command.replace(placeholder, () => name);
+  return command.replace(/@@?/g, (found) => found === "@" ? name : `@${name}`);
+}
+
+/** What remains of the rotation in progress, or all steps of a new one. */
+function rotationSteps(dir: ClusterDirectory, hosts: readonly string[], pause: boolean): string[] {
+  const { done = 0, zooKeeper }: Partial<Rotation> = dir.has(ROTATION)
+    ? JSON.parse(dir.read(ROTATION))
+    : {};
+  const replacesCa = zooKeeper !== undefined || (!dir.has(ROTATION) && isZooKeeperCaExposed(dir));
+  const restarted = replacesCa ? "ZooKeeper, whose CA is replaced, and the servers" : "the servers";
+  return ROTATION_STEPS.slice(done, pause ? 2 : undefined).map(([title]) =>
+    `Install ${hosts.join(", ")} and restart ${restarted} one at a time, to ${title}`
+  );
+}
+
+function isZooKeeperCaExposed(dir: ClusterDirectory): boolean {
+  return zooKeeperHosts(dir.needPlan()).some((host) => dir.exposedHosts.includes(host));
 }
 
 async function startRotation(dir: ClusterDirectory): Promise<void> {
@@ -173,11 +240,10 @@ async function startRotation(dir: ClusterDirectory): Promise<void> {
     );
   }
   const plan = dir.needPlan();
-  const isCaExposed = zooKeeperHosts(plan).some((host) => dir.exposedHosts.includes(host));
   const rotation: Rotation = {
     old: dir.read(SECRET),
     next: `${randomBytes(32).toString("hex")}\n`,
-    zooKeeper: isCaExposed ? await dir.planZooKeeperCa(plan) : undefined,
+    zooKeeper: isZooKeeperCaExposed(dir) ? await dir.planZooKeeperCa(plan) : undefined,
     done: 0,
   };
   dir.write(ROTATION, JSON.stringify(rotation));
@@ -198,15 +264,11 @@ async function rotateSecret(
 ): Promise<void> {
   refuseWords(names);
   const plan = dir.needPlan();
+  if (flags["dry-run"]) return printSteps(rotationSteps(dir, plan.hosts, flags.pause));
   if (!dir.has(ROTATION)) await startRotation(dir);
   const rotation: Rotation = JSON.parse(dir.read(ROTATION));
   const { zooKeeper, done } = rotation;
-  const steps = [
-    ["accept the new secret", "old", "next"],
-    ["present the new secret", "next", "old"],
-    ["refuse the old secret", "next", undefined],
-  ] as const;
-  for (const [index, [title, presented, alternate]] of steps.entries()) {
+  for (const [index, [title, presented, alternate]] of ROTATION_STEPS.entries()) {
     if (index < done) continue;
     // Having paused once, a rotation that another one follows must be able to end with the same flag.
     if (flags.pause && index === 2 && !(done === 2 && dir.has(EXPOSED))) {
@@ -260,6 +322,16 @@ async function remove(
     if (hosts.length < HOSTS_MIN) {
       throw new UsageError('A cluster needs three hosts; add one with "pegasus init HOST" first');
     }
+  }
+  if (flags["dry-run"]) {
+    const drain = `Move all replicas off ${host}, stop its server and revoke its certificates`;
+    return printSteps([
+      ...removing.includes(host) ? [] : [drain],
+      ...rotationSteps(dir, hosts, flags.pause),
+      ...flags.pause ? [] : [`Remove ${leaving.join(", ")} from the cluster and from ${flags.dir}`],
+    ]);
+  }
+  if (!removing.includes(host)) {
     await using cluster = connect(dir);
     await evacuate(cluster.admin, `${host}:${REPLICA_PORT}`, hosts.length, flags.wait);
     await sudo(host, "systemctl disable --now pegasus-replica").catch(() => {

@@ -2,6 +2,7 @@
 // /etc/pegasus-zookeeper, and systemd/ to /etc/systemd/system.
 
 import { isIP } from "node:net";
+import { normalize } from "node:path";
 import { type Plan, zooKeeperHosts } from "./cluster_directory.ts";
 
 /** The port of the meta servers, as in the systemd unit. */
@@ -88,9 +89,17 @@ ${servers.join("\n")}
 `;
 }
 
+/** Lets a unit write backups. systemd fails a unit that names a path on a stale mount, so the directory itself is not named. */
+function allowBackups(unit: string, directory: string): string {
+  const [, top, below] = normalize(directory).split("/");
+  // "full" leaves everything except /usr, /boot and /etc to the file permissions.
+  if (!below) return unit.replace("ProtectSystem=strict", "ProtectSystem=full");
+  if (unit.includes(`\nReadWritePaths=/${top}\n`)) return unit;
+  return unit.replace("\nProtectHome=", `\nReadWritePaths=-/${top}\nProtectHome=`);
+}
+
 function unit(role: string, host: string, backupDirectory: string): string {
-  const text = template(`pegasus-${role}.service`)
-    .replace("\nProtectHome=", `\nReadWritePaths=-${backupDirectory}\nProtectHome=`);
+  const text = allowBackups(template(`pegasus-${role}.service`), backupDirectory);
   if (isIP(host) !== 0) return text;
   // On Debian a machine's own name resolves to 127.0.1.1, where no other host could reach it.
   return text.replace(

@@ -140,7 +140,7 @@ function planOf(
   const bad = names.find((name) => isIP(name) !== 4 && !HOST_NAME.test(name));
   if (bad !== undefined) {
     throw new UsageError(
-      `"${bad}" is not a host name or an IPv4 address; give it without a user or port`,
+      `"${bad}" is not a host name or an IPv4 address; give it without a user or port, and set those in ~/.ssh/config, as in "Host db1" followed by "User ubuntu"`,
     );
   }
   const wildcard = names.find((name) => NOT_A_HOST.test(name));

@@ -36,6 +36,15 @@ if [ -d zookeeper ]; then
     apt-get update -qq
     apt-get install -y --no-install-recommends libzookeeper-java libslf4j-java default-jre-headless
   fi
+  # Older versions, such as the 3.4 of Ubuntu 22.04, have no TLS and exit on this configuration.
+  version=$(java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.Version 2> /dev/null | grep -Eo '^[0-9]+\.[0-9]+\.[0-9]+' || true)
+  if [ -z "$version" ]; then
+    echo "Warning: cannot determine the version of ZooKeeper, which must be 3.5.5 or later." >&2
+  elif [ "$(printf '%s\n' 3.5.5 "$version" | sort -V | head -n 1)" != 3.5.5 ]; then
+    echo "ZooKeeper $version is too old, because TLS needs 3.5.5 or later. Use a newer system, such as Debian 12, or create the" \
+      'cluster with "pegasus init --coordinator embedded". No service was installed.' >&2
+    exit 1
+  fi
   add_user pegasus-zookeeper
   install -d -o pegasus-zookeeper -m 700 /etc/pegasus-zookeeper /var/lib/pegasus-zookeeper
   install -o pegasus-zookeeper -m 600 zookeeper/zoo.cfg zookeeper/*.pem /etc/pegasus-zookeeper/
@@ -56,8 +65,9 @@ done
 [ -f etc/alternate.secret ] || rm -f /etc/pegasus/alternate.secret
 
 backups=$(cat backup-directory)
-[ -d "$backups" ] || install -d -o pegasus -g pegasus -m 750 "$backups"
-if [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
+if ! [ -d "$backups" ] && ! install -d -o pegasus -g pegasus -m 750 "$backups"; then
+  echo "Warning: backups fail until $backups is accessible. If its mount is stale, mount it again." >&2
+elif [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
   echo "Warning: backups are off until a shared file system is mounted at $backups and this script is run again." >&2
 else
   # Servers take a directory without this marker for one that is not mounted.

@@ -5,6 +5,8 @@ import { X509Certificate } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { runCert } from "../../../../../roles/tools/setup/cert.ts";
 import { ClusterDirectory } from "../../../../../roles/tools/setup/cluster_directory.ts";
+import { MAIN } from "../../../../support/program.ts";
+import { hostFiles } from "../../../../../roles/tools/setup/host_bundle.ts";
 import { runInit } from "../../../../../roles/tools/setup/init.ts";
 import { runCluster } from "../../../../../roles/tools/setup/cluster.ts";
 import { readRevocations } from "../../../../../roles/process/revocations.ts";
@@ -211,4 +213,54 @@ Deno.test("While ZooKeeper's CA is replaced, the bundles of consecutive steps ac
   assert.notEqual(bundle().own.issuer, revoked.own.issuer);
   assert.deepEqual([await cert("renew-ca"), await init()], [0, 0]);
   assert.equal(bundle().own.issuer, bundle().trusted[0].subject);
+});
+
+Deno.test("no unit names the backup directory, whose mount may be stale", () => {
+  const access = (backupDirectory: string, role: string) =>
+    hostFiles({ cluster: "c", hosts: ["a"], coordinators: ["a"], backupDirectory }, "a")[
+      `systemd/pegasus-${role}.service`
+    ]!.match(/^(ReadWritePaths|ProtectSystem)=.*/gm)!.map((line) => line.split("=")[1]);
+  assert.deepEqual(access("/mnt/pegasus-backup", "meta"), ["strict", "-/mnt"]);
+  assert.deepEqual(access("/mnt/pegasus-backup", "replica"), ["strict", "/mnt"]);
+  assert.deepEqual(access("/srv/nfs/pegasus", "replica"), ["strict", "/mnt", "-/srv"]);
+  assert.deepEqual(access("/backup", "meta"), ["full"]);
+});
+
+Deno.test("cluster prints its steps in a dry run, and an installation names the hosts that remain", async () => {
+  const root = Deno.makeTempDirSync({ prefix: "pegasus-init-" });
+  const dir = `--dir=${root}/cluster`;
+  assert.equal(await runInit(["a", "b", "c", "d", dir, "--executable=/bin/sh"]), 0);
+  const ssh = `#!/bin/sh\necho "$1" >> ${root}/reached; [ "$1" != b ] && echo pegasus-bundle.x\n`;
+  for (const name of ["ssh", "scp"]) {
+    Deno.writeTextFileSync(`${root}/${name}`, ssh, { mode: 0o755 });
+  }
+  const cluster = async (...words: string[]) => {
+    const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["run", "-A", MAIN, "cluster", ...words, dir],
+      env: { PATH: root },
+    }).output();
+    return `${code} ${new TextDecoder().decode(stdout)}${new TextDecoder().decode(stderr)}`;
+  };
+  const files = () =>
+    readdirSync(root, { recursive: true }).map((
+      name,
+    ) => [name, Deno.statSync(`${root}/${name}`).mtime]);
+  const before = files();
+  for (
+    const [words, expected] of [
+      [["install"], /bundles of a, b, c, d/],
+      [["restart", "c", "d"], /1\. .*meta on c\n2\. .*replica on c\n3\. .*replica on d/],
+      [["rotate-secret"], /3\. Install a, b, c, d .* refuse the old secret/],
+      [["remove", "d"], /off d.*4\. Install a, b, c and .*5\. Remove d/s],
+      [["restart", "x", "--command=ssh admin@@ start @"], /Run: ssh admin@x start x\n/],
+      [["restart", "x", "--command=ssh a@b {name} ${name}"], /Run: ssh a@b x \$\{name\}\n/],
+    ] as const
+  ) {
+    const output = await cluster(...words, "--dry-run");
+    assert.match(output, /^0 /);
+    assert.match(output, expected);
+  }
+  assert.deepEqual(files(), before);
+  assert.match(await cluster("install"), /^1 .*Installed 3 of 4 hosts.*cluster install b --dir/s);
+  Deno.removeSync(root, { recursive: true });
 });
