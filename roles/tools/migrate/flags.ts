@@ -24,6 +24,7 @@ export const FLAGS = {
   }),
   replace: bool({ default: false, doc: "Delete the keys that the target databases already have" }),
   merge: bool({ default: false, doc: "Add the keys of a file to those of the target" }),
+  "dry-run": bool({ default: false, doc: "Check both sides and print what would be copied" }),
   json: bool({ default: false, doc: "Print progress and results as JSON Lines" }),
 } as const;
 

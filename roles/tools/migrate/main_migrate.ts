@@ -4,6 +4,7 @@ import { unlessAborted, withTimeout } from "../../../src/base/async.ts";
 import { refuseWords, runCommand, UsageError } from "../../process/command_line.ts";
 import { withoutEcho } from "../../process/signals.ts";
 import { Server } from "./connection.ts";
+import { countKeys, reportPlan } from "./dry_run.ts";
 import { endpointOf, FLAGS, type Flags, isServer, USAGE } from "./flags.ts";
 import { checkLibraries } from "./libraries.ts";
 import { migrateLive } from "./live_migration.ts";
@@ -47,10 +48,9 @@ export async function runMigrate(args: readonly string[]): Promise<number> {
     const interruptible = (work: Promise<void>) =>
       unlessAborted(work, abort.signal, GRACE_MS, () => abort.signal.reason);
     try {
-      await interruptible(
-        isServer(flags.from) ? fromServer(flags, report) : fromFile(flags, report),
-      );
-      report.summarize();
+      const run = flags["dry-run"] ? dryRun : isServer(flags.from) ? fromServer : fromFile;
+      await interruptible(run(flags, report));
+      if (!flags["dry-run"]) report.summarize();
       code = report.failures > 0 ? INCOMPLETE : 0;
     } finally {
       report[Symbol.dispose]();
@@ -89,6 +89,21 @@ async function withReconnection(
       await report.reconnect(error.message, delayAfter(error));
     }
   }
+}
+
+async function dryRun(flags: Flags, report: Report): Promise<void> {
+  const to = endpointOf(flags, "to");
+  using source = isServer(flags.from) ? await Source.open(endpointOf(flags, "from")) : undefined;
+  await using target = new Target(to, source?.scope ?? WHOLE_SCOPE, existingKeys(flags), report);
+  await target.inspect();
+  if (source !== undefined) {
+    for (const note of source.notes) report.note(note);
+    return await reportPlan(target, await source.sizes(), await source.libraries(), report);
+  }
+  using files = new PersistenceFiles(flags.from, report);
+  const data = await files.read();
+  if (target.checkpoint?.origin !== files.identity) target.checkpoint = undefined;
+  await reportPlan(target, await countKeys(data, report), data.libraries, report);
 }
 
 async function fromServer(flags: Flags, report: Report): Promise<void> {

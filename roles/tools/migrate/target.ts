@@ -68,12 +68,27 @@ export class Target extends Server implements AsyncDisposable {
     return `${OWN_PREFIX}${this.#scope.name}:${what}`;
   }
 
+  /** Reads the checkpoint without taking the lock. Nothing may be written afterwards. */
+  async inspect(): Promise<void> {
+    await this.#checkGateway();
+    await this.#readCheckpoint();
+  }
+
+  async #checkGateway(): Promise<void> {
+    if (infoField(await this.must(0, ["INFO", "server"]), "pegasus_version") === undefined) {
+      throw new Error(`Cannot write to ${this.endpoint.name}: it is not a pegasus gateway`);
+    }
+  }
+
+  async #readCheckpoint(): Promise<void> {
+    const stored = await this.must(0, ["GET", this.#key("checkpoint")]);
+    this.checkpoint = stored === null ? undefined : JSON.parse(textOf(stored));
+  }
+
   /** Takes the lock and reads the checkpoint. */
   async open(): Promise<void> {
     const { name } = this.endpoint;
-    if (infoField(await this.must(0, ["INFO", "server"]), "pegasus_version") === undefined) {
-      throw new Error(`Cannot write to ${name}: it is not a pegasus gateway`);
-    }
+    await this.#checkGateway();
     for (const deadline = performance.now() + 2 * LOCK_MS; !await this.#lock(["NX"]);) {
       if (performance.now() > deadline) {
         const [, pid] = textOf(await this.must(0, ["GET", this.#key("lock")])).split(" ");
@@ -85,8 +100,7 @@ export class Target extends Server implements AsyncDisposable {
       await this.#report.pause();
     }
     this.#renewing = this.#renew().catch((error) => void (this.#failure = error));
-    const stored = await this.must(0, ["GET", this.#key("checkpoint")]);
-    this.checkpoint = stored === null ? undefined : JSON.parse(textOf(stored));
+    await this.#readCheckpoint();
     await this.removeScratch();
   }
 
@@ -226,12 +240,19 @@ export class Target extends Server implements AsyncDisposable {
   async #check(db: number): Promise<void> {
     await this.#probe(db);
     if (this.existing !== "refuse" || this.checkpoint?.databases.includes(db)) return;
+    await this.checkKeys(db);
+  }
+
+  /** Whether a database has keys. @throws {NoDatabase} @throws {Error} If they may be neither replaced nor merged */
+  async checkKeys(db: number): Promise<boolean> {
     for await (const keys of this.keys(db)) {
       if (keys.length === 0) continue;
+      if (this.existing !== "refuse") return true;
       throw new Error(
         `Database ${db} of ${this.endpoint.name} is not empty. Use --replace to delete its keys`,
       );
     }
+    return false;
   }
 
   /** The keys of a database that belong to the source, page by page. */

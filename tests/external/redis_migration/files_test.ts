@@ -97,3 +97,21 @@ Deno.test("migrate: a large key that exists is replaced atomically", needs("redi
   assert.deepEqual([...lengths], ["1", "12000"]);
   await assertSameData(source, target, false);
 });
+
+Deno.test("migrate: a dry run reports the plan, and writes nothing", needs("redis"), async () => {
+  await using test = await setUp("redis", []);
+  const { redis, source, target, migrate } = test;
+  await source.all(["SET a 1", "SADD b 1", "SAVE"]);
+  const sources = [`redis://${redis.address}`, `${redis.dir}/dump.rdb`];
+  const plan = async (from: string, ...flags: string[]) => {
+    const migration = migrate(from, "--dry-run", ...flags);
+    await migration.exit(0);
+    return migration.of("note").map(({ message }) => message).join("\n");
+  };
+  for (const from of sources) assert.match(await plan(from), /^Would copy 2 keys to database 0$/m);
+  await target.one("SET", "kept", "1");
+  assert.match(await migrate(sources[0], "--dry-run").exit(1), /is not empty/);
+  assert.match(await plan(sources[1], "--replace"), /after deleting/);
+  assert.deepEqual(await target.one("KEYS", "*"), ["kept"]);
+  assert.match(await source.one("INFO", "stats"), /sync_full:0/);
+});
