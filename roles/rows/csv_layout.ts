@@ -2,7 +2,14 @@
 // whether it has one. What can be read in two ways is refused with the option that decides.
 
 import { CsvRecord, type CsvStyle } from "./csv_record.ts";
-import { fieldNamed, type FieldOptions, isSameName, NO_FIELD, ROW_FIELDS } from "./fields.ts";
+import {
+  absentColumns,
+  fieldNamed,
+  type FieldOptions,
+  isSameName,
+  NO_FIELD,
+  ROW_FIELDS,
+} from "./fields.ts";
 import { lineEndOf, type TextSource } from "./text_source.ts";
 
 /** What is said of a file. */
@@ -170,8 +177,9 @@ function filledFields({ fields }: SampleRecord): number {
 function headless(
   samples: readonly Sample[],
   lines: readonly string[],
-  { key, hasNoHead }: CsvOptions,
+  options: CsvOptions,
 ): CsvLayout {
+  const { key, hasNoHead } = options;
   const found = likeliest(samples);
   const style = { ...found.style, skipsBlanks: hasBlanks(found.records) };
   const { records } = style.skipsBlanks ? sampleOf(lines, style) : found;
@@ -180,7 +188,10 @@ function headless(
   const first = shown(rows[0]?.fields ?? []);
   if (key !== undefined && first === "") throw new Error("The file is empty");
   if (key !== undefined) throw new Error(`There is no column "${key}"; the columns are ${first}`);
-  if (hasNoHead !== true && isOwnTable(rows)) throw ownTable(rows);
+  if (hasNoHead !== true && isOwnTable(rows)) {
+    const names = rows[0]!.fields.map((name) => fieldNamed(name, options));
+    throw absentColumns(names, options) ?? ownTable(rows);
+  }
   return {
     style,
     names: ROW_FIELDS,

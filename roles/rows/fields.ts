@@ -102,6 +102,22 @@ export function renamesOf(pairs: readonly string[]): ReadonlyMap<string, string>
   }));
 }
 
+/** The error for columns of `--columns` that a record lacks, if there are any. @param names As {@link fieldNamed} gives them */
+export function absentColumns(
+  names: readonly string[],
+  { renamed }: FieldOptions,
+): Error | undefined {
+  const absent = [...renamed ?? []].filter(([, field]) => !names.includes(field));
+  if (absent.length === 0) return undefined;
+  const listed = (all: readonly string[]): string =>
+    all.map((one) => JSON.stringify(one)).join(", ");
+  const others = names.filter((name) => name !== NO_FIELD && !KNOWN.has(name)).slice(0, 20);
+  return new Error(
+    `--columns names ${listed(absent.map(([name]) => name))}, which the input lacks` +
+      (others.length === 0 ? "" : `; it has ${listed(others)}, and names are case-sensitive`),
+  );
+}
+
 /** Whether two names are the same column. */
 export function isSameName(one: string, other: string): boolean {
   return one === other || plain(one) === plain(other);
@@ -136,7 +152,8 @@ export function rowsOf(
         throw new Error(`There are more fields than the ${names.length} named columns`);
       }
       const others = names.filter((one) => one !== "" && one !== NO_FIELD && !isKnown(one));
-      throw uselessColumns((name === "" ? [name, ...others] : others).map(strange));
+      throw absentColumns(names, options) ??
+        uselessColumns((name === "" ? [name, ...others] : others).map(strange));
     }
     const isBase64 = name.endsWith(BASE64);
     if (isBase64 && cell === "") continue;
@@ -150,8 +167,10 @@ export function rowsOf(
     return typeof cell === "string" ? utf8(cell) : cell;
   };
   const [hashKey, value] = [bytesOf("hash_key"), bytesOf("value")];
-  if (hashKey === undefined) throw new Error('Field "hash_key" is missing');
-  if (value === undefined) throw new Error('Field "value" is missing');
+  if (hashKey === undefined || value === undefined) {
+    throw absentColumns(names, options) ??
+      new Error(`Field "${hashKey === undefined ? "hash_key" : "value"}" is missing`);
+  }
   const { ttl, expiresAt } = lifeOf(found.get("ttl"), found.get("expires_at"));
   const row = { hashKey, sortKey: bytesOf("sort_key") ?? EMPTY, value, ttl, expiresAt };
   return [isVersioned ? { ...row, version: versionOf(found.get(VERSION)) } : row];

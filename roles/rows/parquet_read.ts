@@ -12,6 +12,7 @@ import {
 import { messageOf } from "../../src/base/errors.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import {
+  absentColumns,
   type Cell,
   fieldNamed,
   type FieldOptions,
@@ -250,7 +251,11 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
   };
   for (const element of stored) add(element, cellReader(element), false);
   for (const [name, value] of given) add({ name, type: "BYTE_ARRAY" }, () => value, true);
-  if (useless.length > 0) throw uselessColumns(useless);
+  if (useless.length > 0) {
+    const names = [...stored.map(({ name }) => name), ...given.map(([name]) => name)];
+    throw absentColumns(names.map((name) => fieldNamed(name, options)), options) ??
+      uselessColumns(useless);
+  }
   const has = (wanted: string) => columns.some(({ field }) => isSameName(field, wanted));
   const needed = isVersioned ? ["hash_key", "value", VERSION] : ["hash_key", "value"];
   for (const wanted of key === undefined ? needed : [key]) {

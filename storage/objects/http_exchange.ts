@@ -45,6 +45,7 @@ export const USUAL_PATIENCE: Patience = {
  * Asks until there is an answer that stays.
  *
  * @param what "write tables/ab/abc", for errors.
+ * @param isFinal Whether a response with a busy status names a lasting cause.
  * @returns Any answer but a busy one; redirections are answers.
  * @throws {StoreProblem} `busy` or `unreachable`
  */
@@ -53,6 +54,7 @@ export async function ask(
   make: () => Promise<Question>,
   patience: Patience,
   triesMax = TRIES_MAX,
+  isFinal: (answer: Answer) => boolean = () => false,
 ): Promise<Answer> {
   for (let tries = 1;; tries++) {
     const question = await make();
@@ -61,7 +63,7 @@ export async function ask(
     let cause: unknown;
     try {
       const answer = await exchange(question, patience.silenceMs);
-      if (!BUSY.has(answer.status)) return answer;
+      if (!BUSY.has(answer.status) || isFinal(answer)) return answer;
       why = `${host} answers ${answer.status}`;
     } catch (error) {
       if (error instanceof DOMException) {

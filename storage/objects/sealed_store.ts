@@ -26,6 +26,7 @@ import { OWNER } from "./store_owner.ts";
 
 /** Has an object for each key that writes or wrote, named by its id; it holds the secret of the names. */
 const KEYS = "keys/";
+const KEY_ID = /^[0-9a-f]{16}$/;
 const TABLES = "tables/";
 const TABLE = /^tables\/[0-9a-f]{2}\/([0-9a-f]{64})$/;
 const STORED_TABLE = /^tables\/[0-9a-f]{2}\/([0-9a-f]{96})$/;
@@ -34,7 +35,8 @@ const HEADS_MAX = 1000;
 /** Ids of the keys of a store; none: it is not encrypted. */
 async function keysOf(store: ObjectStore): Promise<string[]> {
   const listed = await Array.fromAsync(store.list(KEYS));
-  return listed.map(({ name }) => name.slice(KEYS.length));
+  // A bulk-load dataset named "keys" has its files here too.
+  return listed.map(({ name }) => name.slice(KEYS.length)).filter((id) => KEY_ID.test(id));
 }
 
 /** A store that is not encrypted: one that is would take plain rows. */
@@ -130,7 +132,8 @@ export class SealedStore implements ObjectStore {
     const from = prefix.startsWith(TABLES) ? TABLES : prefix;
     for await (const object of this.#store.list(from, names.toStored(after))) {
       const name = names.toPlain(object.name);
-      if (name === undefined || name.startsWith(KEYS) || !name.startsWith(prefix)) continue;
+      const isKey = name?.startsWith(KEYS) && KEY_ID.test(name.slice(KEYS.length));
+      if (name === undefined || isKey || !name.startsWith(prefix)) continue;
       const bytes = name === OWNER ? object.bytes : contentBytes(object.bytes);
       yield { name, bytes, modifiedAt: object.modifiedAt };
     }

@@ -232,7 +232,7 @@ export class WebHdfsStore implements ObjectStore {
     triesMax?: number,
   ) {
     const question = this.#question(method, op, name, query);
-    return ask(what, () => Promise.resolve(question), this.#patience, triesMax);
+    return ask(what, () => Promise.resolve(question), this.#patience, triesMax, namesCause);
   }
 
   /** Asks the namenode where a body goes or comes from, and then that datanode. */
@@ -254,7 +254,7 @@ export class WebHdfsStore implements ObjectStore {
       return body === undefined ? { url, method, headers } : { url, method, headers, body };
     };
     try {
-      return await ask(what, make, this.#patience);
+      return await ask(what, make, this.#patience, undefined, namesCause);
     } catch (error) {
       if (error === ANSWERED) return answered!;
       throw error;
@@ -288,9 +288,14 @@ export class WebHdfsStore implements ObjectStore {
       ? `${this.#place.endpoint} does not serve WebHDFS; use the NameNode's HTTP port, such as 9870`
       : detailOf(answer, this.#place.token);
     const status = `HTTP status ${answer.status} ${exception}`.trimEnd();
+    const isToken = this.#place.token !== "" &&
+      (exception === "InvalidToken" || /token.*(expired|found in cache)/i.test(detail));
+    const advice = isToken
+      ? '; if the delegation token has expired, write a new one to "token-file" on every server'
+      : "";
     return new StoreProblem(
       kindOf(answer),
-      `Cannot ${what} in the repository: ${status}${detail && `: ${detail}`}`,
+      `Cannot ${what} in the repository: ${status}${detail && `: ${detail}`}${advice}`,
     );
   }
 
@@ -337,6 +342,11 @@ function detailOf(answer: Answer, token: string): string {
   const message = String(RemoteException?.message ?? "");
   if (token !== "" && (message.includes(token) || message.includes("delegation="))) return "";
   return /^\P{C}{0,300}/u.exec(message)![0];
+}
+
+/** HttpFS reports with the status 500 what a NameNode reports with 403, such as a missing permission. */
+function namesCause(answer: Answer): boolean {
+  return (KINDS[exceptionOf(answer)] ?? "busy") !== "busy";
 }
 
 function kindOf(answer: Answer): StoreProblemKind {

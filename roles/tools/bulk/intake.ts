@@ -128,7 +128,9 @@ export function addRow(
     hashKey.length + sortKey.length + value.length,
     plan.redis && TRANSACTION_BYTES_MAX,
   );
-  if (problem !== undefined) return problem;
+  if (problem !== undefined) {
+    return plan.redis ? problem : `${problem}. If the dataset is for a Redis table, add --redis`;
+  }
   const partition = partitionIndexOf(hashKey, sortKey, plan.partitions);
   const timestampUs = plan.madeAtUs;
   const stored = { hashKey, sortKey, value, expireTs, timestampUs, file, row, version };
