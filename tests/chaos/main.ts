@@ -22,7 +22,7 @@ const USAGE: Usage = {
     "--metas": { value: "N", help: "meta servers; more than one use ZooKeeper (3; servers: 1)" },
     "--timing": {
       value: "NAME",
-      help: "fast: lease 2 s, grace 2.5 s; default: 5 s and 6 s (default; servers: fast)",
+      help: "fast: lease 2 s, grace 2.5 s; default: 2.5 s and 3 s (default; servers: fast)",
     },
     "--session": { value: "N", help: "ZooKeeper session timeout in ms (4000; servers: 3000)" },
     "--patience": { value: "M", help: "a factor on all bounds, for a busy machine (1)" },

@@ -26,7 +26,7 @@ export const TIMINGS: Readonly<Record<string, Timing>> = {
     },
   },
   // The defaults.
-  default: { leaseMs: 5000, graceMs: 6000, clientMs: 7000, settings: { shards: 1 } },
+  default: { leaseMs: 2500, graceMs: 3000, clientMs: 7000, settings: { shards: 1 } },
 };
 
 /** A server that cannot be heard is replaced after the grace; then come the takeover and the client's look. */

@@ -126,9 +126,10 @@ export class Terminal {
 
 /** The fenced pieces in one section of a page, of what a terminal runs or of another language. */
 export function blocksOf(page: string, section: string, language = "sh"): string[] {
-  const text = Deno.readTextFileSync(`${ROOT}/${page}`).split(`## ${section}\n`)[1]!.split(
-    "\n## ",
-  )[0]!;
+  const whole = Deno.readTextFileSync(`${ROOT}/${page}`);
+  // The title stands for the text before the first section.
+  const rest = whole.split(`## ${section}\n`)[1] ?? whole.split(`# ${section}\n`)[1]!;
+  const text = rest.split("\n## ")[0]!;
   const fence = new RegExp("```" + language + "\\n([\\s\\S]*?)```", "g");
   return [...text.matchAll(fence)].map((match) => match[1]!);
 }

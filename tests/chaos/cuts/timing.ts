@@ -23,7 +23,7 @@ export const TIMINGS: Readonly<Record<string, CutTiming>> = {
   },
   // The defaults.
   default: {
-    ...{ leaseMs: 5000, graceMs: 6000, sessionMs: 4000, tickMs: 2000, cutMs: 25_000 },
+    ...{ leaseMs: 2500, graceMs: 3000, sessionMs: 4000, tickMs: 2000, cutMs: 25_000 },
     settings: { shards: 1 },
   },
 };

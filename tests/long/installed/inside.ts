@@ -1,97 +1,26 @@
 // The program of installed_cluster_test.ts, which runs as root in namespaces of its own. Arguments: a directory and a scenario.
-// It follows the manual on three machines; scp and ssh are scripts that reach a machine's namespaces.
+// It follows the manual on three machines.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { openCluster } from "../../../src/client/mod.ts";
-import { Hosts } from "../../support/faults/hosts.ts";
-import { blocksOf, ROOT } from "../../support/terminal.ts";
+import { setUpMachines, SLOW, step } from "../../support/installed/machines.ts";
+import { blocksOf } from "../../support/terminal.ts";
 import { waitFor } from "../../support/wait.ts";
 
 const [dir, scenario] = Deno.args as [string, string];
 const NAMES = ["db1", "db2", "db3"];
-const SLOW = { timeoutMs: 240_000 };
-const hosts = new Hosts([...NAMES, "db4", "db5"]);
-
-async function sh(lines: string): Promise<string> {
-  const env = {
-    PATH: `${dir}/bin:/usr/local/sbin:/usr/sbin:${Deno.env.get("PATH")}`,
-    NO_COLOR: "1",
-  };
-  const args = [
-    "-ec",
-    `exec 2>&1; [ ! -f pegasus-cluster/admin.env ] || . pegasus-cluster/admin.env\n${lines}`,
-  ];
-  const { code, stdout } = await new Deno.Command("bash", { args, cwd: dir, env }).output();
-  const output = new TextDecoder().decode(stdout);
-  assert.equal(code, 0, `${lines}\n${output}`);
-  return output;
-}
-
-async function until(lines: string, expected: RegExp): Promise<void> {
-  let output = "";
-  await waitFor(
-    () => `${lines}\n${output}`,
-    async () => expected.test(output = await sh(`${lines} || true`)),
-    SLOW,
-  );
-}
-
-function script(name: string, body: string): void {
-  Deno.writeTextFileSync(`${dir}/bin/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
-}
-
-let machines = 0;
-
-/** Starts a machine with empty disks under a name. */
-async function boot(name: string): Promise<void> {
-  const disk = `${dir}/machine-${++machines}-${name}`;
-  const [command, ...args] = [
-    ...hosts.on(name),
-    "unshare",
-    "--mount",
-    "sh",
-    `${import.meta.dirname}/machine.sh`,
-    disk,
-  ];
-  const machine = new Deno.Command(command!, { args }).spawn();
-  machine.unref();
-  Deno.writeTextFileSync(`${dir}/${name}.pid`, `${machine.pid}`);
-  await waitFor(`the machine ${name}`, () => existsSync(`${disk}/ready`));
-}
-
-/** Kills every process in the network namespace of a machine. */
-const destroy = (name: string) => sh(`ip netns pids ${name} | xargs -r kill -KILL`);
+const { sh, until, boot, destroy } = await setUpMachines(dir, [...NAMES, "db4", "db5"]);
 const install = (name: string) =>
   sh(`scp -r pegasus-cluster/hosts/${name} ${name}: && ssh -t ${name} sudo sh ${name}/install.sh`);
 const isWhole = () => until('pegasus shell --json -e "ls -d"', /"fully_healthy":4\b/);
-const step = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0)} s: ${text}`);
 
-for (const name of ["bin", "backup"]) Deno.mkdirSync(`${dir}/${name}`);
-hosts.writeNames();
-await sh("cp /etc/hosts hosts; chmod 755 .; touch backup/pegasus-store; chown -R 10001 backup");
-script(
-  "pegasus",
-  `[ "$1" != init ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
-exec ${Deno.execPath()} run --quiet -A ${ROOT}/roles/main.ts "$@"`,
-);
-script(
-  "scp",
-  `to=${dir}/home/\${3#*:}; rm -rf "$to/$(basename $2)"; mkdir -p $to; cp -rl "$2" $to`,
-);
-script(
-  "ssh",
-  `[ "$1" != -t ] || shift; host=$1; shift; [ "$1" != sudo ] || shift
-[ -f ${dir}/$host.pid ] || exit 255
-exec nsenter --target "$(cat ${dir}/$host.pid)" --mount --net sh -c "cd ${dir}/home; $*"`,
-);
 for (const name of NAMES) await boot(name);
 
 const DEPLOY = "docs/operate/deploy-systemd.md";
 const isEmbedded = scenario !== "zookeeper" && scenario !== "revocation";
 const [init, ...installs] = blocksOf(DEPLOY, "A secure cluster on three machines")[0]!.split("\n");
 await sh(isEmbedded ? blocksOf(DEPLOY, "A cluster without ZooKeeper")[0]! : init!);
-await sh("mkdir home; ssh db2 sysctl -w net.ipv4.ip_local_reserved_ports=9000");
+await sh("ssh db2 sysctl -w net.ipv4.ip_local_reserved_ports=9000");
 await sh(installs.slice(0, 3).join("\n"));
 assert.match(await sh("ssh db2 sysctl -n net.ipv4.ip_local_reserved_ports"), /^9000,34601,/);
 assert.equal(

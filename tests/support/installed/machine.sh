@@ -4,7 +4,9 @@
 set -eu
 for directory in /etc /usr/local /var /mnt; do
   mkdir -p "$1/upper$directory" "$1/work$directory"
-  mount -t overlay machine -o "lowerdir=$directory,upperdir=$1/upper$directory,workdir=$1/work$directory" "$directory"
+  layers="lowerdir=$directory,upperdir=$1/upper$directory,workdir=$1/work$directory"
+  # A machine never reboots, so it needs no syncs. Each unmount would otherwise sync the whole disk. This needs Linux 5.10.
+  mount -t overlay machine -o "$layers,volatile" "$directory" 2> /dev/null || mount -t overlay machine -o "$layers" "$directory"
 done
 cp "$1/../hosts" /etc/hosts
 mkdir -p /mnt/pegasus-backup /usr/local/sbin

@@ -1,0 +1,145 @@
+// The program of drill_test.ts, which runs as root in namespaces of its own. Its argument is a directory. The procedures are the
+// code blocks of the manual, with only the names of repositories, directories and the cluster replaced.
+
+import assert from "node:assert/strict";
+import { setUpMachines, SLOW, step } from "../../support/installed/machines.ts";
+import { blocksOf } from "../../support/terminal.ts";
+import { waitFor } from "../../support/wait.ts";
+import { type Acknowledged, Application, USER } from "./application.ts";
+
+const [dir] = Deno.args as [string];
+const FIRST = ["db1", "db2", "db3"];
+const DEPLOY = "docs/operate/deploy-systemd.md";
+const RECOVERY = "docs/operate/disaster-recovery.md";
+const LOADED_ROWS = 500;
+const { sh, until, boot, destroy } = await setUpMachines(dir, [...FIRST, "db4"]);
+
+/** The code blocks of a section, for this cluster. The machine may be busy, so the shell gets a longer timeout. */
+function manual(page: string, section: string): string[] {
+  return blocksOf(page, section).map((block) =>
+    block.replace(/-b (east|local)\b/g, "-b default").replaceAll("local/monday", "default/monday")
+      .replaceAll(".onebox/backup", "backup").replaceAll("--cluster prod", "--cluster orders")
+      .replaceAll("pegasus shell -e", "pegasus shell --timeout 60000 -e").trim()
+  );
+}
+
+const shell = (commands: string) => sh(`pegasus shell --timeout 60000 -e "${commands}"`);
+const isFullyReplicated = () =>
+  until('pegasus shell --json -e "ls -d"', /^(?=[^]*"unhealthy":0)(?![^]*"unhealthy":[1-9])/);
+
+/** Installs three new hosts. Returns the output of `init`. */
+async function deploy(flags = ""): Promise<string> {
+  for (const name of FIRST) await boot(name);
+  const output = await sh(
+    `${manual(DEPLOY, "A cluster without ZooKeeper")[0]} --redis cache ${flags}`,
+  );
+  const [block] = manual(DEPLOY, "A secure cluster on three machines");
+  await Promise.all(block!.split("\n").filter((line) => line.startsWith("scp")).map(sh));
+  await until('pegasus shell -e "nodes"', /3 alive/);
+  return output;
+}
+
+async function setUp(): Promise<void> {
+  const [, createCache] = /create the table: pegasus shell -e "(.*)"/.exec(await deploy())!;
+  Deno.writeTextFileSync(`${dir}/password`, USER.password, { mode: 0o600 });
+  await shell(
+    `${createCache} -p 2; create users -p 8; create_user app --password_file password; ` +
+      "grant app read,write users; grant app read,write cache",
+  );
+  await sh(manual("docs/operate/backup-restore.md", "Making a backup")[1]!);
+}
+
+async function bulkLoad(): Promise<void> {
+  const rows = Array.from({ length: LOADED_ROWS }, (_, i) => {
+    return `${JSON.stringify({ hash_key: "loaded", sort_key: `${i}`, value: "v" })}\n`;
+  });
+  Deno.writeTextFileSync(`${dir}/rows.jsonl`, rows.join(""));
+  const [make, load] = manual("docs/develop/bulk-load.md", "Bulk load")[0]!.split("\n");
+  await sh(`${make}\nchown -R 10001 backup/bulk`);
+  await until('pegasus shell -e "use users; get_app_envs"', /backup\.archive/);
+  // The table exists already, so that it has a log archive and the application's rows.
+  const output = await sh(load!.replace("create users -p 8; ", ""));
+  assert.match(output, /succeeded.*Point-in-time recovery has resumed/s);
+}
+
+async function scaleOut(): Promise<void> {
+  const [init, install, nodes, balance] = manual("docs/operate/scaling.md", "Adding servers")[1]!
+    .split("\n");
+  await boot("db4");
+  await sh(`${init}\n${install}`);
+  await until(nodes!.split("#")[0]!, /db4:34801 +ALIVE/);
+  await sh(balance!);
+  assert.match(await shell("app users -d"), /db4:34801/);
+}
+
+/** The host has the embedded metadata store, so this loses both. */
+async function loseMetaHost(application: Application): Promise<void> {
+  const [replace, move, recover, restore] = manual(RECOVERY, "The meta host is lost");
+  await destroy("db1");
+  await sh(move!);
+  await until('pegasus shell -e "cluster_info"', /(db[234]:34801.*){3}/);
+  await sh(recover!);
+  await waitFor(
+    "the gateway refuses the lost user",
+    async () => /^WRONGPASS/.test(await application.failedLogin()),
+    { ...SLOW, intervalMs: 500 },
+  );
+  await sh(restore!);
+  await application.verify();
+  step("rebuilt the metadata");
+  await boot("db1");
+  await sh(replace!.split("\n")[0]!);
+  await until('pegasus shell -e "nodes"', /4 alive/);
+  await isFullyReplicated();
+}
+
+/** Returns the writes that must survive. They are in the log archive, but in no backup. */
+async function loseCluster(application: Application): Promise<Acknowledged> {
+  await until('pegasus shell -e "ls_backup --all"', /^(?![^]*running)[^]* done /);
+  const archived = await application.verify();
+  // Looking at a restore to the current time makes the servers archive at once.
+  for (const table of ["users", "cache"]) {
+    await shell(`restore_app ${table} -n unused --time now --exact --dry_run`);
+  }
+  for (const name of ["db2", "db1", "db3", "db4"]) await destroy(name);
+  await application.stop();
+  return archived;
+}
+
+async function recoverCluster(): Promise<void> {
+  const [verify, metadata, restore, enable] = manual(RECOVERY, "The whole cluster is lost");
+  await sh(
+    `sed 's,/mnt/pegasus-backup,${dir}/backup,' pegasus-cluster/stores.toml > stores.toml
+    mv pegasus-cluster lost`,
+  );
+  assert.match(await sh(verify!), /is intact/);
+  await deploy("--executable lost/pegasus");
+  await sh("rm backup/orders/store.json");
+  await sh(metadata!);
+  // An application creates its table, and the restored policy backs that up before the operator continues.
+  await shell("create users -p 1; set h s placeholder --table users");
+  await until('pegasus shell -e "ls_backup"', /nightly +done +\w+ +users /);
+  assert.match(await sh(restore!), /Restoring .* of the lost cluster "orders" as of 20/);
+  await sh(enable!);
+}
+
+await setUp();
+const application = new Application(dir);
+application.startWriting();
+await application.verify();
+step("installed");
+for (const procedure of [bulkLoad, scaleOut, loseMetaHost]) {
+  await procedure(application);
+  await application.verify();
+  step(procedure.name);
+}
+const archived = await loseCluster(application);
+step("lost all hosts");
+await recoverCluster();
+const successor = new Application(dir);
+await successor.expect(archived);
+assert.equal(await successor.cluster.table("users").sortKeyCount("loaded"), LOADED_ROWS);
+successor.startWriting();
+await successor.verify();
+step(`restored ${archived.native.length} native and ${archived.redis.length} Redis writes`);
+Deno.exit(0);
