@@ -41,7 +41,8 @@ spec:
   replicas: 3
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would stop a pod while another is unready. rollout.sh replaces the pods instead.
-  updateStrategy: { type: OnDelete }
+  # The null removes the default of a set that was created without a strategy.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector: { matchLabels: { app: pegasus-meta } }
   template:
     metadata:

@@ -31,7 +31,8 @@ spec:
   replicas: 3
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would stop a pod while another is unready. rollout.sh replaces the pods instead.
-  updateStrategy: { type: OnDelete }
+  # The null removes the default of a set that was created without a strategy.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   # rollout.sh stops the next server when this one has been ready for this many seconds.
   minReadySeconds: 30
   selector: { matchLabels: { app: pegasus-replica } }
