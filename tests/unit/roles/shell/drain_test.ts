@@ -48,7 +48,14 @@ virtualTest(
       fake.closed = false;
       fake.fault = ({ name }) => {
         if (name === "balance") {
-          const state = { running: true, moving: 0, started: 0, next: [], isMore: false };
+          const state = {
+            running: true,
+            moving: 0,
+            started: 0,
+            next: [],
+            isMore: false,
+            spaceLimits: [],
+          };
           return { answer: { ...state, remaining: 2, waitsFor: "1.0 has 2 of 3 members" } };
         }
         if (name !== "list_nodes") return undefined;

@@ -35,7 +35,7 @@ function interruptedBalancer(json = false) {
   opened.fake.fault = ({ name, request }) => {
     if (name !== "balance" || request.action !== "status") return undefined;
     opened.runner.interrupt();
-    return { answer: { ...state, remaining: 4, isMore: false } };
+    return { answer: { ...state, remaining: 4, isMore: false, spaceLimits: [] } };
   };
   return opened;
 }
