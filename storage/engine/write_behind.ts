@@ -44,6 +44,8 @@ export interface WriteBehindOptions {
   readonly memory?: MemoryAccount;
   /** Runs something later. @returns What calls it off. @default The runtime's timer */
   readonly later?: (run: () => void, ms: number) => () => void;
+  /** Monotonic milliseconds, which time write stalls. @default performance.now */
+  readonly now?: () => number;
   /**
    * The disk: a batch for which there is no room waits until there is, readable by key all the while, and applies
    * wait behind it. Snapshots that need it written are refused meanwhile: their readers hold a turn of others, and the
@@ -111,6 +113,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   readonly #batchMs: number;
   readonly #waitingBytesMax: number;
   readonly #later: (run: () => void, ms: number) => () => void;
+  readonly #now: () => number;
   readonly #written: ((rows: number, ms: number) => void) | undefined;
   readonly #room: WriteBehindOptions["room"];
   readonly #memory: MemoryAccount | undefined;
@@ -147,6 +150,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     this.#batchMs = options.batchMs ?? 1000;
     this.#waitingBytesMax = options.waitingBytesMax ?? 4 * 1024 * 1024;
     this.#later = options.later ?? later;
+    this.#now = options.now ?? (() => performance.now());
     this.#written = options.written;
     this.#room = options.room;
     this.#memory = options.memory;
@@ -171,7 +175,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   apply(ops: WriteBatch): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     if (this.#exclusive > 0 || this.#held.length > 0 || this.#isFull) {
-      if (this.#isFull) this.#stalledAt ??= performance.now();
+      if (this.#isFull) this.#stalledAt ??= this.#now();
       return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
     }
     this.#take(ops);
@@ -271,7 +275,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   activity(): EngineActivity {
-    const current = this.#stalledAt === undefined ? 0 : performance.now() - this.#stalledAt;
+    const current = this.#stalledAt === undefined ? 0 : this.#now() - this.#stalledAt;
     return { ...this.#engine.activity?.() ?? NO_ACTIVITY, stalledMs: this.#stalledMs + current };
   }
 
@@ -490,7 +494,7 @@ export class WriteBehindEngine implements ReplicaEngine {
       done();
     }
     if (this.#stalledAt !== undefined && this.#held.length === 0) {
-      this.#stalledMs += performance.now() - this.#stalledAt;
+      this.#stalledMs += this.#now() - this.#stalledAt;
       this.#stalledAt = undefined;
     }
   }

@@ -366,6 +366,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       batchBytes: disk.writeBehindBytes,
       batchMs: disk.writeBehindMs,
       waitingBytesMax: 2 * disk.writeBehindBytes,
+      now: () => this.#env.scheduler.now,
       later: (run, ms) => {
         const planned = this.#env.scheduler.after(ms, "write behind", this, run);
         return () => this.#env.scheduler.cancel(planned);
