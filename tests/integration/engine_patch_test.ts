@@ -4,17 +4,20 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { patchSources, readSources } from "../../roles/tools/engine/sources.ts";
-import { toHex } from "../../src/base/bytes.ts";
+import { fromUtf8, toHex } from "../../src/base/bytes.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { readPatch } from "../../storage/leveldb/addon/built_addon.ts";
+import { ClassicLevel } from "../../storage/leveldb/addon/level_library.ts";
 import { freezeLevel } from "../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { readVersion, tablesOf, userKey } from "../../storage/leveldb/level_manifest.ts";
 import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
 import { builtAddon } from "../support/addons.ts";
 import { CorruptibleLevel, flip, keyOf } from "../support/corruptible_level.ts";
 import { needs } from "../support/requirements.ts";
 import { seeded } from "../support/seed.ts";
 import { rounds } from "../support/soak.ts";
+import { waitFor } from "../support/wait.ts";
 
 const BUILT = needs(builtAddon);
 const CORRUPTION = { kind: "corruption" };
@@ -192,6 +195,28 @@ Deno.test("Written batches and closed ranges hold no native memory", BUILT, asyn
   // Each kind would hold 100 MiB.
   const mebibytes = await inProcess("heldMebibytes", dir);
   assert(mebibytes.every((held) => held < 50), `${mebibytes} MiB`);
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("A compaction ends its files where those of the next level end", BUILT, async () => {
+  const dir = Deno.makeTempDirSync();
+  const options = { valueEncoding: "view", maxFileSize: 1 << 20, compression: false };
+  const db = new ClassicLevel(dir, options);
+  const value = new Uint8Array(10_000);
+  const flush = async (rows) => {
+    await db.batch(rows.map((row) => ({ type: "put", key: String(1000 + row), value })));
+    await db.compactRange("0", "0");
+  };
+  // These files go to level 2, the next one to level 1, and the others to level 0, whose fourth file starts a compaction.
+  for (const first of [0, 70, 140]) await flush(ROWS.slice(first, first + 70));
+  for (let i = 0; i < 5; i++) await flush(ROWS);
+  await waitFor("the compaction", () => db.getProperty("leveldb.num-files-at-level0") === "0");
+  const lastKeys = (level) =>
+    tablesOf(readVersion(dir)).filter((table) => table.level === level)
+      .map(({ largest }) => fromUtf8(userKey(largest))).sort();
+  await db.close();
+  assert.deepEqual(lastKeys(2), ["1069", "1139", "1199"]);
+  assert.deepEqual(lastKeys(1), lastKeys(2));
   Deno.removeSync(dir, { recursive: true });
 });
 
