@@ -19,6 +19,7 @@ import { Pipeline } from "../execution/pipeline.ts";
 import { areColocated, keysIn, placementOf } from "../execution/plan.ts";
 import { isRejected, transactionFailure } from "../execution/transaction.ts";
 import { allKeys } from "../../evaluator/commands/key_specs.ts";
+import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 
 /** EXEC names each of them in one request. */
 const WATCHED_MAX = 10_000;
@@ -117,6 +118,15 @@ async function perform(
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
     // The holder of a listing slot must not wait for reply memory, whose holders may be waiting for that slot.
     const suspend = hasListings ? client.whileConnected : client.suspend;
+    // A transaction reads the heads, then the members, and then all versions again.
+    const isWide = isOneDatabase && !areOne && keys.length > SMALL_TRANSACTION_KEYS_MAX;
+    if (
+      isWide && watched.length === 0 && commands.every(({ command }) => command.access === "read")
+    ) {
+      const replies = await new Pipeline({ keyspace, account: client.account, suspend })
+        .readTogether(commands);
+      if (replies !== undefined) return replies;
+    }
     try {
       const replies = await (areOne
         ? keyspace.run(key, calls, watched, suspend)

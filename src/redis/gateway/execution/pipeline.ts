@@ -18,6 +18,7 @@ import {
   type Target,
 } from "./plan.ts";
 import { runLarge } from "./large.ts";
+import { type KeyedRead, readUnchanged } from "./snapshot_reads.ts";
 
 /** In a table with concurrent pipelines, so many commands in a row that need no order get a batch of their own. */
 const CONCURRENT_MIN = 16;
@@ -90,6 +91,25 @@ export class Pipeline {
     return isConcurrent || needsOneRequest
       ? runSteps(this.#target(), steps, "concurrent")
       : new OrderedBatch(this.#target(), steps).run();
+  }
+
+  /** Tries to execute reads atomically without a transaction. @returns `undefined` if they need one. @throws {StoreError} */
+  async readTogether(
+    commands: readonly Pick<PendingCommand, "command" | "args">[],
+  ): Promise<Reply[] | undefined> {
+    const { keyspace } = this.#client;
+    const { policy, takesPipelines } = await keyspace.parts();
+    // A rate limit would count each command instead of one transaction.
+    if (policy.limitsRequests || !takesPipelines) return undefined;
+    const placement = placementOf(keyspace);
+    const reads: KeyedRead[] = [];
+    for (const { command, args } of commands) {
+      if (command.access !== "read" || mayComputeKeys(command, args)) return undefined;
+      const plan = planOf(command, args, placement);
+      if (plan.kind !== "partition") return undefined;
+      reads.push({ key: plan.key, command, args });
+    }
+    return await readUnchanged(this.#target(), reads);
   }
 
   /** Never false while there is no batch. */

@@ -1,12 +1,15 @@
 // Reads of several partitions that take effect in order. All are sent at once, and a reply counts as of the start if its keys have
 // not changed since then. docs/internals/redis-gateway.md, "Reads".
 
-import type { Reply } from "../../evaluator/values/reply.ts";
+import { type Reply, replyBytesOf } from "../../evaluator/values/reply.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import type { Step, Target } from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 import { discard } from "../streamed_reply.ts";
-import { needsPaging } from "../../evaluator/view/row_budget.ts";
+import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
+import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+
+export type KeyedRead = Pick<KeyedCommand, "key" | "command" | "args">;
 
 /** Executes a prefix of some reads. @returns Its length, which is 0 only if the first read has keys in several partitions. */
 export async function readInOrder(target: Target, steps: readonly Step[]): Promise<number> {
@@ -37,4 +40,33 @@ export async function readInOrder(target: Target, steps: readonly Step[]): Promi
   if (!needsPaging(replies[delivered])) return delivered;
   steps[delivered]!.onReply(await target.runLarge(steps[delivered]!));
   return delivered + 1;
+}
+
+/**
+ * Executes reads of one partition each as of one time, in a single round.
+ *
+ * @returns `undefined` if a key may have changed meanwhile, a read has failed, or the replies are too long.
+ */
+export async function readUnchanged(
+  target: Target,
+  reads: readonly KeyedRead[],
+): Promise<Reply[] | undefined> {
+  const batch = new PartitionBatch(
+    { ...target, runLarge: () => Promise.resolve(NEEDS_PAGING) },
+    "snapshot",
+  );
+  const replies = Array<Reply>(reads.length);
+  let [bytes, isValid] = [0, true];
+  batch.addAll(
+    reads.values().map(({ key, command, args }, i) =>
+      new KeyedCommand(key, command, args, (reply, hasChanged) => {
+        bytes += replyBytesOf(replies[i] = reply);
+        isValid &&= hasChanged === false && reply.kind !== "error" &&
+          bytes <= TOGETHER_MAX.answerBytes;
+        if (!isValid) batch.stop();
+      })
+    ),
+  );
+  await batch.run();
+  return isValid ? replies : undefined;
 }

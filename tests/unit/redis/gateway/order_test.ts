@@ -118,3 +118,23 @@ test(
     assert.deepEqual(replies, ["-MISCONF full", "-MISCONF full", "-MISCONF full :2"]);
   },
 );
+
+test(
+  "A wide read-only MULTI needs a transaction only if a key changes or a read fails",
+  async (talk, table) => {
+    const keys = Array.from({ length: 120 }, (_, i) => `k${i}`);
+    await talk.say(...keys.map((key, i) => `HSET ${key} f ${i % 10}`));
+    const exec = async (...more) => {
+      table.transactions.length = table.requests.length = 0;
+      const said = await talk.say("MULTI", ...keys.map((key) => `HGET ${key} f`), ...more, "EXEC");
+      assert.ok(said.includes(keys.map((_, i) => `$1 ${i % 10}`).join(" ")), said);
+      return table.transactions.length;
+    };
+    assert.equal(await exec(), 0);
+    assert.equal(table.requests.length, 4);
+    assert.equal(await exec("GET k1"), 1);
+    assert.equal(await exec("SET other 1"), 1);
+    table.hotKeys = ["k77"];
+    assert.equal(await exec(), 1);
+  },
+);
