@@ -12,8 +12,10 @@ import {
   behind,
   type CollectionHead,
   type CollectionType,
+  memberKey,
   type MemberKind,
   restOf,
+  scoreBytes,
   timeBytes,
   timeFrom,
 } from "../formats/heads.ts";
@@ -37,6 +39,9 @@ import {
   type Work,
 } from "../view/paging.ts";
 import { memberCount, memberPages, type PagedRange } from "./member_pages.ts";
+import { SKIPPED_PER_ROW } from "../view/row_budget.ts";
+import { Ranks } from "./ranks.ts";
+import { assert } from "../../../base/assert.ts";
 
 /**
  * Up to so many members with short names and values are given at once, whatever COUNT says, and more of a set that has only
@@ -269,8 +274,15 @@ export function cursorReply(name: string, reply: Reply, numbers: PlaceNumbers): 
   return array([textReply(numbers.numberOf(place.value)), members!]);
 }
 
-/** Up to so many members are read to draw from all of them; of more, neighbours of a point by chance are. */
+// A draw is uniform if it chooses ranks among all members. Where that would cost too much, it chooses among the neighbors of a random
+// name instead. docs/develop/redis-compatibility.md, "Random members".
+
+/** Every command may count this many members. */
 const DRAWN_FROM_MAX = 10_000;
+/** Outside scripts and MULTI, whose commands share one limit on work, it may count this many, if they have about this size at most. */
+const RANKED_MAX = { members: 100_000, bytes: 16 * 1024 * 1024 };
+/** The rank index serves this many draws, each of which reads up to half of a leaf. */
+const INDEXED_DRAWS_MAX = 100;
 const NEIGHBOURS = 256;
 /** So much of two names tells which bytes such names have. */
 const ALPHABET_BYTES = 64;
@@ -285,6 +297,10 @@ function candidates(random: Prng, all: Collection, count: number): RankedRows {
   const { key, head, kind } = all;
   const { generation, members } = head!;
   if (members <= DRAWN_FROM_MAX || count >= members) return all.ranked();
+  if (head!.type === "zset" && count <= INDEXED_DRAWS_MAX && key.context.rules.formats?.mayExtend) {
+    return byRankIndex(all);
+  }
+  if (mayRankAll(all)) return all.ranked();
   const from = randomName(random, all);
   const wanted = Math.max(NEIGHBOURS, count);
   const rows = key.members(generation, kind, { from, count: wanted });
@@ -293,6 +309,34 @@ function candidates(random: Prng, all: Collection, count: number): RankedRows {
   return found.length >= count || found.length === rows.length + rest.length
     ? found
     : collect(all.pages());
+}
+
+function mayRankAll({ key, head, kind }: Collection): boolean {
+  const { mode } = key.context;
+  const { generation, members, fieldTtls } = head!;
+  if (mode.kind !== "budgeted" || fieldTtls !== undefined) return false;
+  if (members > Math.min(RANKED_MAX.members, SKIPPED_PER_ROW * mode.rowsMax)) return false;
+  const [{ sortKey, value }] = key.members(generation, kind, { count: 1 }) as [Row];
+  return members * (key.nameBytes + sortKey.length + value.length) <= RANKED_MAX.bytes;
+}
+
+/** The members of a sorted set by their ranks. A row that is not loaded yet is empty, and the evaluation is then repeated. */
+function byRankIndex({ key, head }: Collection): RankedRows {
+  const ranks = new Ranks(key, head!);
+  const { generation, members } = head!;
+  const slice = (rank: number): Row[] => {
+    const position = finish(ranks.positionOf(rank));
+    if (position === undefined) {
+      assert(key.context.lacksRows(), "A sorted set has no member at a rank below its size");
+      return [{ sortKey: memberKey(generation, "member", EMPTY), value: scoreBytes(0) }];
+    }
+    const sortKey = memberKey(generation, "member", position.subarray(8));
+    return [{
+      sortKey,
+      value: key.getMember(generation, "member", restOf(sortKey)) ?? scoreBytes(0),
+    }];
+  };
+  return { length: members, slice };
 }
 
 function randomName(random: Prng, { key, head, kind }: Collection): Uint8Array {
@@ -362,7 +406,7 @@ function draw(context: CommandContext, from: Collection, count: number): readonl
   );
 }
 
-/** As {@link draw}, from the pages of a window of members that starts at a random name. Only each page is shuffled. */
+/** As {@link draw}, from the pages of all members, or of a window of them that starts at a random name. Only each page is shuffled. */
 function* drawPages(
   context: CommandContext,
   all: Collection,
@@ -370,7 +414,10 @@ function* drawPages(
   seed: string,
 ): Pages<Row> {
   const total = Math.abs(count);
-  const size = Math.min(yield* all.count(), Math.max(DRAWN_FROM_MAX, total));
+  const members = yield* all.count();
+  const size = members <= Math.max(RANKED_MAX.members, SKIPPED_PER_ROW * total)
+    ? members
+    : Math.max(DRAWN_FROM_MAX, total);
   if (size === 0) return;
   const start = yield* loaded(context, () => randomName(new Prng(seed), all));
   function* around(): Pages<Row> {
@@ -378,7 +425,7 @@ function* drawPages(
     yield* all.pages({ to: start });
   }
   const random = new Prng(`${seed} draws`);
-  let [left, unseen] = [total, size];
+  let [left, unseen] = [count < 0 ? total : Math.min(total, size), size];
   for (const page of slicePages(around(), 0, size)) {
     // Each page gets its share of the draws, rounded at random.
     let share = page.length && Math.floor(left * page.length / unseen + random.float());
