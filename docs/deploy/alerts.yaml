@@ -135,6 +135,13 @@ groups:
         annotations: {
           summary: "{{ $labels.instance }} is reclaiming the disk space of table {{ $labels.table }} too slowly",
         }
+      - alert: PegasusWriteStalls
+        expr: sum by (job, instance) (rate(pegasus_engine_write_stall_seconds_total[2m])) > 0.25
+        for: 5m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "Writes on {{ $labels.instance }} wait because its storage engine does not keep up",
+        }
       - alert: PegasusDiskBad
         expr: pegasus_disk_state{state="bad"} > 0
         labels: { severity: ticket }

@@ -22,6 +22,7 @@ export class PackedLoad {
   at = 0;
   incarnation = 0;
   cpuMs = 0;
+  work: LoadAnswer["work"];
   readonly #partitions = new NumberRows();
   readonly #latencies = new NumberRows();
   /** Operations that have latencies. */
@@ -32,8 +33,8 @@ export class PackedLoad {
   }
 
   /** A newer answer takes the place of the last one. */
-  renew({ at, incarnation, cpuMs, ...answer }: LoadAnswer): void {
-    Object.assign(this, { at, incarnation, cpuMs });
+  renew({ at, incarnation, cpuMs, work, ...answer }: LoadAnswer): void {
+    Object.assign(this, { at, incarnation, cpuMs, work });
     const { partitions, operations, latencies, bounds } = answer;
     const rows = this.#partitions.renew(partitions.length, REQUESTS_AT + operations.length);
     let next = 0;

@@ -4,6 +4,7 @@
 import { Err, errorName, type StoreError } from "../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../src/base/ids.ts";
 import { culpritOf, reasonOf } from "../../src/observe/trace/stage.ts";
+import { nameOf } from "../../src/redis/evaluator/key_rows/names.ts";
 import type { RequestTrace, SlowRequests } from "../../src/schema/messages/load_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
 import { type Json, jsonBytes } from "../rows/json_values.ts";
@@ -86,10 +87,16 @@ export function withoutContents<R extends RequestTrace>(request: R): R {
   return { ...request, hashKey: undefined, sortKey: undefined, client: "", user: "" };
 }
 
-/** Requests for programs. @param names Of tables, by their ids */
+/**
+ * Requests for programs.
+ *
+ * @param names Of tables, by their ids.
+ * @param redisTables Requests to these tables also get `redis_key`, the name that applications use.
+ */
 export function tracesValue(
   requests: readonly KeptRequest[],
   names: ReadonlyMap<number, string>,
+  redisTables: ReadonlySet<number> = new Set(),
 ): Json[] {
   return requests.map(({ hashKey, sortKey, partition, error, stages, isSlow, ...rest }) => ({
     ...rest,
@@ -98,10 +105,16 @@ export function tracesValue(
     error: error === 0 ? null : errorName(error),
     hash_key: hashKey === undefined ? null : jsonBytes(hashKey),
     sort_key: sortKey === undefined ? null : jsonBytes(sortKey),
+    ...hashKey && redisTables.has(tableOf(partition)) && redisKeyOf(hashKey),
     is_slow: isSlow,
     reason: reasonOf(stages),
     stages: stages.map((stage) => ({ ...stage })),
   }));
+}
+
+function redisKeyOf(hashKey: Uint8Array): { readonly redis_key: Json } | undefined {
+  const name = nameOf(hashKey);
+  return name && { redis_key: { database: name.database, name: jsonBytes(name.key) } };
 }
 
 /** Why a server does not tell, in words. */

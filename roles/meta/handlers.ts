@@ -17,6 +17,7 @@ import type { MetaCore } from "../../src/meta/meta.ts";
 import type { MetaDriver } from "./meta_driver.ts";
 import { type DrainHost, drainThenDrop } from "./transaction_drain.ts";
 import { reportFailure } from "../../src/observe/background.ts";
+import type { Gateways } from "./watch/gateways.ts";
 
 /** A part of an export has about a megabyte: to send it is a step of a few ms. */
 const PIECES_PER_PART = 10;
@@ -29,6 +30,7 @@ export function registerHandlers(
   about: { readonly version: string; readonly startedAt: number; readonly httpPort: number },
   commands: () => RemoteCommands,
   host: Omit<DrainHost & BarrierHost, "core">,
+  gateways: Pick<Gateways, "report">,
 ): void {
   server.judge = judgeOf(driver.core);
   for (const name of Object.keys(META_REQUESTS) as MetaRequestName[]) {
@@ -39,6 +41,9 @@ export function registerHandlers(
       rpc,
       (body, call) => {
         const request = { name, body } as MetaRequest;
+        if (request.name === "clusterInfo" && request.body.gateway !== undefined) {
+          gateways.report(call.remote?.replace(/:\d+$/, "") ?? "", false, request.body.gateway);
+        }
         // Callers have no name where access is not controlled.
         const change = call.who?.name ? accessChangeOf(request) : undefined;
         if (change !== undefined) {

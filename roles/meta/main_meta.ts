@@ -15,6 +15,7 @@ import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import { nodeName } from "../server/node_name.ts";
 import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
 import { type ConfigTarget, ConfigTask } from "./config_task.ts";
+import { Gateways } from "./watch/gateways.ts";
 import { ServerBuilds } from "./watch/server_builds.ts";
 import { syncAccess } from "./access_barrier.ts";
 import { registerHandlers } from "./handlers.ts";
@@ -82,6 +83,7 @@ export interface RunningMeta {
   httpPortOf(address: string): Promise<number>;
   /** The versions of the servers. */
   readonly builds: ServerBuilds;
+  readonly gateways: Gateways;
   /** Runs a maintenance command on another server. @throws {StoreError} */
   remote(address: string, command: string, words: readonly string[]): Promise<string>;
   /** Stops leading, closes network and store. Idempotent. */
@@ -138,7 +140,14 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const { config } = fleet;
   const metadata = metadataTaskOf({ ...host, config, syncUsers }, features, options.tasks);
   const backUp = () => metadata.flush();
-  registerHandlers(server, driver, about, allCommands, { ...barrier, backUp });
+  registerHandlers(
+    server,
+    driver,
+    about,
+    allCommands,
+    { ...barrier, backUp },
+    fleet.questions.gateways,
+  );
   const tasks = new LeaderTasks(host, [...features, ...fleet.tasks, metadata]);
   tasks.serve(server);
   driver.start(address);
@@ -164,7 +173,7 @@ interface Fleet {
   readonly config: ConfigTask;
   readonly tasks: readonly LeaderTask[];
   readonly commands: RemoteCommands;
-  readonly questions: Pick<RunningMeta, "httpPortOf" | "builds" | "remote">;
+  readonly questions: Pick<RunningMeta, "httpPortOf" | "builds" | "gateways" | "remote">;
 }
 
 function fleetOf(
@@ -195,7 +204,7 @@ function fleetOf(
     config,
     tasks: roster === undefined ? [config] : [config, roster],
     commands: { ...roster?.commands, ...config.commands },
-    questions: { httpPortOf, remote, builds: new ServerBuilds(infoOf) },
+    questions: { httpPortOf, remote, builds: new ServerBuilds(infoOf), gateways: new Gateways() },
   };
 }
 

@@ -103,7 +103,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     await watching.collect();
   });
   if (http !== undefined) {
-    servePages(http, { ...meta, watching }, changes, meta.builds);
+    servePages(http, { ...meta, watching }, changes, meta);
     const client = openClient(meta.address);
     serveApi(process, http, meta, { routes: server.routes, client, audit, peers });
   }
@@ -115,10 +115,13 @@ function servePages(
   http: HttpSide,
   meta: MetaPathOptions,
   changes: RecentChanges,
-  builds: RunningMeta["builds"],
+  { builds, gateways }: RunningMeta,
 ): void {
   http.add(META_ROUTES, metaHandlers(meta));
-  http.add(DASHBOARD_ROUTES, dashboardHandlers({ ...meta, builds, changes: () => changes.list() }));
+  http.add(
+    DASHBOARD_ROUTES,
+    dashboardHandlers({ ...meta, builds, gateways, changes: () => changes.list() }),
+  );
   for (const [path, area] of PAGE_AREAS) http.addArea(path, area);
   http.setReadiness(() => metaReadiness(meta));
 }
@@ -183,14 +186,14 @@ function serversOf({ ask, remote }: RunningMeta): Parameters<typeof compactionCo
 
 function openWatching(
   { live, lifecycle, log, metrics: registry }: ServerProcess,
-  { ask, address }: RunningMeta,
+  { ask, address, gateways }: RunningMeta,
   openClient: () => RpcClient,
 ): Watching {
   const settings = { ...live.settings.collector };
   live.onChange((next) => Object.assign(settings, next.collector));
   const logger = log.logger("meta.watching");
   const metrics = registry.live.meta;
-  const watching = new Watching({ ask, address, openClient, settings, metrics, logger });
+  const watching = new Watching({ ask, address, openClient, settings, metrics, logger, gateways });
   lifecycle.onStop("load collector", () => watching.close());
   return watching;
 }

@@ -3,8 +3,8 @@
 
 import { sleep } from "../../src/base/async.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 
-const REFRESH_MS = 2000;
 const NO_LEADER = "No meta leader responds, so writes may fail: " +
   'start a meta server or check the network, and run "cluster_info"';
 
@@ -12,10 +12,13 @@ const NO_LEADER = "No meta leader responds, so writes may fail: " +
  * Reports the current warning, or "" if there is none, until the signal aborts.
  *
  * @param connections Those of the gateway's users, because it has no credentials of its own.
+ * @param load Is sent with each request, for the dashboard.
  */
 export async function watchCluster(
   connections: () => readonly Cluster[],
+  load: () => GatewayLoad,
   report: (warning: string) => void,
+  intervalMs: number,
   signal: AbortSignal,
 ): Promise<void> {
   // Retrying an outdated password would throttle its user's logins.
@@ -23,11 +26,11 @@ export async function watchCluster(
   while (!signal.aborted) {
     const cluster = connections().find((one) => !rejected.has(one));
     try {
-      report((await cluster?.admin.clusterInfo())?.details.get("write_problem") ?? "");
+      report((await cluster?.admin.reportGateway(load()))?.details.get("write_problem") ?? "");
     } catch (error) {
       if (error instanceof StoreError && error.code === Err.UNAUTHENTICATED) rejected.add(cluster!);
       else if (connections().includes(cluster!)) report(NO_LEADER);
     }
-    await sleep(REFRESH_MS, signal);
+    await sleep(intervalMs, signal);
   }
 }

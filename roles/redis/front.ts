@@ -13,6 +13,7 @@ import { Pause } from "../../src/redis/gateway/pause.ts";
 import { Refusals } from "../../src/redis/gateway/refusals.ts";
 import type { Account, Host } from "../../src/redis/gateway/host.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
+import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { VERSION } from "../process/version.ts";
 import { Accounts, type ClusterAccount, type Opened } from "./accounts.ts";
 import { watchCluster } from "./cluster_warning.ts";
@@ -114,12 +115,19 @@ export class Front {
     void this.#accounts.preload(this.#closing.signal);
   }
 
+  /** What the dashboard shows of this gateway. */
+  loadAt(address: string, connections: number): GatewayLoad {
+    return { address, connections, commands: this.#counts.calls, errors: this.#counts.errors };
+  }
+
   /** Starts to poll the cluster's health. @returns A function that provides the latest warning. */
-  watchHealth(): () => string {
+  watchHealth(load: () => GatewayLoad, intervalMs: number): () => string {
     let warning = "";
     void watchCluster(
       () => this.#accounts.clusters,
+      load,
       (text) => warning = text,
+      intervalMs,
       this.#closing.signal,
     );
     return () => warning;

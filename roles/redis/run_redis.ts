@@ -18,6 +18,9 @@ import { frontSettings } from "./front_settings.ts";
 
 /** What runs when the process stops has so long to be answered, ms. */
 const GRACE_MS = 5000;
+/** How often the gateway asks for the cluster's health. Without health checks of its own, it only does so to report its load. */
+const HEALTH_MS = 2000;
+const REPORT_MS = 10_000;
 
 /** Runs the role. @returns The exit code, or `undefined` while it serves. */
 export function runRedis(brief: string, args: readonly string[]): Promise<number | undefined> {
@@ -68,6 +71,8 @@ async function assemble(process: ServerProcess): Promise<string> {
   // The cluster checks the logins of Redis clients, so this process has no users to wait for.
   process.book.update([]);
   http?.setReadiness(() => "");
-  http?.setWarning(front.watchHealth());
+  const intervalMs = http === undefined ? REPORT_MS : HEALTH_MS;
+  const warning = front.watchHealth(() => front.loadAt(address, port.size), intervalMs);
+  http?.setWarning(warning);
   return bound;
 }

@@ -8,6 +8,7 @@ import type { Metrics } from "../../src/observe/metrics.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
 import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import type { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
+import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { pacedPass } from "./shard/replica_pass.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { RequestMetrics } from "../server/request_metrics.ts";
@@ -33,6 +34,8 @@ export interface ShardService {
   collect?(metrics: Metrics): void;
   /** Serves clients at a port of its own, once all shards listen. @returns The port, which meta tells to clients */
   openFront?(): Promise<number>;
+  /** The load of that port, for the dashboard. */
+  frontLoad?(): GatewayLoad | undefined;
   /** Ends work for clients; the shard's listener closes after it. */
   stopServing?(): void | Promise<void>;
   /** Clients are not served any more, engines are still open. Resolves when nothing of it runs. */
@@ -138,6 +141,10 @@ export class RunningServices {
   async openFront(): Promise<number> {
     const ports = await Promise.all(this.#all.map((service) => service.openFront?.() ?? 0));
     return Math.max(0, ...ports);
+  }
+
+  frontLoad(): GatewayLoad | undefined {
+    return this.#all.find((service) => service.frontLoad !== undefined)?.frontLoad?.();
   }
 
   async stopServing(): Promise<void> {

@@ -7,7 +7,12 @@ import { Err, StoreError } from "../base/errors.ts";
 import type { TableId } from "../base/ids.ts";
 import { ServerInfo } from "../schema/messages/client_rpc.ts";
 import { ExcludeNode } from "../schema/messages/health_rpc.ts";
-import { DetectHotkey, ReplicaLoad, SlowRequests } from "../schema/messages/load_rpc.ts";
+import {
+  DetectHotkey,
+  type GatewayLoad,
+  ReplicaLoad,
+  SlowRequests,
+} from "../schema/messages/load_rpc.ts";
 import * as rpc from "../schema/messages/meta_rpc.ts";
 import * as operator from "../schema/messages/operator_rpc.ts";
 import * as part from "../schema/messages/part_rpc.ts";
@@ -356,6 +361,15 @@ export class Admin {
   /** Returns a summary of the cluster. */
   clusterInfo(): Promise<ClusterDescription> {
     return this.#meta.ask(rpc.ClusterInfo, {});
+  }
+
+  /**
+   * {@link clusterInfo} for a Redis gateway, which reports its load.
+   *
+   * @internal
+   */
+  reportGateway(gateway: GatewayLoad): Promise<ClusterDescription> {
+    return this.#meta.ask(rpc.ClusterInfo, { gateway });
   }
 
   /**

@@ -186,6 +186,30 @@ const ENGINE = {
     together: "max",
     doc: "How long the deletion of expired rows or the compaction of deleted rows has been overdue",
   }),
+  backlogBytes: gauge({
+    name: "pegasus_engine_compaction_backlog_bytes",
+    labels: ["table"],
+    doc: "Bytes of SST files that are due for compaction",
+  }),
+  stallSeconds: counter({
+    name: "pegasus_engine_write_stall_seconds_total",
+    labels: ["table"],
+    doc:
+      "Time for which writes waited because the storage engine did not keep up, summed over replicas",
+  }),
+  inputBytes: counter({
+    name: "pegasus_engine_input_bytes_total",
+    doc: "Bytes of the keys and values that were written to the storage engines",
+  }),
+  writtenBytes: counter({
+    name: "pegasus_engine_written_bytes_total",
+    doc: "Bytes of the SST files that flushes and compactions have written",
+  }),
+  cacheLookups: counter({
+    name: "pegasus_engine_cache_lookups_total",
+    labels: ["result"],
+    doc: "Block cache lookups of point reads: hit or miss",
+  }),
   scrubbedBytes: counter({
     name: "pegasus_scrub_bytes_total",
     doc: "Bytes of SST files that the scrubber has checked for corruption",

@@ -276,6 +276,17 @@ Deno.test(
 );
 
 Deno.test(
+  "sustained write stalls raise an alert, a burst does not",
+  needs("prometheus"),
+  async () => {
+    const stalls = 'pegasus_engine_write_stall_seconds_total{instance="a",table="t"}';
+    await fires({ [stalls]: "0+5x60" }, { "5m": "", "8m": "PegasusWriteStalls" });
+    await fires({ [stalls]: "0+15x8 120x52" }, { "5m": "", "8m": "" });
+    await fires({ [stalls]: "0+2x60" }, { "8m": "" });
+  },
+);
+
+Deno.test(
   "a task that keeps failing raises an alert, a single failure does not",
   needs("prometheus"),
   async () => {

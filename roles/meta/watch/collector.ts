@@ -17,6 +17,7 @@ import {
 } from "../../cluster/load_rates.ts";
 import { type LoadAnswer, PackedLoad } from "../../cluster/packed_load.ts";
 import { PartitionRates } from "../../cluster/partition_rates.ts";
+import type { Gateways } from "./gateways.ts";
 import { type Hotspot, type HotspotSettings, HotspotWatch } from "./hotspots.ts";
 import {
   LoadHistory,
@@ -27,6 +28,7 @@ import {
 } from "./load_history.ts";
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
 import type { MetaAsk } from "./meta_ask.ts";
+import { ServerHistory, type ServerPoint, ServerWork } from "./server_history.ts";
 
 /** Settings of the collector; names and bounds in src/config/meta_settings.ts. */
 export interface CollectorSettings extends HotspotSettings {
@@ -41,6 +43,8 @@ export interface CollectorOptions {
   /** Looked at for every round: changes count from then on. */
   readonly settings: CollectorSettings;
   readonly logger: Logger;
+  /** Receives the load of embedded Redis gateways. */
+  readonly gateways?: Pick<Gateways, "report"> | undefined;
 }
 
 const ANSWER_MS_MAX = 2000;
@@ -76,6 +80,7 @@ class LoadRound {
   readonly bytes = new Map<TableId, number>();
   /** What each server uses. */
   readonly numbers = new Map<string, ServerNumbers>();
+  readonly work = new Map<string, ServerWork>();
   /** Shards that have answered. */
   readonly addresses = new Set<string>();
 
@@ -86,6 +91,8 @@ class LoadRound {
     const others = this.numbers.get(node);
     const numbers = numbersOf(pair);
     this.numbers.set(node, others === undefined ? numbers : numbersTogether(others, numbers));
+    if (!this.work.has(node)) this.work.set(node, new ServerWork());
+    this.work.get(node)!.add(pair);
     this.rates.add(pair);
     addLatencies(this.latencies, pair);
     for (const { partition, bytes } of after.partitions) {
@@ -111,6 +118,7 @@ export class Collector {
   /** The last one that is over. */
   #last = new LoadRound();
   readonly #history = new LoadHistory();
+  readonly #servers = new Map<string, ServerHistory>();
   #watchedUntil = -Infinity;
   #lookedAt = -Infinity;
   readonly #watches = new Map<string, HotspotWatch>();
@@ -154,6 +162,16 @@ export class Collector {
   /** What a server uses; `undefined` if it did not answer in the last round. */
   numbersOf(node: string): ServerNumbers | undefined {
     return this.#last.numbers.get(node);
+  }
+
+  /** The newest point of a server's history; `undefined` if it did not respond in the last round. */
+  latestOf(node: string): ServerPoint | undefined {
+    return this.#last.numbers.has(node) ? this.#servers.get(node)?.latest : undefined;
+  }
+
+  /** The history of a server, oldest first. @param from Unix milliseconds */
+  serverPoints(node: string, from: number): readonly ServerPoint[] {
+    return this.#servers.get(node)?.since(from) ?? [];
   }
 
   /** Requests per second of a partition, both kinds; `undefined` before the second round. */
@@ -224,11 +242,22 @@ export class Collector {
     }
     this.#last = round;
     this.#history.add(Date.now(), round.tables, round.latencies);
+    this.#addServerPoints(round, new Set(listed.nodes.map(({ node }) => node)));
     // Looks of the watch come at its own pace, however often a dashboard asks for numbers.
     const now = performance.now();
     if (now - this.#lookedAt < this.#options.settings.loadIntervalMs * EARLY) return;
     this.#lookedAt = now;
     await this.#findHotspots();
+  }
+
+  /** @param known A dead server keeps its history until it is forgotten. */
+  #addServerPoints({ numbers, work }: LoadRound, known: ReadonlySet<string>): void {
+    const at = Date.now();
+    for (const node of this.#servers.keys()) if (!known.has(node)) this.#servers.delete(node);
+    for (const [node, own] of work) {
+      if (!this.#servers.has(node)) this.#servers.set(node, new ServerHistory());
+      this.#servers.get(node)!.add(own.pointAt(at, numbers.get(node)!));
+    }
   }
 
   /**
@@ -248,6 +277,7 @@ export class Collector {
   #take(round: LoadRound, node: string, address: string, answer: LoadAnswer): void {
     const last = this.#answers.get(address);
     round.add(node, address, last, answer);
+    if (answer.gateway !== undefined) this.#options.gateways?.report(node, true, answer.gateway);
     if (last === undefined) this.#answers.set(address, new PackedLoad(answer));
     else last.renew(answer);
   }
@@ -256,6 +286,7 @@ export class Collector {
     this.#answers.clear();
     this.#watches.clear();
     this.#history.clear();
+    this.#servers.clear();
     this.#last = new LoadRound();
     this.#hotspots = [];
   }

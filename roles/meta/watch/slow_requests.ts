@@ -12,6 +12,7 @@ import {
   tableRights,
 } from "../../../src/schema/access.ts";
 import { SlowRequests } from "../../../src/schema/messages/load_rpc.ts";
+import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
 import {
   mergeTraces,
@@ -77,8 +78,9 @@ export async function askSlow(
     const rights = info === undefined ? CLOSED_TABLE : tableRights(info.envs);
     return mayUse(rights, who, Right.READ) ? request : withoutContents(request);
   });
+  const redis = [...tables].filter(([, { envs }]) => redisLayoutOf(envs) !== undefined);
   return {
-    requests: tracesValue(shown, names),
+    requests: tracesValue(shown, names, new Set(redis.map(([tableId]) => tableId))),
     causes: causes.map((cause) => ({ ...cause })),
     missed,
     silent: Object.fromEntries(silent),

@@ -14,13 +14,18 @@ import {
   requestRate,
 } from "../../cluster/load_rates.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
-import { Collector, type CollectorSettings, hotspotRow } from "./collector.ts";
+import {
+  Collector,
+  type CollectorOptions,
+  type CollectorSettings,
+  hotspotRow,
+} from "./collector.ts";
 import type { MetaAsk } from "./meta_ask.ts";
 import { askSlow, type SlowAnswer, type SlowQuery } from "./slow_requests.ts";
 import { type AvailabilityShares, Prober, type ProberSettings } from "./prober.ts";
 
 /** What the watch is made from. */
-export interface WatchingOptions {
+export interface WatchingOptions extends Pick<CollectorOptions, "gateways"> {
   readonly ask: MetaAsk;
   readonly address: string;
   /** Dials other servers; each is closed by the watch. */
@@ -44,6 +49,8 @@ export type WatchedLoad = Pick<
   | "hotspots"
   | "load"
   | "numbersOf"
+  | "latestOf"
+  | "serverPoints"
   | "bytesOf"
   | "rateOf"
   | "slowRequests"
@@ -56,9 +63,9 @@ export class Watching extends Collector {
   readonly #client: RpcClient;
   readonly #prober: Prober;
 
-  constructor({ ask, address, openClient, settings, metrics, logger }: WatchingOptions) {
+  constructor({ ask, address, openClient, settings, metrics, logger, gateways }: WatchingOptions) {
     const client = openClient();
-    super({ ask, client, settings, logger });
+    super({ ask, client, settings, logger, gateways });
     this.#ask = ask;
     this.#metrics = metrics;
     this.#client = client;

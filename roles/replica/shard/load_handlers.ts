@@ -4,9 +4,15 @@
 import nodeProcess from "node:process";
 import type { Clock } from "../../../src/base/clock.ts";
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";
-import { SECONDS } from "../../../src/observe/metric.ts";
+import { type HistogramSeries, SECONDS } from "../../../src/observe/metric.ts";
 import type { RpcServer } from "../../../src/rpc/contract.ts";
-import { type PartitionLoad, ReplicaLoad } from "../../../src/schema/messages/load_rpc.ts";
+import {
+  type GatewayLoad,
+  type PartitionLoad,
+  ReplicaLoad,
+  type ShardWork,
+} from "../../../src/schema/messages/load_rpc.ts";
+import { isWriteOperation } from "../../../src/schema/messages/registry.ts";
 import type { ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import type { ReplicaReport } from "../../../src/schema/types.ts";
 import {
@@ -15,6 +21,7 @@ import {
   type RequestMetrics,
   type TableName,
 } from "../../server/request_metrics.ts";
+import type { EngineWatch } from "./engine_watch.ts";
 
 /** What is told is taken from here. */
 export interface LoadSource {
@@ -30,6 +37,10 @@ export interface LoadSource {
   readonly log: { readonly bytes: number; readonly poisoned: boolean };
   /** Whether a disk has no room for writes. */
   readonly isFull: () => boolean;
+  /** The latencies of the shared log's syncs. */
+  readonly syncs: Pick<HistogramSeries, "counts">;
+  readonly engines: Pick<EngineWatch, "sample">;
+  readonly gateway: () => GatewayLoad | undefined;
 }
 
 /** Registers the handler. */
@@ -38,9 +49,8 @@ export function registerLoad(server: RpcServer, source: LoadSource): void {
   server.handle(ReplicaLoad, (_request, call) => call.reply(loadOf(source)));
 }
 
-function loadOf(
-  { clock, incarnation, shard, requests, reports, tableName, log, isFull }: LoadSource,
-): ResponseOf<typeof ReplicaLoad> {
+function loadOf(source: LoadSource): ResponseOf<typeof ReplicaLoad> {
+  const { clock, incarnation, shard, requests, reports, tableName, log, isFull } = source;
   requests.tablesChanged();
   const stored = reports();
   requests.keepOnly(new Set(stored.map(({ partition }) => partition)));
@@ -64,7 +74,21 @@ function loadOf(
     logBytes: log.bytes,
     logFailed: log.poisoned,
     diskFull: isFull(),
+    work: workOf(source, stored),
+    gateway: source.gateway(),
   };
+}
+
+function workOf(
+  { requests, syncs, engines }: LoadSource,
+  stored: readonly ReplicaReport[],
+): ShardWork {
+  const [reads, writes]: [number[], number[]] = [[], []];
+  for (const { operation, counts } of requests.latencies()) {
+    const sums = isWriteOperation(operation) ? writes : reads;
+    for (let i = 0; i < counts.length; i++) sums[i] = (sums[i] ?? 0) + counts[i]!;
+  }
+  return { reads, writes, syncs: [...syncs.counts], ...engines.sample(stored) };
 }
 
 const NOTHING = new PartitionCounts();

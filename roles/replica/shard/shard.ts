@@ -58,6 +58,7 @@ import { DiskRoom, roomForRetry } from "../services/maintenance/disk_room.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
 import type { EngineState } from "../../../storage/replicas/stored_replica.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
+import { EngineWatch } from "./engine_watch.ts";
 import { registerLoad } from "./load_handlers.ts";
 import { registerCommands, shardCommands } from "./remote_commands.ts";
 import { ReplicaMetrics } from "./replica_metrics.ts";
@@ -553,11 +554,18 @@ export class Shard implements ShardLink {
     const { storage: { incarnation }, shard } = this.#plan;
     const tableName = (tableId: number) => inbox.tables.nameOf(tableId);
     requests.tableName = tableName;
+    const engines = new EngineWatch(registry.live.engine, {
+      engineOf: (partition) => inbox.drivers.get(partition)?.store.engine,
+      readsOf: (partition) => requests.countsOf(partition)?.readUnits ?? 0,
+      tableName,
+    });
     registry.onScrape(() => {
       requests.tablesChanged();
       services.collect(registry.live);
       registry.live.memory.forcedFlushes.child().value = this.#engineMemory.forcedFlushes;
-      this.#metrics!.collect(inbox.view(), server.connectionCount);
+      const view = inbox.view();
+      this.#metrics!.collect(view, server.connectionCount);
+      engines.sample(view.replicas);
     });
     registerLoad(server, {
       clock,
@@ -569,6 +577,9 @@ export class Shard implements ShardLink {
       reports: () => inbox.view().replicas,
       log: this.#sharedLog!,
       isFull: () => this.#room.fullPaths.length > 0,
+      syncs: registry.live.log.syncSeconds.child(),
+      engines,
+      gateway: () => services.frontLoad(),
     });
   }
 

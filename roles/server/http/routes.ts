@@ -160,10 +160,12 @@ export const DASHBOARD_ROUTES = routes({
   "/dashboard/uplot.css": { access: "everybody", brief: FILE },
   "/meta/overview": {
     access: "user",
-    brief: "Data for the dashboard: problems, servers, tables with their partitions and rates, " +
+    brief:
+      "Data for the dashboard: problems, servers, gateways, tables with their partitions and rates, " +
       "recent changes and rate history",
     args: {
       table: { doc: "return the history of this table instead of the cluster total" },
+      server: { doc: "also return the history of this replica server" },
       minutes: { doc: "length of the history, up to 1440; the default is 10" },
       tables: {
         doc: "maximum number of tables; those that need attention come first, then the largest",

@@ -74,6 +74,26 @@ export const tableLatency = struct({
   counts: list(u53, 64),
 });
 
+/** The work of a shard since it started. Latencies are counts for the `bounds` of its load report. */
+const shardWork = struct({
+  reads: list(u53, 64),
+  writes: list(u53, 64),
+  /** Syncs of the shared log. */
+  syncs: list(u53, 64),
+  /** The fields of `EngineActivity`, summed over its replicas. */
+  backlogBytes: u53,
+  inputBytes: u53,
+  tableBytes: u53,
+  cacheHits: u53,
+  cacheMisses: u53,
+  stalledMs: u53,
+});
+export type ShardWork = Of<typeof shardWork>;
+
+/** The open connections of a Redis gateway, and its commands and error replies so far. */
+export const gatewayLoad = struct({ address: str, connections: u32, commands: u53, errors: u53 });
+export type GatewayLoad = Of<typeof gatewayLoad>;
+
 export const ReplicaLoad = defineRpc({
   code: 150,
   name: "replica_load",
@@ -101,6 +121,9 @@ export const ReplicaLoad = defineRpc({
     logFailed: withDefault(bool, false),
     /** A disk of this shard has no room: writes are refused. */
     diskFull: withDefault(bool, false),
+    work: optional(shardWork),
+    /** Present if the shard serves Redis clients. */
+    gateway: optional(gatewayLoad),
   },
   direct: { response: "generated" },
 });

@@ -19,6 +19,7 @@ import {
 } from "../codec/field.ts";
 import { CLUSTER_ID_MAX, clusterRecord } from "../dup_records.ts";
 import { degradation, healthReport, probeOrder } from "./health_rpc.ts";
+import { gatewayLoad } from "./load_rpc.ts";
 import {
   defineMessage,
   defineRpc,
@@ -420,11 +421,15 @@ export const ListNodes = defineRpc({
 export const functionLevel = choice("stopped", "blind", "freezed", "steady", "lively");
 export type FunctionLevel = Of<typeof functionLevel>;
 
-export const ClusterInfo = defineRpc({
+const clusterInfo = defineRpc({
   code: 331,
   name: "cluster_info",
   access: "user",
-  request: {},
+  request: {
+    /** A separate Redis gateway reports its load with this request. */ gateway: optional(
+      gatewayLoad,
+    ),
+  },
   response: {
     cluster: str,
     metaServers: list(str, 64),
@@ -435,6 +440,10 @@ export const ClusterInfo = defineRpc({
     details: dict(str),
   },
 });
+export const ClusterInfo: Rpc<
+  Partial<RequestOf<typeof clusterInfo>>,
+  ResponseOf<typeof clusterInfo>
+> = clusterInfo;
 
 /** The entry in the details of {@link ClusterInfo} that lists the dead meta servers, separated by commas. */
 export const DEAD_METAS = "dead_meta_servers";

@@ -72,6 +72,7 @@ async function emptyServer(desk: Desk, node: string): Promise<void> {
   const { page, client } = desk;
   await open(desk, `server/${node}`);
   await page.getByText("Safe to stop: all partitions").waitFor();
+  for (const name of ["Memory budgets", "Requests shed"]) await page.getByText(name).click();
   for (const name of ["memtables", "queue_delay"]) await page.getByRole("cell", { name }).waitFor();
   await fill(desk, "Drain…", {});
   const replicas = async () =>
@@ -92,7 +93,7 @@ async function allowUser(desk: Desk): Promise<void> {
   await fill(desk, "New user…", { user: "ada", password: "ada password" });
   await page.getByRole("cell", { name: "ada", exact: true }).waitFor();
   await fill(desk, "Grant…", { rights: "read", table: "diary" });
-  await page.getByText("diary: read").waitFor();
+  await page.getByRole("row", { name: "ada user diary read" }).waitFor();
   const { tables } = await client.admin.listTables("available");
   const { envs } = tables.find(({ name }) => name === "diary")!;
   assert.equal(envs.get("replica_access_controller.read_users"), "ada");

@@ -101,6 +101,9 @@ async function checkKeys({ page, picture }) {
 }
 
 async function checkServer({ page, picture }) {
+  for (const name of ["Memory budgets", "Settings"]) {
+    await page.getByRole("heading", { name }).click();
+  }
   await page.getByText(/The process uses [\d.]+ MiB of its limit/).waitFor();
   assert.match(
     await page.getByRole("row", { name: "block_cache" }).innerText(),

@@ -29,6 +29,8 @@ Deno.test("dashboard: long names fit on a desk and on a phone", needs("chromium"
             assert.equal(await table.inputValue(), "", "requests of all tables are shown");
           }
           if (/^(table|server)/.test(place)) {
+            const group = place.startsWith("table") ? /^Partitions$/ : TABLE;
+            await page.locator("summary", { hasText: group }).click();
             await page.getByText(`200 of ${PARTITIONS} rows`).waitFor();
             await page.getByPlaceholder("Find a row").fill("1.209");
             await page.getByText(`1 of ${PARTITIONS} rows`).waitFor();

@@ -21,6 +21,7 @@ const percentile = (share: number, metric: string, by: string, more = "") =>
   `histogram_quantile(${share}, sum by (${by}, le) (rate(${metric}_bucket{${OF}${more}}[${RATE}])))`;
 
 const TABLE = ', table=~"$table"';
+const LOOKUPS = "pegasus_engine_cache_lookups_total";
 
 const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
   ["Health", [
@@ -64,6 +65,9 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ["Redis commands", "reqps", [
       [rate("pegasus_redis_commands_total", "command"), "{{command}}"],
     ], "No Redis commands"],
+    ["Redis errors", "reqps", [
+      [rate("pegasus_redis_errors_total", "instance, error"), "{{instance}} {{error}}"],
+    ], "No Redis errors"],
     ["Hot partitions", "short", [[
       `sum by (table) (pegasus_hot_partitions{${OF}}) > 0`,
       "{{table}}",
@@ -91,6 +95,26 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ["Connections", "short", [[`sum by (instance) (pegasus_connections{${OF}})`, "{{instance}}"]]],
     ["Remaining lease time", "s", [[`pegasus_lease_remaining_seconds{${OF}}`, "{{instance}}"]]],
     ["Clock offset", "s", [[`pegasus_clock_offset_seconds{${OF}}`, "{{instance}}"]]],
+  ]],
+  ["Storage engine", [
+    ["Compaction backlog", "bytes", [
+      [
+        `sum by (instance) (pegasus_engine_compaction_backlog_bytes{${OF}${TABLE}})`,
+        "{{instance}}",
+      ],
+    ]],
+    ["Write stalls, seconds per second", "short", [
+      [rate("pegasus_engine_write_stall_seconds_total", "instance", TABLE), "{{instance}}"],
+    ]],
+    ["Write amplification, last hour", "short", [[
+      `increase(pegasus_engine_written_bytes_total{${OF}}[1h]) / ` +
+      `(increase(pegasus_engine_input_bytes_total{${OF}}[1h]) > 0)`,
+      "{{instance}}",
+    ]], "No writes"],
+    ["Block cache hit rate", "percentunit", [[
+      `${rate(LOOKUPS, "instance", ', result="hit"')} / (${rate(LOOKUPS, "instance")} > 0)`,
+      "{{instance}}",
+    ]], "No lookups"],
   ]],
   ["Memory and overload", [
     ["Resident memory relative to the limit", "percentunit", [

@@ -83,6 +83,7 @@ const WITHOUT_OPTIONS = [
   ...["leader", "renameTable", "listTables", "tableConfig", "setReplicaCount", "listNodes"],
   ...[
     "clusterInfo",
+    "reportGateway",
     "metaLevel",
     "setMetaLevel",
     "balance",

@@ -1,23 +1,15 @@
-// The two charts: requests per second, and how long they took. Drawn by uPlot, which the page loads as the
-// global `uPlot`. Colours come from the page's style, so they follow dark and light.
+// Charts of a history, drawn by uPlot, which the page loads as the global `uPlot`. Colors come from the page's style, so they
+// follow the dark and light themes.
+
+import { bytes, compact, element, milliseconds, timeText } from "./pages/dom.js";
 
 const { uPlot } = globalThis;
 
-const RATES = [
-  { label: "reads", key: "readsPerSecond", color: "--info" },
-  { label: "writes", key: "writesPerSecond", color: "--warning" },
-];
-const LATENCIES = [
-  { label: "read P99", key: "readP99Ms", color: "--info" },
-  { label: "read P50", key: "readP50Ms", color: "--info", dash: [4, 3] },
-  { label: "write P99", key: "writeP99Ms", color: "--warning" },
-  { label: "write P50", key: "writeP50Ms", color: "--warning", dash: [4, 3] },
-];
-const HEIGHT = 240;
-/** What is drawn at least: an idle cluster does not look like a storm of tiny numbers. */
-const RATE_MAX_MIN = 10;
-/** From zero, evenly. */
-const LINEAR = { range: (_plot, _low, high) => [0, Math.max(RATE_MAX_MIN, (high ?? 0) * 1.1)] };
+/** From zero, and up to at least `least`, so that an idle cluster does not look like a storm of tiny numbers. */
+function linear(least) {
+  return { range: (_plot, _low, high) => [0, Math.max(least, (high ?? 0) * 1.1)] };
+}
+
 /** By powers of ten: P50 and P99 are far apart, and both matter. */
 const LOGARITHMIC = {
   distr: 3,
@@ -34,43 +26,127 @@ function powersOfTen(_plot, _axis, low, high) {
   return powers;
 }
 
-let charts = [];
+/** P99 is a solid line with a filled mark in the legend, and P50 a dashed line with a dashed outline. */
+function percentiles(name, color, prefix = `${name} `) {
+  return [
+    { label: `${prefix}P99`, key: `${name}P99Ms`, color },
+    { label: `${prefix}P50`, key: `${name}P50Ms`, color, dash: [4, 3] },
+  ];
+}
 
-function make(id, title, lines, y, unit) {
-  const holder = document.getElementById(id);
-  const heading = document.createElement("h3");
-  heading.textContent = title;
-  holder.replaceChildren(heading);
+const MIB = 1024 * 1024;
+const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power);
+const TIME_STEPS = [1, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 7200, 21_600, 43_200, 86_400];
+const line = (label, key, color = "--info") => ({ label, key, color });
+const percent = (share) => `${Math.round(share * 100)} %`;
+
+/** Each has a title, lines that name the fields of a point, a scale, and the format of a value. */
+export const CHARTS = {
+  requests: {
+    title: "Requests",
+    lines: [line("reads", "readsPerSecond"), line("writes", "writesPerSecond", "--warning")],
+    y: linear(10),
+    format: (value) => `${compact(value)}/s`,
+  },
+  latency: {
+    title: "Latency",
+    lines: [...percentiles("read", "--info"), ...percentiles("write", "--warning")],
+    y: LOGARITHMIC,
+    format: milliseconds,
+  },
+  sync: {
+    title: "Log sync time",
+    lines: percentiles("sync", "--warning", ""),
+    y: LOGARITHMIC,
+    format: milliseconds,
+  },
+  cpu: { title: "CPU", lines: [line("of one core", "cpu")], y: linear(1), format: percent },
+  memory: {
+    title: "Memory",
+    lines: [line("resident", "memoryBytes")],
+    y: linear(MIB),
+    format: bytes,
+  },
+  disk: {
+    title: "Disk",
+    lines: [line("data", "engineBytes"), line("log", "logBytes", "--warning")],
+    y: linear(MIB),
+    format: bytes,
+  },
+  backlog: {
+    title: "Compaction backlog",
+    lines: [line("due", "backlogBytes")],
+    y: linear(16 * MIB),
+    format: bytes,
+  },
+  stalls: {
+    title: "Write stalls",
+    lines: [line("stalled", "stalledMsPerSecond", "--critical")],
+    y: linear(100),
+    format: (value) => `${milliseconds(value)}/s`,
+  },
+  amplification: {
+    title: "Write amplification",
+    lines: [line("since the start", "writeAmplification")],
+    y: linear(2),
+    format: (value) => `${compact(value)}×`,
+  },
+  cache: {
+    title: "Block cache",
+    lines: [line("hits", "cacheHitRate")],
+    y: { range: [0, 1] },
+    format: percent,
+  },
+};
+
+/** A tick has the time of day, which is the second half of the one time format. */
+function tickText(seconds) {
+  return timeText(seconds * 1000).slice(-8);
+}
+
+function plotOf(holder, { lines, y, format }, height) {
   const axis = { stroke: resolved("--quiet"), grid: { stroke: resolved("--line"), width: 1 } };
+  const lineOf = (index) => lines[index - 1];
   const options = {
     width: holder.clientWidth,
-    height: HEIGHT,
+    height,
     cursor: { y: false },
     scales: { y },
+    legend: {
+      markers: {
+        dash: (_plot, index) => lineOf(index).dash ? "dashed" : "solid",
+        fill: (_plot, index) => lineOf(index).dash ? "transparent" : resolved(lineOf(index).color),
+      },
+    },
     axes: [
-      { ...axis, size: 28, space: 80, values: (_plot, seconds) => seconds.map(clockTime) },
       {
         ...axis,
-        size: 64,
-        values: (_plot, values) =>
-          values.map((value) => value === null ? "" : `${compact(value)}${unit}`),
+        size: 28,
+        space: 80,
+        incrs: TIME_STEPS,
+        values: (_plot, seconds) => seconds.map(tickText),
+      },
+      {
+        ...axis,
+        size: 72,
+        values: (_plot, values) => values.map((value) => value === null ? "" : format(value)),
         ...(y === LOGARITHMIC ? { splits: powersOfTen } : {}),
+        ...(format === bytes ? { incrs: BYTE_STEPS } : {}),
       },
     ],
     series: [
-      { label: "time", value: (_plot, seconds) => seconds === null ? "" : clockTime(seconds) },
-      ...lines.map(({ label, color: name, dash }) => ({
+      { label: "time" },
+      ...lines.map(({ label, color, dash }) => ({
         label,
-        stroke: resolved(name),
+        stroke: resolved(color),
         width: 2,
         points: { show: false },
-        value: (_plot, value) => value === null ? "-" : `${compact(value)}${unit}`,
+        value: (_plot, value) => value === null ? "-" : format(value),
         ...(dash === undefined ? {} : { dash }),
       })),
     ],
   };
-  const plot = new uPlot(options, [[], ...lines.map(() => [])], holder);
-  return { plot, holder, lines, heading, title, unit };
+  return new uPlot(options, [[], ...lines.map(() => [])], holder);
 }
 
 /** A colour of the style as a canvas knows it: light-dark() means nothing there. */
@@ -83,51 +159,76 @@ function resolved(name) {
   return answer;
 }
 
-function clockTime(seconds) {
-  return new Date(seconds * 1000).toLocaleTimeString([], { hour12: false });
-}
-
-/** 950, 1.2k, 3.4M. */
-export function compact(value) {
-  if (value >= 1e6) return `${(value / 1e6).toFixed(1)}M`;
-  if (value >= 1e4) return `${Math.round(value / 1e3)}k`;
-  if (value >= 1e3) return `${Number((value / 1e3).toFixed(1))}k`;
-  if (value >= 10 || Number.isInteger(value)) return String(Math.round(value));
-  return String(Number(value.toFixed(value < 1 ? 2 : 1)));
-}
-
-function makeAll() {
-  for (const { plot } of charts) plot.destroy();
-  charts = [
-    make("rates", "Requests", RATES, LINEAR, "/s"),
-    make("latencies", "Latency", LATENCIES, LOGARITHMIC, " ms"),
-  ];
-}
-
-/** ": reads 400/s, writes 12/s", as of the last point; dashed lines are left out. */
-function newest(lines, point, unit) {
+/** ": reads 400/s, writes 12/s", as of the last point. Dashed lines are left out. */
+function newest({ lines, format }, point) {
   if (point === undefined) return "";
   const known = lines.filter(({ key, dash }) => dash === undefined && point[key] !== null);
-  const texts = known.map(({ label, key }) => `${label} ${compact(point[key])}${unit}`);
+  const texts = known.map(({ label, key }) =>
+    lines.length === 1 ? format(point[key]) : `${label} ${format(point[key])}`
+  );
   return texts.length === 0 ? "" : `: ${texts.join(", ")}`;
 }
 
-/** Draws the history: [{at, readsPerSecond, ...}], oldest first. */
-export function showCharts(history) {
-  if (charts.length === 0) makeAll();
-  const times = history.map(({ at }) => at / 1000);
-  for (const { plot, holder, lines, heading, title, unit } of charts) {
-    if (plot.width !== holder.clientWidth) {
-      plot.setSize({ width: holder.clientWidth, height: HEIGHT });
+const DARK = matchMedia("(prefers-color-scheme: dark)");
+
+/** A grid of charts of one history. It draws them once it is in the document and has a width. */
+export class ChartGrid {
+  #charts;
+  #height;
+  #history = [];
+  #resizes = new ResizeObserver(() => requestAnimationFrame(() => this.#draw()));
+  #restyle = () => {
+    this.#clear();
+    this.#draw();
+  };
+
+  /** @param kinds Values of {@link CHARTS}. */
+  constructor(kinds, height = 240) {
+    this.#height = height;
+    this.#charts = kinds.map((kind) => {
+      const heading = element("h3", { text: kind.title });
+      return { kind, heading, holder: element("div", {}, [heading]) };
+    });
+    const className = `charts of-${kinds.length}`;
+    this.element = element("div", { className }, this.#charts.map(({ holder }) => holder));
+    this.#resizes.observe(this.element);
+    DARK.addEventListener("change", this.#restyle);
+  }
+
+  /** @param history Points with a field `at`, oldest first. */
+  show(history) {
+    this.#history = history;
+    this.#draw();
+  }
+
+  close() {
+    this.#resizes.disconnect();
+    DARK.removeEventListener("change", this.#restyle);
+    this.#clear();
+  }
+
+  #clear() {
+    for (const chart of this.#charts) {
+      chart.plot?.destroy();
+      chart.plot = undefined;
     }
-    heading.textContent = `${title}${newest(lines, history.at(-1), unit)}`;
-    plot.setData([times, ...lines.map(({ key }) => history.map((point) => point[key]))]);
-    // While no pointer is on the chart the legend tells the newest numbers.
-    const isPointed = typeof plot.cursor.idx === "number";
-    if (!isPointed && times.length > 0) plot.setLegend({ idx: times.length - 1 });
+  }
+
+  #draw() {
+    if (this.element.clientWidth === 0) return;
+    const history = this.#history;
+    const times = history.map(({ at }) => at / 1000);
+    for (const chart of this.#charts) {
+      const { kind, holder, heading } = chart;
+      const plot = chart.plot ??= plotOf(holder, kind, this.#height);
+      if (plot.width !== holder.clientWidth) {
+        plot.setSize({ width: holder.clientWidth, height: this.#height });
+      }
+      heading.textContent = `${kind.title}${newest(kind, history.at(-1))}`;
+      plot.setData([times, ...kind.lines.map(({ key }) => history.map((point) => point[key]))]);
+      // While the pointer is not on the chart, the legend has the newest values.
+      const isPointed = typeof plot.cursor.idx === "number";
+      if (!isPointed && times.length > 0) plot.setLegend({ idx: times.length - 1 });
+    }
   }
 }
-
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
-  if (charts.length > 0) makeAll();
-});

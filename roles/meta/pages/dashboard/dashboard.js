@@ -2,15 +2,16 @@
 // It asks the meta server every two seconds; when that does not answer, or another meta server leads now, the page says
 // so instead of showing old numbers as if they were new.
 
-import { showCharts } from "./charts.js";
+import { ChartGrid, CHARTS } from "./charts.js";
 import { fetchJson, logIn, logOut, lookWhoIsHere, onUser } from "./pages/api.js";
-import { alertOf, button, element, link, quiet } from "./pages/dom.js";
+import { alertOf, button, element, link, quiet, timeText } from "./pages/dom.js";
 import { formButton } from "./pages/forms.js";
 import {
   chooseTables,
   showBalance,
   showChanges,
   showFacts,
+  showGateways,
   showMetas,
   showPartitions,
   showServers,
@@ -44,6 +45,8 @@ const find = document.getElementById("find");
 const freshness = document.getElementById("freshness");
 const overview = document.getElementById("overview");
 const verdict = document.getElementById("verdict");
+const charts = new ChartGrid([CHARTS.requests, CHARTS.latency]);
+document.getElementById("charts").append(charts.element);
 let answeredAt = 0;
 let timer;
 /** A later question makes the answer to an earlier one stale. */
@@ -72,7 +75,8 @@ function show(answer) {
   showMetas(answer);
   showServers(answer);
   chooseTables(chosen, answer.tables);
-  showCharts(answer.history);
+  showGateways(answer);
+  charts.show(answer.history);
   showTables(answer);
   showPartitions(answer);
   showBalance(answer);
@@ -88,16 +92,14 @@ async function step() {
     show(answer);
     answeredAt = Date.now();
     freshness.className = "";
-    freshness.textContent = `Updated ${new Date().toLocaleTimeString()}`;
+    freshness.textContent = `Updated ${timeText(answeredAt)}`;
     document.body.dataset.state = "shown";
   } catch (error) {
     if (own !== questions) return;
     const reason = error instanceof TypeError || error.name === "TimeoutError"
       ? "The meta server is not responding"
       : error.message;
-    const since = answeredAt === 0
-      ? ""
-      : `; the data below is from ${new Date(answeredAt).toLocaleTimeString()}`;
+    const since = answeredAt === 0 ? "" : `; the data below is from ${timeText(answeredAt)}`;
     freshness.className = "stale";
     freshness.textContent = "Not up to date";
     showVerdict([{ level: "critical", text: reason + since }]);
@@ -110,7 +112,7 @@ document.getElementById("make").append(
 );
 for (const control of [chosen, range]) {
   control.addEventListener("change", () => {
-    showCharts([]);
+    charts.show([]);
     void step();
   });
 }
@@ -141,6 +143,8 @@ async function go() {
   frame.replaceChildren(holder);
   frame.hidden = page === undefined;
   if (page === undefined) return await step();
+  clearTimeout(timer);
+  questions++;
   freshness.textContent = "";
   void ask().then(showFacts, () => {});
   holder.append(quiet("Loading"));

@@ -16,14 +16,14 @@ import type { RecentChange } from "./recent_changes.ts";
 
 /** What the dashboard needs of its meta server. */
 export interface DashboardOptions
-  extends Omit<MetaPathOptions, "tasks">, Pick<OverviewOptions, "builds"> {
+  extends Omit<MetaPathOptions, "tasks">, Pick<OverviewOptions, "builds" | "gateways"> {
   /** Newest first. */
   readonly changes: () => readonly RecentChange[];
 }
 
 /** Handlers of {@link DASHBOARD_ROUTES}. */
 export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DASHBOARD_ROUTES> {
-  const { ask, builds, changes, watching } = options;
+  const { ask, builds, gateways, changes, watching } = options;
   const file = (path: PageFile): Handler => () => pageFile(path);
   const handlers = {
     "/dashboard": async (request: Ask): Promise<Answer> => {
@@ -51,11 +51,16 @@ export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DA
       }
       const choice = {
         table,
+        server: request.args.get("server") ?? "",
         minutes: Number(minutes),
         tables: Number(tables),
         find: request.args.get("find") ?? "",
       };
-      const overview = await overviewOf({ ask, watching, changes, builds }, choice, request.who);
+      const overview = await overviewOf(
+        { ask, watching, changes, builds, gateways },
+        choice,
+        request.who,
+      );
       if ("problems" in overview) return { json: overview };
       return await refused(options, overview.error, overview.detail, request);
     },

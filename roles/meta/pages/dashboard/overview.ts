@@ -13,6 +13,7 @@ import type { MetaAsk, MetaReply } from "../../watch/meta_ask.ts";
 import { problemsOf } from "./problems.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import { type LoadPoint, noRequests } from "../../watch/load_history.ts";
+import type { Gateways } from "../../watch/gateways.ts";
 import type { ServerBuilds } from "../../watch/server_builds.ts";
 import type { WatchedLoad } from "../../watch/watching.ts";
 import type { Health, MetaView, NodeView, Overview, PartitionView, TableView } from "./view.ts";
@@ -22,6 +23,7 @@ export interface OverviewOptions {
   readonly ask: MetaAsk;
   readonly watching: WatchedLoad;
   readonly builds?: Pick<ServerBuilds, "of"> | undefined;
+  readonly gateways?: Pick<Gateways, "list"> | undefined;
   readonly changes: () => readonly RecentChange[];
 }
 
@@ -29,6 +31,8 @@ export interface OverviewOptions {
 export interface OverviewChoice {
   /** Chooses the history, "" = all tables. */
   readonly table: string;
+  /** The replica server whose history is wanted; "" for none. */
+  readonly server: string;
   /** How long a history. */
   readonly minutes: number;
   /** So many tables at most: those that need a look first, then the largest. */
@@ -41,7 +45,7 @@ type Refused = Pick<MetaReply<"listNodes">, "error" | "detail">;
 
 /** Looks at the cluster in the name of a caller, who sees no partitions of tables that are closed to them. */
 export async function overviewOf(
-  { ask, watching, changes, builds }: OverviewOptions,
+  { ask, watching, changes, builds, gateways }: OverviewOptions,
   choice: OverviewChoice,
   who: Principal,
 ): Promise<Overview | Refused> {
@@ -70,6 +74,7 @@ export async function overviewOf(
     views.push(withProblems(tableView(known, answer, nodes, watching), tables.answer!.health[i]));
   }
   const { table, minutes } = choice;
+  const from = Date.now() - minutes * 60_000;
   const hotspots = await watching.hotspots();
   const buildOf = (address: string, isAlive: boolean) =>
     isAlive ? builds?.of(address) ?? null : null;
@@ -92,10 +97,12 @@ export async function overviewOf(
     totals: totalsOf(views),
     changes: changes().map((change) => withTable(change, views)),
     history: historyOf(
-      watching.pointsSince(Date.now() - minutes * 60_000),
+      watching.pointsSince(from),
       views.find(({ name }) => name === table)?.id,
       table,
     ),
+    serverHistory: watching.serverPoints(choice.server, from),
+    gateways: gateways?.list() ?? [],
     balance: balanceView(balance.answer),
     hotspots,
     availability: watching.availability,
@@ -244,6 +251,7 @@ function nodeView(info: NodeInfo, watching: WatchedLoad): NodeView {
         : `${tag} has no free space for new replicas`;
     }),
     numbers: told ?? null,
+    latest: alive ? watching.latestOf(node) ?? null : null,
   };
 }
 

@@ -15,6 +15,8 @@ const SPREAD_MAX = 1.5;
 const EXAMPLES_MAX = 6;
 /** Share of a disk that should stay free. */
 const DISK_FREE_MIN = 0.1;
+/** The threshold of the alert PegasusWriteStalls. */
+const STALLED_MS_PER_SECOND = 250;
 
 /** Everything that is wrong; empty if nothing is. */
 export function problemsOf(cluster: Cluster): Problem[] {
@@ -77,6 +79,12 @@ function ofNode(node: NodeView): Problem[] {
   if (numbers?.diskFull) {
     const text = `Server ${node.node} rejects writes: it is out of disk space or file descriptors`;
     problems.push({ level: "critical", text });
+  }
+  const stalledMs = Math.round(node.latest?.stalledMsPerSecond ?? 0);
+  if (stalledMs >= STALLED_MS_PER_SECOND) {
+    const text = `Server ${node.node} stalls writes for ${stalledMs} ms per second, because its ` +
+      "storage engine does not keep up: check its disk and CPU, or lower the write rate";
+    problems.push({ level: "warning", text });
   }
   for (const disk of node.badDisks) {
     problems.push({ level: "warning", text: `Server ${node.node}: data directory ${disk}` });

@@ -3,6 +3,8 @@
 import type { Degradation } from "../../../../src/schema/messages/health_rpc.ts";
 import type { RequestRates, ServerNumbers } from "../../watch/load_history.ts";
 import type { ServerBuild } from "../../watch/server_builds.ts";
+import type { GatewayView } from "../../watch/gateways.ts";
+import type { ServerPoint } from "../../watch/server_history.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { AvailabilityShares } from "../../watch/prober.ts";
@@ -70,6 +72,8 @@ export interface NodeView {
   readonly badDisks: readonly string[];
   /** `null` = the server did not tell its numbers. */
   readonly numbers: ServerNumbers | null;
+  /** The newest point of its history. */
+  readonly latest?: ServerPoint | null;
   readonly build?: ServerBuild | null;
 }
 
@@ -104,6 +108,9 @@ export interface Overview {
   readonly changes: readonly RecentChange[];
   /** Oldest first; of the table that was asked for, or of all. */
   readonly history: readonly ({ readonly at: number } & RequestRates)[];
+  /** Oldest first; empty unless a server was asked for. */
+  readonly serverHistory: readonly ServerPoint[];
+  readonly gateways: readonly GatewayView[];
   readonly balance: {
     readonly running: boolean;
     /** Why nothing can move now; "" = it can. */

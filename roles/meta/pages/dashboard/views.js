@@ -1,18 +1,20 @@
 // How the overview looks: problems in words, servers, tables, the partition map, recent changes. Everything
 // from the cluster enters the page as text, never as markup, so a table's name cannot be a script.
 
-import { compact } from "./charts.js";
 import { formButton } from "./pages/forms.js";
 import {
   bytes,
   choice,
+  compact,
   counted,
   duration,
   element,
   link,
+  milliseconds,
   quiet,
   replace,
   tableOf,
+  timeText,
   wordsCell,
 } from "./pages/dom.js";
 
@@ -37,6 +39,11 @@ const SERVERS_IN_MAP_MAX = 40;
 /** Browsers need long for more. */
 const CELLS_IN_MAP_MAX = 2000;
 const PROBLEMS_MAX = 50;
+/** Values from here on are marked. A sync this long makes a write a slow request. */
+const SLOW_SYNC_MS = 100;
+const STALLED_MS_PER_SECOND = 10;
+/** A separate gateway reports at least every ten seconds. */
+const SILENT_MS = 25_000;
 
 /** 99.98 %: a share that is not whole never looks like it. */
 function percent(share) {
@@ -47,7 +54,7 @@ function find(selector) {
   return document.querySelector(selector);
 }
 
-function milliseconds(value) {
+function latencyText(value) {
   return value === null ? "-" : value.toFixed(value < 10 ? 2 : 0);
 }
 
@@ -136,7 +143,8 @@ export function showMetas({ metas, at }) {
 /** Replica servers. */
 export function showServers({ nodes }) {
   const headings = ["server", "state", "primaries", "secondaries", "learners"];
-  headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "clock", "version");
+  headings.push("data", "log", "disk used", "memory", "CPU", "errors/s");
+  headings.push("sync P99", "stalls", "clock", "version");
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
     const state = stateCell(node);
@@ -152,13 +160,56 @@ export function showServers({ nodes }) {
       ];
     const secondaries = node.replicas - node.primaries;
     const counts = [node.primaries, secondaries, node.learners].map(String);
-    const name = link(node.node, `#server/${node.node}`, "Disks, shards, replicas and settings");
+    const name = link(node.node, `#server/${node.node}`, "Charts, disks, replicas and settings");
     return {
-      cells: [name, state, ...counts, ...told, clockOffset(node), version(node.build)],
+      cells: [
+        name,
+        state,
+        ...counts,
+        ...told,
+        ...waitCells(node),
+        clockOffset(node),
+        version(node.build),
+      ],
       className: alive ? "" : "dead",
     };
   });
   replace(find("#servers .scroll"), tableOf(headings, rows));
+}
+
+/** The two things that a write waits for: the disk, and the storage engine. */
+function waitCells({ latest }) {
+  const cell = (value, limit, unit) => {
+    if (value === null || value === undefined) return "-";
+    const text = milliseconds(value) + unit;
+    return value < limit ? text : element("td", { text: `▲ ${text}`, className: "warning-text" });
+  };
+  return [
+    cell(latest?.syncP99Ms, SLOW_SYNC_MS, ""),
+    cell(latest?.stalledMsPerSecond, STALLED_MS_PER_SECOND, "/s"),
+  ];
+}
+
+/** The section is hidden if there are no gateways. */
+export function showGateways({ gateways, nodes }) {
+  find("#gateways").hidden = gateways.length === 0;
+  const rate = (value) => value === null ? "-" : compact(value);
+  const isReporting = ({ isEmbedded, host, ageMs }) =>
+    isEmbedded ? nodes.some(({ node, alive }) => node === host && alive) : ageMs < SILENT_MS;
+  const rows = gateways.map((gateway) => {
+    const { address, host, isEmbedded, connections, commandsPerSecond, errorsPerSecond } = gateway;
+    const place = element("td", { className: "words" }, [
+      ...isEmbedded ? ["server ", link(host, `#server/${host}`)] : [host],
+    ]);
+    if (!isReporting(gateway)) {
+      const state = wordsCell(`▲ no report for ${age(gateway.ageMs)}`, "warning-text");
+      return { cells: [address, state, place, "-", "-", "-", "-"] };
+    }
+    const figures = [connections, commandsPerSecond, errorsPerSecond, gateway.errors].map(rate);
+    return { cells: [address, wordsCell("✔ alive", "good-text"), place, ...figures] };
+  });
+  const headings = ["gateway", "state", "runs on", "connections", "commands/s", "errors/s"];
+  replace(find("#gateways .scroll"), tableOf([...headings, "errors in total"], rows));
 }
 
 function clockOffset({ clockOffsetMs: ms, alive }) {
@@ -223,7 +274,7 @@ export function showTables({ tables, totals }) {
     const reads = [compact(rates.readsPerSecond), rates.readP50Ms, rates.readP99Ms];
     const writes = [compact(rates.writesPerSecond), rates.writeP50Ms, rates.writeP99Ms];
     const numbers = [...reads, ...writes].map((value) =>
-      typeof value === "string" ? value : milliseconds(value)
+      typeof value === "string" ? value : latencyText(value)
     );
     const units = [rates.readUnitsPerSecond, rates.writeUnitsPerSecond].map(compact);
     const about = link(
@@ -372,7 +423,7 @@ const NODE_EVENTS = {
 export function showChanges({ changes }) {
   const rows = changes.map(({ at, event, details }) => {
     const { subject, text, bad } = changeWords(event, details);
-    const cells = [new Date(at).toLocaleTimeString([], { hour12: false }), text, subject];
+    const cells = [timeText(at), text, subject];
     return { cells, className: bad ? "warning" : "" };
   });
   const none = "No changes since this meta server became leader.";

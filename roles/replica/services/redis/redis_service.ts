@@ -29,6 +29,7 @@ export function startRedis(host: ShardHost): ShardService | undefined {
       front = new ShardFront(host);
       return await front.listen();
     },
+    frontLoad: () => front?.load,
     stopServing: () => front?.close(CLOSE_GRACE_MS),
   };
 }

@@ -11,6 +11,7 @@ import { callbackOf } from "../../../../src/observe/logger.ts";
 import { clientDialSecurity } from "../../../../src/rpc/identity/security.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { OwnClient } from "../../../../src/rpc/own_client.ts";
+import type { GatewayLoad } from "../../../../src/schema/messages/load_rpc.ts";
 import type { Opened } from "../../../redis/accounts.ts";
 import { Front } from "../../../redis/front.ts";
 import { frontSettings } from "../../../redis/front_settings.ts";
@@ -27,12 +28,21 @@ export class ShardFront {
   #closing: Promise<void> | undefined;
   /** Where cluster clients find the shard. */
   #address = "";
+  /** Where all other clients connect. Only the first shard has it. */
+  #sharedAddress = "";
 
   constructor(host: ShardHost) {
     this.#host = host;
     const { clock, settings, security, metrics } = host;
     const own = frontSettings(settings.redisListener.redisListen, settings, security);
     this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth), clock);
+  }
+
+  /** `undefined` until it listens. */
+  get load(): GatewayLoad | undefined {
+    const connections = this.#ports.reduce((sum, { size }) => sum + size, 0);
+    const address = this.#sharedAddress || this.#address;
+    return address === "" ? undefined : this.#front.loadAt(address, connections);
   }
 
   /** @returns The port that cluster clients are sent to. @throws {Error} If one is taken */
@@ -47,6 +57,7 @@ export class ShardFront {
     this.#address = named(node);
     if (shard === 0) {
       const port = await this.#listenAt(at(0), false);
+      this.#sharedAddress = named(port);
       logger.info("Redis clients are served", { address: named(port), cluster: this.#address });
     }
     return node;

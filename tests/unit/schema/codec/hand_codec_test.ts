@@ -287,6 +287,29 @@ const REPORTS: Message[] = [
       logBytes: anyNumber,
       logFailed: fc.boolean(),
       diskFull: fc.boolean(),
+      work: fc.option(
+        fc.record({
+          reads: fc.array(anyNumber, { maxLength: 20 }),
+          writes: fc.array(anyNumber, { maxLength: 20 }),
+          syncs: fc.array(anyNumber, { maxLength: 20 }),
+          backlogBytes: anyNumber,
+          inputBytes: anyNumber,
+          tableBytes: anyNumber,
+          cacheHits: anyNumber,
+          cacheMisses: anyNumber,
+          stalledMs: anyNumber,
+        }),
+        { nil: undefined },
+      ),
+      gateway: fc.option(
+        fc.record({
+          address: fc.string(),
+          connections: u32,
+          commands: anyNumber,
+          errors: anyNumber,
+        }),
+        { nil: undefined },
+      ),
     }),
   },
 ];

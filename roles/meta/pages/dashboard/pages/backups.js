@@ -10,13 +10,12 @@ import {
   section,
   shown,
   tableOf,
+  timeText,
   wordsCell,
 } from "./dom.js";
 import { actionButton, buttonCell, formButton } from "./forms.js";
 
 export const title = "Backups";
-
-const at = (ms) => ms === 0 ? "-" : new Date(ms).toLocaleString([], { hour12: false });
 
 export async function show(holder, [chosen = ""]) {
   const { result: stores, notes } = await run("backup_stores");
@@ -47,7 +46,7 @@ export async function show(holder, [chosen = ""]) {
     };
     return {
       cells: [
-        at(one.cutAt || one.startedAt),
+        timeText(one.cutAt || one.startedAt),
         wordsCell(one.state, isDone ? "good-text" : "", one.detail),
         wordsCell(namesText(tables)),
         bytes(one.bytesAll),

@@ -85,6 +85,32 @@ export function bytes(value) {
   return `${value >= 100 || at === 0 ? Math.round(value) : value.toFixed(1)} ${units[at]}`;
 }
 
+/** 950, 1.2k, 3.4M. */
+export function compact(value) {
+  if (value >= 1e6) return `${(value / 1e6).toFixed(1)}M`;
+  if (value >= 1e4) return `${Math.round(value / 1e3)}k`;
+  if (value >= 1e3) return `${Number((value / 1e3).toFixed(1))}k`;
+  if (value >= 10 || Number.isInteger(value)) return String(Math.round(value));
+  return String(Number(value.toFixed(value < 1 ? 2 : 1)));
+}
+
+/** 0.25 ms, 480 ms, 4.8 s. */
+export function milliseconds(ms) {
+  return ms < 999.5 ? `${compact(ms)} ms` : `${compact(ms / 1000)} s`;
+}
+
+/** The dashboard's only time format: 2030-01-31 17:05:09, in the browser's time zone. Zero means no time. */
+export function timeText(unixMs) {
+  if (unixMs === 0) return "-";
+  const local = new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000);
+  return local.toISOString().slice(0, 19).replace("T", " ");
+}
+
+/** A cell with a number, which is aligned right. */
+export function numberCell(text, className = "") {
+  return element("td", { text, className: `number ${className}`.trim() });
+}
+
 const NAMES_MAX = 5;
 
 /** Names for people; of many the first ones. */
@@ -102,7 +128,7 @@ export function duration(seconds) {
 }
 
 /** Columns of words; the others are numbers. */
-const WORDS = new Set(["state", "health", "subject", "event", "action", "details"]);
+const WORDS = new Set(["state", "health", "subject", "event", "action", "details", "runs on"]);
 
 /** A phone's browser takes seconds for some thousand rows. */
 const DRAWN_MAX = 200;
@@ -176,6 +202,26 @@ export function section(title, children = [], className = "") {
   return element("section", { className }, [element("h2", { text: title }), body]);
 }
 
+/** A section that shows its contents only when it is opened. */
+export function foldedSection(title, children = []) {
+  const body = element("div", { className: "scroll", attributes: { tabindex: 0 } }, children);
+  const summary = element("summary", {}, [element("h2", { text: title })]);
+  return element("section", {}, [element("details", {}, [summary, body])]);
+}
+
+const SHELL_TIME = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ$/;
+
+/** The text of a result's field. Times come as the shell's UTC text, or as Unix milliseconds under a name such as `startedAt`. */
+function fieldText(name, value) {
+  if (typeof value === "number" && /(At|_at)$/.test(name) && (value === 0 || value > 1e12)) {
+    return timeText(value);
+  }
+  const isTime = typeof value === "string" && name !== "value" && !name.endsWith("key") &&
+    SHELL_TIME.test(value);
+  const ms = isTime ? Date.parse(value.replace(" ", "T")) : NaN;
+  return Number.isNaN(ms) ? String(value) : timeText(ms);
+}
+
 const NUMBER = /^-?\d+(\.\d+)?$/;
 
 /** Whatever an operation answers: a table for a list of objects, names and values for one, text else. */
@@ -187,7 +233,7 @@ export function shown(result) {
       return element("ul", {}, result.map((one) => element("li", { text: String(one) })));
     }
     const names = [...new Set(result.flatMap((one) => Object.keys(one ?? {})))];
-    const rows = result.map((one) => ({ cells: names.map((name) => cellOf(one?.[name])) }));
+    const rows = result.map((one) => ({ cells: names.map((name) => cellOf(name, one?.[name])) }));
     return element("div", { className: "wide answer" }, [tableOf(names, rows)]);
   }
   if (typeof result === "object") {
@@ -198,7 +244,7 @@ export function shown(result) {
       element("tr", {}, [
         element("th", { text: name.replaceAll("_", " "), attributes: { scope: "row" } }),
         element("td", {}, [
-          typeof value === "object" && value !== null ? shown(value) : String(value),
+          typeof value === "object" && value !== null ? shown(value) : fieldText(name, value),
         ]),
       ])
     );
@@ -207,11 +253,11 @@ export function shown(result) {
   return element("pre", { text: String(result) });
 }
 
-function cellOf(value) {
+function cellOf(name, value) {
   const text = value === null || value === undefined
     ? "-"
     : typeof value === "object"
     ? JSON.stringify(value)
-    : String(value);
+    : fieldText(name, value);
   return element("td", { text, className: NUMBER.test(text) ? "number" : "words" });
 }

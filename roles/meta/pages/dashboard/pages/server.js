@@ -1,11 +1,16 @@
-// One replica server: whether it can be stopped, its disks, threads, replicas, logs and settings, and its maintenance.
+// One replica server: its load and storage engine, whether it can be stopped, its disks, threads, replicas, logs and settings, and its maintenance.
 
+import { ChartGrid, CHARTS } from "../charts.js";
 import { run } from "./api.js";
 import {
   bytes,
+  counted,
   element,
+  foldedSection,
   input,
+  link,
   namesText,
+  numberCell,
   quiet,
   section,
   shown,
@@ -13,13 +18,16 @@ import {
   wordsCell,
 } from "./dom.js";
 import { actionButton, formButton } from "./forms.js";
+import { followOverview } from "./live_charts.js";
 
 export const title = "Server";
+
+const CHART_HEIGHT = 140;
 
 /** What an operation answers, or why it does not: a dead server has no settings. */
 async function part(operation, args, draw) {
   try {
-    return draw((await run(operation, args, { isLook: true })).result);
+    return await draw((await run(operation, args, { isLook: true })).result);
   } catch (error) {
     return quiet(error.message);
   }
@@ -36,64 +44,49 @@ function stopText({ may_stop: may, alive, draining, would_stop: would = [], drai
 }
 
 export async function show(holder, [node = ""]) {
-  const again = () => void show(holder, [node]);
-  const diskCells = (disk) => [
-    disk.disk,
-    `${disk.state}`,
-    disk.free === null ? "-" : `${bytes(disk.free)} (${disk.free_percent} %)`,
-    String(disk.replicas),
-    wordsCell(disk.path),
-  ];
-  const metrics = (prefix, draw) =>
-    part(
-      "remote_command",
-      { command: "metrics", arguments: [prefix], list: node },
-      (result) => draw(seriesOf(result)),
+  const [state, details] = [element("div"), element("div", { className: "page" })];
+  const again = async () => {
+    const [stop, sections] = await Promise.all([
+      part("may_stop", { node }, (result) => {
+        const [text, className] = stopText(result);
+        return element("p", { text, className });
+      }),
+      sectionsOf(node),
+    ]);
+    state.replaceChildren(stop);
+    details.replaceChildren(...sections);
+  };
+  const { requests, latency, sync, cpu, memory, disk } = CHARTS;
+  const load = new ChartGrid([requests, latency, sync, cpu, memory, disk], CHART_HEIGHT);
+  const { backlog, stalls, amplification, cache } = CHARTS;
+  const engine = new ChartGrid([backlog, stalls, amplification, cache], CHART_HEIGHT);
+  const problems = element("ul", { className: "problems" });
+  const live = followOverview("Load", { server: node }, (overview) => {
+    for (const grid of [load, engine]) grid.show(overview.serverHistory);
+    const own = overview.problems.filter(({ text }) => text.includes(`${node} `));
+    problems.replaceChildren(
+      ...own.map(({ level, text }) => element("li", { text, className: `${level}-text` })),
     );
-  const parts = await Promise.all([
-    part("may_stop", { node }, (result) => {
-      const [text, className] = stopText(result);
-      return element("p", { text, className });
-    }),
-    part(
-      "disk_capacity",
-      { node },
-      (disks) =>
-        tableOf(
-          ["disk", "state", "free", "replicas", "path"],
-          disks.map((disk) => ({ cells: diskCells(disk) })),
-        ),
-    ),
-    part("shards", { node }, (threads) =>
-      shown(threads.map((one) => ({
-        ...one,
-        data: bytes(one.data ?? 0),
-        log: bytes(one.log ?? 0),
-        heap: bytes(one.heap ?? 0),
-      })))),
-    part(
-      "disk_replica",
-      { node },
-      (replicas) =>
-        tableOf(
-          ["partition", "state", "disk", "size"],
-          replicas.map((one) => ({
-            cells: [
-              one.partition,
-              wordsCell(one.status),
-              one.disk,
-              bytes(one.bytes),
-            ],
-          })),
-        ),
-    ),
-    metrics("_memory_", memoryOf),
-    metrics("pegasus_shed_", shedOf),
-    part("remote_command", { command: "log", arguments: ["200"], list: node }, logOf),
-    part("server_config", { list: node, words: ["list"] }, settingsOf),
-  ]);
-  const [state, disks, shards, replicas, memory, shed, log, settings] = parts;
-  const tools = element("div", { className: "tools" }, [
+  });
+  // The charts do not wait for these parts, which a slow server is slow to return.
+  details.append(quiet("Loading"));
+  void again();
+  holder.replaceChildren(
+    element("h2", { text: `Server ${node}`, className: "title" }),
+    problems,
+    element("section", {}, [live.heading, load.element]),
+    element("section", {}, [element("h2", { text: "Storage engine" }), engine.element]),
+    state,
+    toolsOf(node, () => void again()),
+    details,
+  );
+  return () => {
+    for (const one of [live, load, engine]) one.close();
+  };
+}
+
+function toolsOf(node, again) {
+  return element("div", { className: "tools" }, [
     formButton("Drain…", "drain", {
       preset: { node, no_wait: true },
       done: again,
@@ -114,20 +107,92 @@ export async function show(holder, [node = ""]) {
       done: () => location.hash = "",
     }, "danger"),
   ]);
-  holder.replaceChildren(
-    element("h2", { text: `Server ${node}`, className: "title" }),
-    state,
-    tools,
-    section("Disks", [disks]),
-    section("Memory", [memory]),
-    section("Requests shed because of overload", [shed]),
-    section("Shards (threads)", [shards]),
-    section("Replicas", [replicas]),
-    section("Log", [log]),
-    section("Settings", [settings]),
+}
+
+async function sectionsOf(node) {
+  const metrics = (prefix, draw) =>
+    part(
+      "remote_command",
+      { command: "metrics", arguments: [prefix], list: node },
+      (result) => draw(seriesOf(result)),
+    );
+  const names = run("ls", {}, { isLook: true }).then(
+    ({ result }) => new Map(result.map((table) => [String(table.app_id), table.app_name])),
+    () => new Map(),
   );
-  // The end is what happened last.
-  for (const text of holder.querySelectorAll(".log")) text.scrollTop = text.scrollHeight;
+  const [disks, replicas, memory, shed, shards, log, settings] = await Promise.all([
+    part("disk_capacity", { node }, disksOf),
+    part("disk_replica", { node }, async (result) => replicasOf(result, await names)),
+    metrics("_memory_", memoryOf),
+    metrics("pegasus_shed_", shedOf),
+    part("shards", { node }, shardsOf),
+    part("remote_command", { command: "log", arguments: ["200"], list: node }, logOf),
+    part("server_config", { list: node, words: ["list"] }, settingsOf),
+  ]);
+  const logSection = foldedSection("Log", [log]);
+  // The newest lines are at the end.
+  logSection.firstChild.addEventListener("toggle", () => {
+    for (const text of logSection.querySelectorAll(".log")) text.scrollTop = text.scrollHeight;
+  });
+  return [
+    section("Disks", [disks]),
+    section("Replicas by table", [replicas]),
+    foldedSection("Memory budgets", [memory]),
+    foldedSection("Requests shed because of overload", [shed]),
+    foldedSection("Shards (threads)", [shards]),
+    logSection,
+    foldedSection("Settings", [settings]),
+  ];
+}
+
+function disksOf(disks) {
+  const rows = disks.map((disk) => ({
+    cells: [
+      disk.disk,
+      `${disk.state}`,
+      disk.free === null ? "-" : `${bytes(disk.free)} (${disk.free_percent} %)`,
+      String(disk.replicas),
+      wordsCell(disk.path),
+    ],
+  }));
+  return tableOf(["disk", "state", "free", "replicas", "path"], rows);
+}
+
+function shardsOf(threads) {
+  return shown(threads.map((one) => ({
+    ...one,
+    data: bytes(one.data ?? 0),
+    log: bytes(one.log ?? 0),
+    heap: bytes(one.heap ?? 0),
+  })));
+}
+
+/** One collapsed group for each table, the largest first. Its rows are drawn when it is opened. */
+function replicasOf(replicas, names) {
+  if (replicas.length === 0) return quiet("The server has no replicas.");
+  const sizeOf = (own) => own.reduce((sum, one) => sum + one.bytes, 0);
+  const indexOf = ({ partition }) => Number(partition.split(".")[1]);
+  const tables = [...Map.groupBy(replicas, ({ partition }) => partition.split(".")[0])];
+  const groups = tables.sort(([, a], [, b]) => sizeOf(b) - sizeOf(a)).map(([id, own]) => {
+    const name = names.get(id);
+    const primaries = own.filter(({ status }) => status === "primary").length;
+    const summary = element("summary", {}, [
+      element("b", { text: name ?? `table ${id}` }),
+      ` ${counted(own.length, "replica")}, ${primaries} primary, ${bytes(sizeOf(own))}`,
+    ]);
+    const group = element("details", {}, [summary]);
+    group.addEventListener("toggle", () => {
+      const rows = own.toSorted((a, b) => indexOf(a) - indexOf(b)).map((one) => ({
+        cells: [one.partition, wordsCell(one.status), one.disk, bytes(one.bytes)],
+      }));
+      if (name !== undefined) {
+        group.append(link("Open the table", `#table/${encodeURIComponent(name)}`));
+      }
+      group.append(tableOf(["partition", "state", "disk", "size"], rows));
+    }, { once: true });
+    return group;
+  });
+  return element("div", { className: "groups" }, groups);
 }
 
 /** The values of metrics that have at most one label, by metric and label value. */
@@ -143,18 +208,16 @@ function seriesOf([{ output, error }]) {
   return series;
 }
 
-function number(text, className = "") {
-  return element("td", { text, className: `number ${className}`.trim() });
-}
-
 function memoryOf(series) {
   const used = series.pegasus_memory_used_bytes;
   const rows = Object.entries(series.pegasus_memory_budget_bytes).map(([consumer, budget]) => {
     const percent = `${Math.round(100 * used[consumer] / budget)} %`;
     const share = used[consumer] > budget
-      ? number(`▲ ${percent}`, "warning-text")
-      : number(percent);
-    return { cells: [consumer, number(bytes(used[consumer])), number(bytes(budget)), share] };
+      ? numberCell(`▲ ${percent}`, "warning-text")
+      : numberCell(percent);
+    return {
+      cells: [consumer, numberCell(bytes(used[consumer])), numberCell(bytes(budget)), share],
+    };
   });
   const resident = bytes(series.process_resident_memory_bytes[""]);
   const limit = bytes(series.pegasus_memory_limit_bytes[""]);
@@ -168,7 +231,7 @@ function memoryOf(series) {
 
 function shedOf(series) {
   const rows = Object.entries(series.pegasus_shed_requests_total)
-    .map(([reason, count]) => ({ cells: [reason, number(count.toLocaleString("en-US"))] }));
+    .map(([reason, count]) => ({ cells: [reason, numberCell(count.toLocaleString("en-US"))] }));
   return tableOf(["reason", "since the start"], rows);
 }
 

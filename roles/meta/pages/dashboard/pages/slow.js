@@ -1,7 +1,7 @@
 // Why requests were slow: what most of them waited for, and each with everything that it waited for, as lines of time.
 
 import { fetchJson, logIn } from "./api.js";
-import { choice, counted, element, labelled, quiet, section } from "./dom.js";
+import { choice, counted, element, labelled, quiet, section, timeText } from "./dom.js";
 
 export const title = "Slow requests";
 
@@ -19,7 +19,8 @@ function shownPart(part) {
   return typeof part === "string" ? JSON.stringify(part) : `base64 ${part.base64}`;
 }
 
-function shownKey({ hash_key: hashKey, sort_key: sortKey }) {
+function shownKey({ hash_key: hashKey, sort_key: sortKey, redis_key: redis }) {
+  if (redis !== undefined && !sortKey) return `db ${redis.database} ${shownPart(redis.name)}`;
   if (hashKey === null) return "-";
   const isWhole = sortKey === null || sortKey === "";
   return isWhole ? shownPart(hashKey) : `${shownPart(hashKey)} : ${shownPart(sortKey)}`;
@@ -80,7 +81,7 @@ function stagesOf({ ms, stages, client, user, rows, node, trace }) {
 function rowOf(request, toggle) {
   const { at, ms, operation, table, gpid, reason, error } = request;
   const cells = [
-    [new Date(at).toLocaleTimeString([], { hour12: false }), ""],
+    [timeText(at), ""],
     [shownMs(ms), ""],
     [operation, "words"],
     [gpid === null ? "-" : `${table ?? "?"} ${gpid}`, "words"],
@@ -91,7 +92,6 @@ function rowOf(request, toggle) {
     "tr",
     {
       className: "request",
-      title: new Date(at).toISOString(),
       attributes: { tabindex: "0" },
       on: { click: toggle, keydown: ({ key }) => key === "Enter" && toggle() },
     },

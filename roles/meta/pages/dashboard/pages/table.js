@@ -1,20 +1,116 @@
-// One table: what it is like, where its partitions are, what its variables say, and everything that can be done to it.
+// One table: its size, traffic and load per partition, its placement and variables, and everything that can be done to it.
 
+import { ChartGrid, CHARTS } from "../charts.js";
 import { run } from "./api.js";
-import { bytes, element, link, quiet, section, shown, tableOf, wordsCell } from "./dom.js";
+import {
+  bytes,
+  compact,
+  element,
+  foldedSection,
+  link,
+  numberCell,
+  quiet,
+  replace,
+  section,
+  shown,
+  tableOf,
+  wordsCell,
+} from "./dom.js";
 import { actionButton, formButton } from "./forms.js";
+import { followOverview } from "./live_charts.js";
 
 export const title = "Table";
 
+/** Of more partitions, the busiest are shown. */
+const BARS_MAX = 16;
+
 export async function show(holder, [name = ""]) {
-  const again = () => void show(holder, [name]);
-  const [about, envs] = await Promise.all([
-    run("app", { name, detailed: true }),
-    run("get_app_envs", { table: name }),
-  ]);
-  const { partitions, nodes, ...facts } = about.result;
+  const [tools, details] = [element("div"), element("div", { className: "page" })];
+  const again = async () => {
+    const parts = await detailsOf(name, () => void again());
+    tools.replaceChildren(parts.tools);
+    details.replaceChildren(...parts.sections);
+  };
+  await again();
+  const [size, rows, health] = ["size", "rows", "partitions"]
+    .map(figure);
+  // It samples every partition, so it runs once, and does not hold up the page.
+  run("count_data", { table: name }, { isLook: true }).then(
+    ({ result }) =>
+      rows.set(
+        result.exact ? result.rows.toLocaleString("en-US") : `about ${compact(result.rows)}`,
+      ),
+    (error) => rows.set("unknown", error.message),
+  );
+  const charts = new ChartGrid([CHARTS.requests, CHARTS.latency], 180);
+  const load = element("div");
+  const live = followOverview("Traffic", { table: name, find: name }, (overview) => {
+    const table = overview.tables.find((one) => one.name === name);
+    if (table === undefined) throw new Error("the table does not exist any more");
+    const healthy = table.partitions.filter(({ health }) => health === "healthy").length;
+    size.set(bytes(table.bytes), "all replicas, at their last checkpoints");
+    health.set(`${healthy} of ${table.partitions.length} healthy`);
+    charts.show(overview.history);
+    replace(load, ...loadOf(table.partitions, new Set(overview.hotspots.map(({ gpid }) => gpid))));
+  });
+  holder.replaceChildren(
+    element("h2", { text: `Table ${name}`, className: "title" }),
+    element("dl", { className: "figures" }, [size.element, rows.element, health.element]),
+    element("section", {}, [live.heading, charts.element]),
+    section("Load per partition, busiest first", [load], "load"),
+    tools,
+    details,
+  );
+  return () => {
+    live.close();
+    charts.close();
+  };
+}
+
+/** A large number under its name. */
+function figure(name) {
+  const value = element("dd", { text: "…" });
+  return {
+    element: element("div", {}, [element("dt", { text: name }), value]),
+    set(text, hint) {
+      value.replaceChildren(text, ...hint ? [element("small", { text: hint })] : []);
+    },
+  };
+}
+
+function loadOf(partitions, hot) {
+  const totalOf = (one) => (one.readsPerSecond ?? 0) + (one.writesPerSecond ?? 0);
+  const sorted = partitions.toSorted((a, b) => totalOf(b) - totalOf(a));
+  const most = totalOf(sorted[0]);
+  if (most === 0) return [quiet("The table has no requests now.")];
+  const all = sorted.reduce((sum, one) => sum + totalOf(one), 0);
+  const bar = (rate, className) => {
+    const made = element("i", { className });
+    made.style.width = `${100 * (rate ?? 0) / most}%`;
+    return made;
+  };
+  const rows = sorted.slice(0, BARS_MAX).map((one) => {
+    const { partition, primary, readsPerSecond: reads, writesPerSecond: writes } = one;
+    return {
+      cells: [
+        hot.has(partition) ? wordsCell(`${partition} ◆ hot`, "critical-text") : partition,
+        primary === "" ? "-" : link(primary, `#server/${primary}`),
+        ...[reads, writes].map((rate) => numberCell(rate === null ? "-" : compact(rate))),
+        numberCell(`${Math.round(100 * totalOf(one) / all)} %`),
+        element("td", { className: "share" }, [bar(reads, "reads"), bar(writes, "writes")]),
+      ],
+    };
+  });
+  const more = sorted.length - rows.length;
+  return [
+    tableOf(["partition", "primary", "reads/s", "writes/s", "share", ""], rows),
+    ...more > 0 ? [quiet(`The other ${more} have at most as much load.`)] : [],
+  ];
+}
+
+function toolsOf(name, replicas, again) {
   const gone = () => location.hash = "";
-  const tools = element("div", { className: "tools" }, [
+  return element("div", { className: "tools" }, [
     link("Browse rows", `#data/${encodeURIComponent(name)}`),
     formButton("Split…", "partition_split", { preset: { table: name, action: "start" } }),
     formButton("Back up…", "backup_app", { preset: { table: [name] } }),
@@ -22,7 +118,7 @@ export async function show(holder, [name = ""]) {
       preset: { table: name, target: "", target_cluster: "" },
     }),
     formButton("Replica count…", "set_replica_count", {
-      preset: { name, replica_count: facts.max_replica_count },
+      preset: { name, replica_count: replicas },
       done: again,
     }),
     formButton("Rename…", "rename", { preset: { old_name: name }, done: gone }),
@@ -32,6 +128,16 @@ export async function show(holder, [name = ""]) {
     link("Slow requests", `#slow?${new URLSearchParams({ table: name })}`),
     actionButton("Drop…", "drop", { name }, { done: gone }, "danger"),
   ]);
+}
+
+/** The parts of the page that change only through its buttons. */
+async function detailsOf(name, again) {
+  const [about, envs] = await Promise.all([
+    run("app", { name, detailed: true }),
+    run("get_app_envs", { table: name }),
+  ]);
+  const { partitions, nodes, ...facts } = about.result;
+  const tools = toolsOf(name, facts.max_replica_count, again);
   const variables = Object.entries(envs.result ?? {}).map(([key, value]) => ({
     cells: [
       key,
@@ -49,10 +155,8 @@ export async function show(holder, [name = ""]) {
     ({ result }) => space.replaceChildren(usageOf(result)),
     (error) => space.replaceChildren(quiet(error.message)),
   );
-  holder.replaceChildren(
-    element("h2", { text: `Table ${name}`, className: "title" }),
-    tools,
-    section("Summary", [shown({
+  const sections = [
+    foldedSection("Summary", [shown({
       ID: facts.app_id,
       partitions: facts.partition_count,
       "replicas per partition": facts.max_replica_count,
@@ -61,12 +165,12 @@ export async function show(holder, [name = ""]) {
       "unwritable partitions": facts.write_unhealthy_partition_count,
       "unreadable partitions": facts.read_unhealthy_partition_count,
     })]),
-    section("Disk space", [space]),
+    foldedSection("Disk space", [space]),
     section("Variables", [
       tableOf(["variable", "value", ""], variables, "No variables are set."),
       formButton("Set a variable…", "set_app_envs", { preset: { table: name }, done: again }),
     ]),
-    section("Partitions", [
+    foldedSection("Partitions", [
       tableOf(
         ["partition", "replicas", "primary", "secondaries"],
         partitions.map((one) => ({
@@ -79,8 +183,9 @@ export async function show(holder, [name = ""]) {
         })),
       ),
     ]),
-    section("Servers", [shown(nodes)]),
-  );
+    foldedSection("Servers", [shown(nodes)]),
+  ];
+  return { tools, sections };
 }
 
 function usageOf([usage]) {

@@ -6,11 +6,19 @@ import { actionButton, buttonCell, formButton } from "./forms.js";
 
 export const title = "Users";
 
-function rightsText(rights) {
-  const parts = Object.entries(rights ?? {}).map(([table, names]) =>
-    `${table}: ${names.join(", ")}`
+/** One row for each table on which a user or role has permissions. */
+function permissionsOf(users, roles) {
+  const holders = [
+    ...users.map(({ user, rights }) => [user, "user", rights]),
+    ...roles.map(({ role, rights }) => [role, "role", rights]),
+  ];
+  const rows = holders.flatMap(([name, kind, rights]) =>
+    Object.entries(rights ?? {}).map(([table, names]) => ({
+      cells: [name, kind, wordsCell(table), wordsCell(names.join(", "))],
+    }))
   );
-  return parts.join("; ") || "-";
+  const none = "No table grants permissions to a user or role.";
+  return tableOf(["name", "kind", "table", "permissions"], rows, none);
 }
 
 function mayText(admin) {
@@ -21,11 +29,10 @@ export async function show(holder) {
   const again = () => void show(holder);
   const [users, roles] = await Promise.all([run("list_users"), run("list_roles")]);
   const opens = (text, operation, preset) => formButton(text, operation, { preset, done: again });
-  const userRows = users.result.map(({ user, admin, password, rights, roles: own }) => ({
+  const userRows = users.result.map(({ user, admin, password, roles: own }) => ({
     cells: [
       user,
       mayText(admin),
-      wordsCell(rightsText(rights)),
       own.join(", ") || "-",
       buttonCell([
         ...(password ? [opens("Password…", "set_password", { user })] : []),
@@ -35,21 +42,17 @@ export async function show(holder) {
       ]),
     ],
   }));
-  const roleRows = roles.result.map((role) => {
-    const [name, ...rest] = Object.values(role);
-    return {
-      cells: [
-        String(name),
-        ...rest.map((value) =>
-          wordsCell(typeof value === "object" ? JSON.stringify(value) : String(value))
-        ),
-        buttonCell([
-          opens("Assign…", "grant_role", { role: name }),
-          actionButton("Remove…", "drop_role", { role: name }, { done: again }, "danger"),
-        ]),
-      ],
-    };
-  });
+  const roleRows = roles.result.map(({ role, admin, users: members }) => ({
+    cells: [
+      role,
+      mayText(admin),
+      wordsCell(members.join(", ") || "-"),
+      buttonCell([
+        opens("Assign…", "grant_role", { role }),
+        actionButton("Remove…", "drop_role", { role }, { done: again }, "danger"),
+      ]),
+    ],
+  }));
   const none = "No users. The auth setting controls whether servers require authentication.";
   holder.replaceChildren(
     element("h2", { text: "Users and permissions", className: "title" }),
@@ -58,8 +61,9 @@ export async function show(holder) {
       formButton("New role…", "create_role", { done: again }),
     ]),
     section("Users", [
-      tableOf(["user", "access", "table permissions", "roles", ""], userRows, none),
+      tableOf(["user", "access", "roles", ""], userRows, none),
     ]),
-    section("Roles", [tableOf([...Object.keys(roles.result[0] ?? {}), ""], roleRows, "No roles.")]),
+    section("Roles", [tableOf(["role", "access", "users", ""], roleRows, "No roles.")]),
+    section("Table permissions", [permissionsOf(users.result, roles.result)]),
   );
 }

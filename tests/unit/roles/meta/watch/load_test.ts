@@ -13,6 +13,7 @@ import { registerLoad } from "../../../../../roles/replica/shard/load_handlers.t
 import { RequestMetrics } from "../../../../../roles/server/request_metrics.ts";
 import { Availability } from "../../../../../roles/meta/watch/prober.ts";
 import { HotspotWatch } from "../../../../../roles/meta/watch/hotspots.ts";
+import { NO_ACTIVITY } from "../../../../../storage/engine/engine.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import type { Prng } from "../../../../../src/base/prng.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
@@ -138,6 +139,9 @@ Deno.test("a partition that leaves a server and comes back has the load of since
     reports: () => isHere ? [report] : [],
     log: { bytes: 0, poisoned: false },
     isFull: () => false,
+    syncs: { counts: [] },
+    engines: { sample: () => NO_ACTIVITY },
+    gateway: () => undefined,
   });
   const ask = (times: number) => {
     for (let i = 0; i < times; i++) requests.started(Get, { partition }, 10);
