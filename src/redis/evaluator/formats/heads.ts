@@ -75,7 +75,7 @@ export interface StringHead extends Life {
   readonly value: Uint8Array;
 }
 
-/** A string whose bytes are in member rows (strings/string_value.ts). */
+/** A string whose bytes are in member rows (types/string_value.ts). */
 export interface ChunkedHead extends Life {
   readonly type: "string";
   readonly generation: bigint;
