@@ -10,8 +10,8 @@ import { needs } from "../../support/requirements.ts";
 import { cached } from "../../support/run_cache.ts";
 
 const ENTRIES = ["src/client/mod.ts", "src/client/geo/mod.ts"];
-/** The client's transport and its routing state, which no release has exported. */
-const OPAQUE = ["RpcClient", "TableState"];
+/** The client's transport, its routing state and the Redis gateway's pager. No release has exported or returned them. */
+const OPAQUE = ["RpcClient", "TableState", "SnapshotPager"];
 
 // The compiler is not in deno.json, because every installation of the server would download it.
 const tools = await cached("typescript", async (dir) => {
