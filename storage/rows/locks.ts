@@ -3,11 +3,13 @@
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
 import { compareBytes, concatBytes, equalBytes, latin, toHex } from "../../src/base/bytes.ts";
-import { decode, encode } from "../../src/schema/codec/codec.ts";
+import { decode, encode, joinLists } from "../../src/schema/codec/codec.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
 import {
   type LockedRow,
   lockedRows,
+  openLock,
+  openRecord,
   openTransactions,
   type TransactionName,
   type TransactionParty,
@@ -92,6 +94,8 @@ export interface Lock extends Blocker {
   readonly voters: readonly TransactionVoter[];
   /** Timestamp of its mutation, microseconds; 0 = it is of an earlier reign. */
   readonly sinceUs: number;
+  /** Its entry in the row of open transactions. Encoding all entries in every step took a seventh of a server's CPU time. */
+  encoded?: Uint8Array;
 }
 
 /** A committed transaction whose parties have not all settled. */
@@ -104,6 +108,8 @@ export interface OpenRecord {
   isOver: boolean;
   /** It is kept only for parties in a dropped table, which may be recalled. Nothing waits for it. */
   isParked?: boolean;
+  /** Its entry in the row of open transactions. */
+  encoded?: Uint8Array;
 }
 
 /** Raw keys between two bounds, both inclusive. An empty upper bound means that there is none. */
@@ -321,7 +327,7 @@ export class Locks {
   // ---- changes, which count when nothing of their write can fail any more --------------------------------------------
 
   /** @param replaced The transaction's earlier lock of the same name, whose hash keys the new one includes. */
-  lock(lock: Omit<Lock, "endedUs">, replaced: Lock | undefined): void {
+  lock(lock: Omit<Lock, "endedUs" | "encoded">, replaced: Lock | undefined): void {
     const hashKey = new Uint8Array(lock.hashKey);
     const voters = lock.voters.map((one) => ({ ...one, hashKey: new Uint8Array(one.hashKey) }));
     const own = { ...lock, hashKey, voters, name: kept(lock.name), endedUs: Infinity };
@@ -389,19 +395,27 @@ export class Locks {
     this.wasUsed = true;
     this.#rest();
     const isEmpty = this.#held.size === 0 && this.#records.size === 0;
-    const value = isEmpty ? undefined : encode(openTransactions, {
-      locks: Array.from(this.#held, ({ hashKey, name, user, voters, keys, extraMs }) => {
-        return { hashKey, name, user, voters: [...voters], hasOthers: keys.size > 1, extraMs };
-      }),
-      records: Array.from(
-        this.#records.values(),
-        ({ name, parties }) => ({ name, parties: [...parties] }),
-      ),
-    });
+    const value = isEmpty ? undefined : joinLists([
+      Array.from(this.#held, encodedLock),
+      Array.from(this.#records.values(), encodedRecord),
+    ]);
     this.#bytes = value?.length ?? 0;
     // Of several steps in one mutation the last one has it all.
     batch.overwrite(OPEN_KEY, value);
   }
+}
+
+/** The result is a copy, because a view would keep the codec's buffer in memory. */
+function encodedLock(lock: Lock): Uint8Array {
+  if (lock.encoded !== undefined) return lock.encoded;
+  const { hashKey, name, user, voters, keys, extraMs } = lock;
+  const entry = { hashKey, name, user, voters: [...voters], hasOthers: keys.size > 1, extraMs };
+  return lock.encoded = encode(openLock, entry).slice();
+}
+
+function encodedRecord(record: OpenRecord): Uint8Array {
+  const { name, parties } = record;
+  return record.encoded ??= encode(openRecord, { name, parties: [...parties] }).slice();
 }
 
 const NOTHING = new Uint8Array(0);

@@ -134,24 +134,27 @@ export const lockedRows = struct({
   ),
 });
 
+/** A lock in {@link openTransactions}. */
+export const openLock = struct({
+  hashKey: bytes,
+  name: transactionName,
+  user: str,
+  /** Of the home's own lock: all others that the commit needs. */
+  voters: withDefault(list(transactionVoter, TRANSACTION_KEYS_MAX), []),
+  /** Whether the lock's row lists further hash keys. */
+  hasOthers: withDefault(bool, false),
+  /** How much longer than usual the client may take before the lock is resolved without it. */
+  extraMs: withDefault(u32, 0),
+});
+
+/** A committed transaction in {@link openTransactions}. */
+export const openRecord = struct({
+  name: transactionName,
+  parties: list(transactionParty, TRANSACTION_KEYS_MAX),
+});
+
 /** Row of a replica: its locks, and the committed transactions whose parties have not all settled. */
 export const openTransactions = struct({
-  locks: list(
-    struct({
-      hashKey: bytes,
-      name: transactionName,
-      user: str,
-      /** Of the home's own lock: all others that the commit needs. */
-      voters: withDefault(list(transactionVoter, TRANSACTION_KEYS_MAX), []),
-      /** Whether the lock's row lists further hash keys. */
-      hasOthers: withDefault(bool, false),
-      /** How much longer than usual the client may take before the lock is resolved without it. */
-      extraMs: withDefault(u32, 0),
-    }),
-    10_000,
-  ),
-  records: list(
-    struct({ name: transactionName, parties: list(transactionParty, TRANSACTION_KEYS_MAX) }),
-    10_000,
-  ),
+  locks: list(openLock, 10_000),
+  records: list(openRecord, 10_000),
 });
