@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { setUpMachines, SLOW, step } from "../../support/installed/machines.ts";
-import { blocksOf } from "../../support/terminal.ts";
+import { blocksOf, ROOT } from "../../support/terminal.ts";
 import { waitFor } from "../../support/wait.ts";
 import { type Acknowledged, Application, USER } from "./application.ts";
 
@@ -12,6 +12,7 @@ const FIRST = ["db1", "db2", "db3"];
 const DEPLOY = "docs/operate/deploy-systemd.md";
 const RECOVERY = "docs/operate/disaster-recovery.md";
 const LOADED_ROWS = 500;
+const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
 const { sh, until, boot, destroy } = await setUpMachines(dir, [...FIRST, "db4"]);
 
 /** The code blocks of a section, for this cluster. The machine may be busy, so the shell gets a longer timeout. */
@@ -27,11 +28,21 @@ const shell = (commands: string) => sh(`pegasus shell --timeout 60000 -e "${comm
 const isFullyReplicated = () =>
   until('pegasus shell --json -e "ls -d"', /^(?=[^]*"unhealthy":0)(?![^]*"unhealthy":[1-9])/);
 
+/** Writes an executable that runs one shared copy of the sources. Packing one and unpacking it on each host would take minutes. */
+async function writeExecutable(): Promise<void> {
+  const parts = PARTS.map((part) => `'${ROOT}/${part}'`).join(" ");
+  await sh(`mkdir /run/app; cp -a ${parts} /run/app; cp '${Deno.execPath()}' /run/app/deno
+    chown -R 10001 /run/app`);
+  const run = "/run/app/deno run --quiet --no-prompt --cached-only -A /run/app/roles/main.ts";
+  const env = "DENO_DIR=/run/app/cache DENO_NO_UPDATE_CHECK=1";
+  Deno.writeTextFileSync(`${dir}/executable`, `#!/bin/sh\n${env} exec ${run} "$@"\n`);
+}
+
 /** Installs three new hosts. Returns the output of `init`. */
-async function deploy(flags = ""): Promise<string> {
+async function deploy(): Promise<string> {
   for (const name of FIRST) await boot(name);
   const output = await sh(
-    `${manual(DEPLOY, "A cluster without ZooKeeper")[0]} --redis cache ${flags}`,
+    `${manual(DEPLOY, "A cluster without ZooKeeper")[0]} --redis cache --executable executable`,
   );
   const [block] = manual(DEPLOY, "A secure cluster on three machines");
   await Promise.all(block!.split("\n").filter((line) => line.startsWith("scp")).map(sh));
@@ -113,7 +124,7 @@ async function recoverCluster(): Promise<void> {
     mv pegasus-cluster lost`,
   );
   assert.match(await sh(verify!), /is intact/);
-  await deploy("--executable lost/pegasus");
+  await deploy();
   await sh("rm backup/orders/store.json");
   await sh(metadata!);
   // An application creates its table, and the restored policy backs that up before the operator continues.
@@ -123,6 +134,7 @@ async function recoverCluster(): Promise<void> {
   await sh(enable!);
 }
 
+await writeExecutable();
 await setUp();
 const application = new Application(dir);
 application.startWriting();
