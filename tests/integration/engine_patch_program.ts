@@ -49,7 +49,7 @@ const SCENARIOS = {
       const before = Deno.memoryUsage().rss;
       for (let i = 0; i < 100; i++) {
         kept.push(await use());
-        gc();
+        globalThis.gc();
       }
       return Math.round((Deno.memoryUsage().rss - before) / 2 ** 20);
     };
