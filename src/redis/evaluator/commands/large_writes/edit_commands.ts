@@ -279,7 +279,7 @@ export function editCommands(table: CommandTable): readonly Command[] {
     // It counts as a write so that a user who may only write can learn the result of XTRIM.
     command("edit result", 3, "write", result, { ...STEP, reads: false }),
     command("edit page", 4, "read", result, BOUNDED),
-    ...table.commands.values().flatMap((one) => beginCommands(table, one)),
+    ...[...table.commands.values()].flatMap((one) => beginCommands(table, one)),
   ];
 }
 

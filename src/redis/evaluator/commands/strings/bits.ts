@@ -307,6 +307,16 @@ function* joined(
   return [...chunks.values()].filter(({ sources }) => !needsAll || sources === names.length);
 }
 
+/** Groups segments without `Map.groupBy`, which Node.js 20 lacks. */
+function byChunk(segments: readonly Segment[]): Map<number, Segment[]> {
+  const groups = new Map<number, Segment[]>();
+  for (const segment of segments) {
+    const chunk = chunkAt(segment.at);
+    if (groups.get(chunk)?.push(segment) === undefined) groups.set(chunk, [segment]);
+  }
+  return groups;
+}
+
 /** Combines two results of {@link joined}, chunk by chunk. */
 function* combined(
   context: CommandContext,
@@ -314,7 +324,7 @@ function* combined(
   right: Segment[],
   join: Join,
 ): Work<Segment[]> {
-  const [a, b] = [left, right].map((all) => Map.groupBy(all, ({ at }) => chunkAt(at)));
+  const [a, b] = [left, right].map(byChunk);
   const result: Segment[] = [];
   for (const chunk of new Set([...a!.keys(), ...b!.keys()])) {
     const [own, other] = [a!.get(chunk) ?? [], b!.get(chunk) ?? []];
