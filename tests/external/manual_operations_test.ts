@@ -7,6 +7,7 @@ import { blocksOf, inTerminal, type Terminal } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { reservePort } from "../support/ports.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 
 const RECOVERY = "docs/operate/disaster-recovery.md";
 
@@ -210,12 +211,22 @@ Deno.test("operations: the last copy of a partition is damaged, and its rows get
     bytes[0]! ^= 1;
     Deno.writeFileSync(`${dir}/${table!.name}`, bytes);
     await onebox("start-one r1");
-    await until(terminal, 'deno task shell -e "ddd_diagnose"', /^2\.0 of "users"/m);
+    const lost = () => until(terminal, 'deno task shell -e "ddd_diagnose"', /^2\.0 of "users"/m);
+    // The built addon opens the replica and serves its intact rows, so the page's steps 1 and 3 apply.
+    if (isBuiltAddon) {
+      await until(terminal, `deno task shell -e "use users; get h1999 ''"`, /^"v1999"/m);
+      await onebox("stop-one r1");
+    } else await lost();
     const here = { "/root/2.3.jsonl": `${terminal.dir}/saved.jsonl` };
     const from = { "/var/lib/pegasus/replica/replicas/2.3": `${replicas}/2.0` };
     const said = await terminal.paste(`${at(bring!, { ...here, ...from })} || echo "status $?"`);
     const saved = Number(/^(\d+) rows written to .*, 1 place cannot be read$/m.exec(said)?.[1]);
     assert.ok(saved > 1000 && saved < 2000 && said.includes("status 1"), said);
+    if (isBuiltAddon) {
+      Deno.renameSync(`${replicas}/2.0`, `${terminal.dir}/2.0`);
+      await onebox("start-one r1");
+      await lost();
+    }
     const meta = { "10.0.0.1:34601": terminal.meta };
     const [, node] = /^r1 .*?(127\.0\.0\.1:\d+)/m.exec(await onebox("list"))!;
     const places = { ...meta, "2.3": "2.0", "10.0.0.3:34801": node! };
