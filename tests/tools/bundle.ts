@@ -42,7 +42,9 @@ export async function bundle(dir: string): Promise<string> {
   const { sideEffects: _, ...manifest } = JSON.parse(Deno.readTextFileSync(`${ROOT}package.json`));
   Deno.writeTextFileSync(`${dir}/package.json`, JSON.stringify(manifest));
   Deno.symlinkSync(`${ROOT}node_modules`, `${dir}/node_modules`);
-  const flags = ["--quiet", "--code-splitting", "--external=classic-level", `--outdir=${out}`];
+  // These packages locate their own files.
+  const external = ["classic-level", "node-api-headers"].map((name) => `--external=${name}`);
+  const flags = ["--quiet", "--code-splitting", ...external, `--outdir=${out}`];
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["bundle", ...flags, ...sources.filter((path) => ENTRY.test(path))],
     cwd: dir,

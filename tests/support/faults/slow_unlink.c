@@ -9,7 +9,8 @@ int unlink(const char *path) {
   static int deletions;
   const char *marker = getenv("SLOW_UNLINK");
   size_t length = strlen(path);
-  if (marker != NULL && length > 4 && strcmp(path + length - 4, ".ldb") == 0 && deletions++ == 0) {
+  if (marker != NULL && length > 4 && strcmp(path + length - 4, ".ldb") == 0 &&
+      access(path, F_OK) == 0 && deletions++ == 0) {
     close(open(marker, O_CREAT | O_WRONLY, 0600));
     sleep(20);
     unlinkat(AT_FDCWD, marker, 0);
