@@ -14,11 +14,16 @@ const PRESSURE_PART = 0.72;
 /** The part of the limit by which heaps and buffers may then grow between two collections. */
 const GARBAGE_PART = 1 / 16;
 
+/** A full collection follows if at least this part of that growth survives a young one. */
+const YOUNG_ENOUGH_PART = 3 / 4;
+
 /** What the watcher needs of the runtime. */
 export interface Runtime {
   memoryUsage(): Pick<Deno.MemoryUsage, "rss" | "heapUsed" | "external">;
   /** Completes a full collection, which stops the thread for 20 to 100 ms. */
   collectGarbage(): void;
+  /** Collects the young generation and frees its buffers, which takes a few ms. */
+  collectYoung(): void;
 }
 
 /** Creates the function that compares the memory in use with the limit, and reacts to it. */
@@ -31,7 +36,12 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
     budget.rescale(LEVELS.find(({ part }) => rss >= part * limitBytes)?.scale ?? 1);
     liveBytes = Math.min(liveBytes, heapUsed + external);
     if (rss < PRESSURE_PART * limitBytes) return;
-    if (heapUsed + external - liveBytes < GARBAGE_PART * limitBytes / threads) return;
+    const garbageMax = GARBAGE_PART * limitBytes / threads;
+    if (heapUsed + external - liveBytes < garbageMax) return;
+    // Under ordinary requests most of the garbage is young, and full collections would dominate the tail latency.
+    runtime.collectYoung();
+    const left = runtime.memoryUsage();
+    if (left.heapUsed + left.external - liveBytes < YOUNG_ENOUGH_PART * garbageMax) return;
     runtime.collectGarbage();
     const after = runtime.memoryUsage();
     liveBytes = after.heapUsed + after.external;
@@ -47,7 +57,11 @@ export function watchMemoryPressure(): void {
     // V8 frees buffers in the background, and finishes that only at the start of the next collection.
     gc?.({ type: "minor" });
   };
-  const runtime = { memoryUsage: Deno.memoryUsage, collectGarbage };
+  const collectYoung = (): void => {
+    gc?.({ type: "minor" });
+    gc?.({ type: "minor" });
+  };
+  const runtime = { memoryUsage: Deno.memoryUsage, collectGarbage, collectYoung };
   threadMemory.checkPressure = pressureCheck(threadMemory, runtime);
   everyBeat(CHECK_MS, threadMemory.checkPressure);
 }

@@ -7,13 +7,14 @@ import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
 const MIB = 2 ** 20;
 
 /** A process with a limit of 512 MiB, all of whose buffers are garbage. */
-function processAt(mebibytes) {
+function processAt(mebibytes, { areBuffersYoung = false } = {}) {
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
   const usage = { rss: mebibytes * MIB, heapUsed: 50 * MIB, external: 0 };
   const counts = { readings: 0, collections: 0 };
   budget.checkPressure = pressureCheck(budget, {
     memoryUsage: () => (counts.readings++, usage),
     collectGarbage: () => (counts.collections++, usage.external = 0),
+    collectYoung: () => areBuffersYoung && (usage.external = 0),
   });
   budget.checkPressure();
   const allocate = (count, bytes, kind = "external") => {
@@ -42,6 +43,12 @@ Deno.test("memory pressure: shares shrink near the limit, and recover", () => {
 Deno.test("memory pressure: garbage is collected only near the limit", () => {
   assert.equal(processAt(200).allocate(100, MIB).collections, 0);
   assert.equal(processAt(400).allocate(100, MIB).collections, 3);
+});
+
+Deno.test("memory pressure: young garbage causes no full collection", () => {
+  const { allocate, usage } = processAt(400, { areBuffersYoung: true });
+  assert.equal(allocate(100, MIB).collections, 0);
+  assert.ok(usage.external <= 32 * MIB);
 });
 
 Deno.test("memory pressure: objects that survive a collection cause no further one", () => {
