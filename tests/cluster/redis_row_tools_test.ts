@@ -304,6 +304,11 @@ const STORIES = {
     const endLease = ({ changes }) => table.del("l", changes.at(-1).sortKey);
     assert.deepEqual(await replace(endLease), [false, 20_002]);
     assert.deepEqual(await replace(() => {}), [true, 20_002, 20_001]);
+    // A timeout is retried, except in the batch that creates the lease.
+    const timeoutAt = (n) => () => --n === 0 && Promise.reject(new StoreError(Err.TIMEOUT));
+    await tags.call("rpush", "l", "later");
+    assert.deepEqual(await replace(timeoutAt(1)), [false, 20_002]);
+    assert.deepEqual(await replace(timeoutAt(2)), [true, 20_002, 20_001]);
     // Without leases, one transaction replaces it.
     await tags.call("rpush", "l", "later");
     assert.deepEqual(await replace(() => {}, { clusterVersion: 2 }), [true, 20_001]);

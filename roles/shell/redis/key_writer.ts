@@ -31,6 +31,8 @@ import {
   needsBasicEncoding,
   toBasicEncoding,
 } from "../../../src/redis/evaluator/key_rows/encodings.ts";
+import { DraftConflict } from "../../../src/redis/evaluator/commands/large_writes/draft_commands.ts";
+import { DraftSender, newWriteId } from "../../../src/redis/gateway/execution/draft_sender.ts";
 
 type Check = TransactionPart["checks"][number];
 
@@ -39,6 +41,7 @@ const ROW_OVERHEAD_BYTES = 64;
 /** The most changes that a transaction can have for one hash key. */
 const ATOMIC_ROWS_MAX = 100_000;
 const REPAIR_ATTEMPTS = 5;
+const LEASE_EXPIRED = "Writing the key was interrupted for more than a minute, so it is unchanged";
 
 const IS_ABSENT: Check = { sortKey: EMPTY, type: WRITTEN_AT, operand: versionOperand(0) };
 
@@ -72,7 +75,7 @@ export class KeyWriter {
   /** Writes consistent keys of any layout, and returns the outcome of each. Of two keys with one name, the later one stays. */
   async write(keys: readonly StoredKey[], options: KeyWriteOptions): Promise<KeyOutcome[]> {
     const { hasPlainExpiry } = this.#layout;
-    const salt = crypto.getRandomValues(new BigUint64Array(1))[0]!;
+    const salt = newWriteId();
     const ttl = options.removesTtls ? { asOfMs: this.#table.now(), shiftMs: Infinity } : undefined;
     const jobOf = (key: StoredKey): Job => {
       const hashKey = hashKeyIn(this.#layout, key.name);
@@ -127,7 +130,9 @@ export class KeyWriter {
     let rows: Iterable<RowChange> = Iterator.from(key.members).map((row) => rewriter.member(row))
       .filter((row) => row !== undefined);
     if (!keepsExisting && await this.#hasLeases()) {
-      await this.#replaceByDraft(hashKey, rows, rewriter);
+      await this.#replaceByDraft(hashKey, rows, rewriter).catch((error) => {
+        throw error instanceof DraftConflict ? new Error(LEASE_EXPIRED) : error;
+      });
       return true;
     }
     if (!keepsExisting && await this.#needsLargeWrite(key, hashKey)) {
@@ -172,18 +177,19 @@ export class KeyWriter {
     rows: Iterable<RowChange>,
     rewriter: KeyRewriter,
   ): Promise<void> {
-    let checks: Check[] = [];
+    const sender = new DraftSender();
+    const { sortKey } = rewriter.lease(this.#table.now());
+    let batches = 0;
     for (const { changes, isLast } of batchesOf(hashKey, Iterator.from(rows).map((row) => [row]))) {
-      const lease = rewriter.lease(this.#table.now());
-      const { sortKey } = lease;
-      changes.push(isLast ? rewriter.head() : lease);
-      if (isLast && checks.length > 0) changes.push({ sortKey });
-      if (!await this.#commit(hashKey, checks, changes)) {
-        throw new Error(
-          "Writing the key was interrupted for more than a minute, so it is unchanged",
-        );
-      }
-      checks = [{ ...headIs(EMPTY), sortKey }];
+      // A key that fits into one request has no lease, and so needs no permission to read.
+      const checks = batches === 0 ? [] : [{ ...headIs(EMPTY), sortKey }];
+      const store = (...more: RowChange[]): Promise<boolean> =>
+        this.#commit(hashKey, checks, [...changes, ...more]);
+      if (isLast) {
+        await sender.stored;
+        const removal = batches === 0 ? [] : [{ sortKey }];
+        if (!await store(rewriter.head(), ...removal)) throw new DraftConflict();
+      } else await sender.send(batches++, () => store(rewriter.lease(this.#table.now())));
     }
   }
 

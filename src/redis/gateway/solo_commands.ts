@@ -10,7 +10,8 @@ import type { Client } from "./client.ts";
 import { partlyApplied } from "./errors.ts";
 import { mayList, runListing } from "./script_listings.ts";
 import { payloadPieces } from "../evaluator/commands/dump/payload.ts";
-import { newWriteId, runDrafted } from "./execution/drafted.ts";
+import { newWriteId } from "./execution/draft_sender.ts";
+import { runDrafted } from "./execution/drafted.ts";
 
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */
 const SMALL_PAYLOAD_BYTES = 16 * 1024;

@@ -8,7 +8,6 @@ import { Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import type { CommandContext } from "../../evaluator/view/context.ts";
 import { draftContext, DraftKey } from "../../evaluator/evaluation/draft.ts";
 import { draftCall, DraftConflict } from "../../evaluator/commands/large_writes/draft_commands.ts";
-import { largeWriteId } from "../../evaluator/formats/leases.ts";
 import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { DeferredReply } from "../../evaluator/view/paging.ts";
 import { COUNTED_ROWS_MAX } from "../../evaluator/types/ranks.ts";
@@ -21,9 +20,8 @@ import { mayComputeKeys } from "./plan.ts";
 import { Snapshot, trySnapshot } from "./snapshot.ts";
 import { isTransient } from "../errors.ts";
 import { retry } from "../../../base/async.ts";
+import { ATTEMPTS_MAX, DraftSender, newWriteId, RETRY_MS, retrying } from "./draft_sender.ts";
 
-const ATTEMPTS_MAX = 6;
-const RETRY_MS = 100;
 /** How often holds and leases are renewed, and other sources are checked. */
 const RENEW_MS = 1000;
 
@@ -40,10 +38,6 @@ interface DraftedCommand {
   evaluate(contexts: readonly CommandContext[]): Reply;
   /** The keyspace events of a key that it has changed. */
   events(key: DraftKey): readonly string[];
-}
-
-export function newWriteId(): bigint {
-  return largeWriteId(crypto.getRandomValues(new BigUint64Array(1))[0]!);
 }
 
 /** @returns `undefined` if a table cannot have drafts. Nothing was done then. @throws {StoreError | Refusal} */
@@ -110,15 +104,6 @@ async function runAttempts(command: DraftedCommand): Promise<Reply | undefined> 
   });
 }
 
-/** Retries a step that may run twice (D5). A large draft has thousands, so on a busy server it would otherwise keep starting again. */
-function retrying<T>(step: () => Promise<T>): Promise<T> {
-  return retry(
-    step,
-    (error, attempts) =>
-      isTransient(error) && attempts < ATTEMPTS_MAX ? attempts * RETRY_MS : undefined,
-  );
-}
-
 /** A key of one attempt. */
 interface Participant {
   readonly keyspace: Keyspace;
@@ -139,11 +124,8 @@ class Attempt {
   readonly #command: DraftedCommand;
   readonly #keys: readonly Participant[];
   #isCommitted = false;
-  /** A batch has failed, and may still arrive. */
-  #hasLateBatch = false;
   #renewedAt = performance.now();
-  /** One batch is stored while the next one is computed. */
-  #storing: Promise<void> | undefined;
+  readonly #sender = new DraftSender();
 
   constructor(command: DraftedCommand) {
     this.#command = command;
@@ -175,7 +157,7 @@ class Attempt {
     const reply = await this.#evaluate(toHold.length > 0);
     if (reply === undefined || reply.kind === "error") return reply;
     await this.#store(true);
-    await this.#storing;
+    await this.#sender.stored;
     for (const one of this.#keys) await this.#buildIndex(one);
     await this.#commit();
     return reply;
@@ -226,17 +208,10 @@ class Attempt {
   async #store(isComplete: boolean): Promise<void> {
     for (const one of this.#keys) {
       for (let batch; (batch = one.draft.takeBatch(isComplete)) !== undefined;) {
-        await this.#storing;
         const { batches, looksUpMembers } = one.draft;
         const call = this.#call("rows", one, batches - 1, batch, Number(looksUpMembers));
-        const send = (): Promise<void> =>
-          this.#require(call).catch((error) => {
-            this.#hasLateBatch = true;
-            throw error;
-          });
-        this.#storing = batches > 1 && !looksUpMembers ? retrying(send) : send();
-        // The failure is thrown where the promise is awaited.
-        this.#storing.catch(() => {});
+        const request = async (): Promise<boolean> => isOne(await runStep(call));
+        await this.#sender.send(batches - 1, request, !looksUpMembers);
       }
     }
   }
@@ -247,7 +222,7 @@ class Attempt {
     const head = draft.head && storedHead(draft.head);
     if (head?.type !== "zset" || head.members <= COUNTED_ROWS_MAX) return;
     // A late batch of copied nodes would undo a part of a step (D5).
-    if (this.#hasLateBatch && head.rankIndex !== undefined) return;
+    if (this.#sender.hasLateBatch && head.rankIndex !== undefined) return;
     for (let hasMore = true; hasMore; await this.#renewIfDue()) {
       const call = this.#call("index", one, draft.head!.value);
       const reply = await retrying(() => runStep(call)).catch((error) => {
@@ -265,7 +240,7 @@ class Attempt {
   /** It also detects a conflict early, which only saves work. */
   async #renewIfDue(): Promise<void> {
     if (performance.now() - this.#renewedAt < RENEW_MS) return;
-    await this.#storing;
+    await this.#sender.stored;
     await Promise.all(this.#keys.map((one) =>
       retrying(async () => {
         const { draft, isHeld, seen } = one;
@@ -298,7 +273,7 @@ class Attempt {
   /** Ends the holds and the lease of an attempt that may have failed. If this fails too, they expire. */
   async release(): Promise<void> {
     if (this.#isCommitted) return;
-    await Promise.allSettled([this.#storing]);
+    await Promise.allSettled([this.#sender.stored]);
     await Promise.allSettled(
       this.#keys.filter(claimsOf).map((one) =>
         one.keyspace.run(one.draft.name, [this.#call("release", one)])

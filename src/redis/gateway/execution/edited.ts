@@ -11,7 +11,7 @@ import { DeferredReply, type Pages } from "../../evaluator/view/paging.ts";
 import { isTransient, partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
-import { newWriteId } from "./drafted.ts";
+import { newWriteId } from "./draft_sender.ts";
 import { runAtomically } from "./transaction.ts";
 import { findsNothing } from "./list_search.ts";
 import type { EditForm } from "../../evaluator/commands/large_forms.ts";

@@ -19,15 +19,13 @@ import { DeferredReply, type Pages, type Work } from "../../evaluator/view/pagin
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
 import { isTransient } from "../errors.ts";
-import { newWriteId } from "./drafted.ts";
+import { ATTEMPTS_MAX, newWriteId } from "./draft_sender.ts";
 import { awaitEdit } from "./edited.ts";
 import type { ElementList } from "../../evaluator/commands/large_forms.ts";
 
 /** An input row, and therefore a step, has as many elements as the row budget, within these bounds. */
 const ROW_ELEMENTS_MAX = 1000;
 const ROW_ELEMENTS_MIN = 16;
-/** The lease expires if the commit has to wait for another large write for a minute. */
-const ATTEMPTS_MAX = 6;
 
 /** @returns `undefined` if the command cannot be divided in this table. Nothing was done then. @throws {StoreError | Refusal} */
 export async function runLongList(
@@ -50,6 +48,7 @@ export async function runLongList(
   const problem = await inTurns(problemIn(divided, slices));
   // Only the server knows whether an error about the key takes precedence.
   if (problem !== undefined) return fitsRequest ? undefined : problem;
+  // The lease expires if the commit has to wait for another large write for a minute.
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const id = newWriteId();
     let reply: Reply = OK;
