@@ -52,6 +52,7 @@ interface Verdict {
     | "rows_differ"
     | "no_reverse"
     | "reverse_behind"
+    | "reverse_running"
     | "interrupted";
   /** What to do next, for people. */
   readonly advice: string;
@@ -158,6 +159,11 @@ async function checkForward(table: MigratedTable): Promise<Verdict> {
   if (verdict.reason !== "" || context.signal.aborted) return { ...verdict, ...counts };
   // A write that is shipped back can make the old cluster drop writes of its own that are still in its log.
   if (reverse?.state === "running") await context.admin.regions.change(name, reverse.dup, "pause");
+  if (reverse !== undefined && !await table.awaitReversePause()) {
+    const advice = `A partition of "${name}" has not confirmed that it stopped shipping writes ` +
+      `to ${other.name}. Check again when every partition here has a primary.`;
+    return { ...verdict, ...counts, reason: "reverse_running", advice };
+  }
   const warning = reverse !== undefined
     ? ""
     : "\nA rollback will not be possible, because writes " +

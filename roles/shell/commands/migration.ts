@@ -328,6 +328,25 @@ export class MigratedTable {
     });
   }
 
+  /**
+   * Waits until every primary has applied a pause of the reverse duplication, which the meta server
+   * acknowledges before it has notified them.
+   *
+   * @returns Whether they had done so at the deadline.
+   */
+  awaitReversePause(): Promise<boolean> {
+    const { signal } = this.pair;
+    const deadline = this.migration.deadline();
+    return this.waiting(`no partition ships to ${this.migration.other.name}`, async () => {
+      for (;; await sleep(POLL_MS, signal)) {
+        const { streams, partitions } = await this.reverse() ?? { streams: [], partitions: 0 };
+        const isPaused = streams.every(({ state }) => state === "paused");
+        if (isPaused && streams.length >= partitions) return true;
+        if (performance.now() >= deadline || signal.aborted) return false;
+      }
+    });
+  }
+
   /** Waits for the writes in transit in each direction that is running. */
   async drainBoth(isWanted?: (index: number) => boolean): Promise<void> {
     const isShipping = (await this.forward())?.state === "shipping";

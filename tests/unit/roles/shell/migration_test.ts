@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
 import { latin, utf8 } from "../../../../src/base/bytes.ts";
+import { partitionId } from "../../../../src/base/ids.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { readBody } from "../../../../src/schema/mutation_body.ts";
 import { ThriftClient } from "../../../support/apache_pegasus/client.ts";
@@ -13,10 +14,17 @@ import { answerMeta } from "../../client/fake_meta.ts";
 import { memoryIo } from "./fake_shell.ts";
 
 const COPY = "import_cluster old notes.json t --no_dup --no_compare";
+const streamsIn = (...states) =>
+  states.map((state, index) => ({
+    ...{ partition: partitionId(1, index), dup: 1, state, detail: "", confirmed: 1, committed: 1 },
+    ...{ lagMs: 0, lagBytes: 0, keptBytes: 0, roundTripMs: 0, retries: 0, skipped: 0 },
+    ...{ differing: 0, comparedAt: 0, roleDecree: 0, late: 0, outdated: 0 },
+    ...{ conflicts: 0, conflictAt: 0, count: 2, isHoldPending: false },
+  }));
 const REVERSE = {
   ...{ dup: 1, table: "t", cluster: "old", remoteTable: "t", state: "paused", failMode: "slow" },
   ...{ role: "master", term: 257, masters: ["new"], problem: "", createdAt: 1, partitions: 2 },
-  ...{ silentMs: 0, thrift: "both", unlinked: [], streams: [] },
+  ...{ silentMs: 0, thrift: "both", unlinked: [], streams: streamsIn("paused", "paused") },
 };
 
 /** Both clusters have the table "t" with two partitions. */
@@ -142,20 +150,29 @@ Deno.test("check_cutover gives up if a partition fails over during every compari
   assert.deepEqual([status, result.safe, result.reason], [1, false, "accepts_writes"]);
 });
 
-Deno.test("check_cutover pauses a running reverse duplication", async () => {
+Deno.test("check_cutover succeeds only when every primary has paused the reverse duplication", async () => {
   await using both = await Clusters.start();
   await both.there.setEnv("t", "replica.deny_client_request", "reconfig*write");
   await waitFor(() => both.partitions.every(({ envs }) => envs.size === 1));
   const answer = both.fake.fault;
   const controls = [];
+  let reports = [];
   both.fake.fault = (call) => {
     if (call.name === "control_dup") controls.push(call.request.action);
-    return call.name === "query_dup"
-      ? { answer: { dups: [{ ...REVERSE, state: "running" }] } }
-      : answer(call);
+    if (call.name !== "query_dup") return answer(call);
+    const status = controls.length === 0
+      ? { state: "running", streams: streamsIn("following", "following") }
+      : { streams: reports.length > 1 ? reports.shift() : reports[0] };
+    return { answer: { dups: [{ ...REVERSE, ...status }] } };
   };
+  for (const lagging of [streamsIn("paused", "following"), streamsIn("paused")]) {
+    reports = [lagging];
+    const { status, result } = await both.run("check_cutover t old --wait_seconds 1");
+    assert.deepEqual([status, result.safe, result.reason], [1, false, "reverse_running"]);
+  }
+  reports = [...Array(3).fill(streamsIn("following", "paused")), REVERSE.streams];
   assert.equal((await both.run("check_cutover t old")).result.safe, true);
-  assert.deepEqual(controls, ["pause"]);
+  assert.deepEqual([controls, reports.length], [["pause"], 1]);
 });
 
 Deno.test("import_cluster lowers the replica count for a small cluster, but not for an outage", async () => {
