@@ -43,12 +43,6 @@ const TRACKED_BYTES_MAX = 64 * 1024 * 1024;
 
 const words = (list: string): ReadonlySet<string> => new Set(list.toUpperCase().split(" "));
 
-/** Deterministic commands that change only their first argument. */
-const REPLAYED = words(
-  "append setrange setbit bitfield pexpireat persist hset hmset hsetnx hdel hgetdel hincrby hsetex hpexpireat hpersist " +
-    "sadd srem zadd zincrby zrem zpopmin zpopmax zremrangebyscore zremrangebyrank zremrangebylex " +
-    "lpush rpush lpushx rpushx lpop rpop lrem lset ltrim linsert xadd xtrim xdel xdelex xack xackdel xclaim xsetid",
-);
 /** Whether a command changes no other key than its first argument, according to its declaration. */
 function changesOnlyFirst(name: string): boolean {
   const command = COMMANDS.get(name.toLowerCase());
@@ -196,7 +190,7 @@ export class ChangeSet {
       }
     } else if (isComplete && (name === "SET" || name === "SETNX")) {
       this.#replace(at(1), offset, overwriteOf(args));
-    } else if (isComplete && (REPLAYED.has(name) || name === "XGROUP")) {
+    } else if (isComplete && (COMMANDS.get(name.toLowerCase())?.replays || name === "XGROUP")) {
       const request = name === "XADD" || name === "XTRIM" ? withoutHints(args) : args;
       if (request !== undefined) this.#replay(at(name === "XGROUP" ? 2 : 1), offset, name, request);
     } else if (changesOnlyFirst(name)) this.copy(at(1), offset);

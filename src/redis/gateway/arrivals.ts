@@ -8,12 +8,6 @@ import type { Command } from "../evaluator/commands/command.ts";
 import { keysNamedBy } from "../evaluator/commands/command_table.ts";
 import type { Reply } from "../evaluator/values/reply.ts";
 
-/** Commands that put something into a list or sorted set, by the place of its key. */
-const FILLED: ReadonlyMap<string, number> = new Map([
-  ...["lpush", "rpush", "lpushx", "rpushx", "zadd", "zincrby"].map((name) => [name, 0] as const),
-  ...["lmove", "rpoplpush", "rename", "renamenx", "copy"].map((name) => [name, 1] as const),
-]);
-
 /** A write that may put something into a key. */
 interface Filling {
   readonly table: string;
@@ -109,24 +103,23 @@ export class Arrivals {
   /** A command is on its way: a script may fill any key that it names. */
   sent(table: string, command: Command, args: readonly Uint8Array[]): void {
     if (command.access !== "write") return;
-    if (command.group !== "scripting" && !FILLED.has(command.name)) return;
+    if (command.group !== "scripting" && command.fills === undefined) return;
     this.#newest = { table, command, args };
     if (this.#waiters.size > 0) this.#tellOf(this.#newest);
   }
 
   #tellOf({ table, command, args }: Filling): void {
-    const place = FILLED.get(command.name);
+    const place = command.fills;
     for (const key of place === undefined ? keysNamedBy(command, args) : [args[place]!]) {
       this.#firstOf(nameOf(table, key))?.expect();
     }
   }
 
   /** A command was done: it may have put something into a key. */
-  done(table: string, name: string, args: readonly Uint8Array[]): void {
+  done(table: string, { fills }: Command, args: readonly Uint8Array[]): void {
     if (this.#newest?.args === args) this.#newest = undefined;
-    if (this.#waiters.size === 0) return;
-    const place = FILLED.get(name);
-    if (place !== undefined) this.#firstOf(nameOf(table, args[place]!))?.wake();
+    if (this.#waiters.size === 0 || fills === undefined) return;
+    this.#firstOf(nameOf(table, args[fills]!))?.wake();
   }
 }
 

@@ -372,7 +372,7 @@ export class Conversation {
       const reply = monitors.answerOf(given, client);
       if (isFailure(reply)) count!.failed++;
       else if (command.access === "read") counts.found(!isNothing(reply));
-      arrivals.done(table, command.name, args);
+      arrivals.done(table, command, args);
       const shown = cursorReply(command.name, reply, cursors);
       const answer = shape?.(shown) ?? shown;
       if (isWanted) answers[place] = answer;

@@ -73,5 +73,6 @@ export const CONVERT_KEY: Command = commandsOf("generic")("convert key", 2, "wri
   events: NO_EVENTS,
   space: "stores",
   reads: true,
+  replays: false,
   large: "none",
 });

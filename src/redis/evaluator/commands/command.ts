@@ -1,7 +1,7 @@
 // The declaration of a data command. Routing, permissions, keyspace events, the rules for a full disk and COMMAND are all derived
 // from it, and the compiler rejects a declaration that omits a fact. docs/internals/how-to-add.md, "A Redis command".
 
-import type { EventName } from "../formats/event_format.ts";
+import { type EventName, isRemoval } from "../formats/event_format.ts";
 import type { Args } from "../values/arguments.ts";
 import type { SPACE_COSTS } from "../values/disk_space.ts";
 import type { Handler } from "../view/context.ts";
@@ -15,20 +15,35 @@ type ByArgs<T> = T | ((args: Args) => T);
 /** Returns the events of a key that a command has written to. `new` and the `del` of an emptied key are added automatically. */
 export type Events = (args: Args, change: KeyChange) => readonly EventName[];
 
-interface ReadFacts {
+/** What Redis reports for only a few commands, whether they are data commands or the gateway's own. */
+export interface RareFacts {
+  /** Whether it is in the ACL category `@dangerous`, which the flag `admin` implies. */
+  readonly isDangerous?: boolean | undefined;
+  /** How a cluster client sends it to several servers and combines their replies, unless that follows from `joining`. */
+  readonly tips?: readonly string[] | undefined;
+}
+
+interface ReadFacts extends RareFacts {
   readonly keys: KeySpec;
   /** How the command runs when it exceeds its row budget. */
   readonly large: "none" | "snapshot";
 }
 
-export interface WriteFacts {
+export interface WriteFacts extends RareFacts {
   readonly keys: KeySpec;
   /** Its keyspace events. With "own", it runs other commands that record theirs, or records them itself. */
   readonly events: EventName | Events | "own";
   readonly space: ByArgs<keyof typeof SPACE_COSTS>;
   /** Whether it needs the permission `read` besides `write`. It must, if its reply or its effect can reveal a stored value. */
   readonly reads: ByArgs<boolean>;
+  /**
+   * Whether a live migration may replay it instead of copying its key again. Redis must replicate it under this name, and it must be
+   * deterministic and change only its first argument. docs/internals/redis-migration.md.
+   */
+  readonly replays: boolean;
   readonly large: PlainRoute | LargeForm;
+  /** An optimization: the index of an argument whose blocked clients the gateway wakes without waiting for the server (arrivals.ts). */
+  readonly fills?: number | undefined;
 }
 
 /** The group that COMMAND DOCS reports, which is also an ACL category. */
@@ -83,19 +98,25 @@ export const METADATA: ReadFacts = { keys: firstKey("RO"), large: "none" };
 export const PAGED: ReadFacts = { keys: firstKey("RO access"), large: "snapshot" };
 
 export const NO_EVENTS: Events = () => [];
-const NO_EFFECT = { events: NO_EVENTS, space: "removes", reads: true } as const;
+const NO_EFFECT: Omit<WriteFacts, "keys" | "large"> = {
+  events: NO_EVENTS,
+  space: "removes",
+  reads: true,
+  replays: false,
+};
 
 export function commandsOf(group: CommandGroup): Declare {
   return (name, arity, words, evaluate, facts) => {
     const [access, ...own] = words.split(" ") as [Command["access"], ...Command["flags"]];
     const { keys, findKeys, uses, usesWith, computesKeys, joining } = facts.keys;
-    const { events, space, reads } = "events" in facts ? facts : NO_EFFECT;
+    const { events, space, reads, replays, fills } = "events" in facts ? facts : NO_EFFECT;
+    const { isDangerous, tips } = facts;
     const large = typeof facts.large === "string" ? { route: facts.large } : facts.large;
     const flags = findKeys === undefined ? own : [...own, "movablekeys" as const];
     const isPaged = ["snapshot", "draft", "edit"].includes(large.route);
     // One literal gives all commands the same shape, which keeps the reads of their facts fast.
     // deno-fmt-ignore
-    return { name, arity, access, flags, group, evaluate, keys, findKeys, uses, usesWith, computesKeys, joining, events, space, reads, large, isPaged };
+    return { name, arity, access, flags, group, evaluate, keys, findKeys, uses, usesWith, computesKeys, joining, events, space, reads, replays, fills, isDangerous, tips, large, isPaged };
   };
 }
 
@@ -104,12 +125,9 @@ export function factOf<T extends string | boolean>(fact: ByArgs<T>, args: Args):
   return typeof fact === "function" ? fact(args) : fact;
 }
 
-/** Events that remove members. They precede the `del` of a key that has become empty, whereas other events are dropped then. */
-const REMOVAL = /^([lr]pop|lrem|ltrim|hdel|srem|spop|zrem.*|zpopm..)$/;
-
 /** Returns the events of a key that a command has written to, without `new`. */
 export function eventsOf({ events }: Command, args: Args, change: KeyChange): readonly string[] {
   const own = typeof events === "function" ? events(args, change) : [events];
   if (change.after !== undefined || own[0] === "rename_from") return own;
-  return [...own.filter((event) => REMOVAL.test(event)), "del"];
+  return [...own.filter(isRemoval), "del"];
 }

@@ -127,7 +127,7 @@ function parse(context: CommandContext, command: string, args: Args, syntax: Syn
   return { fields, words, expireMs };
 }
 
-function expire(name: string, clock: string): Command {
+function expire(name: string, clock: string, facts = EXPIRES): Command {
   return command(name, -6, "write fast", (context, [key, time, ...args]) => {
     const hash = HashWriter.of(context, key!);
     const expireMs = expiryArg(context, clock, time!, name);
@@ -144,7 +144,7 @@ function expire(name: string, clock: string): Command {
     });
     hash.save();
     return array(replies);
-  }, EXPIRES);
+  }, facts);
 }
 
 function persist(context: CommandContext, [key, ...args]: Args): Reply {
@@ -250,6 +250,7 @@ const EXPIRES: WriteFacts = {
   events: expireEvents,
   space: "sets field TTL",
   reads: true,
+  replays: false,
   large: { ...FIELDS, fixed: 1 },
 };
 
@@ -260,14 +261,14 @@ export const FIELD_TTL_COMMANDS: readonly Command[] = [
   expire("hexpire", "EX"),
   expire("hpexpire", "PX"),
   expire("hexpireat", "EXAT"),
-  expire("hpexpireat", "PXAT"),
+  expire("hpexpireat", "PXAT", { ...EXPIRES, replays: true }),
   timeToLive("httl", "EX"),
   timeToLive("hpttl", "PX"),
   timeToLive("hexpiretime", "EXAT"),
   timeToLive("hpexpiretime", "PXAT"),
   commandsOf("generic")("nextexpiretime", 2, "read fast", nextExpiry, BOUNDED),
-  command("hpersist", -5, "write fast", persist, { keys: firstKey("RW update"), events: "hpersist", space: "stores", reads: true, large: FIELDS }),
-  command("hgetex", -5, "write fast", getAndExpire, { keys: firstKey("RW access update"), events: getEvents, space: getSpace, reads: true, large: FIELDS }),
-  command("hgetdel", -5, "write fast", getAndDelete, { keys: firstKey("RW access delete"), events: "hdel", space: "removes", reads: true, large: FIELDS }),
-  command("hsetex", -6, "write denyoom fast", setAndExpire, { keys: firstKey("RW update"), events: setEvents, space: "stores", reads: true, large: FIELD_VALUES }),
+  command("hpersist", -5, "write fast", persist, { keys: firstKey("RW update"), events: "hpersist", space: "stores", reads: true, replays: true, large: FIELDS }),
+  command("hgetex", -5, "write fast", getAndExpire, { keys: firstKey("RW access update"), events: getEvents, space: getSpace, reads: true, replays: false, large: FIELDS }),
+  command("hgetdel", -5, "write fast", getAndDelete, { keys: firstKey("RW access delete"), events: "hdel", space: "removes", reads: true, replays: true, large: FIELDS }),
+  command("hsetex", -6, "write denyoom fast", setAndExpire, { keys: firstKey("RW update"), events: setEvents, space: "stores", reads: true, replays: true, large: FIELD_VALUES }),
 ];

@@ -67,6 +67,7 @@ export function popsFirst<End extends string>(
     events: (args) => [pops[multiPopOf(args, ends).end]],
     space: "removes",
     reads: true,
+    replays: false,
     large: {
       route: "edit",
       start,

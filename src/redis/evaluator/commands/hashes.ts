@@ -98,12 +98,12 @@ const command = commandsOf("hash");
 
 // deno-fmt-ignore
 export const HASH_COMMANDS: readonly Command[] = [
-  command("hset", -4, "write denyoom fast", set("hset", integer), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, large: elements(2) }),
-  command("hmset", -4, "write denyoom fast", set("hmset", () => OK), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, large: elements(2) }),
-  command("hsetnx", 4, "write denyoom fast", setNew, { keys: firstKey("RW insert"), events: "hset", space: "stores", reads: true, large: "none" }),
-  command("hdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "hdel", space: "removes", reads: false, large: elements(1) }),
-  command("hincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "hincrby", space: "stores", reads: true, large: "none" }),
-  command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal, { keys: firstKey("RW access update"), events: "hincrbyfloat", space: "stores", reads: true, large: "none" }),
+  command("hset", -4, "write denyoom fast", set("hset", integer), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, replays: true, large: elements(2) }),
+  command("hmset", -4, "write denyoom fast", set("hmset", () => OK), { keys: firstKey("RW update"), events: "hset", space: "stores", reads: false, replays: true, large: elements(2) }),
+  command("hsetnx", 4, "write denyoom fast", setNew, { keys: firstKey("RW insert"), events: "hset", space: "stores", reads: true, replays: true, large: "none" }),
+  command("hdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "hdel", space: "removes", reads: false, replays: true, large: elements(1) }),
+  command("hincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "hincrby", space: "stores", reads: true, replays: true, large: "none" }),
+  command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal, { keys: firstKey("RW access update"), events: "hincrbyfloat", space: "stores", reads: true, replays: false, large: "none" }),
   command("hrandfield", -2, "read", randomMembers("hash", { option: "WITHVALUES", of: pairOf }), PAGED),
   command("hscan", -3, "read", scanMembers("hash", pairOf), BOUNDED),
   // The most frequent one does not copy its arguments, as `read` does.

@@ -287,6 +287,7 @@ const EXPIRES: WriteFacts = {
   events: "expire",
   space: "sets TTL",
   reads: false,
+  replays: false,
   large: "none",
 };
 
@@ -294,21 +295,21 @@ const command = commandsOf("generic");
 
 // deno-fmt-ignore
 export const KEY_COMMANDS: readonly Command[] = [
-  command("del", -2, "write", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, large: "none" }),
-  command("unlink", -2, "write fast", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, large: "none" }),
+  command("del", -2, "write", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, replays: false, large: "none" }),
+  command("unlink", -2, "write fast", removeKeys, { keys: summed("RM delete"), events: "del", space: "frees", reads: false, replays: false, large: "none" }),
   command("exists", -2, "read fast", exists, { keys: summed("RO"), large: "none" }),
   command("touch", -2, "read fast", exists, { keys: summed("RO"), large: "none" }),
-  command("rename", 3, "write", rename(true), { keys: twoKeys("RW access delete", "OW update"), events: renameEvents, space: "stores", reads: true, large: "draft" }),
-  command("renamenx", 3, "write fast", rename(false), { keys: twoKeys("RW access delete", "OW insert"), events: renameEvents, space: "stores", reads: true, large: "draft" }),
-  command("copy", -3, "write denyoom", copy, { keys: twoKeys("RO access", "OW update"), events: "copy_to", space: "stores", reads: true, large: "draft" }),
+  command("rename", 3, "write", rename(true), { keys: twoKeys("RW access delete", "OW update"), events: renameEvents, space: "stores", reads: true, replays: false, large: "draft", fills: 1 }),
+  command("renamenx", 3, "write fast", rename(false), { keys: twoKeys("RW access delete", "OW insert"), events: renameEvents, space: "stores", reads: true, replays: false, large: "draft", fills: 1 }),
+  command("copy", -3, "write denyoom", copy, { keys: twoKeys("RO access", "OW update"), events: "copy_to", space: "stores", reads: true, replays: false, large: "draft", fills: 1 }),
   command("type", 2, "read fast", type, METADATA),
   command("expire", -3, "write fast", expire("expire", CLOCKS.EX!), EXPIRES),
   command("pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!), EXPIRES),
   command("expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!), EXPIRES),
-  command("pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!), EXPIRES),
+  command("pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!), { ...EXPIRES, replays: true }),
   command("ttl", 2, "read fast", lifeOf((end, now) => Math.floor((end - now + 500) / 1000)), BOUNDED),
   command("pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now)), BOUNDED),
   command("expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000)), BOUNDED),
   command("pexpiretime", 2, "read fast", lifeOf((end) => end), BOUNDED),
-  command("persist", 2, "write fast", persist, { keys: firstKey("RW update"), events: "persist", space: "stores", reads: false, large: "none" }),
+  command("persist", 2, "write fast", persist, { keys: firstKey("RW update"), events: "persist", space: "stores", reads: false, replays: true, large: "none" }),
 ];

@@ -378,22 +378,22 @@ const command = commandsOf("list");
 
 // deno-fmt-ignore
 export const LIST_COMMANDS: readonly Command[] = [
-  command("lpush", -3, "write denyoom fast", push("LEFT", true), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: false, large: PUSHED }),
-  command("rpush", -3, "write denyoom fast", push("RIGHT", true), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: false, large: PUSHED }),
-  command("lpushx", -3, "write denyoom fast", push("LEFT", false), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: true, large: PUSHED }),
-  command("rpushx", -3, "write denyoom fast", push("RIGHT", false), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: true, large: PUSHED }),
-  command("lpop", -2, "write fast", pop("LEFT"), { keys: firstKey("RW access delete"), events: "lpop", space: "removes", reads: true, large: edit("list", "lpop", POPS) }),
-  command("rpop", -2, "write fast", pop("RIGHT"), { keys: firstKey("RW access delete"), events: "rpop", space: "removes", reads: true, large: edit("list", "rpop", POPS) }),
-  command("lset", 4, "write denyoom", setAt, { keys: firstKey("RW update"), events: "lset", space: "stores", reads: true, large: "none" }),
-  command("ltrim", 4, "write", trim, { keys: firstKey("RW delete"), events: "ltrim", space: "removes", reads: false, large: "none" }),
-  command("lrem", 4, "write", remove, { keys: firstKey("RW delete"), events: "lrem", space: "removes", reads: true, large: edit("list", "lrem", REMOVED) }),
-  command("linsert", 5, "write denyoom", insert, { keys: firstKey("RW insert"), events: "linsert", space: "stores", reads: true, large: edit("list", "linsert", PIVOT) }),
+  command("lpush", -3, "write denyoom fast", push("LEFT", true), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: false, replays: true, large: PUSHED, fills: 0 }),
+  command("rpush", -3, "write denyoom fast", push("RIGHT", true), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: false, replays: true, large: PUSHED, fills: 0 }),
+  command("lpushx", -3, "write denyoom fast", push("LEFT", false), { keys: firstKey("RW insert"), events: "lpush", space: "stores", reads: true, replays: true, large: PUSHED, fills: 0 }),
+  command("rpushx", -3, "write denyoom fast", push("RIGHT", false), { keys: firstKey("RW insert"), events: "rpush", space: "stores", reads: true, replays: true, large: PUSHED, fills: 0 }),
+  command("lpop", -2, "write fast", pop("LEFT"), { keys: firstKey("RW access delete"), events: "lpop", space: "removes", reads: true, replays: true, large: edit("list", "lpop", POPS) }),
+  command("rpop", -2, "write fast", pop("RIGHT"), { keys: firstKey("RW access delete"), events: "rpop", space: "removes", reads: true, replays: true, large: edit("list", "rpop", POPS) }),
+  command("lset", 4, "write denyoom", setAt, { keys: firstKey("RW update"), events: "lset", space: "stores", reads: true, replays: true, large: "none" }),
+  command("ltrim", 4, "write", trim, { keys: firstKey("RW delete"), events: "ltrim", space: "removes", reads: false, replays: true, large: "none" }),
+  command("lrem", 4, "write", remove, { keys: firstKey("RW delete"), events: "lrem", space: "removes", reads: true, replays: true, large: edit("list", "lrem", REMOVED) }),
+  command("linsert", 5, "write denyoom", insert, { keys: firstKey("RW insert"), events: "linsert", space: "stores", reads: true, replays: true, large: edit("list", "linsert", PIVOT) }),
   command("llen", 2, "read fast", (context, [name]) => integer(listOf(context, name!)?.length ?? 0), METADATA),
   command("lindex", 3, "read", getAt, BOUNDED),
   command("lrange", 4, "read", getRange, PAGED),
   command("lpos", -3, "read", positions, PAGED),
-  command("lmove", 5, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, large: "none" }),
-  command("rpoplpush", 3, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, large: "none" }),
+  command("lmove", 5, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, replays: false, large: "none", fills: 1 }),
+  command("rpoplpush", 3, "write denyoom", move, { keys: twoKeys("RW access delete", "RW insert"), events: listMoveEvents, space: "stores", reads: true, replays: false, large: "none", fills: 1 }),
   popsFirst(command, "lmpop", "list", { LEFT: "lpop", RIGHT: "rpop" }, (context, name, end, count) => {
     const list = listOf(context, name);
     return list && array(take(list, end, count).map(bytes));

@@ -89,10 +89,10 @@ const command = commandsOf("set");
 
 // deno-fmt-ignore
 export const SET_COMMANDS: readonly Command[] = [
-  command("sadd", -3, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "sadd", space: "stores", reads: false, large: elements(1) }),
-  command("srem", -3, "write fast", removeMembers("set"), { keys: firstKey("RW delete"), events: "srem", space: "removes", reads: false, large: elements(1) }),
-  command("spop", -2, "write fast", pop, { keys: firstKey("RW access delete"), events: "spop", space: "removes", reads: true, large: edit("set", "spop", POPS) }),
-  command("smove", 4, "write fast", move, { keys: twoKeys("RW access delete", "RW insert"), events: moveEvents("srem", "sadd"), space: "stores", reads: true, large: "none" }),
+  command("sadd", -3, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "sadd", space: "stores", reads: false, replays: true, large: elements(1) }),
+  command("srem", -3, "write fast", removeMembers("set"), { keys: firstKey("RW delete"), events: "srem", space: "removes", reads: false, replays: true, large: elements(1) }),
+  command("spop", -2, "write fast", pop, { keys: firstKey("RW access delete"), events: "spop", space: "removes", reads: true, replays: false, large: edit("set", "spop", POPS) }),
+  command("smove", 4, "write fast", move, { keys: twoKeys("RW access delete", "RW insert"), events: moveEvents("srem", "sadd"), space: "stores", reads: true, replays: false, large: "none" }),
   command("srandmember", -2, "read", randomMembers("set"), PAGED),
   command("smembers", 2, "read", allMembers, PAGED),
   command("scard", 2, "read fast", countMembers("set"), METADATA),

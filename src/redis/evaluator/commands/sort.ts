@@ -206,6 +206,6 @@ const command = commandsOf("generic");
 
 // deno-fmt-ignore
 export const SORT_COMMANDS: readonly Command[] = [
-  command("sort", -2, "write denyoom", sort(true), { keys: SORT_KEYS, events: "sortstore", space: "stores", reads: true, large: "draft" }),
-  command("sort_ro", -2, "read", sort(false), { keys: { ...firstKey("RO access"), findKeys: ([name]) => [name!], computesKeys }, large: "snapshot" }),
+  command("sort", -2, "write denyoom", sort(true), { keys: SORT_KEYS, events: "sortstore", space: "stores", reads: true, replays: false, large: "draft", isDangerous: true }),
+  command("sort_ro", -2, "read", sort(false), { keys: { ...firstKey("RO access"), findKeys: ([name]) => [name!], computesKeys }, large: "snapshot", isDangerous: true }),
 ];

@@ -379,6 +379,7 @@ function removesBy(name: EditName): WriteFacts {
     events: name,
     space: "frees",
     reads: true,
+    replays: true,
     large: edit("zset", name),
   };
 }
@@ -395,16 +396,16 @@ const command = commandsOf("sorted_set");
 
 // deno-fmt-ignore
 export const SORTED_SET_COMMANDS: readonly Command[] = [
-  command("zadd", -4, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: hasReadOption, large: SCORED }),
-  command("zincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "zincr", space: "stores", reads: true, large: "none" }),
-  command("zrem", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "zrem", space: "removes", reads: false, large: elements(1) }),
+  command("zadd", -4, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: hasReadOption, replays: true, large: SCORED, fills: 0 }),
+  command("zincrby", 4, "write denyoom fast", incrementBy, { keys: firstKey("RW access update"), events: "zincr", space: "stores", reads: true, replays: true, large: "none", fills: 0 }),
+  command("zrem", -3, "write fast", remove, { keys: firstKey("RW delete"), events: "zrem", space: "removes", reads: false, replays: true, large: elements(1) }),
   command("zremrangebyrank", 4, "write", removesRange(byRank), removesBy("zremrangebyrank")),
   command("zremrangebyscore", 4, "write", removesRange(byScore), removesBy("zremrangebyscore")),
   command("zremrangebylex", 4, "write", removesRange(byLex), removesBy("zremrangebylex")),
-  command("zpopmin", -2, "write fast", pops(false), { keys: firstKey("RW access delete"), events: "zpopmin", space: "removes", reads: true, large: edit("zset", "zpopmin", POPS) }),
-  command("zpopmax", -2, "write fast", pops(true), { keys: firstKey("RW access delete"), events: "zpopmax", space: "removes", reads: true, large: edit("zset", "zpopmax", POPS) }),
+  command("zpopmin", -2, "write fast", pops(false), { keys: firstKey("RW access delete"), events: "zpopmin", space: "removes", reads: true, replays: true, large: edit("zset", "zpopmin", POPS) }),
+  command("zpopmax", -2, "write fast", pops(true), { keys: firstKey("RW access delete"), events: "zpopmax", space: "removes", reads: true, replays: true, large: edit("zset", "zpopmax", POPS) }),
   popsFirst(command, "zmpop", "zset", { MIN: "zpopmin", MAX: "zpopmax" }, popFrom),
-  command("zrangestore", -5, "write denyoom", storeRange, { keys: twoKeys("OW update", "RO access"), events: "zrangestore", space: "stores", reads: true, large: "draft" }),
+  command("zrangestore", -5, "write denyoom", storeRange, { keys: twoKeys("OW update", "RO access"), events: "zrangestore", space: "stores", reads: true, replays: false, large: "draft" }),
   command("zrange", -4, "read", readsRange(ZRANGE), PAGED),
   command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true }), PAGED),
   command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" }), PAGED),

@@ -24,6 +24,11 @@ const EVENTS_BY_CLASS = {
 /** A command can declare only an event that has a class. */
 export type EventName = (typeof EVENTS_BY_CLASS)[keyof typeof EVENTS_BY_CLASS][number];
 
+/** Events that remove members. They precede the `del` of a key that has become empty, whereas other events are dropped then. */
+export function isRemoval(event: string): boolean {
+  return /^([lr]pop|lrem|ltrim|hdel|srem|spop|zrem.*|zpopm..)$/.test(event);
+}
+
 const CLASSES: ReadonlyMap<string, string> = new Map(
   Object.entries(EVENTS_BY_CLASS).flatMap(([flag, names]) => names.map((name) => [name, flag])),
 );

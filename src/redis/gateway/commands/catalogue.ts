@@ -21,14 +21,7 @@ import { COMMANDS, keysNamedBy, keysOf } from "../../evaluator/commands/command_
 import { BLOCKING_COMMANDS } from "./blocking.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
-import {
-  categoriesOf,
-  categoriesWith,
-  type CommandFacts,
-  factsOfData,
-  infoOf,
-  keyUse,
-} from "./command_facts.ts";
+import { categoriesOf, type CommandFacts, factsOfData, infoOf, keyUse } from "./command_facts.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { FUNCTION_COMMANDS } from "./functions.ts";
@@ -41,6 +34,7 @@ import {
   fullNameOf,
   type OwnCommand,
   ownCommandsOf,
+  subcommandOf,
   wordOf,
   wordsBehind,
 } from "./own_command.ts";
@@ -164,7 +158,7 @@ export function useOf([first, ...args]: Args): Use | undefined {
   return {
     name,
     fullName,
-    categories: categoriesWith(facts, fullName),
+    categories: categoriesOf(facts, subcommandOf(name, args[0])?.isAdmin),
     keys: keys.map((key, i) => ({ key, uses: keyUse(facts, i, args) })),
     channels: !isOnChannels ? [] : name.endsWith("publish") ? args.slice(0, 1) : args,
     arePatterns: name === "psubscribe",

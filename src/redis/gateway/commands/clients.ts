@@ -169,10 +169,10 @@ const CLIENT = bySubcommand("client", {
   },
   setinfo: { arity: 4, run: setInfo },
   info: { arity: 2, run: (client) => ({ kind: "verbatim", text: describe(client) }) },
-  list: { arity: -2, run: list },
-  kill: { arity: -3, run: kill },
-  pause: { arity: -3, run: pause },
-  unpause: forAdministrators(({ host }) => host.pause.end()),
+  list: { arity: -2, isAdmin: true, run: list },
+  kill: { arity: -3, isAdmin: true, run: kill },
+  pause: { arity: -3, isAdmin: true, run: pause },
+  unpause: { ...forAdministrators(({ host }) => host.pause.end()), isAdmin: true },
   reply: {
     arity: 3,
     run: (client, [arg]) => {
@@ -183,9 +183,9 @@ const CLIENT = bySubcommand("client", {
     },
   },
   ...TRACKING,
-  unblock: { arity: -3, run: unblock },
+  unblock: { arity: -3, isAdmin: true, run: unblock },
   // No key is thrown out for memory here, and nothing remembers when a key was read.
-  "no-evict": { arity: 3, run: (_, [arg]) => onOrOff(arg) },
+  "no-evict": { arity: 3, isAdmin: true, run: (_, [arg]) => onOrOff(arg) },
   "no-touch": { arity: 3, run: (_, [arg]) => onOrOff(arg) },
 });
 

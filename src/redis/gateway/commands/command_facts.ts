@@ -1,6 +1,6 @@
 // What COMMAND and ACL CAT tell of a command: clients route by its keys, and tools group by its categories.
 
-import type { Command } from "../../evaluator/commands/command.ts";
+import type { Command, RareFacts } from "../../evaluator/commands/command.ts";
 import {
   array,
   integer,
@@ -13,7 +13,7 @@ import type { Args } from "../../evaluator/values/arguments.ts";
 import type { KeySpec } from "../../evaluator/commands/key_specs.ts";
 
 /** See the file comment. */
-export interface CommandFacts extends KeySpec {
+export interface CommandFacts extends KeySpec, RareFacts {
   readonly name: string;
   readonly arity: number;
   readonly flags: readonly string[];
@@ -33,50 +33,29 @@ const CATEGORIES: Readonly<Record<string, readonly string[]>> = {
   transactions: ["transaction"],
   cluster: [],
 };
-/** Commands that look at everything, or remove it. */
-const DANGEROUS = /^(keys|flushall|flushdb|swapdb|restore|sort|sort_ro|info|role|lastsave)$/;
 
-/** The categories of a command, without the "@". */
-export function categoriesOf({ name, flags, group }: CommandFacts): string[] {
-  const isAdmin = flags.includes("admin");
+/** The categories of a command, without the "@". @param isAdmin A subcommand may differ from its command in this. */
+export function categoriesOf(
+  { flags, group, isDangerous }: CommandFacts,
+  isAdmin = flags.includes("admin"),
+): string[] {
   return [
     ...CATEGORIES[group] ?? [group],
     ...flags.includes("write") ? ["write"] : flags.includes("readonly") ? ["read"] : [],
     ...flags.includes("blocking") ? ["blocking"] : [],
     ...isAdmin ? ["admin"] : [],
-    ...isAdmin || DANGEROUS.test(name) ? ["dangerous"] : [],
+    ...isAdmin || isDangerous ? ["dangerous"] : [],
     flags.includes("fast") ? "fast" : "slow",
   ];
 }
 
-/** Second words about what is not the user's own, of commands that are not for administrators else. */
-const ADMIN_WORDS = /^client\|(kill|list|no-evict|pause|unblock|unpause)$/;
-/** And the other way round. */
-const PLAIN_WORDS = /^acl\|(cat|genpass|whoami)$/;
-
-/** The categories of a command with its second word. */
-export function categoriesWith(facts: CommandFacts, fullName: string): string[] {
-  const all = categoriesOf(facts);
-  if (PLAIN_WORDS.test(fullName)) return all.filter((one) => !/^(admin|dangerous)$/.test(one));
-  return ADMIN_WORDS.test(fullName) ? [...all, "admin", "dangerous"] : all;
-}
-
-/** What a cluster client does with a command that is about keys of several servers, or about none, and with their answers. */
-const SPREADING: readonly (readonly [tips: string, commands: string])[] = [
-  ["request_policy:all_shards,response_policy:special", "info"],
-  ["request_policy:special", "scan"],
-  ["request_policy:all_shards", "keys randomkey"],
-  ["request_policy:all_shards,response_policy:agg_min", "wait waitaof"],
-  ["request_policy:all_shards,response_policy:agg_sum", "dbsize"],
-  ["request_policy:all_shards,response_policy:all_succeeded", "flushall flushdb ping"],
-  ["request_policy:multi_shard", "mget"],
-  ["request_policy:multi_shard,response_policy:agg_min", "msetnx"],
-  ["request_policy:multi_shard,response_policy:agg_sum", "del exists touch unlink"],
-  ["request_policy:multi_shard,response_policy:all_succeeded", "mset"],
-];
-const TIPS: ReadonlyMap<string, readonly string[]> = new Map(
-  SPREADING.flatMap(([tips, names]) => names.split(" ").map((name) => [name, tips.split(",")])),
-);
+/** The tips of a command that is split by key. */
+const SPLIT_TIPS: Readonly<Record<KeySpec["joining"], readonly string[]>> = {
+  concat: ["request_policy:multi_shard"],
+  sum: ["request_policy:multi_shard", "response_policy:agg_sum"],
+  ok: ["request_policy:multi_shard", "response_policy:all_succeeded"],
+  never: [],
+};
 
 /** Where keys are, and what is done to them: one element for all of them, or one for each place with a use of its own. */
 function keySpecs(facts: CommandFacts): Reply {
@@ -110,7 +89,7 @@ export function infoOf(facts: CommandFacts): Reply {
     { kind: "set", items: flags.map(simple) },
     ...[first, last, step].map(integer),
     { kind: "set", items: categoriesOf(facts).map((category) => simple(`@${category}`)) },
-    array((TIPS.get(name) ?? []).map(textReply)),
+    array((facts.tips ?? SPLIT_TIPS[facts.joining]).map(textReply)),
     keySpecs(facts),
     array([]),
   ]);

@@ -17,7 +17,14 @@ import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
 import { NO_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { storedUsersOf } from "../kept/users.ts";
-import { integerOf, NOW_IN_MULTI, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
+import {
+  integerOf,
+  NOW_IN_MULTI,
+  type OwnCommand,
+  ownCommandsOf,
+  toAllShards,
+  wordOf,
+} from "./own_command.ts";
 import type { RespVersion } from "../reply_writer.ts";
 import { retrack } from "../tracking.ts";
 import { resubscribe } from "./pubsub.ts";
@@ -155,7 +162,7 @@ const command = ownCommandsOf("connection");
 const OPEN = "noscript loading stale fast no_auth";
 
 export const CONNECTION_COMMANDS: readonly OwnCommand[] = [
-  command("ping", -1, "fast", ping),
+  command("ping", -1, "fast", ping, toAllShards("all_succeeded")),
   command("echo", 2, "fast", (_, [text]) => bytes(text)),
   command("quit", -1, OPEN, quit, NOW_IN_MULTI),
   command("reset", 1, OPEN, reset, NOW_IN_MULTI),

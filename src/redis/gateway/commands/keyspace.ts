@@ -30,8 +30,10 @@ import { trackerOf } from "../tracking.ts";
 import {
   areFlushOptions,
   type AtOnce,
+  DANGEROUS,
   type OwnCommand,
   ownCommandsOf,
+  toAllShards,
   wordOf,
 } from "./own_command.ts";
 import { runTransfer } from "../execution/large.ts";
@@ -243,6 +245,9 @@ function swapCall(args: Args): CommandCall {
 
 const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
 
+const countKeys: OwnCommand["run"] = async ({ keyspace }) => integer(await keyspace.count());
+const FLUSHES = { ...DANGEROUS, ...toAllShards("all_succeeded") };
+
 export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
   generic("move", 3, "write fast", MOVE.run, { keySpec: firstKey("RW update"), ...MOVE }),
   generic("copy", -3, "write denyoom", COPY.run, {
@@ -250,11 +255,11 @@ export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
     ...COPY,
     asData: localCopy,
   }),
-  generic("scan", -2, "readonly", scan),
-  generic("keys", 2, "readonly", keys, { runAlone: streamKeys }),
-  generic("randomkey", 1, "readonly", randomKey),
-  server("dbsize", 1, "readonly fast", async ({ keyspace }) => integer(await keyspace.count())),
-  server("flushdb", -1, "write", flushDatabase),
-  server("flushall", -1, "write", flushAll),
-  server("swapdb", 3, "write fast", () => SYNTAX_ERROR, { asData: swapCall }),
+  generic("scan", -2, "readonly", scan, { tips: ["request_policy:special"] }),
+  generic("keys", 2, "readonly", keys, { ...DANGEROUS, ...toAllShards(), runAlone: streamKeys }),
+  generic("randomkey", 1, "readonly", randomKey, toAllShards()),
+  server("dbsize", 1, "readonly fast", countKeys, toAllShards("agg_sum")),
+  server("flushdb", -1, "write", flushDatabase, FLUSHES),
+  server("flushall", -1, "write", flushAll, FLUSHES),
+  server("swapdb", 3, "write fast", () => SYNTAX_ERROR, { ...DANGEROUS, asData: swapCall }),
 ];

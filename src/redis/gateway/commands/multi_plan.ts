@@ -113,7 +113,7 @@ class Planner implements MultiPlan {
     const { command: { name }, args, keyspace, shape } = one;
     const { host: { cursors, arrivals, monitors } } = this.#client;
     return (replies) => {
-      arrivals.done(keyspace.table, name, args);
+      arrivals.done(keyspace.table, one.command, args);
       const reply = cursorReply(name, monitors.answerOf(replies[at]!, this.#client), cursors);
       return shape?.(reply) ?? reply;
     };

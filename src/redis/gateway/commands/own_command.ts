@@ -13,6 +13,7 @@ import type { Client, DataCommand } from "../client.ts";
 import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import type { KeySpec } from "../../evaluator/commands/key_specs.ts";
+import type { RareFacts } from "../../evaluator/commands/command.ts";
 
 type Answer = FrontReply | Promise<FrontReply>;
 
@@ -21,7 +22,7 @@ export interface AtOnce extends StandIn {
   readonly transfer?: DataCommand["transfer"];
 }
 
-export interface OwnCommand {
+export interface OwnCommand extends RareFacts {
   /** Lower case. */
   readonly name: string;
   /** As COMMAND says it. */
@@ -77,6 +78,14 @@ export function ownCommandsOf(group: OwnCommand["group"]): DeclareOwn {
 
 export const REFUSED_IN_MULTI: Partial<OwnCommand> = { inMulti: "refused" };
 export const NOW_IN_MULTI: Partial<OwnCommand> = { inMulti: "now" };
+export const DANGEROUS: RareFacts = { isDangerous: true };
+
+/** A cluster client sends the command to all primaries. @param policy How it combines their replies */
+export function toAllShards(
+  policy?: "agg_min" | "agg_sum" | "all_succeeded" | "special",
+): RareFacts {
+  return { tips: ["request_policy:all_shards", ...policy ? [`response_policy:${policy}`] : []] };
+}
 
 /** Whether the arguments of a flush are none, SYNC or ASYNC. */
 export function areFlushOptions(args: Args): boolean {
@@ -104,6 +113,8 @@ export function integerOf(
 export interface Subcommand {
   /** Of the whole command. */
   readonly arity: number;
+  /** Whether it is in the ACL category `@admin`. @default as its command */
+  readonly isAdmin?: boolean;
   /** @param args Behind the word. */
   readonly run: (client: Client, args: Args) => Answer;
 }
@@ -116,12 +127,17 @@ function helpOf(name: string, subcommands: Readonly<Record<string, Subcommand>>)
 /** By the names of their commands. */
 const declared = new Map<string, Readonly<Record<string, Subcommand>>>();
 
+/** The subcommand that the second word of a command names. */
+export function subcommandOf(name: string, second: Uint8Array | undefined): Subcommand | undefined {
+  const subcommands = declared.get(name);
+  if (subcommands === undefined) return undefined;
+  const word = wordOf(second);
+  return Object.hasOwn(subcommands, word) ? subcommands[word] : undefined;
+}
+
 /** A command with its second word, if that says what to do: `config|get`. */
 export function fullNameOf(name: string, second: Uint8Array | undefined): string {
-  const subcommands = declared.get(name);
-  if (subcommands === undefined) return name;
-  const word = wordOf(second);
-  return Object.hasOwn(subcommands, word) ? `${name}|${word}` : name;
+  return subcommandOf(name, second) === undefined ? name : `${name}|${wordOf(second)}`;
 }
 
 /** The second words of a command that are known. */

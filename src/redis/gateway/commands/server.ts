@@ -24,10 +24,12 @@ import { REDIS_VERSION } from "./connection.ts";
 import { info } from "./info.ts";
 import {
   bySubcommand,
+  DANGEROUS,
   integerOf,
   type OwnCommand,
   ownCommandsOf,
   REFUSED_IN_MULTI,
+  toAllShards,
   wordOf,
 } from "./own_command.ts";
 import { foundKeys } from "../../evaluator/commands/key_specs.ts";
@@ -249,13 +251,13 @@ export const SERVER_COMMANDS: readonly OwnCommand[] = [
   server("replicaof", 3, ADMIN, replicaOf),
   server("slaveof", 3, ADMIN, replicaOf),
   server("debug", -2, ADMIN, DEBUG),
-  server("info", -1, "loading stale", info),
+  server("info", -1, "loading stale", info, { ...DANGEROUS, ...toAllShards("special") }),
   server("config", -2, "admin noscript loading stale", config),
   server("time", 1, "loading stale fast", time),
-  generic("wait", 3, "noscript", wait),
-  generic("waitaof", 4, "noscript", waitForDisks),
-  server("role", 1, "noscript loading stale fast", () => ROLE),
-  server("lastsave", 1, "loading stale fast", lastSave),
+  generic("wait", 3, "noscript", wait, toAllShards("agg_min")),
+  generic("waitaof", 4, "noscript", waitForDisks, toAllShards("agg_min")),
+  server("role", 1, "noscript loading stale fast", () => ROLE, DANGEROUS),
+  server("lastsave", 1, "loading stale fast", lastSave, DANGEROUS),
   // Tools ask it for the version.
   server("lolwut", -1, "fast", () => textReply(`Redis ver. ${REDIS_VERSION}\n`)),
   server("module", -2, ADMIN, MODULE),

@@ -236,7 +236,7 @@ export function aclCommand(book: CommandBook): OwnCommand {
   const listed = async (client: Client, show: (name: string, rules: UserRules) => string) =>
     array([...await usersOf(client)].map(([name, rules]) => textReply(show(name, rules))));
   const run = bySubcommand("acl", {
-    whoami: { arity: 2, run: ({ account }) => textReply(account!.name) },
+    whoami: { arity: 2, isAdmin: false, run: ({ account }) => textReply(account!.name) },
     users: { arity: 2, run: (client) => listed(client, (name) => name) },
     list: {
       arity: 2,
@@ -255,8 +255,8 @@ export function aclCommand(book: CommandBook): OwnCommand {
     log: { arity: -2, run: log },
     load: { arity: 2, run: () => NO_FILE },
     save: { arity: 2, run: () => NO_FILE },
-    cat: { arity: -2, run: (_, args) => category(args) },
-    genpass: { arity: -2, run: (_, args) => generate(args) },
+    cat: { arity: -2, isAdmin: false, run: (_, args) => category(args) },
+    genpass: { arity: -2, isAdmin: false, run: (_, args) => generate(args) },
   });
   return ownCommandsOf("server")("acl", -2, "admin noscript loading stale", run);
 }

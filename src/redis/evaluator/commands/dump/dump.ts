@@ -161,5 +161,5 @@ const command = commandsOf("generic");
 // deno-fmt-ignore
 export const DUMP_COMMANDS: readonly Command[] = [
   command("dump", 2, "read", dump, PAGED),
-  command("restore", -4, "write denyoom", restore, { keys: firstKey("OW update"), events: "restore", space: "stores", reads: true, large: "restore" }),
+  command("restore", -4, "write denyoom", restore, { keys: firstKey("OW update"), events: "restore", space: "stores", reads: true, replays: false, large: "restore", isDangerous: true }),
 ];

@@ -63,6 +63,7 @@ export const RESTORE_ROWS: Command = command("restore rows", -4, "write", restor
   events: "restore",
   space: "stores",
   reads: true,
+  replays: false,
   large: "none",
 });
 

@@ -297,6 +297,7 @@ function radius(name: string): Command {
     events: "georadiusstore",
     space: "stores",
     reads: true,
+    replays: false,
     large: "draft",
   });
 }
@@ -325,11 +326,11 @@ const command = commandsOf("geo");
 
 // deno-fmt-ignore
 export const GEO_COMMANDS: readonly Command[] = [
-  command("geoadd", -5, "write denyoom", add, { keys: firstKey("RW update"), events: "zadd", space: "stores", reads: true, large: { ...SCORED, width: 3 } }),
+  command("geoadd", -5, "write denyoom", add, { keys: firstKey("RW update"), events: "zadd", space: "stores", reads: true, replays: false, large: { ...SCORED, width: 3 } }),
   command("geodist", -4, "read", distance, BOUNDED),
   command("geopos", -2, "read", positions(coordinates, NIL_ARRAY), PAGED),
   command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL), PAGED),
   command("geosearch", -7, "read", geoSearch, PAGED),
-  command("geosearchstore", -8, "write denyoom", geoSearchStore, { keys: twoKeys("OW update", "RO access"), events: "geosearchstore", space: "stores", reads: true, large: "draft" }),
+  command("geosearchstore", -8, "write denyoom", geoSearchStore, { keys: twoKeys("OW update", "RO access"), events: "geosearchstore", space: "stores", reads: true, replays: false, large: "draft" }),
   ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),
 ];

@@ -149,6 +149,7 @@ export const DRAFT_COMMANDS: readonly Command[] = Object.entries(STEPS).map((
     events: "own",
     space: step === "release" ? "removes" : "stores",
     reads: true,
+    replays: false,
     large: "none",
   })
 );

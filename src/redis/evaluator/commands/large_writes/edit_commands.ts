@@ -241,6 +241,7 @@ const STEP: WriteFacts = {
   events: "own",
   space: "frees",
   reads: true,
+  replays: false,
   large: "none",
 };
 

@@ -574,7 +574,7 @@ export function readingScript(findKeys: (args: Args) => Args): { keys: KeySpec; 
 /** A script can store anything, so a full disk refuses it. */
 export function writingScript(findKeys: (args: Args) => Args): WriteFacts {
   const keys: KeySpec = { ...readingScript(findKeys).keys, uses: ["RW access update"] };
-  return { keys, events: "own", space: "stores", reads: true, large: "none" };
+  return { keys, events: "own", space: "stores", reads: true, replays: false, large: "none" };
 }
 
 export function scriptCommands(commands: Scriptable): readonly Command[] {

@@ -329,6 +329,6 @@ const command = commandsOf("stream");
 
 // deno-fmt-ignore
 export const STREAM_INFO: readonly Command[] = [
-  command("xgroup", -2, "write", xgroup, { keys: foundKeys(secondKey, "RW update"), events: groupEvents, space: groupSpace, reads: true, large: GROUP_EDIT }),
+  command("xgroup", -2, "write", xgroup, { keys: foundKeys(secondKey, "RW update"), events: groupEvents, space: groupSpace, reads: true, replays: false, large: GROUP_EDIT }),
   command("xinfo", -2, "read", xinfo, { keys: foundKeys(secondKey, "RO access"), large: "snapshot" }),
 ];

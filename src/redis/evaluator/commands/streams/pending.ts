@@ -238,8 +238,8 @@ const command = commandsOf("stream");
 
 // deno-fmt-ignore
 export const PENDING_COMMANDS: readonly Command[] = [
-  command("xack", -4, "write fast", acknowledge, { keys: firstKey("RW update"), events: NO_EVENTS, space: "removes", reads: true, large: ACKNOWLEDGED }),
+  command("xack", -4, "write fast", acknowledge, { keys: firstKey("RW update"), events: NO_EVENTS, space: "removes", reads: true, replays: true, large: ACKNOWLEDGED }),
   command("xpending", -3, "read", listPending, PAGED),
-  command("xclaim", -6, "write fast", claim, { keys: firstKey("RW update"), events: consumerEvents, space: "stores", reads: true, large: "none" }),
-  command("xautoclaim", -6, "write fast", claimNext, { keys: firstKey("RW delete"), events: consumerEvents, space: "stores", reads: true, large: "none" }),
+  command("xclaim", -6, "write fast", claim, { keys: firstKey("RW update"), events: consumerEvents, space: "stores", reads: true, replays: true, large: "none" }),
+  command("xautoclaim", -6, "write fast", claimNext, { keys: firstKey("RW delete"), events: consumerEvents, space: "stores", reads: true, replays: false, large: "none" }),
 ];

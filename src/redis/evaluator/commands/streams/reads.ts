@@ -250,5 +250,5 @@ const command = commandsOf("stream");
 // deno-fmt-ignore
 export const STREAM_READS: readonly Command[] = [
   command("xread", -4, "read", read, { keys: keysOfRead(false), large: "snapshot" }),
-  command("xreadgroup", -7, "write", readAsGroup, { keys: keysOfRead(true), events: consumerEvents, space: "stores", reads: true, large: "none" }),
+  command("xreadgroup", -7, "write", readAsGroup, { keys: keysOfRead(true), events: consumerEvents, space: "stores", reads: true, replays: false, large: "none" }),
 ];

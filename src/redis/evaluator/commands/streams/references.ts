@@ -139,8 +139,8 @@ const command = commandsOf("stream");
 
 // deno-fmt-ignore
 export const REFERENCE_COMMANDS: readonly Command[] = [
-  command("xdelex", -5, "write fast", (context, [name, ...args]) => remove(context, name!, args), { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: true, large: elements(1, { keyword: "IDS" }) }),
+  command("xdelex", -5, "write fast", (context, [name, ...args]) => remove(context, name!, args), { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: true, replays: true, large: elements(1, { keyword: "IDS" }) }),
   command("xackdel", -6, "write fast", (context, [name, group, ...args]) => {
     return remove(context, name!, args, group);
-  }, { keys: firstKey("RW update delete"), events: ifShortened("xdel"), space: "removes", reads: true, large: elements(1, { fixed: 1, keyword: "IDS" }) }),
+  }, { keys: firstKey("RW update delete"), events: ifShortened("xdel"), space: "removes", reads: true, replays: true, large: elements(1, { fixed: 1, keyword: "IDS" }) }),
 ];

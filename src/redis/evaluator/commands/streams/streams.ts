@@ -414,10 +414,10 @@ const command = commandsOf("stream");
 
 // deno-fmt-ignore
 export const STREAM_COMMANDS: readonly Command[] = [
-  command("xadd", -5, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: false, large: { route: "edit", start: startAddition } }),
-  command("xdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: false, large: elements(1) }),
-  command("xsetid", -3, "write denyoom fast", setLast, { keys: firstKey("RW update"), events: "xsetid", space: "stores", reads: true, large: "none" }),
-  command("xtrim", -4, "write", trim, { keys: firstKey("RW delete"), events: ifShortened("xtrim"), space: "frees", reads: false, large: { route: "edit", start: startTrim } }),
+  command("xadd", -5, "write denyoom fast", add, { keys: firstKey("RW update"), events: addEvents, space: "stores", reads: false, replays: true, large: { route: "edit", start: startAddition } }),
+  command("xdel", -3, "write fast", remove, { keys: firstKey("RW delete"), events: ifShortened("xdel"), space: "removes", reads: false, replays: true, large: elements(1) }),
+  command("xsetid", -3, "write denyoom fast", setLast, { keys: firstKey("RW update"), events: "xsetid", space: "stores", reads: true, replays: true, large: "none" }),
+  command("xtrim", -4, "write", trim, { keys: firstKey("RW delete"), events: ifShortened("xtrim"), space: "frees", reads: false, replays: true, large: { route: "edit", start: startTrim } }),
   command("xlen", 2, "read fast", length, METADATA),
   command("xrange", -4, "read", range(false), PAGED),
   command("xrevrange", -4, "read", range(true), PAGED),

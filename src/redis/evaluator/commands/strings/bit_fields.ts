@@ -117,7 +117,7 @@ const command = commandsOf("bitmap");
 export const BIT_FIELD_COMMANDS: readonly Command[] = [
   command("bitfield", -2, "write denyoom", (context, [name, ...args]) => {
     return perform(context, name!, stepsOf(args));
-  }, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, large: "none" }),
+  }, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, replays: true, large: "none" }),
   command("bitfield_ro", -2, "read fast", (context, [name, ...args]) => {
     const steps = stepsOf(args);
     if (steps.some(({ kind }) => kind !== "GET")) {

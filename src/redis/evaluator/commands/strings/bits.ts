@@ -351,8 +351,8 @@ export const BIT_COMMANDS: readonly Command[] = [
     const at = offsetArg(offset!);
     return integer(bitAt(bytesAround(openPart(context, name!), at, 1), at));
   }, BOUNDED),
-  command("setbit", 4, "write denyoom", setBit, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, large: "none" }),
+  command("setbit", 4, "write denyoom", setBit, { keys: firstKey("RW access update"), events: "setbit", space: "stores", reads: true, replays: true, large: "none" }),
   command("bitcount", -2, "read", count, PAGED),
   command("bitpos", -3, "read", position, PAGED),
-  command("bitop", -4, "write denyoom", operate, { keys: keysAt(2, -1, 1, "OW update", "RO access"), events: "set", space: "stores", reads: true, large: "draft" }),
+  command("bitop", -4, "write denyoom", operate, { keys: keysAt(2, -1, 1, "OW update", "RO access"), events: "set", space: "stores", reads: true, replays: false, large: "draft" }),
 ];

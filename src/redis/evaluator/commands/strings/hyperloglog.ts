@@ -263,7 +263,7 @@ const command = commandsOf("hyperloglog");
 
 // deno-fmt-ignore
 export const HYPERLOGLOG_COMMANDS: readonly Command[] = [
-  command("pfadd", -2, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "pfadd", space: "stores", reads: false, large: { route: "reduce", reduce: decisiveElements } }),
+  command("pfadd", -2, "write denyoom fast", add, { keys: firstKey("RW insert"), events: "pfadd", space: "stores", reads: false, replays: false, large: { route: "reduce", reduce: decisiveElements } }),
   command("pfcount", -2, "read", (context, names) => integer(countOf(merged(context, names))), { keys: allKeys("RW access"), large: "none" }),
-  command("pfmerge", -2, "write denyoom", merge, { keys: allKeys("RW access insert", "RO access"), events: "pfadd", space: "stores", reads: true, large: "none" }),
+  command("pfmerge", -2, "write denyoom", merge, { keys: allKeys("RW access insert", "RO access"), events: "pfadd", space: "stores", reads: true, replays: false, large: "none" }),
 ];

@@ -38,6 +38,14 @@ Deno.test("command table: arity, flags and keys are those of Redis", () => {
   }
 });
 
+Deno.test("command table: a command that a migration replays has its only key first", () => {
+  const replayed = [...COMMANDS.values()].filter(({ replays }) => replays);
+  assert.ok(replayed.length > 0);
+  for (const { name, keys, findKeys } of replayed) {
+    assert.deepEqual([keys, findKeys], [{ first: 1, last: 1, step: 1 }, undefined], name);
+  }
+});
+
 Deno.test("command table: a call is known, has too few arguments, or names no command", () => {
   const args = (...words: string[]) => words.map(utf8);
   assert.equal(commandOf({ name: "GeT", args: args("k") }), COMMANDS.get("get"));
