@@ -2,7 +2,7 @@
 
 import { sleep } from "../../src/base/async.ts";
 import { backoffMs } from "../../src/base/clock.ts";
-import { Err, StoreError } from "../../src/base/errors.ts";
+import { Err, hasCode, StoreError } from "../../src/base/errors.ts";
 import { KeyBusy } from "../../src/redis/evaluator/formats/marks.ts";
 import type { Suspend } from "../../src/redis/gateway/host.ts";
 
@@ -10,7 +10,7 @@ const WAIT_MS_MAX = 600_000;
 const PAUSE_MS = { first: 5, most: 200 } as const;
 
 function isBusy(error: unknown): error is Error {
-  return error instanceof KeyBusy || (error instanceof StoreError && error.code === Err.KEY_BUSY);
+  return error instanceof KeyBusy || hasCode(error, Err.KEY_BUSY);
 }
 
 /** Repeats a request while it has no effect because a key is busy. @throws {StoreError} KEY_BUSY after ten minutes */

@@ -44,6 +44,7 @@ import { KeyCounts } from "./key_counts.ts";
 import { isShown, KeyListing, PAGE } from "./key_listing.ts";
 import { WriteCopies } from "./write_copies.ts";
 import { whenFree } from "./busy_keys.ts";
+import { hasCode } from "../../src/base/errors.ts";
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis/modules.ts";
 
@@ -243,7 +244,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const routes = await this.routes();
     const replies = await whenFree(() => this.rows.structuresApart(calls, watched), suspend).catch(
       (error) => {
-        const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+        const isDenied = hasCode(error, Err.ACL_DENY);
         if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
         return this.#setAll(routes, calls);
       },
@@ -298,8 +299,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       );
     }
     await this.#cluster.write(writes).catch((error) => {
-      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
-      if (!isDenied || calls.some(({ name }) => name !== "mset")) throw error;
+      if (!hasCode(error, Err.ACL_DENY) || calls.some(({ name }) => name !== "mset")) throw error;
       // Servers of earlier versions require `read` too. MSET is then sent key by key, which tells whether the user may write.
       throw new StoreError(Err.OPERATION_DISABLED, error.detail, { cause: error });
     });

@@ -2,8 +2,9 @@
 // for the cluster. docs/operate/troubleshooting.md, "Writes fail".
 
 import { sleep } from "../../src/base/async.ts";
-import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+import { type Cluster, Err } from "../../src/client/mod.ts";
 import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
+import { hasCode } from "../../src/base/errors.ts";
 
 const NO_LEADER = "No meta leader responds, so writes may fail: " +
   'start a meta server or check the network, and run "cluster_info"';
@@ -28,7 +29,7 @@ export async function watchCluster(
     try {
       report((await cluster?.admin.reportGateway(load()))?.details.get("write_problem") ?? "");
     } catch (error) {
-      if (error instanceof StoreError && error.code === Err.UNAUTHENTICATED) rejected.add(cluster!);
+      if (hasCode(error, Err.UNAUTHENTICATED)) rejected.add(cluster!);
       else if (connections().includes(cluster!)) report(NO_LEADER);
     }
     await sleep(intervalMs, signal);

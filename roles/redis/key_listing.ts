@@ -2,7 +2,7 @@
 
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
-import { Err, StoreError, type Table, type TableRow } from "../../src/client/mod.ts";
+import { Err, type Table, type TableRow } from "../../src/client/mod.ts";
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type { FoundKey, Keyspace, ScannedKeys } from "../../src/redis/gateway/host.ts";
@@ -13,6 +13,7 @@ import { databaseOfName } from "../../src/redis/evaluator/values/databases.ts";
 import { hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
 import { BEHIND_MEMBERS } from "./slot_keys.ts";
 import type { KeyPlacement } from "../../src/schema/redis_colocation.ts";
+import { hasCode } from "../../src/base/errors.ts";
 
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 export const PAGE = 1000;
@@ -109,8 +110,7 @@ export class KeyListing {
         if (keys.length > 0) return { keys, goesOn: true, until };
       }
     } catch (error) {
-      const isEnd = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
-      if (isEnd) return undefined;
+      if (hasCode(error, Err.INVALID_ARGUMENT)) return undefined;
       throw error;
     }
     return { keys: [], goesOn: false, until };

@@ -1,7 +1,8 @@
 // Requests of the gateway to meta for which the replica servers can stand in while no meta server leads.
 
 import { withTimeout } from "../../src/base/async.ts";
-import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+import { type Cluster, Err, type StoreError } from "../../src/client/mod.ts";
+import { hasCode } from "../../src/base/errors.ts";
 
 /** The servers are asked if meta takes longer than this, ms. */
 const META_MS = 300;
@@ -38,7 +39,7 @@ export async function checkLogin(cluster: Cluster): Promise<void> {
     try {
       return await Promise.any(servers.map((server) => admin.serverInfo(server)));
     } catch (error) {
-      refusal = (error as AggregateError).errors.find(isUnauthenticated);
+      refusal = (error as AggregateError).errors.find((one) => hasCode(one, Err.UNAUTHENTICATED));
       // A server may not have learned of a new user yet, so meta gets more time to overrule it.
       if (refusal !== undefined && !done.signal.aborted) {
         timer = setTimeout(() => done.abort(), OVERRULE_MS);
@@ -54,8 +55,4 @@ export async function checkLogin(cluster: Cluster): Promise<void> {
     clearTimeout(timer);
     done.abort();
   }
-}
-
-function isUnauthenticated(error: unknown): boolean {
-  return error instanceof StoreError && error.code === Err.UNAUTHENTICATED;
 }

@@ -344,3 +344,8 @@ export class StoreError extends Error {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Whether an error is a {@link StoreError} with one of these codes. */
+export function hasCode(error: unknown, ...codes: readonly number[]): error is StoreError {
+  return error instanceof StoreError && codes.includes(error.code);
+}

@@ -1,7 +1,7 @@
 // Refusals in the words that Redis clients know: they look at the first word, some of them at whole texts.
 // docs/develop/redis-compatibility.md, "Errors".
 
-import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
+import { adviceOf, Err, hasCode, isRetryable, StoreError } from "../../base/errors.ts";
 import { arityError } from "../evaluator/values/arguments.ts";
 import { Refusal, refusal, type Reply } from "../evaluator/values/reply.ts";
 import { KeyBusy } from "../evaluator/formats/marks.ts";
@@ -33,7 +33,7 @@ const CODES: ReadonlyMap<number, string> = new Map<number, string>([
 
 /** Rethrows a failure of a channel or function command. A denial also names the remedy that opens none of the table's keys. */
 export function suggestSharing(error: unknown): never {
-  if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw error;
+  if (!hasCode(error, Err.ACL_DENY)) throw error;
   const hint =
     "To allow only Pub/Sub and functions, list the user's table in this table's redis.shared_with";
   throw new StoreError(error.code, `${error.detail}. ${hint}`);
@@ -103,7 +103,7 @@ export async function unlessMissing<T>(request: Promise<T>): Promise<T | undefin
   try {
     return await request;
   } catch (error) {
-    if (error instanceof StoreError && error.code === Err.APP_NOT_EXIST) return undefined;
+    if (hasCode(error, Err.APP_NOT_EXIST)) return undefined;
     throw error;
   }
 }

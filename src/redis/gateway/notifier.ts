@@ -4,7 +4,7 @@
 
 import { sleep, withTimeout } from "../../base/async.ts";
 import { concatBytes, latin, utf8 } from "../../base/bytes.ts";
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, hasCode, StoreError } from "../../base/errors.ts";
 import { databaseOfName, keyOfName } from "../evaluator/values/databases.ts";
 import { isEnabled } from "../evaluator/formats/event_format.ts";
 import { bytes, textReply } from "../evaluator/values/reply.ts";
@@ -130,7 +130,7 @@ class Notifier {
       }
     } catch (error) {
       // A user gets no events of a table that they may not read. The next poll tries again.
-      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+      const isDenied = hasCode(error, Err.ACL_DENY);
       if (isLive || (!isDenied && isFinal(error))) {
         for (const client of this.#clients.keys()) if (this.#isOwn(client)) client.hangUp();
       }

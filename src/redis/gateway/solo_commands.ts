@@ -1,7 +1,7 @@
 // Data commands that may need several requests, and therefore run alone instead of together with their neighbours in a pipeline:
 // scripts with calls that the gateway answers, such as KEYS and SELECT, and RESTORE of a large value.
 
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, hasCode } from "../../base/errors.ts";
 import { type Args, type CommandCall, wordOf } from "../evaluator/values/arguments.ts";
 import type { Command } from "../evaluator/commands/command.ts";
 import { Refusal, type Reply } from "../evaluator/values/reply.ts";
@@ -65,7 +65,7 @@ async function restoreInBatches(client: Client, args: Args): Promise<Reply> {
     const drafted = await runDrafted(keyspace, { name: "restore", args }, rowsMax, whileConnected);
     if (drafted !== undefined) return drafted;
     const whole = await run({ name: "restore", args }).catch((error) => {
-      if (!(error instanceof StoreError) || error.code !== Err.INVALID_DATA) throw error;
+      if (!hasCode(error, Err.INVALID_DATA)) throw error;
     });
     if (whole !== undefined && whole.kind !== "error") return whole;
     reply = await run(first!);

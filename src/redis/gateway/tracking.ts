@@ -7,7 +7,7 @@
 import type { CacheEntry } from "../../base/cache_shares.ts";
 import { sleep, withTimeout } from "../../base/async.ts";
 import { latin, startsWithBytes } from "../../base/bytes.ts";
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, hasCode, StoreError } from "../../base/errors.ts";
 import { memoize } from "../../base/memoize.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import {
@@ -396,7 +396,7 @@ class Tracker {
       } catch (error) {
         if (this.#isLive) this.#lose();
         // A table that was restored is followed anew.
-        const isOther = error instanceof StoreError && error.code === Err.POSITION_LOST;
+        const isOther = hasCode(error, Err.POSITION_LOST);
         if (!isOther && isFinal(error)) {
           failed(error);
           if (hasBegun) { for (const follower of this.#followers) follower.hangUp(); }

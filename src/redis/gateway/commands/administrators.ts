@@ -1,7 +1,7 @@
 // Who may look at what other users do, and change what all of them notice: administrators of the cluster, as its servers
 // say it.
 
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 import type { Client } from "../client.ts";
 import type { Account } from "../host.ts";
 import { OK, type Reply } from "../../evaluator/values/reply.ts";
@@ -13,7 +13,7 @@ export async function isAdministrator(client: Client): Promise<boolean> {
     await needAdministrator(client);
     return true;
   } catch (error) {
-    if (error instanceof StoreError && error.code === Err.ACL_DENY) return false;
+    if (hasCode(error, Err.ACL_DENY)) return false;
     throw error;
   }
 }

@@ -13,6 +13,7 @@ import { mayComputeKeys } from "../execution/plan.ts";
 import { trackerOf } from "../tracking.ts";
 import { allDatabases, keys, page } from "./keyspace.ts";
 import { areFlushOptions } from "./own_command.ts";
+import { keysListed } from "../../evaluator/commands/scripts/listings.ts";
 
 /** The keys that all commands about whole databases may add to a transaction. */
 const ADDED_KEYS_MAX = 300_000;
@@ -37,12 +38,6 @@ type Keys = ReadonlyMap<string, Uint8Array>;
 
 function dataCommand(keyspace: Keyspace, name: string, args: readonly Uint8Array[]): DataCommand {
   return { keyspace, command: COMMANDS.get(name)!, args };
-}
-
-function valuesOf(reply: Reply): Uint8Array[] {
-  return reply.kind === "array"
-    ? reply.items.flatMap((one) => one.kind === "bytes" ? [one.value] : [])
-    : [];
 }
 
 function numberOf(reply: Reply): number {
@@ -131,7 +126,7 @@ class Planner implements MultiPlan {
         );
       }
       // With the empty key, even an empty database needs the permission to write.
-      const args = [EMPTY, ...valuesOf(listed), ...this.#written(before, database).values()];
+      const args = [EMPTY, ...keysListed(listed), ...this.#written(before, database).values()];
       this.#count(args.length);
       const isFlush = before.some((one) =>
         "command" in one && one.command.access === "write" &&
@@ -175,7 +170,7 @@ class Planner implements MultiPlan {
       const present = probed.filter((_, i) => numberOf(replies[places[i]!]!) > 0);
       const isUnchanged = (key: Uint8Array) => !later.has(latin(key));
       if (name === "keys") {
-        return array([...valuesOf(after).filter(isUnchanged), ...present].map(bytes));
+        return array([...keysListed(after).filter(isUnchanged), ...present].map(bytes));
       }
       if (after.kind === "bytes" && isUnchanged(after.value)) return after;
       if (present.length > 0) return bytes(present[Math.floor(Math.random() * present.length)]);

@@ -2,7 +2,7 @@
 // the heads in one transaction. docs/internals/redis-large-writes.md, "Drafts".
 
 import { latin } from "../../../base/bytes.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import type { CommandContext } from "../../evaluator/view/context.ts";
@@ -171,8 +171,7 @@ class Attempt {
       keys.forEach((one, i) => one.isHeld = isOne(replies![i]));
     } catch (error) {
       // The source of COPY may be in a table that cannot be written.
-      const code = error instanceof StoreError ? error.code : Err.OK;
-      if (code !== Err.ACL_DENY && code !== Err.WRONG_CLUSTER) throw error;
+      if (!hasCode(error, Err.ACL_DENY, Err.WRONG_CLUSTER)) throw error;
     }
   }
 
@@ -226,7 +225,7 @@ class Attempt {
     for (let hasMore = true; hasMore; await this.#renewIfDue()) {
       const call = this.#call("index", one, draft.head!.value);
       const reply = await retrying(() => runStep(call)).catch((error) => {
-        if (error instanceof StoreError && error.code === Err.INVALID_DATA) return undefined;
+        if (hasCode(error, Err.INVALID_DATA)) return undefined;
         throw error;
       });
       const [value, more] = reply?.kind === "array" ? reply.items : [];

@@ -2,7 +2,7 @@
 // the primary takes. docs/internals/redis-large-writes.md, "Edits".
 
 import { sleep } from "../../../base/async.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { array, integer, Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOfCall } from "../../evaluator/commands/command_table.ts";
@@ -11,14 +11,13 @@ import { DeferredReply, type Pages } from "../../evaluator/view/paging.ts";
 import { isTransient, partlyApplied } from "../errors.ts";
 import type { Keyspace, Suspend } from "../host.ts";
 import { AwaitedPages, StreamedReply } from "../streamed_reply.ts";
-import { newWriteId } from "./draft_sender.ts";
+import { newWriteId, RETRY_MS } from "./draft_sender.ts";
 import { runAtomically } from "./transaction.ts";
 import { findsNothing } from "./list_search.ts";
 import type { EditForm } from "../../evaluator/commands/large_forms.ts";
 
 /** The result is durable, so its read outlasts several failovers. */
 const OUTAGE_MS_MAX = 120_000;
-const RETRY_MS = 100;
 
 /** It yields an empty page before each retry, so that a streamed reply notices a closed connection. */
 type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
@@ -84,9 +83,8 @@ async function* readResult(keyspace: Keyspace, call: CommandCall): ResultRead {
       if (reply?.kind === "array") return reply.items;
       throw new Refusal("the key was replaced before the reply was complete");
     } catch (error) {
-      const code = error instanceof StoreError ? error.code : Err.OK;
       deadline ??= performance.now() + OUTAGE_MS_MAX;
-      if (code === Err.KEY_BUSY) deadline = undefined;
+      if (hasCode(error, Err.KEY_BUSY)) deadline = undefined;
       else if (!isTransient(error) || performance.now() >= deadline) {
         throw partlyApplied(error);
       }

@@ -1,7 +1,7 @@
 // Runs a write such as SADD whose elements do not fit into one request or mutation. It stores them as input rows, and commits the
 // command as an edit. docs/internals/redis-large-writes.md, "Edits".
 
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 import { threadScheduler } from "../../../runtime/scheduler.ts";
 import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
@@ -58,7 +58,7 @@ export async function runLongList(
       }
     } catch (error) {
       // A full disk may still accept a removal as one write.
-      if (fitsRequest && error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT) {
+      if (fitsRequest && hasCode(error, Err.DISK_INSUFFICIENT)) {
         return undefined;
       }
       throw isTransient(error)

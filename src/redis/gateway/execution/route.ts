@@ -1,6 +1,6 @@
 // Decides, without I/O, whether a command is large and which route it then takes. docs/internals/redis-gateway.md, "Routes".
 
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 import { LIST_MAX } from "../../../schema/messages/client_rpc.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import type { LargeForm } from "../../evaluator/commands/large_forms.ts";
@@ -29,10 +29,7 @@ export function routeOf(command: Command, args: Args, hasSnapshots: boolean): La
 
 /** Whether a command that was sent alone has had no effect because of its size, and can run page by page. */
 export function isTooLarge({ isPaged }: Command, error: unknown): boolean {
-  const isLimit = error instanceof StoreError
-    ? error.code === Err.INVALID_DATA
-    : error instanceof Refusal;
-  return isPaged && isLimit;
+  return isPaged && (hasCode(error, Err.INVALID_DATA) || error instanceof Refusal);
 }
 
 /** Whether a command runs as a large one from the start, because of its arguments. @param bytes Their total length */

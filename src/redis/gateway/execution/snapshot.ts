@@ -9,7 +9,7 @@ import { SnapshotPager } from "../../evaluator/evaluation/snapshot_pager.ts";
 import type { Keyspace, SnapshotRows } from "../host.ts";
 import type { PageSource } from "../streamed_reply.ts";
 import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode } from "../../../base/errors.ts";
 
 /** The open snapshots of this thread whose commands sort. They divide the memory that a script may use. */
 const sorting = new Set<Snapshot>();
@@ -23,7 +23,7 @@ export async function trySnapshot(
   try {
     return await keyspace.snapshot?.(keys, withOthers);
   } catch (error) {
-    if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
+    if (hasCode(error, Err.HANDLER_NOT_FOUND)) return undefined;
     throw error;
   }
 }

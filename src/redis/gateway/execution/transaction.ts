@@ -1,7 +1,7 @@
 // The executor of commands that must be atomic across partitions. Consecutive ones share a transaction while they fit into it.
 
 import { latin } from "../../../base/bytes.ts";
-import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
+import { adviceOf, Err, hasCode, StoreError } from "../../../base/errors.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
@@ -35,8 +35,7 @@ export function isRejected(error: unknown): error is StoreError {
 
 /** Whether the commands exceed the limits of a transaction, or the table has no transactions. */
 function isBeyondTransaction(error: unknown): error is StoreError {
-  return error instanceof StoreError &&
-    (error.code === Err.INVALID_DATA || error.code === Err.OPERATION_DISABLED);
+  return hasCode(error, Err.INVALID_DATA, Err.OPERATION_DISABLED);
 }
 
 /** The reply to a failure of {@link Keyspace.transact}. */
@@ -62,7 +61,7 @@ export async function runAtomically(
 /** Whether a transaction had no effect, and may have failed because of only one of its commands. */
 function maySucceedApart(error: unknown): boolean {
   return isRejected(error) || error instanceof ListingsNeeded || error instanceof Refusal ||
-    (error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT);
+    hasCode(error, Err.DISK_INSUFFICIENT);
 }
 
 /** Whether a command gives up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
@@ -89,7 +88,7 @@ const groupsOf = memoize((keyspace: Keyspace) => {
   const newGroups = (): GroupCommit =>
     new GroupCommit((calls, members) =>
       keyspace.transact(calls, [], refuseToWait).catch((error) => {
-        const isBusy = error instanceof StoreError && error.code === Err.KEY_BUSY;
+        const isBusy = hasCode(error, Err.KEY_BUSY);
         if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
         throw error;
       })
