@@ -2,6 +2,7 @@
 // process and applies the crash to the disk; a start recovers from what is left.
 
 import type { NodeId } from "../../src/base/ids.ts";
+import type { DiskSpace } from "../../storage/fs/disk_space.ts";
 import { integerBetween } from "./chance.ts";
 import { NodeClock } from "./clocks.ts";
 import { type Env, WALL_START } from "./env.ts";
@@ -19,6 +20,8 @@ export class Machine {
   process: SimProcess | undefined;
   /** The free space is below the level at which a server refuses writes. */
   isDiskFull = false;
+  /** The size of the disk and of each replica on it, in a scenario about placement. Other runs report no sizes. */
+  sizes: { readonly diskBytes: number; readonly replicaBytes: number } | undefined;
 
   constructor(env: Env, id: NodeId) {
     const draw = env.chance.stream(`machine ${id}`);
@@ -32,6 +35,13 @@ export class Machine {
     this.clock.setRate(1 + (draw.float() - 0.5) * 0.002);
     const disk = this.disk = new WholeDisk(env.chance.stream(`disk ${id}`));
     this.#start = () => new WholeProcess(env, this, disk);
+  }
+
+  /** The space of a disk with {@link sizes}. A replica occupies it from the creation of its directory until its removal. */
+  get space(): DiskSpace {
+    const { diskBytes, replicaBytes } = this.sizes!;
+    const freeBytes = diskBytes - this.disk.partitions.length * replicaBytes;
+    return { totalBytes: diskBytes, freeBytes };
   }
 
   /** Starts the process. */

@@ -21,7 +21,7 @@ import {
   type UpdateConfig,
 } from "../../src/schema/messages/meta_rpc.ts";
 import { SplitTable } from "../../src/schema/messages/operator_rpc.ts";
-import type { RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf, Rpc } from "../../src/schema/messages/rpc.ts";
 import type { ConfigChange, PartitionConfig } from "../../src/schema/types.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import { countMetaStep } from "./census.ts";
@@ -415,6 +415,12 @@ export class SimMetas implements MetaSide {
       });
     };
     again("start");
+  }
+
+  /** Sends an operator's request to the leader. `done` receives `undefined` if it fails. */
+  ask<Q, A>(rpc: Rpc<Q, A>, request: Q, done: (response?: A) => void): void {
+    const to = this.leading() ?? this.#env.metas[0]!;
+    this.#admin.start(to, rpc, request, 500, (_error, response) => done(response));
   }
 
   get created(): boolean {

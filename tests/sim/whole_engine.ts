@@ -103,6 +103,8 @@ export interface EngineWorld {
   switchesSegment(): boolean;
   /** Whether the next operation fails. */
   fails(): boolean;
+  /** The size of the rows that are not simulated. */
+  paddingBytes(): number;
 }
 
 /** One open database. */
@@ -181,7 +183,9 @@ export class WholeEngine extends FilelessEngine implements Engine {
   }
 
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {
-    return this.#memory.approximateSize(start, end);
+    const size = this.#memory.approximateSize(start, end);
+    const padding = start.length === 0 ? this.#world.paddingBytes() : 0;
+    return padding === 0 ? size : size.then((bytes) => bytes + padding);
   }
 
   async close(): Promise<void> {

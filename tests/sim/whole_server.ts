@@ -42,6 +42,8 @@ import { RunningServices, type ShardHost } from "../../roles/replica/service.ts"
 import { startOutageRoutes } from "../../roles/replica/services/routes/outage_routes.ts";
 import { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
 import { startCompactions } from "../../roles/replica/services/maintenance/compaction.ts";
+import { describeDisks } from "../../roles/replica/control/disk_report.ts";
+import type { DiskInfo, ReplicaReport } from "../../src/schema/types.ts";
 import { DiskRoom } from "../../roles/replica/services/maintenance/disk_room.ts";
 import { startForeignRows } from "../../roles/replica/services/maintenance/foreign_rows.ts";
 import { startLogRetention } from "../../roles/replica/services/space/log_retention.ts";
@@ -355,6 +357,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       },
       isCold: () => this.#isBeyondMemory && this.#heat.chance(0.5),
       switchesSegment: () => this.#chance.chance(disk.segmentSwitch),
+      paddingBytes: () => this.#machine.sizes?.replicaBytes ?? 0,
       fails: () => {
         if (this.#hasIoError(dir)) throw new EngineError("io", TRANSIENT);
         const fails = this.#failsEngine();
@@ -520,6 +523,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       httpPort: 0,
       labels: new Map(),
       identity: this.#dirs!,
+      disks: (reports) => this.#describeDisks(reports),
       probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#outlived(incarnation),
       command: (_shard, command) => {
@@ -545,6 +549,12 @@ export class WholeProcess implements SimProcess, WholeHome {
     env.network.attach(node, this.#rpc);
     this.#tick();
     this.#syncLogs(inbox);
+  }
+
+  #describeDisks(reports: readonly ReplicaReport[] | undefined): DiskInfo[] {
+    if (this.#machine.sizes === undefined) return [];
+    const dirs = { good: [{ tag: "d1", path: DATA_DIR }], bad: [], aside: () => [] };
+    return describeDisks({ ...dirs, reserveBytes: 0, space: () => this.#machine.space }, reports);
   }
 
   /** Only worlds with exclusions watch the free space. In the others, writes run into a full disk. */

@@ -4,6 +4,12 @@ import type { Mutant } from "./mutant.ts";
 
 export const WIRING_MUTANTS: readonly Mutant[] = [
   {
+    name: "M923 a replica fits on every disk",
+    file: "src/meta/state/disk_use.ts",
+    edits: [["bytes <= Math.min(use.available, use.largest)", "bytes > 0"]],
+    test: "tests/integration/sim_unequal_disks_test.ts",
+  },
+  {
     name: "M501 writes are never shed",
     file: "roles/replica/requests/admission.ts",
     edits: [["if (this.#shedsWrite(driver, request, pending, now.mono)) return;", ""]],
