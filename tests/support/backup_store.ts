@@ -1,10 +1,13 @@
 // A store of backups for the servers of a test, and what is done with it.
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { Err } from "../../src/base/errors.ts";
 import type { Cluster, RestoreInfo, RestoreOptions } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { BackupStatus, StartBackup } from "../../src/schema/messages/backup_admin_rpc.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
+import { readRecord, recordText } from "../../storage/objects/record_text.ts";
 import type { TestCluster } from "./harness.ts";
 import { waitFor } from "./wait.ts";
 
@@ -25,7 +28,11 @@ export async function backUp({ metas }: TestCluster, tables: string[]): Promise<
   const client = new TcpRpcClient({ identity });
   try {
     const request = { tables, store: "here", consistent: true };
-    const { backup } = await client.call(metas[0]!, StartBackup, request, 10_000);
+    const start = () =>
+      client.call(metas[0]!, StartBackup, request, 10_000).catch((error) => {
+        if (error.code !== Err.SERVICE_NOT_ACTIVE) throw error;
+      });
+    const { backup } = await waitFor("the meta leader accepts the backup", start);
     let detail = "";
     const isDone = async () => {
       const asked = { backup, table: "", parts: false };
@@ -38,6 +45,15 @@ export async function backUp({ metas }: TestCluster, tables: string[]): Promise<
     return backup;
   } finally {
     await client.close();
+  }
+}
+
+/** Rewrites the manifests of a repository as if no backup had obtained a snapshot of all partitions. */
+export function markInconsistent(dir: string): void {
+  const names = readdirSync(dir, { recursive: true }) as string[];
+  for (const name of names.filter((one) => /\/backups\/[^/]+$/.test(one))) {
+    const manifest = readRecord(Deno.readFileSync(`${dir}/${name}`), name);
+    Deno.writeFileSync(`${dir}/${name}`, recordText({ ...manifest, cut: "partition" }));
   }
 }
 

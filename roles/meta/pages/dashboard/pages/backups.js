@@ -17,6 +17,15 @@ import { actionButton, buttonCell, formButton } from "./forms.js";
 
 export const title = "Backups";
 
+/** The state of a backup, with the reason of a failure or a warning if it is not a consistent snapshot. */
+export function backupStateCell({ state, cut, detail }) {
+  if (state === "failed") return wordsCell(`failed: ${detail}`);
+  if (state !== "done") return wordsCell(state, "", detail);
+  if (cut !== "partition") return wordsCell(state, "good-text", detail);
+  const reason = "Each partition has its own snapshot time";
+  return wordsCell("done, but not a consistent snapshot", "warning-text", reason);
+}
+
 export async function show(holder, [chosen = ""]) {
   const { result: stores, notes } = await run("backup_stores");
   if (stores.length === 0) {
@@ -47,7 +56,7 @@ export async function show(holder, [chosen = ""]) {
     return {
       cells: [
         timeText(one.cutAt || one.startedAt),
-        wordsCell(one.state, isDone ? "good-text" : "", one.detail),
+        backupStateCell(one),
         wordsCell(namesText(tables)),
         bytes(one.bytesAll),
         buttonCell([

@@ -1,6 +1,7 @@
 // Background tasks that are running or finished within the last hour, and the newest backups, whoever started them.
 
 import { agree, fetchJson, logIn, run } from "./api.js";
+import { backupStateCell } from "./backups.js";
 import {
   button,
   bytes,
@@ -41,7 +42,7 @@ async function backupsOf() {
   const rows = backups.map((one) => ({
     cells: [
       wordsCell(namesText(one.tables.map(({ name }) => name))),
-      wordsCell(one.state === "failed" ? `failed: ${one.detail}` : one.state),
+      backupStateCell(one),
       timeText(one.startedAt),
       one.policy || "-",
       bytes(one.bytesAll),
