@@ -66,7 +66,7 @@ function helpText(): string {
   return [
     "Reads a backup repository without a cluster; the repository is never modified",
     "",
-    "Usage: pegasus backup <command> --stores FILE -b STORE [flags]",
+    "Usage: pegasus backup <command> --stores FILE -b REPOSITORY [flags]",
     "",
     "Commands:",
     "  ls               List the backups, newest first",
@@ -120,7 +120,7 @@ async function run(args: readonly string[]): Promise<number> {
     );
   }
   if (values.stores === "" || values.store === "") {
-    all.push("--stores FILE and -b STORE are required");
+    all.push("--stores FILE and -b REPOSITORY are required");
   }
   if (all.length > 0) throw new Usage(all.join("\n"));
   const store = await openStore(absolutePath(values.stores), values.store, values.cluster);

@@ -166,7 +166,9 @@ function added(s: BackupState, change: Change, known: PolicyState | undefined): 
   if (known !== undefined) {
     throw invalid(`Policy "${name}" already exists; modify_backup_policy changes it`);
   }
-  if (store === undefined) throw invalid("The repository is missing: add_backup_policy -b STORE");
+  if (store === undefined) {
+    throw invalid("The repository is missing: add_backup_policy -b REPOSITORY");
+  }
   if (tables === undefined) throw invalid("Name the tables, or * for all");
   const given = { ...withoutAbsent(change), archiveSeconds: change.archiveSeconds ?? 0 };
   const archive = { archiveSeconds: 0, archiveEnd: 0 };

@@ -402,7 +402,7 @@ export const BACKUP_SOURCE = group("Backup uploads", ["replica"], {
     default: "10s",
     min: "100ms",
     max: "1h",
-    doc: "Interval at which the writes to tables with the backup.archive variable are uploaded " +
+    doc: "Interval at which the writes to tables with the backup.archive setting are uploaded " +
       "to their repository",
   }),
 });

@@ -108,7 +108,10 @@ export class EmbeddedCoordinator implements Coordinator {
   campaign(_name: string, onEvent: (event: LeadershipEvent) => void): void {
     const previous = this.#onEvent;
     this.#onEvent = onEvent;
-    previous?.({ kind: "lost", reason: "A newer election campaign started on the same store" });
+    previous?.({
+      kind: "lost",
+      reason: "A newer election campaign started on the same metadata store",
+    });
     // The new reign is written like a change, so that every earlier reign is fenced even after a
     // restart.
     this.#submit([], "next").then(
@@ -150,11 +153,11 @@ export class EmbeddedCoordinator implements Coordinator {
   }
 
   #refusal(): CoordinatorError | undefined {
-    if (this.#closed) return new CoordinatorError("closed", "The store is closed");
+    if (this.#closed) return new CoordinatorError("closed", "The metadata store is closed");
     if (this.#poison === undefined) return undefined;
     return new CoordinatorError(
       "closed",
-      `The store stopped after a failed write: ${this.#poison}`,
+      `The metadata store stopped after a failed write: ${this.#poison}`,
     );
   }
 
@@ -222,7 +225,7 @@ export class EmbeddedCoordinator implements Coordinator {
   #fail(error: unknown): void {
     if (this.#poison !== undefined) return;
     this.#poison = messageOf(error);
-    this.#onEvent?.({ kind: "lost", reason: `The store failed: ${this.#poison}` });
+    this.#onEvent?.({ kind: "lost", reason: `The metadata store failed: ${this.#poison}` });
   }
 
   async #compact(): Promise<void> {

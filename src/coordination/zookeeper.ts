@@ -126,7 +126,7 @@ export class ZooKeeperCoordinator implements Coordinator {
       this.#isLeading = false;
       previous.onEvent({
         kind: "lost",
-        reason: "A newer election campaign started on the same store",
+        reason: "A newer election campaign started on the same metadata store",
       });
       this.#retire(this.#session, "A newer election campaign started");
       this.#restart();
@@ -242,7 +242,7 @@ export class ZooKeeperCoordinator implements Coordinator {
   }
 
   #refuseIfClosed(): void {
-    if (this.#closed) throw new CoordinatorError("closed", "The store is closed");
+    if (this.#closed) throw new CoordinatorError("closed", "The metadata store is closed");
   }
 
   #inside(path: string): string {
@@ -262,5 +262,5 @@ function checkPath({ op, path }: StoreOp): void {
 
 function coordinatorError(error: unknown): CoordinatorError {
   if (error instanceof CoordinatorError) return error;
-  return new CoordinatorError("unknown", "The store failed", { cause: error });
+  return new CoordinatorError("unknown", "The metadata store failed", { cause: error });
 }

@@ -159,21 +159,21 @@ export function envProblem(key: string, value: string): string | undefined {
   const known = Object.hasOwn(KNOWN, key) ? KNOWN[key] : undefined;
   if (known === undefined) {
     const reason = Object.hasOwn(NOT_HERE, key) ? NOT_HERE[key] : undefined;
-    if (reason !== undefined) return `Table variable "${key}" cannot be set: ${reason}`;
+    if (reason !== undefined) return `Table setting "${key}" cannot be set: ${reason}`;
     const prefix = key.split(".")[0]!;
     const near = Object.keys(KNOWN).filter((name) => name.startsWith(prefix));
     const names = near.length > 0 ? near : Object.keys(KNOWN);
-    return `Unknown table variable "${key}"; known variables: ${names.join(", ")}`;
+    return `Unknown table setting "${key}"; known settings: ${names.join(", ")}`;
   }
   if (value.length > ENV_VALUE_MAX) {
-    return `Table variable "${key}" has ${value.length} characters: expected ${known.expected}, ` +
+    return `Table setting "${key}" has ${value.length} characters: expected ${known.expected}, ` +
       `at most ${ENV_VALUE_MAX} characters`;
   }
   if (!known.pattern.test(value)) {
-    return `Table variable "${key}" is "${value}": expected ${known.expected}`;
+    return `Table setting "${key}" is "${value}": expected ${known.expected}`;
   }
   const rules = key === ROW_RULES ? readRowRules(value) : NO_ROW_RULES;
-  return typeof rules === "string" ? `Table variable "${key}": ${rules}` : undefined;
+  return typeof rules === "string" ? `Table setting "${key}": ${rules}` : undefined;
 }
 
 /** One half of a throttle: from `units` per second on, requests wait or are refused after `ms`. */
@@ -259,7 +259,7 @@ export function fixedProblem(
 ): string | undefined {
   const unset = PLACEMENT_ENVS.get(key);
   if (unset === undefined || (envs.get(key) ?? unset) === (value ?? unset)) return undefined;
-  return `Table variable "${key}" determines key placement and can be set only by create: copy ` +
+  return `Table setting "${key}" determines key placement and can be set only by create: copy ` +
     "the rows to another table";
 }
 

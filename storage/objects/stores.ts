@@ -69,7 +69,7 @@ const HOSTS: Kind = {
 /** The ways of Hadoop: from a namenode, or from HttpFS. */
 const HDFS: Scheme = {
   place: /^[^\s/@?#]+(\/[\w.-]+)+$/,
-  expected: "webhdfs://HOST:PORT/FOLDER",
+  expected: "webhdfs://HOST:PORT/DIRECTORY",
   needs: {},
   takes: { datanodes: HOSTS, user: WORD, "token-file": FILE },
 };
@@ -85,7 +85,7 @@ const SCHEMES: Readonly<Record<string, Scheme>> = {
   },
   s3: {
     place: /^\w[\w.-]+(\/[\w.-]+)*$/,
-    expected: "s3://BUCKET or s3://BUCKET/FOLDER",
+    expected: "s3://BUCKET or s3://BUCKET/DIRECTORY",
     needs: { endpoint: WEB_ADDRESS, "credentials-file": FILE },
     takes: { region: WORD, "sweep-credentials-file": FILE },
   },

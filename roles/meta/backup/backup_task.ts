@@ -222,7 +222,7 @@ export class BackupTask implements LeaderTask {
       : { action: "set" as const, set: new Map([[key, value]]), keys: [] };
     const { error, detail } = await this.#host.ask("updateTableEnvs", { table, ...change });
     if (error === Err.OK) return;
-    this.#host.logger.warn("Cannot change a table variable yet", { table, key, detail });
+    this.#host.logger.warn("Cannot change a table setting yet", { table, key, detail });
   }
 
   /** After an open outcome the core begins anew. */

@@ -39,7 +39,7 @@ export function shardCommands(
   };
   const envs = {
     args: WHICH,
-    brief: "Print the table variables that this server uses",
+    brief: "Print the table settings that this server uses",
     run: (words: readonly string[]) => envsOf(inbox, words),
   };
   const kill = {

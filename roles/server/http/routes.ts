@@ -100,7 +100,7 @@ export const META_ROUTES = routes({
   },
   "/meta/app_envs": {
     access: "user",
-    brief: "Table variables of one table",
+    brief: "Settings of one table",
     args: { name: TABLE },
   },
   "/meta/balance": { access: "user", brief: "Balancer status and its next planned moves" },
@@ -140,7 +140,7 @@ export const META_ROUTES = routes({
   },
   "/envs/list": {
     access: "user",
-    brief: "Supported table variables and their allowed values",
+    brief: "Supported table settings and their allowed values",
   },
 });
 

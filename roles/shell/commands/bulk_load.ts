@@ -14,7 +14,7 @@ type Action = typeof ACTIONS[number];
 const SET = argument(
   "[set]",
   "text",
-  "With start: the dataset as STORE/NAME, which is the directory bulk/NAME in backup repository STORE",
+  "With start: the dataset as REPOSITORY/NAME, which is the directory bulk/NAME in that backup repository",
 );
 const TABLE_NAME = alternative("-a, --app_name", "table", "table");
 const REPLACE = option(
@@ -42,8 +42,8 @@ const bulkLoad: Command = {
     "  pegasus bulk make --input rows.jsonl --partitions 8 --output .onebox/backup/bulk/monday",
     "In a source tree, use deno task bulk make. The table's partition count, which app TABLE",
     "shows, must be a multiple of the dataset's.",
-    "Servers load only from their backup repositories (--backup-stores): STORE/NAME is the",
-    'directory bulk/NAME in repository STORE. A onebox has the repository "local" in its backup',
+    "Servers load only from their backup repositories (--backup-stores): REPOSITORY/NAME is the",
+    'directory bulk/NAME in that repository. A onebox has the repository "local" in its backup',
     "directory, so the dataset above is local/monday.",
     "See docs/develop/bulk-load.md.",
   ],
@@ -75,7 +75,7 @@ const NAMES: readonly (readonly [name: string, action: Action, brief: string])[]
   ["clear_bulk_load", "query", "Has no effect; the result is kept until the next bulk load"],
 ];
 
-const PLACE = "name the dataset as STORE/NAME, as printed by pegasus bulk make";
+const PLACE = "name the dataset as REPOSITORY/NAME, as printed by pegasus bulk make";
 const BEHIND = "the dataset's rows always overwrite existing rows";
 const PARTITION = "the status always covers all partitions";
 const FORCED =
@@ -126,7 +126,7 @@ async function load(context: Context, args: Args, action: Action): Promise<void>
   const slash = set.indexOf("/");
   if (action === "start" && (slash < 1 || slash === set.length - 1)) {
     throw new UsageProblem(
-      "start requires a dataset as STORE/NAME, such as local/monday in a onebox",
+      "start requires a dataset as REPOSITORY/NAME, such as local/monday in a onebox",
     );
   }
   const from = {

@@ -11,7 +11,7 @@ import { actionOf } from "./common.ts";
 
 function answerEnvs(context: Context, envs: Map<string, string>): void {
   context.answerPairs([...envs].sort(([a], [b]) => a < b ? -1 : 1));
-  if (envs.size === 0) context.note("No variables are set");
+  if (envs.size === 0) context.note("The table has no settings");
 }
 
 const envCommand = { group: "tables", needsTable: true } as const;
@@ -62,7 +62,7 @@ export async function changeEnvs(
 const getAppEnvs: Command = {
   ...envCommand,
   name: "get_app_envs",
-  brief: "Print the table variables (per-table settings)",
+  brief: "Print a table's settings",
   examples: ["get_app_envs --table users"],
   async run(context) {
     answerEnvs(context, await envsOf(context));
@@ -73,7 +73,7 @@ const setAppEnvs: Command = {
   ...envCommand,
   name: "set_app_envs",
   changes: true,
-  brief: "Set table variables (per-table settings)",
+  brief: "Change table settings",
   examples: [
     "set_app_envs default_ttl 86400",
     "set_app_envs replica.write_throttling 1000*delay*100 --table users",
@@ -94,25 +94,25 @@ const delAppEnvs: Command = {
   ...envCommand,
   name: "del_app_envs",
   changes: true,
-  brief: "Remove table variables",
+  brief: "Remove table settings",
   examples: ["del_app_envs default_ttl"],
-  positionals: [argument("<keys...>", "env", "Names of the variables")],
+  positionals: [argument("<keys...>", "env", "Names of the settings")],
   run: (context, args) => changeEnvs(context, { delete: args.texts("keys") }),
 };
 
 function clearingAll(context: Context): string {
-  return `Remove all variables of table "${context.tableName}" except its permissions?`;
+  return `Remove all settings of table "${context.tableName}" except its permissions?`;
 }
 
 const clearAppEnvs: Command = {
   ...envCommand,
   name: "clear_app_envs",
   changes: true,
-  brief: "Remove all table variables except permissions, or those with a prefix",
+  brief: "Remove all table settings except permissions, or those with a prefix",
   examples: ["clear_app_envs -p replica", "clear_app_envs -a --yes"],
   flags: [
-    option("-a, --all", "bool", "Remove all variables except the access control lists"),
-    option("-p, --prefix", "text", "Remove the variables that start with PREFIX."),
+    option("-a, --all", "bool", "Remove all settings except permissions"),
+    option("-p, --prefix", "text", "Remove the settings that start with PREFIX."),
   ],
   confirm(args, context) {
     const prefix = args.text("prefix");
@@ -131,7 +131,7 @@ const tableEnv: Command = {
   ...envCommand,
   name: "table_env",
   changes: true,
-  brief: "List, set, delete or clear table variables",
+  brief: "List, set, delete or clear table settings",
   examples: [
     "table_env set default_ttl 86400",
     "table_env delete default_ttl",

@@ -42,7 +42,7 @@ export const IMPORT_CLUSTER_COMMAND: Command = {
   brief: "Migrate tables from a running Apache Pegasus cluster while it accepts writes",
   details: [
     "The command checks the source's version and settings, and creates the tables here with their",
-    "variables. It then prints the command that makes the source duplicate its writes, and waits",
+    "settings. It then prints the command that makes the source duplicate its writes, and waits",
     "until a probe write has arrived from every partition. A copied row never overwrites a newer",
     "row or restores a deleted one. Finally, both clusters are compared.",
     "Progress is saved in the notes file, so the same command resumes after an interruption.",
@@ -223,7 +223,7 @@ async function makeTable(context: Context, table: OriginalTableInfo): Promise<st
   const wanted = [...table.envs].filter(([key]) => !key.startsWith(DUP_PREFIX));
   const problems = wanted.flatMap(([key, value]) => {
     const problem = key === "replica.deny_client_request"
-      ? `Table variable "${key}" would block the clients here too`
+      ? `Table setting "${key}" would block the clients here too`
       : envProblem(key, value);
     return problem === undefined ? [] : [[key, problem] as const];
   });

@@ -69,7 +69,7 @@ export const ROW_RULE_COMMAND: Command = {
   needsTable: true,
   brief: "Add a compaction rule that deletes rows or changes their TTL",
   details: [
-    `Rules are stored in the variable ${ROW_RULES}; del_app_envs removes them all.`,
+    `Rules are stored in the table setting ${ROW_RULES}; del_app_envs removes them all.`,
     "A row must match all conditions of an operation. Rules are applied by manual_compact and at",
     "the times set in manual_compact.*.trigger_time.",
     'See docs/operate/tables.md, "Compaction rules".',

@@ -190,7 +190,7 @@ const create: Command = {
   brief: "Create a table and wait until it is ready",
   details: [
     "Without -f, the command succeeds if the table already exists with the same options, even if",
-    "it has additional variables.",
+    "it has additional settings.",
   ],
   examples: ["create users", "create events -p 32 -r 3 -e default_ttl=86400"],
   result: { app_name: "text", app_id: "int" },
@@ -198,7 +198,7 @@ const create: Command = {
   flags: [
     option("-p, --partition_count", "int", "Number of partitions", { default: "8" }),
     option("-r, --replica_count", "int", "Number of replicas per partition", { default: "3" }),
-    option("-e, --envs", "text", "Table variables, as key=value,key=value"),
+    option("-e, --envs", "text", "Table settings, as key=value,key=value"),
     option("-f, --fail_if_exist", "bool", "Fail if the table exists"),
     option(
       "-i, --atomic_idempotent",

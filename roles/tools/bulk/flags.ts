@@ -34,7 +34,7 @@ export const FLAGS = {
   stores: path({
     default: "",
     doc: "Repository file, as in the servers' --backup-stores; with it, --input and --output " +
-      "are STORE/FOLDER, and local paths must begin with / or .",
+      "are REPOSITORY/DIRECTORY, and local paths must begin with / or .",
   }),
   work: path({
     default: "",
@@ -230,7 +230,7 @@ export function bulkHelp(): string {
     "Builds a bulk-load dataset from JSON Lines, CSV or Parquet files (docs/develop/bulk-load.md).",
     "",
     "Usage: pegasus bulk make --input DIR --output DIR --partitions N [flags]",
-    "       pegasus bulk make --stores FILE --input STORE/FOLDER --output STORE/bulk/NAME ...",
+    "       pegasus bulk make --stores FILE --input REPOSITORY/DIRECTORY --output REPOSITORY/bulk/NAME ...",
     "       pegasus bulk check DIR        verify every row of a dataset",
     "",
     "Input columns: hash_key, value, and optionally sort_key and either ttl or expires_at.",

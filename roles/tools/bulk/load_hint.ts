@@ -33,14 +33,14 @@ export function howToLoad({ output, to, table, stores }: MadeSet): string {
     // A onebox has its file beside the folder.
     const files = [stores, `${dirname(base)}/stores.toml`];
     const name = files.map((file) => storeAt(base, file)).find((found) => found !== "");
-    const set = `${name ?? "STORE"}/${path.slice(at + IN_STORE.length)}`;
+    const set = `${name ?? "REPOSITORY"}/${path.slice(at + IN_STORE.length)}`;
     const what = name === undefined ? `, with the servers' name for "${base}"` : "";
     return `To load it, in the shell${what}: ${command(set)}`;
   }
   const name = basename(path);
   return `To load it, move the directory into "${SETS_FOLDER}" of a repository that the servers ` +
     `use (onebox: ${ONEBOX.folder}/${SETS_FOLDER}/${name}); then, in the shell: ` +
-    `${command(`STORE/${name}`)} (onebox: ${ONEBOX.store}/${name})`;
+    `${command(`REPOSITORY/${name}`)} (onebox: ${ONEBOX.store}/${name})`;
 }
 
 const IN_STORE = `/${SETS_FOLDER}/`;

@@ -42,7 +42,7 @@ function storeFolder(path: string, file: string): StoreFolder {
   const [store = "", top = "", ...rest] = path.replace(/\/+$/, "").split("/");
   if (top === "") {
     throw new Error(
-      `"${path}" is not a directory in a repository: expected STORE/FOLDER, or ./${path} for ` +
+      `"${path}" is not a directory in a repository: expected REPOSITORY/DIRECTORY, or ./${path} for ` +
         "local files",
     );
   }

@@ -53,7 +53,8 @@ export const FLAGS = {
   }),
   "meta-host": text({
     default: "",
-    doc: "With the embedded store, which of the first three hosts runs the meta server [the first]",
+    doc:
+      "With the embedded coordinator, which of the first three hosts runs the meta server [the first]",
   }),
   "backup-dir": text({
     default: "",

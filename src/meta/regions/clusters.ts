@@ -115,7 +115,7 @@ export function onChangeDups(
   }
   const strange = [...set.keys(), ...remove].find((key) => !key.startsWith(DUP_PREFIX));
   if (strange !== undefined) {
-    return fail(s, token, Err.INVALID_ARGUMENT, `"${strange}" is not a duplication variable`);
+    return fail(s, token, Err.INVALID_ARGUMENT, `"${strange}" is not a duplication setting`);
   }
   const envs = new Map([...table.info.envs, ...set]);
   for (const key of remove) envs.delete(key);

@@ -16,5 +16,5 @@ export function checkEnv(key: string, value: string): string | undefined {
   const problem = envProblem(key, value);
   if (problem === undefined || isEnvName(key)) return problem;
   const hint = suggestion(key, knownTableEnvs().map(([name]) => name));
-  return hint === "" ? problem : `Unknown table variable "${key}"${hint}`;
+  return hint === "" ? problem : `Unknown table setting "${key}"${hint}`;
 }

@@ -28,6 +28,6 @@ export function whyKept(reign: Reign, name: string): string | undefined {
 /** Why a variable is not for users to change; `undefined` if it is. */
 export function reservedProblem(key: string): string | undefined {
   if (!key.startsWith(DUP_PREFIX)) return undefined;
-  return `Table variable "${key}" is managed by the duplication commands: query_dup, switch_dup, ` +
+  return `Table setting "${key}" is managed by the duplication commands: query_dup, switch_dup, ` +
     "...";
 }

@@ -123,7 +123,7 @@ Deno.test("The variable is refused when it is set, and counts as not set where a
   const bad = text({ rules: [] });
   assert.match(
     envProblem(name, bad)!,
-    /^Table variable "user_specified_compaction": ops\[0\]\.rules/,
+    /^Table setting "user_specified_compaction": ops\[0\]\.rules/,
   );
   assert.match(envProblem(name, `{"ops":[${" ".repeat(20_000)}]}`)!, /at most 16384 characters/);
   assert.equal(parseTableEnvs(new Map([[name, bad]])).rowRules.operations.length, 0);

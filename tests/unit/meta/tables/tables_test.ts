@@ -29,7 +29,7 @@ Deno.test("Create refuses what cannot be, with a reason", () => {
     [{ maxReplicaCount: 0 }, /Replica count 0: expected 1 to 5/],
     [{ maxReplicaCount: 6 }, /Replica count 6/],
     [{ maxReplicaCount: 4 }, /only 3 servers are alive/],
-    [{ envs: new Map([["default_tl", "1"]]) }, /Unknown table variable "default_tl".*default_ttl/],
+    [{ envs: new Map([["default_tl", "1"]]) }, /Unknown table setting "default_tl".*default_ttl/],
     [{ envs: new Map([["redis.slots", "true"]]), partitionCount: 6 }, /6: .*a power of two/],
   ];
   for (const [part, reason] of wrong) {

@@ -67,7 +67,7 @@ Deno.test("mistakes in the file of stores are told with line and cause", () => {
     ],
     [`${good}url = "s3://xy"\nendpoint = "http://u:p@h"`, /line 6: invalid value for "endpoint"/],
     [`${good}url = "s3://xy"\ncredentials-file = "c"`, /line 6: .*expected an absolute path/],
-    [`${good}url = "webhdfs://h:1"`, /line 5: .* expected webhdfs:\/\/HOST:PORT\/FOLDER/],
+    [`${good}url = "webhdfs://h:1"`, /line 5: .* expected webhdfs:\/\/HOST:PORT\/DIRECTORY/],
     [`${good}url = "webhdfs://h/f"\ndatanodes = ["a", 1]`, /line 6: invalid value for "datanodes"/],
     [`${good}url = "ftp://x"`, /line 5: the url "ftp:\/\/x" must start with one of/],
     [`["a b"]\nurl = "file:///x"`, /line 1: the name "a b" may contain only letters/],

@@ -143,7 +143,7 @@ async function detailsOf(name, again) {
       key,
       wordsCell(String(value)),
       actionButton("Remove…", "del_app_envs", { table: name, keys: [key] }, {
-        question: `Remove the variable ${key} of table ${name}?`,
+        question: `Remove the setting ${key} of table ${name}?`,
         done: again,
       }),
     ],
@@ -166,9 +166,9 @@ async function detailsOf(name, again) {
       "unreadable partitions": facts.read_unhealthy_partition_count,
     })]),
     foldedSection("Disk space", [space]),
-    section("Variables", [
-      tableOf(["variable", "value", ""], variables, "No variables are set."),
-      formButton("Set a variable…", "set_app_envs", { preset: { table: name }, done: again }),
+    section("Settings", [
+      tableOf(["setting", "value", ""], variables, "The table has no settings."),
+      formButton("Change a setting…", "set_app_envs", { preset: { table: name }, done: again }),
     ]),
     foldedSection("Partitions", [
       tableOf(

@@ -156,7 +156,10 @@ Deno.test("places that hold no set or no rows are refused with one that does", (
     assert.throws(() => setFolder("east/night1", file), /as "east\/bulk\/night1"/);
     assert.throws(() => setFolder("east/bulk", file), /as "east\/bulk\/NAME"/);
     assert.throws(() => setFolder("east/bulk/../x", file), /not a valid object/);
-    await assert.rejects(storeFiles("east", file, false), /expected STORE\/FOLDER, or \.\/east/);
+    await assert.rejects(
+      storeFiles("east", file, false),
+      /expected REPOSITORY\/DIRECTORY, or \.\/east/,
+    );
     await assert.rejects(storeFiles("east/none", file, false), /There is no file in "east\/none"/);
     await assert.rejects(storeFiles("west/x", file, false), coded("denied", '"west"', "east"));
   }));
@@ -174,6 +177,6 @@ Deno.test("the user who made a set is told the command that loads it", () =>
     assert.match(hint(output, ""), /start TABLE east\/x$/);
     await Deno.rename(file, `${dir}/other.toml`);
     assert.match(hint(output, `${dir}/other.toml`), /start TABLE east\/x$/);
-    assert.match(hint(output, ""), /name for ".*\/store": bulk_load start TABLE STORE\/x$/);
+    assert.match(hint(output, ""), /name for ".*\/store": bulk_load start TABLE REPOSITORY\/x$/);
     assert.match(hint(`${dir}/work`, ""), /move the directory into "bulk" of a repository/);
   }));
