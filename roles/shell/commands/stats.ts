@@ -354,7 +354,7 @@ const diskUsage: Command = {
   group: "stats",
   brief: "Print the live, reclaimable and log bytes of tables, summed over all replicas",
   details: [
-    "Live and reclaimable bytes add up to the size of the table files at the last checkpoint or",
+    "Live and reclaimable bytes add up to the size of the SST files at the last checkpoint or",
     "compaction. Reclaimable bytes are an estimate of expired and deleted rows. lag_seconds is how",
     "long reclamation has been overdue. If a server does not respond, the exit status is 1.",
   ],
