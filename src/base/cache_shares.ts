@@ -1,6 +1,8 @@
 // Divides the memory for the small caches of a thread. Each kind has a part of its own, because the entries of some are visible to
 // clients: a flood of scripts must not evict the cursor of a scan. docs/operate/capacity-planning.md, "Memory budget".
 
+import { renewedSet } from "./renewed.ts";
+
 const MIB = 1024 * 1024;
 
 /** The part of the budget that a share draws from. */
@@ -23,7 +25,7 @@ export class CacheShare {
   readonly #bytesMax: number;
   readonly #bytesMin: number;
   /** The least recently used comes first. */
-  readonly #entries = new Set<CacheEntry>();
+  #entries = new Set<CacheEntry>();
   #usedBytes = 0;
 
   /** @param part Of the account's limit. @param bytesMax More would not be useful, however much memory there is. */
@@ -79,7 +81,9 @@ export class CacheShare {
   }
 
   remove(entry: CacheEntry): void {
-    if (this.#entries.delete(entry)) this.charge(-entry.bytes);
+    if (!this.#entries.delete(entry)) return;
+    this.charge(-entry.bytes);
+    this.#entries = renewedSet(this.#entries);
   }
 }
 

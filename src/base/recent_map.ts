@@ -2,6 +2,7 @@
 
 import { type CacheEntry, CacheShare } from "./cache_shares.ts";
 import { MemoryAccount } from "./memory_budget.ts";
+import { renewedMap } from "./renewed.ts";
 
 /** Keys, wrappers and places in maps: about so many bytes for each entry, however small it is. */
 const ENTRY_BYTES = 400;
@@ -12,7 +13,7 @@ interface Entry<V> extends CacheEntry {
 
 /** See the file comment. */
 export class RecentMap<K, V> {
-  readonly #entries = new Map<K, Entry<V>>();
+  #entries = new Map<K, Entry<V>>();
   readonly #share: CacheShare;
 
   /** @param memory A share of the budget, which several maps may have in common, or, outside of servers, a size in bytes. */
@@ -48,6 +49,7 @@ export class RecentMap<K, V> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;
     this.#entries.delete(key);
+    this.#entries = renewedMap(this.#entries);
     this.#share.remove(entry);
   }
 

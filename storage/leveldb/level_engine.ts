@@ -22,6 +22,7 @@ import type { EngineLease } from "../engine/engine_memory.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
+import { renewedSet } from "../../src/base/renewed.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { readActivity } from "./level_activity.ts";
@@ -203,7 +204,7 @@ class LevelEngine implements ClosableDatabase {
   #flushedBatches = 0;
   readonly #iterators = new Set<LevelIterator>();
   /** Operations that must end before the native database may be freed. */
-  readonly #running = new Set<Promise<unknown>>();
+  #running = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
   readonly #memory: EngineLease | undefined;
   /** Memtable bytes of the rows that were added to batches since the last write. */
@@ -553,7 +554,10 @@ class LevelEngine implements ClosableDatabase {
 
   #track<T>(promise: Promise<T>): Promise<T> {
     this.#running.add(promise);
-    const done = () => this.#running.delete(promise);
+    const done = (): void => {
+      this.#running.delete(promise);
+      this.#running = renewedSet(this.#running);
+    };
     promise.then(done, done);
     return promise;
   }

@@ -17,7 +17,7 @@ export interface Grant {
 /** The grants of the current batch for one kind of access, reading or writing. */
 export class BatchGrants {
   #batch = 0;
-  readonly #grants = new Map<PartitionId, Grant>();
+  #grants = new Map<PartitionId, Grant>();
 
   /** @param batch See `IncomingCall.batch`. */
   find(batch: number, partition: PartitionId, rights: number): Grant | undefined {
@@ -28,7 +28,7 @@ export class BatchGrants {
   /** Records a grant for the rest of the batch, and returns it. */
   add(batch: number, partition: PartitionId, grant: Grant): Grant {
     if (batch === 0) return grant;
-    if (batch !== this.#batch) this.#grants.clear();
+    if (batch !== this.#batch) this.#grants = new Map();
     this.#batch = batch;
     this.#grants.set(partition, grant);
     return grant;
