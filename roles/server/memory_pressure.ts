@@ -16,12 +16,20 @@ const GARBAGE_PART = 1 / 16;
 
 /** A full collection follows if at least this part of that growth survives a young one. */
 const YOUNG_ENOUGH_PART = 3 / 4;
+/** An incremental collection has kept up if it has freed this part of that growth when the next one is due. */
+const KEPT_UP_PART = 1 / 4;
+/** From this part of the limit on, there is no time to wait for an incremental collection. */
+const URGENT_PART = 0.85;
+/** V8 starts an incremental collection when buffers have grown by 64 MiB. */
+const TRIGGER_BYTES = 128 * 1024 * 1024;
 
 /** What the watcher needs of the runtime. */
 export interface Runtime {
   memoryUsage(): Pick<Deno.MemoryUsage, "rss" | "heapUsed" | "external">;
   /** Completes a full collection, which stops the thread for 20 to 100 ms. */
   collectGarbage(): void;
+  /** Starts a full collection that marks in the background, and stops the thread for a few ms at its end. */
+  startCollection(): void;
   /** Collects the young generation and frees its buffers, which takes a few ms. */
   collectYoung(): void;
 }
@@ -30,6 +38,8 @@ export interface Runtime {
 export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => void {
   /** The lowest size of the heap and its buffers since the last forced collection. */
   let liveBytes = Infinity;
+  /** Their size when the last collection started, if it was incremental. */
+  let startedAtBytes = Infinity;
   return () => {
     const { rss, heapUsed, external } = runtime.memoryUsage();
     const { limitBytes, threads } = budget.plan;
@@ -41,7 +51,14 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
     // Under ordinary requests most of the garbage is young, and full collections would dominate the tail latency.
     runtime.collectYoung();
     const left = runtime.memoryUsage();
-    if (left.heapUsed + left.external - liveBytes < YOUNG_ENOUGH_PART * garbageMax) return;
+    const leftBytes = left.heapUsed + left.external;
+    if (leftBytes - liveBytes < YOUNG_ENOUGH_PART * garbageMax) return;
+    const hasKeptUp = startedAtBytes - liveBytes >= KEPT_UP_PART * garbageMax;
+    if (hasKeptUp && rss < URGENT_PART * limitBytes) {
+      liveBytes = startedAtBytes = leftBytes;
+      return runtime.startCollection();
+    }
+    startedAtBytes = Infinity;
     runtime.collectGarbage();
     const after = runtime.memoryUsage();
     liveBytes = after.heapUsed + after.external;
@@ -61,7 +78,9 @@ export function watchMemoryPressure(): void {
     gc?.({ type: "minor" });
     gc?.({ type: "minor" });
   };
-  const runtime = { memoryUsage: Deno.memoryUsage, collectGarbage, collectYoung };
+  // `gc` is never incremental. The buffer is freed at once, and none of its pages becomes resident.
+  const startCollection = (): void => void new ArrayBuffer(TRIGGER_BYTES).transfer(0);
+  const runtime = { memoryUsage: Deno.memoryUsage, collectGarbage, startCollection, collectYoung };
   threadMemory.checkPressure = pressureCheck(threadMemory, runtime);
   everyBeat(CHECK_MS, threadMemory.checkPressure);
 }

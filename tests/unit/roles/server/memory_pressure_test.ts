@@ -7,13 +7,14 @@ import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
 const MIB = 2 ** 20;
 
 /** A process with a limit of 512 MiB, all of whose buffers are garbage. */
-function processAt(mebibytes, { areBuffersYoung = false } = {}) {
+function processAt(mebibytes, { areBuffersYoung = false, keepsUp = false } = {}) {
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
   const usage = { rss: mebibytes * MIB, heapUsed: 50 * MIB, external: 0 };
-  const counts = { readings: 0, collections: 0 };
+  const counts = { readings: 0, collections: 0, incremental: 0 };
   budget.checkPressure = pressureCheck(budget, {
     memoryUsage: () => (counts.readings++, usage),
     collectGarbage: () => (counts.collections++, usage.external = 0),
+    startCollection: () => (counts.incremental++, keepsUp && (usage.external = 0)),
     collectYoung: () => areBuffersYoung && (usage.external = 0),
   });
   budget.checkPressure();
@@ -26,6 +27,8 @@ function processAt(mebibytes, { areBuffersYoung = false } = {}) {
   };
   return { budget, usage, allocate };
 }
+
+const collectionsOf = ({ incremental, collections }) => [incremental, collections];
 
 Deno.test("memory pressure: shares shrink near the limit, and recover", () => {
   const { budget, usage } = processAt(200);
@@ -41,20 +44,30 @@ Deno.test("memory pressure: shares shrink near the limit, and recover", () => {
 });
 
 Deno.test("memory pressure: garbage is collected only near the limit", () => {
-  assert.equal(processAt(200).allocate(100, MIB).collections, 0);
-  assert.equal(processAt(400).allocate(100, MIB).collections, 3);
+  assert.deepEqual(collectionsOf(processAt(200).allocate(100, MIB)), [0, 0]);
+  assert.deepEqual(collectionsOf(processAt(400, { keepsUp: true }).allocate(110, MIB)), [3, 0]);
+});
+
+Deno.test("memory pressure: collections stop the thread when memory is nearly exhausted", () => {
+  assert.deepEqual(collectionsOf(processAt(440, { keepsUp: true }).allocate(100, MIB)), [0, 3]);
+});
+
+Deno.test("memory pressure: a collection stops the thread if an incremental one is too slow", () => {
+  const { allocate, usage } = processAt(400);
+  assert.deepEqual(collectionsOf(allocate(63, MIB)), [1, 0]);
+  assert.deepEqual([collectionsOf(allocate(1, MIB)), usage.external], [[1, 1], 0]);
 });
 
 Deno.test("memory pressure: young garbage causes no full collection", () => {
   const { allocate, usage } = processAt(400, { areBuffersYoung: true });
-  assert.equal(allocate(100, MIB).collections, 0);
+  assert.deepEqual(collectionsOf(allocate(100, MIB)), [0, 0]);
   assert.ok(usage.external <= 32 * MIB);
 });
 
 Deno.test("memory pressure: objects that survive a collection cause no further one", () => {
   const { allocate } = processAt(400);
-  assert.equal(allocate(40, MIB, "heapUsed").collections, 1);
-  assert.equal(allocate(20, MIB).collections, 1);
+  assert.deepEqual(collectionsOf(allocate(40, MIB, "heapUsed")), [1, 0]);
+  assert.deepEqual(collectionsOf(allocate(20, MIB)), [1, 0]);
 });
 
 Deno.test("memory pressure: small allocations rarely read the resident size", () => {
