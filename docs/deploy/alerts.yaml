@@ -208,6 +208,12 @@ groups:
           and time() - process_start_time_seconds > 360
         labels: { severity: ticket }
         annotations: { summary: "{{ $labels.instance }} stalled for more than 1 s" }
+      - alert: PegasusRedisOverLimit
+        expr: increase(pegasus_redis_over_limit_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations: {
+          summary: "{{ $labels.instance }} refused a Redis script or transaction that exceeds a limit; a job queue may be stuck",
+        }
       - alert: PegasusOverloaded
         expr: sum by (job, instance) (rate(pegasus_request_errors_total{error=~"BUSY|CAPACITY_EXCEEDED"}[5m])) > 1
         for: 5m

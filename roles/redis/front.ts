@@ -12,6 +12,7 @@ import { Monitors } from "../../src/redis/gateway/monitors.ts";
 import { Pause } from "../../src/redis/gateway/pause.ts";
 import { Refusals } from "../../src/redis/gateway/refusals.ts";
 import type { Account, Host } from "../../src/redis/gateway/host.ts";
+import type { Logger } from "../../src/observe/logger.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
 import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { VERSION } from "../process/version.ts";
@@ -40,13 +41,14 @@ export class Front {
   constructor(
     settings: FrontSettings,
     metrics: Metrics["redis"],
+    logger: Logger,
     open: (auth?: { readonly user: string; readonly password: string }) => Opened,
     clock: Clock = systemClock,
   ) {
     this.#clock = clock;
     this.#settings = settings;
     this.#accounts = new Accounts({ ...settings, open });
-    this.#counts = new Counts(() => clock.now().wall, commandMetrics(metrics));
+    this.#counts = new Counts(() => clock.now().wall, commandMetrics(metrics, logger));
   }
 
   /**
@@ -140,12 +142,20 @@ export class Front {
   }
 }
 
-function commandMetrics({ commands, errors, keyByKey, seconds }: Metrics["redis"]): CommandMetrics {
+function commandMetrics(
+  { commands, errors, keyByKey, overLimit, seconds }: Metrics["redis"],
+  logger: Logger,
+): CommandMetrics {
   const all = seconds.child();
+  const refused = overLimit.child();
   return {
     counterOf: (name) => commands.child(name),
     failed: (code) => errors.child(code).add(),
     ranKeyByKey: (name) => keyByKey.child(name).add(),
+    exceededLimit(details) {
+      refused.add();
+      logger.warn("A Redis request exceeded a limit; see docs/operate/redis-queues.md", details);
+    },
     took: (ms) => all.record(ms / 1000),
   };
 }

@@ -12,6 +12,7 @@ import { rpcContext } from "../../src/rpc/options.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
 import { collectClock } from "../server/clock_metrics.ts";
+import { raiseEvaluationLimits } from "../server/evaluation_limits.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { Front } from "./front.ts";
 import { frontSettings } from "./front_settings.ts";
@@ -51,7 +52,9 @@ async function assemble(process: ServerProcess): Promise<string> {
   const { tls } = security;
   const logger = log.logger("redis");
   const { time, clientClock } = followClusterTime(process);
-  const front = new Front(frontSettings(listen, settings, security), metrics.live.redis, (auth) => {
+  raiseEvaluationLimits("redis", settings);
+  const own = frontSettings(listen, settings, security);
+  const front = new Front(own, metrics.live.redis, logger, (auth) => {
     // Without our own certificate, which would say that a server comes.
     const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
     const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });

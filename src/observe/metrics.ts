@@ -622,6 +622,11 @@ const REDIS = {
     labels: ["command"],
     doc: "Redis multi-key commands that ran without atomicity, because no transaction was possible",
   }),
+  overLimit: counter({
+    name: "pegasus_redis_over_limit_total",
+    doc:
+      "Redis scripts, transactions and commands that were refused because of the memory or time that they need",
+  }),
   seconds: histogram({
     name: "pegasus_redis_seconds",
     doc: "Latency of a batch of pipelined Redis commands, from its start to its last reply",

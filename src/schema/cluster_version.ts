@@ -16,10 +16,12 @@ export const Version = {
   PIPELINES: 2,
   /** The formats of Redis keys that redis_formats.ts controls. */
   REDIS_FORMATS: 3,
+  /** Transactions of more than 24 MiB, or with more than 100,000 changes of one hash key. */
+  LARGE_SCRIPTS: 4,
 } as const;
 
 /** The version of this build. */
-export const OWN_VERSION: number = Version.REDIS_FORMATS;
+export const OWN_VERSION: number = Version.LARGE_SCRIPTS;
 
 /** The version of a replica group's member, by its response to a group check. */
 export function memberVersion(

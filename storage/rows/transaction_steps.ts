@@ -19,7 +19,11 @@ import {
   versionInOperand,
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
-import { isSmallTransaction, transactionBytes } from "../../src/schema/messages/write_size.ts";
+import {
+  isLargeTransaction,
+  isSmallTransaction,
+  transactionBytes,
+} from "../../src/schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
@@ -57,6 +61,7 @@ export function precheckStep(
 
 /** The first version that can read the lock or record that a step stores. */
 function versionFor(step: Of<"lock" | "commit">): number {
+  if (step.kind === "lock" && isLargeTransaction(step.parts)) return Version.LARGE_SCRIPTS;
   const isSmall = step.kind === "commit"
     ? step.parties.length <= SMALL_TRANSACTION_KEYS_MAX
     : step.parts.length === 1 && isSmallTransaction(step.parts) &&

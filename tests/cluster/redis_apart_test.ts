@@ -83,7 +83,8 @@ Deno.test("Redis commands on keys of several partitions do what they do on one",
   await withCluster({ replicas: 1 }, async (cluster) => {
     await cluster.probe.createTable("t", 16, 1, TYPES);
     await cluster.waitForTable("t", 1);
-    await using front = await new Front(cluster, ["--redis-tables=t"]).start();
+    await using front = await new Front(cluster, ["--redis-tables=t", "--memory-limit=1GiB"])
+      .start();
     using client = await RawClient.connect(front.address);
     using other = await RawClient.connect(front.address);
     for (const lines of [STRINGS, COLLECTIONS, SCRIPTS, TRANSACTION]) await says(client, lines);

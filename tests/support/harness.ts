@@ -53,6 +53,16 @@ export const TEST_SETTINGS: Readonly<Record<string, string | number | boolean>> 
   "shards": 1,
 };
 
+/** Restores the failure detection of a server without settings. */
+export const DEFAULT_TIMINGS: Readonly<Record<string, string>> = {
+  "beacon-interval": "1s",
+  "beacon-timeout": "700ms",
+  "lease": "auto",
+  "lease-safety": "250ms",
+  "grace": "auto",
+  "failure-check": "250ms",
+};
+
 const WAIT_MS = 60_000;
 
 /** A running cluster; names are m1, r1, r2, ... */

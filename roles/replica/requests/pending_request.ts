@@ -11,6 +11,11 @@ import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_forma
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import type { RowRange } from "../../../src/schema/row_span.ts";
+import { LARGE_READ_BUSY } from "../../../src/redis/evaluator/values/limits.ts";
+import { memoryOf } from "../../../src/redis/evaluator/view/evaluation_memory.ts";
+import { threadMemory } from "../../../src/runtime/thread_memory.ts";
+
+const memory = memoryOf(threadMemory);
 
 /** A load reads ahead to this many rows, unless those have more bytes than this, because the next commands will need them. */
 const ROWS_MIN = 64;
@@ -19,8 +24,10 @@ const AHEAD_BYTES = 256 * 1024;
 const WHOLE_RANGE_ROWS = 50_000;
 /** An evaluation that asks for ranges so often does not converge. */
 const ROUNDS_MAX = 100;
-/** Rows that one request may hold in memory. */
+/** Rows that every request may hold in memory. One request at a time may hold more, if the memory budget allows it. */
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
+/** Loading a row and evaluating it a few times takes about 10 µs. */
+const LOADED_ROWS_PER_MS = 80;
 /** A request that holds this many bytes of rows is expected to have a long evaluation. */
 const LONG_BYTES = 2 * 1024 * 1024;
 /** A request that has needed this many loads may be asking for rows that depend on the time, which differ in each attempt. */
@@ -100,8 +107,18 @@ export class MissingRows {
   #lacksTurn = false;
   #isLong = false;
 
-  constructor(turns: LongEvaluations) {
+  /** Whether the request is one page of a longer read, whose client asks for less after a refusal. */
+  isPage = false;
+  readonly #leftMs: () => number;
+
+  /** @param leftMs Returns the time until the deadline of the request. */
+  constructor(turns: LongEvaluations, leftMs = () => Infinity) {
     this.#turns = turns;
+    this.#leftMs = leftMs;
+  }
+
+  get loadableRows(): number {
+    return Math.floor(this.#leftMs() * LOADED_ROWS_PER_MS);
   }
 
   /** Whether a long evaluation may continue. A request that has waited for its turn always may. */
@@ -172,7 +189,11 @@ export class MissingRows {
       if (!counted.has(identity)) this.#bytes += bytes;
       counted.add(identity);
       if (this.#bytes > HELD_BYTES_MAX) {
-        return tooMuch(`The command needs more than ${HELD_BYTES_MAX} bytes of rows at once`);
+        const most = Math.max(HELD_BYTES_MAX, this.isPage ? 0 : memory.limits.readBytes);
+        if (this.#bytes > most) {
+          return tooMuch(`The command needs more than ${most} bytes of rows at once`);
+        }
+        if (!memory.tryLargeRead(this)) return { code: Err.BUSY, detail: LARGE_READ_BUSY };
       }
       if (this.#rounds >= ROUNDS_USUAL) await this.#loadNeighbours(engine, range);
     }
@@ -197,6 +218,7 @@ export class MissingRows {
   }
 
   release(): void {
+    memory.endLargeRead(this);
     while (this.#releases.length > 0) this.#releases.shift()!();
   }
 }

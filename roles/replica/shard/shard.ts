@@ -37,6 +37,7 @@ import {
 import { EngineMemory, memtableBytesOn } from "../../../storage/engine/engine_memory.ts";
 import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
+import { raiseEvaluationLimits } from "../../server/evaluation_limits.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
 import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
@@ -162,6 +163,7 @@ export class Shard implements ShardLink {
     const { clusterSecret, tls } = plan.security;
     const limitBytes = memoryLimit(plan.settings.memory.limit).bytes;
     threadMemory.configure({ limitBytes, threads: plan.shardCount, kind: "storage" });
+    raiseEvaluationLimits("replica", plan.settings);
     this.#book = new AccessBook(clusterSecret);
     this.#tls = tls === undefined ? undefined : new TlsBook(tls);
     const { dataDirReserveBytes: reserveBytes, writeStopFreeBytes: stopBytes } = replicaServer;

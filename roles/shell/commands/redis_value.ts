@@ -2,7 +2,7 @@
 // Redis clients see.
 
 import { concatBytes, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
-import { ROWS_READ_MAX } from "../../../src/redis/evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../../src/redis/evaluator/values/limits.ts";
 import { callIn, DATABASES } from "../../../src/redis/evaluator/values/databases.ts";
 import type { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { doubleText, type Reply } from "../../../src/redis/evaluator/values/reply.ts";
@@ -98,7 +98,7 @@ async function readPage(
   }
   if (type === "unknown") throw new Error("The key is corrupt, or was written by a later version");
   // A command cannot count to the last ranks of a larger sorted set, so that is listed by member.
-  const isRanked = type === "zset" && (start > 0 || (start === 0 && size < ROWS_READ_MAX));
+  const isRanked = type === "zset" && (start > 0 || (start === 0 && size <= BASE_LIMITS.rows));
   if (!isRanked) return await scanPage(call, type, from, count);
   const rows = pairsOf(await call("zrange", start, start + count - 1, "WITHSCORES"));
   return { columns: ["member", "score"], rows, next: after(rows.length) };

@@ -38,6 +38,7 @@ import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import { type SnapshotClient, TableSnapshot } from "./table_snapshot.ts";
+import { LARGE_READ_BUSY } from "../../redis/evaluator/values/limits.ts";
 import { needsPaging } from "../../redis/evaluator/view/row_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
@@ -59,6 +60,8 @@ const TRACKED_KEYS_MAX = 1000;
 /** An evaluation over so many bytes of rows waits for a turn. */
 const LONG_READ_BYTES = 2 * 1024 * 1024;
 
+const memory = memoryOf(threadMemory);
+
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
 /** The user cannot lock the keys of a table that the commands only read. */
@@ -71,7 +74,7 @@ function keysNamed(calls: readonly TableCall[], tables: TableSet): readonly Uint
     for (const id of tables.idsOf(call)) {
       // This also refuses a key that is too long.
       keys.set(latin(headKey(id)), id);
-      checkKeys(keys.size);
+      checkKeys(keys.size, memory.limits);
     }
   }
   return [...keys.values()];
@@ -79,7 +82,9 @@ function keysNamed(calls: readonly TableCall[], tables: TableSet): readonly Uint
 
 /** No other command may commit before one that has to run page by page. @throws {BeyondTransaction} */
 function withinBudget(reply: Reply): Reply {
-  if (needsPaging(reply)) throw new BeyondTransaction("A command exceeds its row budget");
+  if (needsPaging(reply)) {
+    throw new BeyondTransaction("A command exceeds its row budget", memory.limits);
+  }
   return reply;
 }
 
@@ -122,6 +127,8 @@ function partOf(
 
 /** Commands with what they have read so far. */
 interface Try extends Timing {
+  /** Shared by all tries. Large reads postpone the deadline by this much. */
+  readonly extra: { ms: number };
   readonly tables: TableSet;
   readonly calls: readonly TableCall[];
   /** Hash keys that they name. */
@@ -158,6 +165,11 @@ type TryState = Pick<
   | "tracksAbsence"
   | "reads"
 >;
+
+function timingOf({ startedAt, deadline, triesOnce = false, extra, rows }: Try): Timing {
+  const bytesMax = rows.memory.limits.changedBytes;
+  return { startedAt, deadline: deadline + extra.ms, triesOnce, bytesMax };
+}
 
 function isWrite({ calls }: Pick<Try, "calls">): boolean {
   return calls.some(isWriteCall);
@@ -238,7 +250,7 @@ export class ApartCommands {
       const all = [...named, ...seen];
       const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
       const extraMs = extraTimeoutMs(isLarge ? all.length : 0, argumentBytes(calls));
-      const timing = { startedAt, deadline: usualDeadline + extraMs, triesOnce };
+      const timing = { startedAt, deadline: usualDeadline + extraMs, triesOnce, extra: { ms: 0 } };
       const same = {
         tables,
         calls,
@@ -274,7 +286,7 @@ export class ApartCommands {
     let locksReads = true;
     let holdMs: number | undefined;
     for (let tries = 1;; tries++) {
-      const rows = new FetchedRows(memoryOf(threadMemory), readAhead.isOn);
+      const rows = new FetchedRows(memory, readAhead.isOn);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
       const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX
         ? 1
@@ -305,7 +317,7 @@ export class ApartCommands {
           if (forbidsReadLocks(own, error)) return FORBIDDEN;
           throw error;
         },
-      );
+      ).finally(() => rows.release());
       if (replies === FORBIDDEN) locksReads = false;
       else if (replies !== CONFLICT) return replies;
       if (same.triesOnce) {
@@ -313,7 +325,7 @@ export class ApartCommands {
       }
       if (rows.keys.length > 0) touched = rows.keys;
       if (rows.isLarge) workMs = Math.max(workMs, this.#transactor.now() - before);
-      await this.#transactor.rest(tries, same.deadline);
+      await this.#transactor.rest(tries, timingOf(own).deadline);
     }
   }
 
@@ -375,7 +387,7 @@ export class ApartCommands {
       partOf(own, new FetchedKey(hashKey))
     );
     try {
-      const { state } = await this.#transactor.commitHeld(home, keys, make, own, tries, {
+      const { state } = await this.#transactor.commitHeld(home, keys, make, timingOf(own), tries, {
         workMs,
         validate,
       });
@@ -452,7 +464,7 @@ export class ApartCommands {
 
   /** @returns False: a key has changed since it was read before. */
   async #read(own: Try, wanted: ReadonlyMap<FetchedKey, WantedRows>): Promise<boolean> {
-    const { rows, deadline } = own;
+    const { rows, extra } = own;
     const modes = new Map(own.tables.all.map((table) => [table, readModeOf(own, table)]));
     if (wanted.size >= own.named.length && wanted.size > 0) own.holdMs = undefined;
     const queries = Array.from(wanted, ([key, some]) => {
@@ -468,25 +480,26 @@ export class ApartCommands {
       };
     });
     let isSame = true;
-    own.reads += await fetchRows(
-      this.#transactor,
-      queries,
-      deadline,
-      (query, found, versions) => {
+    own.reads += await fetchRows(this.#transactor, queries, {
+      deadline: () => own.deadline + extra.ms,
+      onRows: (query, found) => rows.take(query.key, query.wanted, found),
+      onPage: (query, found, versions) => {
         const { key, table } = query;
         if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
-        rows.take(key, query.wanted, found);
-        if (
-          this.#facts.get(table)?.nowMs === found.nowMs && this.#hasFacts(own, table)
-        ) return;
+        if (!rows.charge(key, found)) throw new StoreError(Err.BUSY, LARGE_READ_BUSY);
+        if (rows.isLarge) extra.ms = Math.max(extra.ms, extraTimeoutMs(0, rows.bytes));
+        if (this.#facts.get(table)?.nowMs === found.nowMs && this.#hasFacts(own, table)) {
+          return isSame;
+        }
         this.#facts.set(table, {
           rules: found.rules,
           nowMs: found.nowMs,
           at: this.#transactor.now(),
           mayRead: query.mode.existenceOnly !== "write",
         });
+        return isSame;
       },
-    );
+    });
     return isSame;
   }
 
@@ -518,7 +531,7 @@ export class ApartCommands {
 
   async #commit(own: Try, parts: readonly TablePart[]): Promise<boolean> {
     try {
-      const { state } = await this.#transactor.commit(parts, own, own.tries);
+      const { state } = await this.#transactor.commit(parts, timingOf(own), own.tries);
       const now = this.#transactor.now();
       for (const table of new Set(parts.map(({ table }) => table))) this.#wroteAt.set(table, now);
       return state === "done";

@@ -3,6 +3,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
+import { REDIS_LIMIT } from "../../base/frozen_texts.ts";
 import { threadEvaluations } from "../../runtime/long_evaluations.ts";
 import { decodeReply, Refusal } from "../../redis/evaluator/values/reply.ts";
 import { RANGE_MISSES_MAX } from "../../redis/evaluator/evaluation/evaluation_context.ts";
@@ -20,6 +21,7 @@ import { BATCH_KEYS_MAX } from "../transactions/row_batches.ts";
 import { notCommitted } from "../transactions/scope.ts";
 import type { TableKey } from "../transactions/steps.ts";
 import { loadRoutes, type Partition, type Transactor } from "../transactions/transactor.ts";
+import { RowPages } from "./row_pages.ts";
 import { headKey } from "./structures.ts";
 
 /** What to read of one key. */
@@ -52,60 +54,87 @@ const READ = spec({
   },
 });
 
+/** The caller of {@link fetchRows}. */
+export interface RowReceiver<Q> {
+  /** Monotonic ms. It may move while rows arrive. */
+  deadline(): number;
+  /** Receives each page, with the versions of the head and the `others`. @returns Whether further pages are of use. */
+  onPage(query: Q, page: FoundRows, versions: readonly number[]): boolean;
+  /** Receives all rows of a query after its last page. */
+  onRows?(query: Q, rows: RowPages["found"]): void;
+}
+
 /**
- * @param deadline Monotonic ms.
- * @param take Receives the rows of each query, and the versions of its head and its `others`.
  * @returns The number of responses. The rows of one response held together.
  * @throws {StoreError | Refusal} Always "not done", because all reads precede the commit
  */
 export async function fetchRows<Q extends RowQuery>(
   transactor: Transactor,
   queries: readonly Q[],
-  deadline: number,
-  take: (query: Q, found: FoundRows, versions: readonly number[]) => void,
+  receiver: RowReceiver<Q>,
 ): Promise<number> {
+  const progress = new Map(queries.map((query) => [query, new RowPages(query.wanted)]));
   const send = async (partition: Partition, batch: readonly Q[]): Promise<number> => {
     const first = batch[0]!;
-    const request = requestFor(batch);
+    const request = requestFor(batch, progress);
+    const deadline = receiver.deadline();
     let response;
     try {
       response = batch.length === 1
         ? await transactor.ask(first.table, READ, request, first.hashKey, deadline)
         : (await transactor.askPartition(partition, READ, request, deadline)).result;
     } catch (error) {
-      const code = batch.length > 1 && error instanceof StoreError ? error.code : Err.OK;
-      if (code === Err.PARENT_PARTITION_MISUSED) return await sendAll(batch);
+      const code = error instanceof StoreError ? error.code : Err.OK;
+      if (code === Err.PARENT_PARTITION_MISUSED && batch.length > 1) return await sendAll(batch);
       if (code !== Err.INVALID_DATA && code !== Err.FRAME_TOO_LARGE) throw notCommitted(error);
-      // The rows are too much for one response. One half after the other, so that `take` can end a read that is too large.
+      if (batch.length === 1) {
+        if (!progress.get(first)!.shrink()) throw notCommitted(error);
+        return await send(partition, batch);
+      }
+      // The rows are too much for one response. One half after the other, so that the receiver can end a read that is too large.
       const half = batch.length >> 1;
       return await send(partition, batch.slice(0, half)) + await send(partition, batch.slice(half));
     }
     let at = 0;
+    const unfinished: Q[] = [];
     for (const [i, query] of batch.entries()) {
-      const reply = response.replies[i];
+      const [reply, pages] = [response.replies[i], progress.get(query)!];
+      const versions = response.versions.slice(at, at += 1 + query.others.length);
       if (reply?.kind === "error") {
+        if (REDIS_LIMIT.test(reply.text) && pages.shrink()) {
+          unfinished.push(query);
+          continue;
+        }
         // A server without transactions does not know the command that reads the rows.
         await transactor.requireSupport(query, deadline);
         throw new Refusal(reply.text);
       }
       if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");
-      const versions = response.versions.slice(at, at += 1 + query.others.length);
-      const decode = (): void => take(query, foundRowsIn(reply.value), versions);
+      const decode = (): void => {
+        const page = foundRowsIn(reply.value);
+        if (!receiver.onPage(query, page, versions)) return;
+        if (pages.add(page, reply.value.length)) receiver.onRows?.(query, pages.found);
+        else unfinished.push(query);
+      };
       if (query.wanted.ranges.length === 0 || reply.value.length < LONG_DECODING_BYTES) decode();
       else await threadEvaluations.run(decode);
     }
-    return 1;
+    let responses = 1;
+    for (const query of unfinished) responses += await send(partition, [query]);
+    return responses;
   };
   const sendAll = async (all: readonly Q[]): Promise<number> => {
-    const counts = await Promise.all((await partitionsOf(all, deadline)).map(async (one) => {
-      let count = 0;
-      const hasRanges = one.queries.some(({ wanted }) => wanted.ranges.length > 0);
-      const size = hasRanges ? RANGE_MISSES_MAX : BATCH_KEYS_MAX;
-      for (let at = 0; at < one.queries.length; at += size) {
-        count += await send(one, one.queries.slice(at, at + size));
-      }
-      return count;
-    }));
+    const counts = await Promise.all(
+      (await partitionsOf(all, receiver.deadline())).map(async (one) => {
+        let count = 0;
+        const hasRanges = one.queries.some(({ wanted }) => wanted.ranges.length > 0);
+        const size = hasRanges ? RANGE_MISSES_MAX : BATCH_KEYS_MAX;
+        for (let at = 0; at < one.queries.length; at += size) {
+          count += await send(one, one.queries.slice(at, at + size));
+        }
+        return count;
+      }),
+    );
     return counts.reduce((sum, count) => sum + count, 0);
   };
   return await sendAll(queries);
@@ -130,7 +159,7 @@ async function partitionsOf<Q extends RowQuery>(
   return [...partitions.values()];
 }
 
-function requestFor(batch: readonly RowQuery[]) {
+function requestFor(batch: readonly RowQuery[], progress: ReadonlyMap<RowQuery, RowPages>) {
   return {
     ...PLAIN_READ,
     waitsForIndex: true,
@@ -142,8 +171,8 @@ function requestFor(batch: readonly RowQuery[]) {
       headKey(hashKey),
       ...others.map((sortKey) => encodeKey(hashKey, sortKey)),
     ]),
-    commands: batch.map(({ hashKey, wanted }) => {
-      const { name, args } = storedRowsCall(hashKey, wanted);
+    commands: batch.map((query) => {
+      const { name, args } = storedRowsCall(query.hashKey, progress.get(query)!.page);
       return { name, args: [...args] };
     }),
   };

@@ -158,9 +158,13 @@ export class TableSnapshot {
     };
     const versions: number[] = [];
     const queries = hashKeys.map((hashKey, i) => ({ ...same, hashKey, i }));
-    await fetchRows(transactor, queries, deadline, ({ i }, { rules }, [version]) => {
-      versions[i] = version!;
-      this.rules = rules;
+    await fetchRows(transactor, queries, {
+      deadline: () => deadline,
+      onPage: ({ i }, { rules }, [version]) => {
+        versions[i] = version!;
+        this.rules = rules;
+        return false;
+      },
     });
     return versions;
   }

@@ -8,7 +8,7 @@ import {
   TRANSACTION_KEYS_MAX,
   type TransactionPart,
 } from "../../schema/messages/transaction_records.ts";
-import { TRANSACTION_BYTES_MAX, transactionBytes } from "../../schema/messages/write_size.ts";
+import { TRANSACTION_BYTES_MAX, transactionSizeProblem } from "../../schema/messages/write_size.ts";
 import type { RoutedPart } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
 import type { RouteMap } from "../routes/route_map.ts";
@@ -41,7 +41,10 @@ export function extraTimeoutMs(keys: number, bytes: number): number {
 }
 
 /** @throws {StoreError} If the transaction is empty or too large */
-export function checkBounds(parts: readonly TransactionPart[]): void {
+export function checkBounds(
+  parts: readonly TransactionPart[],
+  bytesMax = TRANSACTION_BYTES_MAX,
+): void {
   if (parts.length === 0) {
     throw new StoreError(Err.INVALID_ARGUMENT, "A transaction needs at least one hash key");
   }
@@ -49,11 +52,8 @@ export function checkBounds(parts: readonly TransactionPart[]): void {
     const text = `The transaction has ${parts.length} hash keys, at most ${TRANSACTION_KEYS_MAX}`;
     throw new StoreError(Err.INVALID_DATA, `${text} are allowed`);
   }
-  const bytes = transactionBytes(parts);
-  if (bytes > TRANSACTION_BYTES_MAX) {
-    const text = `The transaction has ${bytes} bytes of keys and values, at most`;
-    throw new StoreError(Err.INVALID_DATA, `${text} ${TRANSACTION_BYTES_MAX} are allowed`);
-  }
+  const problem = transactionSizeProblem(parts, bytesMax);
+  if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem);
 }
 
 /** The order in which all clients lock hash keys. */

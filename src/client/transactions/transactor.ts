@@ -7,12 +7,17 @@ import { backoffMs } from "../../base/clock.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import {
   type LockWait,
+  PART_CHANGES_MAX,
   SMALL_TRANSACTION_KEYS_MAX,
   type TransactionName,
   type TransactionPart,
   type TransactionResult,
 } from "../../schema/messages/transaction_records.ts";
-import { isSmallTransaction, transactionBytes } from "../../schema/messages/write_size.ts";
+import {
+  isLargeTransaction,
+  isSmallTransaction,
+  transactionBytes,
+} from "../../schema/messages/write_size.ts";
 import { NO_NODE, tableOf } from "../../base/ids.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import { Version } from "../../schema/cluster_version.ts";
@@ -79,6 +84,8 @@ export interface Timing {
   readonly deadline: number;
   /** There will be no second attempt, so the first one waits for locks at the servers. */
   readonly triesOnce?: boolean;
+  /** A higher size limit than the usual one. */
+  readonly bytesMax?: number;
 }
 
 /** The locks that a transaction holds before its commit. */
@@ -105,6 +112,7 @@ interface Attempt extends CommitHooks {
   /** How much longer than usual its locks last, ms. */
   extraMs: number;
   readonly wait: LockWait | undefined;
+  readonly bytesMax: number | undefined;
   /** See {@link Transactor.commitHeld}. */
   readonly make?: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>;
   /** Writes that have their slots, and wait at their gates. */
@@ -223,14 +231,14 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    { startedAt, deadline, triesOnce = false }: Timing,
+    { startedAt, deadline, triesOnce = false, bytesMax }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
     const locksFirst = hooks.make !== undefined;
     const keyed = locksFirst ? parts.slice(1) : parts;
     const plain = keyed.map(({ part }) => part);
-    if (!locksFirst || plain.length > 0) checkBounds(plain);
+    if (!locksFirst || plain.length > 0) checkBounds(plain, bytesMax);
     const isSmall = isSmallTransaction(plain);
     let isWide = false;
     try {
@@ -249,7 +257,7 @@ export class Transactor {
       if (commit.protocol === "twoPhase") {
         await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      const state = { commit, isWide, extraMs: 2 * extraMs, wait };
+      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
       const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
@@ -336,7 +344,7 @@ export class Transactor {
     const parts = await attempt.make!(locksOf(attempt));
     if (parts === undefined) return { kind: "declined" };
     const plain = parts.map(({ part }) => part);
-    if (plain.length > 0) checkBounds(plain);
+    if (plain.length > 0) checkBounds(plain, attempt.bytesMax);
     const isSmall = isSmallTransaction(plain);
     const routes = await this.#routesFor(parts, isSmall, deadline);
     if (!isSmall) {
@@ -408,14 +416,20 @@ export class Transactor {
   ): Promise<TableRoutes> {
     const tables = [...new Set(parts.map(({ table }) => table))];
     // An unknown version is no obstacle: it also means that a server is down, and each partition checks its own members.
+    // A large transaction is the exception, because an earlier primary cannot decode it.
+    const isLarge = !isSmall && isLargeTransaction(parts.map(({ part }) => part));
     const isOld = (routes: TableRoutes) =>
-      [...routes.values()].some(({ clusterVersion }) => clusterVersion === Version.TRANSACTIONS);
+      [...routes.values()].some(({ clusterVersion = 0 }) =>
+        isLarge ? clusterVersion < Version.LARGE_SCRIPTS : clusterVersion === Version.TRANSACTIONS
+      );
     const routes = await this.#routesOf(tables, deadline, false);
     if (isSmall || !isOld(routes)) return routes;
     const fresh = await this.#routesOf(tables, deadline, true);
     if (!isOld(fresh)) return fresh;
-    const text =
-      `A transaction may have at most ${SMALL_TRANSACTION_KEYS_MAX} hash keys and 1 MiB until all servers are upgraded`;
+    const most = isLarge
+      ? `${PART_CHANGES_MAX} changes of one hash key and 24 MiB`
+      : `${SMALL_TRANSACTION_KEYS_MAX} hash keys and 1 MiB`;
+    const text = `A transaction may have at most ${most} until all servers are upgraded`;
     throw new StoreError(Err.INVALID_DATA, text);
   }
 

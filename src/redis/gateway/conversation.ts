@@ -67,6 +67,11 @@ function readingForm(command: Command, args: readonly Uint8Array[]): Command {
     : form;
 }
 
+function firstKeyOf(command: Command, args: readonly Uint8Array[]): Uint8Array | undefined {
+  const keys = keysIn(command, args);
+  return "kind" in keys ? undefined : keys[0];
+}
+
 function isFailure(reply: FrontReply): boolean {
   return reply.kind === "error" && !(reply instanceof StreamedReply);
 }
@@ -370,8 +375,10 @@ export class Conversation {
     const count = this.#count;
     const take = (given: Reply) => {
       const reply = monitors.answerOf(given, client);
-      if (isFailure(reply)) count!.failed++;
-      else if (command.access === "read") counts.found(!isNothing(reply));
+      if (isFailure(reply)) {
+        count!.failed++;
+        counts.checkLimit(reply, command.name, client, () => firstKeyOf(command, args));
+      } else if (command.access === "read") counts.found(!isNothing(reply));
       arrivals.done(table, command, args);
       const shown = cursorReply(command.name, reply, cursors);
       const answer = shape?.(shown) ?? shown;
@@ -406,8 +413,10 @@ export class Conversation {
     }
     const { silence } = this.#client;
     const count = this.#count;
+    const { transaction } = this.#client;
     const reply = await answerOf(own, this.#client, args, own.runAlone);
     if (isFailure(reply)) count!.failed++;
+    this.#checkLimits(own.name, reply, transaction);
     this.#outdateCopies(own, args);
     // CLIENT REPLY speaks of the answers after its own, except that it is silent when it says so.
     const isSwitch = this.#client.silence !== silence;
@@ -415,6 +424,19 @@ export class Conversation {
     if (isSwitch || this.#isWanted()) this.#answers.push(reply);
     else discard(reply);
     await this.#write();
+  }
+
+  /** A command inside EXEC may have been refused alone. */
+  #checkLimits(name: string, reply: FrontReply, transaction: Client["transaction"]): void {
+    const client = this.#client;
+    const isExec = name === "exec" && reply.kind === "array";
+    for (const [i, one] of (isExec ? reply.items : [reply]).entries()) {
+      if (one.kind !== "error") continue;
+      client.host.counts.checkLimit(one, name, client, () => {
+        const queued = transaction?.commands[i];
+        return queued && "command" in queued ? firstKeyOf(queued.command, queued.args) : undefined;
+      });
+    }
   }
 
   /** A write of the front's own has ended. */

@@ -1,7 +1,9 @@
 // What a front has counted since it began: calls of each command, their time, errors, and the slow ones. INFO, SLOWLOG and
 // LATENCY tell it. A call costs a few additions, and the clock is read for all that came together; docs/develop/redis-compatibility.md, "INFO and statistics".
 
-import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { REDIS_LIMIT } from "../../base/frozen_texts.ts";
+import type { Reply } from "../evaluator/values/reply.ts";
 
 /** Buckets of times: four for each power of two of microseconds, up to half an hour. */
 const BUCKETS = 124;
@@ -26,6 +28,7 @@ export interface CommandMetrics {
   /** @param code First word of an answer that is an error */
   failed(code: string): void;
   ranKeyByKey(name: string): void;
+  exceededLimit(details: Readonly<Record<string, string | undefined>>): void;
   /** Commands that came together are answered. */
   took(ms: number): void;
 }
@@ -205,6 +208,30 @@ export class Counts {
 
   /** A command on several keys runs without atomicity. */
   readonly ranKeyByKey = (name: string): void => this.#metrics?.ranKeyByKey(name);
+
+  /**
+   * Reports a reply that refuses a request because of its cost, since queue libraries swallow that error.
+   *
+   * @param keyOf Returns the first key of the request.
+   */
+  checkLimit(
+    reply: Reply,
+    command: string,
+    sender: Sender & { readonly keyspace: { readonly table: string } },
+    keyOf: () => Uint8Array | undefined,
+  ): void {
+    if (reply.kind !== "error" || !REDIS_LIMIT.test(reply.text)) return;
+    const { remote, keyspace: { table } } = sender;
+    const key = keyOf()?.subarray(0, SLOW_WORD_BYTES);
+    const details = {
+      command,
+      table,
+      key: key && fromUtf8(key),
+      client: remote,
+      error: reply.text,
+    };
+    this.#metrics?.exceededLimit(details);
+  }
 
   /** An answer is an error. */
   failed(text: string): void {

@@ -14,7 +14,7 @@ import {
   replyBytesOf,
   textReply,
 } from "../evaluator/values/reply.ts";
-import { TOGETHER_MAX } from "../evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../evaluator/values/limits.ts";
 import { keysNamedBy } from "../evaluator/commands/command_table.ts";
 import {
   keysListed,
@@ -87,9 +87,9 @@ export class ListingRounds {
       if (words === undefined) continue;
       const script = this.#original[i]!;
       const reply = await this.#replyTo(words, databasesOf(this.#client).indexOf(script.keyspace));
-      if ((this.#bytes += replyBytesOf(reply)) > TOGETHER_MAX.answerBytes) {
+      if ((this.#bytes += replyBytesOf(reply)) > BASE_LIMITS.replyBytes) {
         throw new Refusal(
-          `ERR commands such as KEYS may return at most ${TOGETHER_MAX.answerBytes} bytes to scripts; nothing was written`,
+          `ERR commands such as KEYS may return at most ${BASE_LIMITS.replyBytes} bytes to scripts; nothing was written`,
         );
       }
       const listings = this.#listings[i] ??= [];

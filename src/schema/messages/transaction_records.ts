@@ -23,6 +23,11 @@ export const TRANSACTION_KEYS_MAX = 100_000;
 /** The same limit in servers before `Version.LARGE_WRITES`, which lock each hash key separately. */
 export const SMALL_TRANSACTION_KEYS_MAX = 100;
 
+/** Changes of one hash key. Only Redis commands may have more, from `Version.LARGE_SCRIPTS` on. */
+export const PART_CHANGES_MAX = 100_000;
+/** The changes of a transaction beyond the usual limits. A primary locks or applies them without a pause. */
+export const LARGE_CHANGES_MAX = 600_000;
+
 /** Names a transaction for ever: its commit has this session and sequence in the partition of the hash key. */
 export const transactionName = struct({
   table: u32,
@@ -90,7 +95,7 @@ export const transactionPart = struct({
       expireTs: i53,
       increment: i64,
     }),
-    100_000,
+    LARGE_CHANGES_MAX,
   ),
   /** Sort keys whose values come with the answer, as they were before the changes. */
   reads: list(bytes, 100_000),
@@ -126,10 +131,13 @@ export type LockedRow = Of<typeof lockedRow>;
 
 /** The row of a lock, stored under its first hash key: what the rows become if the transaction is committed. */
 export const lockedRows = struct({
-  rows: list(lockedRow, 100_000),
+  rows: list(lockedRow, LARGE_CHANGES_MAX),
   /** The lock's further hash keys. */
   others: withDefault(
-    list(struct({ hashKey: bytes, rows: list(lockedRow, 100_000) }), TRANSACTION_KEYS_MAX),
+    list(
+      struct({ hashKey: bytes, rows: list(lockedRow, LARGE_CHANGES_MAX) }),
+      TRANSACTION_KEYS_MAX,
+    ),
     [],
   ),
 });

@@ -2,7 +2,12 @@
 // server would. Keys and values count, with the hash key once per row. See docs/reference/data-operations.md, "Writes".
 
 import type { CheckAndMutate, CheckAndSet, MultiPut, MultiRemove } from "./client_rpc.ts";
-import { SMALL_TRANSACTION_KEYS_MAX, type TransactionPart } from "./transaction_records.ts";
+import {
+  LARGE_CHANGES_MAX,
+  PART_CHANGES_MAX,
+  SMALL_TRANSACTION_KEYS_MAX,
+  type TransactionPart,
+} from "./transaction_records.ts";
 import type { RequestOf } from "./rpc.ts";
 import type { Structure } from "./structure_rpc.ts";
 
@@ -119,7 +124,29 @@ export function transactionBytes(parts: readonly TransactionPart[]): number {
 /** Whether a transaction is within the limits of servers before `Version.LARGE_WRITES`. */
 export function isSmallTransaction(parts: readonly TransactionPart[]): boolean {
   return parts.length <= SMALL_TRANSACTION_KEYS_MAX &&
+    parts.every(({ changes }) => changes.length <= PART_CHANGES_MAX) &&
     parts.reduce((sum, part) => sum + transactionPartBytes(part), 0) <= WRITE_BYTES_MAX;
+}
+
+/** Whether a transaction needs `Version.LARGE_SCRIPTS`. */
+export function isLargeTransaction(parts: readonly TransactionPart[]): boolean {
+  return parts.some(({ changes }) => changes.length > PART_CHANGES_MAX) ||
+    transactionBytes(parts) > TRANSACTION_BYTES_MAX;
+}
+
+/** Why a transaction is too large; `undefined` if it is not. */
+export function transactionSizeProblem(
+  parts: readonly TransactionPart[],
+  bytesMax: number,
+): string | undefined {
+  if (!isLargeTransaction(parts)) return undefined;
+  const bytes = transactionBytes(parts);
+  if (bytes > bytesMax) {
+    return `The transaction has ${bytes} bytes of keys and values, at most ${bytesMax} are allowed`;
+  }
+  const changes = parts.reduce((sum, part) => sum + part.changes.length, 0);
+  if (changes <= LARGE_CHANGES_MAX) return undefined;
+  return `The transaction has ${changes} changes, at most ${LARGE_CHANGES_MAX} are allowed`;
 }
 
 /** Why a write of so many bytes is refused; `undefined` if it is not. */

@@ -36,7 +36,7 @@ import {
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
 import { type Evaluate, rulesWith } from "../../../../src/redis/evaluator/view/context.ts";
-import { TOGETHER_MAX } from "../../../../src/redis/evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../../../src/redis/evaluator/values/limits.ts";
 import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/formats/heads.ts";
 import { memoryOf } from "../../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
@@ -72,9 +72,12 @@ import { KeyBusy } from "../../../../src/redis/evaluator/formats/marks.ts";
 import { EditRunner } from "./edit_runner.ts";
 
 const MIB = 1024 * 1024;
-const TOO_MUCH_WORK = `not executed: a transaction may write ${
-  TOGETHER_MAX.changedBytes / MIB
-} MiB, reply with ${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`;
+
+function tooMuchWork(): string {
+  const written = Math.floor(memoryOf(threadMemory).limits.changedBytes / MIB);
+  const replied = BASE_LIMITS.replyBytes / MIB;
+  return `not executed: a transaction may write ${written} MiB, reply with ${replied} MiB, and take about a second`;
+}
 
 /** What the handlers need of their shard. */
 export interface StructureHost {
@@ -265,7 +268,8 @@ class StructureDesk {
     evaluate: Evaluate,
   ): void {
     const { admission, clock, logger, traces } = this.#host;
-    const missing = new MissingRows(admission.longEvaluations);
+    const missing = this.#missingRows(call);
+    missing.isPage = request.commands[0]?.name === "stored rows";
     const draw = {};
     // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
     const { partition, stale, stalenessMaxMs, keys, commands } = request;
@@ -322,6 +326,11 @@ class StructureDesk {
         pending.fail(...readFailure(error, logger));
       }
     }, missing);
+  }
+
+  #missingRows({ deadline }: { readonly deadline: number }): MissingRows {
+    const { admission, clock } = this.#host;
+    return new MissingRows(admission.longEvaluations, () => deadline - monoOf(clock));
   }
 
   #reorganize({ partition, waitsForIndex }: ReadRequest | WriteRequest, key: Uint8Array): boolean {
@@ -418,7 +427,7 @@ class StructureDesk {
     rights: number,
     bytes: number,
   ): void {
-    const missing = new MissingRows(this.#host.admission.longEvaluations);
+    const missing = this.#missingRows(call);
     const op: StructureOp = {
       kind: "structure",
       keys: request.keys,
@@ -439,7 +448,7 @@ class StructureDesk {
       reply: (response) => call.reply(response),
       // The replication core passes on only the code of a failed evaluation.
       fail: (code, detail) =>
-        call.fail(code, code === Err.INVALID_DATA ? detail ?? TOO_MUCH_WORK : detail),
+        call.fail(code, code === Err.INVALID_DATA ? detail ?? tooMuchWork() : detail),
     });
     const write = writeRequestOf(request, token, op, bytes);
     this.#host.admission.write(request.partition, write, token, rights, missing);

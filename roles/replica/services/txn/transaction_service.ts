@@ -25,9 +25,8 @@ import {
   TransactionVote,
 } from "../../../../src/schema/messages/transaction_rpc.ts";
 import {
-  sizeProblem,
-  TRANSACTION_BYTES_MAX,
   transactionBytes,
+  transactionSizeProblem,
 } from "../../../../src/schema/messages/write_size.ts";
 import {
   type LockWait,
@@ -45,6 +44,8 @@ import { keySetOf } from "../../../../storage/rows/locks.ts";
 import { waitForLocks } from "./lock_queue.ts";
 import { readBatch, readMoment } from "./moment_reads.ts";
 import { OpenTransactions } from "./open_transactions.ts";
+import { memoryOf } from "../../../../src/redis/evaluator/view/evaluation_memory.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
 
 /** Estimated bytes that a step costs beyond its keys and values. */
@@ -176,7 +177,7 @@ function submit(
   const problem = parts.map(partProblem).find((one) => one !== undefined);
   if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
   const bytes = transactionBytes(parts);
-  const tooLong = sizeProblem(bytes, TRANSACTION_BYTES_MAX);
+  const tooLong = transactionSizeProblem(parts, memoryOf(threadMemory).limits.changedBytes);
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
   const { partition, session, sequence, answeredBelow, follows, revision } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;

@@ -11,7 +11,7 @@ import { arityError, type CommandCall, fitsArity } from "../values/arguments.ts"
 import { type Command, eventsOf, factOf } from "./command.ts";
 import { type CommandContext, EMPTY_CONTEXT } from "../view/context.ts";
 import { Refusal, type Reply, replyBytesOf } from "../values/reply.ts";
-import { TOGETHER_MAX, TooLarge, TooManyRows } from "../values/limits.ts";
+import { BASE_LIMITS, TooLarge, TooManyRows } from "../values/limits.ts";
 import { contextIn } from "../view/database_context.ts";
 import { splitName, storedName } from "../values/databases.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
@@ -192,7 +192,7 @@ export function evaluate(context: CommandContext, call: CommandCall): Reply {
   if (call.rowsMax !== undefined && command.isPaged) {
     const { name, args, rowsMax } = call;
     const reply = evaluate(withRowBudget(context, rowsMax), { name, args });
-    return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? NEEDS_PAGING : reply;
+    return replyBytesOf(reply) > BASE_LIMITS.replyBytes ? NEEDS_PAGING : reply;
   }
   try {
     const isRecorded = command.access === "write" && recordsEvents(context.rules) &&

@@ -13,7 +13,7 @@ import {
 import { checkRows } from "../values/limits.ts";
 import { BOUNDED, type Command, commandsOf, type Events, METADATA, PAGED } from "./command.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, Refusal, type Reply } from "../values/reply.ts";
-import { type CommandContext, type Handler, rowBudgetOf } from "../view/context.ts";
+import { type CommandContext, type Handler, limitsOf, rowBudgetOf } from "../view/context.ts";
 import { moveEvents, popsFirst } from "./first_pops.ts";
 import { type ListHead, positionBytes, restOf } from "../formats/heads.ts";
 import { countArg, intArg, popCountArg } from "../values/numbers.ts";
@@ -53,7 +53,7 @@ export class List {
   read(from: number, to: number): Uint8Array[] {
     const { generation, first } = this.head;
     if (to - from > SINGLES_MAX) {
-      checkRows(to - from);
+      checkRows(to - from, limitsOf(this.key.context));
       const rows = this.key.members(generation, "element", this.#rangeOf(from, to));
       return rows.map(({ value }) => value);
     }

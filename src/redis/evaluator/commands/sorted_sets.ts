@@ -80,6 +80,10 @@ import type { EditName } from "../formats/stored_edit.ts";
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
 const REWRITTEN_MIN = 1000;
 const REWRITTEN_BYTES_MAX = 1024 * 1024;
+/** A removal of more bytes may exceed the limits of a script, so it rewrites the other members whenever they are smaller. */
+const COSTLY_BYTES = 8 * 1024 * 1024;
+/** What a member takes in each of its two rows besides its name. */
+const MEMBER_OVERHEAD_BYTES = 48;
 
 export function scoreOfMember({ key, head }: SortedSet, member: Uint8Array): number | undefined {
   const value = head && key.getMember(head.generation, "member", member);
@@ -103,7 +107,7 @@ export function removeScored({ key, head }: SortedSet, members: readonly Scored[
  * @returns How many go.
  */
 function removeRanks(context: CommandContext, set: Collection, range: SortedRange): number {
-  const { key, head, size: members } = set;
+  const members = set.size;
   const [first, last] = placesOf(members, range);
   const removed = Math.max(0, last - first + 1);
   if (removed < REWRITTEN_MIN || removed < 2 * (members - removed)) {
@@ -113,14 +117,39 @@ function removeRanks(context: CommandContext, set: Collection, range: SortedRang
   const left = [atPlaces(0, first - 1), atPlaces(last + 1, members - 1)]
     .flatMap((places) => readRange(set, places));
   if (left.reduce((sum, { member }) => sum + member.length, 0) > REWRITTEN_BYTES_MAX) {
-    removeScored(set, readRange(set, range));
-    return removed;
-  }
+    removeMost(context, set, readRange(set, range), () => left);
+  } else rewrite(context, set, left);
+  return removed;
+}
+
+function rowBytesOf(members: readonly Scored[]): number {
+  return members.reduce((sum, { member }) => sum + member.length + MEMBER_OVERHEAD_BYTES, 0);
+}
+
+/** Removes members, or rewrites the `others` if that is much cheaper, as it is for the due jobs of a backlog. */
+function removeMost(
+  context: CommandContext,
+  set: Collection,
+  members: readonly Scored[],
+  others: () => readonly Scored[],
+): void {
+  const bytes = rowBytesOf(members);
+  const left = bytes > COSTLY_BYTES && 2 * members.length > set.size ? others() : undefined;
+  if (left !== undefined && rowBytesOf(left) < bytes) rewrite(context, set, left);
+  else removeScored(set, members);
+}
+
+/** Stores members under a new generation, which leaves all other rows to the sweeper. */
+function rewrite(
+  context: CommandContext,
+  { key, head }: Collection,
+  left: readonly Scored[],
+): void {
+  if (left.length === 0) return key.remove();
   const next = { ...withoutRankIndex(head!), generation: context.nextGeneration(), members: 0 };
   const writer = new SortedSetWriter(key, next);
   for (const one of left) writer.put(one);
   writer.save();
-  return removed;
 }
 
 const ADD_WORDS = /^(nx|xx|gt|lt|ch|incr)$/;
@@ -302,7 +331,10 @@ function removesRange(by: RangeParser): Handler {
     }
     if (range.by === "rank") return integer(removeRanks(context, set, range));
     const members = readRange(set, range);
-    removeScored(set, members);
+    removeMost(context, set, members, () => [
+      ...readRange(set, { ...range, from: EMPTY, to: range.from }),
+      ...range.to ? readRange(set, { ...range, from: range.to, to: undefined }) : [],
+    ]);
     return integer(members.length);
   };
 }

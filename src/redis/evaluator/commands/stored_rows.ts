@@ -15,7 +15,7 @@ import {
   withDefault,
 } from "../../../schema/codec/field.ts";
 import { messageField } from "../../../schema/messages/rpc.ts";
-import { BYTES_PER_STEP, ROWS_READ_MAX, STEPS_PER_ROW } from "../values/limits.ts";
+import { BASE_LIMITS, BYTES_PER_STEP, STEPS_PER_ROW } from "../values/limits.ts";
 import { BOUNDED, type Command, commandsOf } from "./command.ts";
 import type { CommandCall } from "../values/arguments.ts";
 import { Refusal } from "../values/reply.ts";
@@ -25,6 +25,9 @@ import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../formats/marks.ts";
 import { OWN_VERSION, Version } from "../../../schema/cluster_version.ts";
 import { basicView } from "./basic_encodings.ts";
+
+/** Earlier builds ask for this many rows to find that a command exceeds their limit. */
+const ROWS_READ_MAX = BASE_LIMITS.rows + 1;
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({

@@ -30,7 +30,7 @@ import {
   type WrittenKey,
 } from "../view/context.ts";
 import { NIL, Refusal, refusal, type Reply, replyBytesOf } from "../values/reply.ts";
-import { STEPS_PER_ROW, TOGETHER_MAX, TooLarge } from "../values/limits.ts";
+import { BASE_LIMITS, type Limits, STEPS_PER_ROW, TooLarge } from "../values/limits.ts";
 import type { StoredRow } from "../formats/rows.ts";
 import { generationOf, isRequestRow } from "../formats/heads.ts";
 import type { EvaluationMemory } from "../view/evaluation_memory.ts";
@@ -55,6 +55,13 @@ const LONG_WRITES = 5000;
 const LONG_STEPS = 200_000;
 /** A request, or a command of a pipeline, needs the permission of {@link Pacing} to exceed this many steps. */
 const UNPACED_STEPS_MAX = 50_000;
+/** The clock is read after this many steps, and after this many changes. */
+const CHECK_STEPS = 10_000;
+const CHECK_CHANGES = 1024;
+/** The time that is set aside for logging each change, which follows the evaluation without a pause. */
+const MS_PER_CHANGE = 0.0005;
+/** What a row takes in a mutation besides its key and value. */
+const CHANGE_OVERHEAD_BYTES = 24;
 /** Lookups of missing rows in one evaluation. A script may poll a row in a loop. */
 const MISSES_MAX = 4096;
 /** On a replica, commands go on past missing ranges until there are this many misses. The ranges are loaded in one turn. */
@@ -84,6 +91,8 @@ export interface Draw {
 export interface Pacing {
   /** The number of times that ranges have been loaded for it. */
   readonly rounds: number;
+  /** The number of rows that can be loaded before its client gives up. @default any */
+  readonly loadableRows?: number;
   /** Whether a long evaluation may continue now. */
   mayRunLong(): boolean;
 }
@@ -126,7 +135,7 @@ export class TooMuchWork extends Error {
 
 /**
  * None of the commands is executed, because they need a cross-partition transaction: a script or SORT uses a key that may be in
- * another partition, or they rewrite a value too often for one mutation. See `mayLeave`.
+ * another partition, or they read, write or return too much for one request. See `mayLeave`.
  */
 export class OtherPartition extends Error {
   override readonly name = "OtherPartition";
@@ -149,6 +158,7 @@ const ROWS_MISSING = new Error("Rows have to be loaded first");
 export class EvaluationContext implements CommandContext, RawRows {
   readonly mode: Mode = ATOMIC;
   readonly memory: EvaluationMemory;
+  readonly limits: Limits;
   readonly nowMs: number;
   readonly rules: StructureRules;
   readonly isWhole: boolean;
@@ -184,6 +194,11 @@ export class EvaluationContext implements CommandContext, RawRows {
   #mergedChanges = 0;
   /** The steps beyond which the evaluation asks {@link Pacing}; `Infinity` once it has permission. */
   #pacedFrom = UNPACED_STEPS_MAX;
+  readonly #startedMs: number;
+  /** Whether it has exceeded a base limit, so that the time limit applies. */
+  #isTimed = false;
+  /** The steps beyond which the limits are checked again. */
+  #checkedUntil = CHECK_STEPS;
 
   constructor(source: RowSource, options: ContextOptions) {
     this.#source = source;
@@ -191,6 +206,8 @@ export class EvaluationContext implements CommandContext, RawRows {
     const scope = this.#scope = options.scope;
     if (scope.kind === "partition") this.#firstKey = scope.keys[0];
     this.memory = options.memory;
+    this.limits = limitsIn(options);
+    this.#startedMs = this.memory.now();
     this.rules = options.rules;
     this.isWhole = options.isWhole || scope.kind === "transaction" || scope.mayLeave;
     this.mayPublish = options.mayPublish;
@@ -206,14 +223,14 @@ export class EvaluationContext implements CommandContext, RawRows {
   run(calls: readonly CommandCall[], evaluate: Evaluate): Reply[] | undefined {
     const isTransaction = this.#scope.kind === "transaction";
     const start = this.#source.mark();
-    const most = TOGETHER_MAX.answerBytes;
     try {
       const replies = Array<Reply>(calls.length);
       for (let i = 0, total = 0; i < calls.length; i++) {
         const mark = this.#savepoint = this.#source.mark();
         this.#changedBefore = this.changedBytes;
         const evaluated = this.#evaluateOne(evaluate, calls[i]!);
-        const reply = isTransaction ? evaluated : boundedReply(evaluated);
+        const reply = isTransaction ? evaluated : this.#boundedReply(evaluated, total);
+        const most = isTransaction ? this.limits.replyBytes : this.#replyBytesMax;
         if ((total += replyBytesOf(reply)) > most) {
           throw new TooMuchWork(`the replies are longer than ${most} bytes in total`);
         }
@@ -295,7 +312,7 @@ export class EvaluationContext implements CommandContext, RawRows {
     const changedBytes = this.#changedBefore = this.changedBytes;
     let reply: Reply | undefined;
     try {
-      reply = boundedReply(evaluate(this, call));
+      reply = this.#boundedReply(evaluate(this, call), 0);
     } catch (error) {
       if (error instanceof TooMuchWork) {
         reply = index === 0 ? refusal(`ERR ${error.message}`) : undefined;
@@ -313,6 +330,26 @@ export class EvaluationContext implements CommandContext, RawRows {
     this.#source.undo(mark);
     this.changedBytes = changedBytes;
     return undefined;
+  }
+
+  /** A replica's replies are logged with its changes, so large changes leave less room for them. */
+  get #replyBytesMax(): number {
+    if (this.changedBytes <= BASE_LIMITS.changedBytes) return BASE_LIMITS.replyBytes;
+    return Math.max(0, this.limits.changedBytes - this.#loggedBytes);
+  }
+
+  get #loggedBytes(): number {
+    return this.changedBytes + this.changes * CHANGE_OVERHEAD_BYTES;
+  }
+
+  /** @param earlier The size of the replies to the earlier commands. */
+  #boundedReply(reply: Reply, earlier: number): Reply {
+    const bytes = replyBytesOf(reply);
+    const total = earlier + bytes;
+    // The replies of a transaction stay in the gateway.
+    const fitsTransaction = total <= this.limits.replyBytes && this.#mayLeave;
+    if (total > this.#replyBytesMax && fitsTransaction) throw new OtherPartition();
+    return bytes > BASE_LIMITS.replyBytes ? TOO_LONG : reply;
   }
 
   attempt(work: () => Reply): Reply {
@@ -336,10 +373,24 @@ export class EvaluationContext implements CommandContext, RawRows {
   }
 
   pay(steps: number): void {
-    if ((this.steps += steps) > TOGETHER_MAX.steps) {
-      throw new TooMuchWork("The request needs over a second: split it up");
+    if ((this.steps += steps) > this.#checkedUntil) {
+      this.#checkedUntil = this.steps + CHECK_STEPS;
+      this.#checkTime(this.steps > BASE_LIMITS.steps);
     }
     this.pace(this.steps);
+  }
+
+  hasTime(): boolean {
+    const ms = this.memory.now() - this.#startedMs + this.changes * MS_PER_CHANGE;
+    return ms < this.limits.ms && this.steps <= this.limits.steps;
+  }
+
+  /** @param exceedsBase Whether the evaluation has just exceeded a base limit. @throws {TooMuchWork} */
+  #checkTime(exceedsBase: boolean): void {
+    if (!(this.#isTimed ||= exceedsBase) || this.hasTime()) return;
+    const { ms } = this.limits;
+    const time = ms === 0 || ms === 1000 ? "a second" : `${ms} ms`;
+    throw new TooMuchWork(`The request needs over ${time}: split it up`);
   }
 
   /** Aborts an evaluation that reaches `steps` if that makes it long and the server defers long work. It is repeated later. */
@@ -460,13 +511,17 @@ export class EvaluationContext implements CommandContext, RawRows {
   #countChange(bytes: number): void {
     this.changes++;
     this.changedBytes += bytes;
-    if (this.changedBytes > TOGETHER_MAX.changedBytes && this.#scope.kind === "partition") {
+    const isLarge = this.changedBytes > BASE_LIMITS.changedBytes &&
+      this.#scope.kind === "partition";
+    if (this.changes % CHECK_CHANGES === 0) this.#checkTime(isLarge);
+    const most = this.limits.changedBytes;
+    if (isLarge && this.#loggedBytes > most) {
       // A mutation holds every version of a row, whereas a cross-partition transaction commits only the last one.
       const keys = this.#longValues ?? [];
       const hasRewrites = new Set(keys.map(latin)).size < keys.length;
       if (hasRewrites && this.#mayLeave) throw new OtherPartition();
-      const text = `more than ${TOGETHER_MAX.changedBytes} bytes would be written at once`;
-      const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
+      const text = `more than ${most} bytes would be written at once`;
+      const isAlone = this.#changedBefore === 0 || this.changedBytes - this.#changedBefore > most;
       throw isAlone ? new TooLarge(`ERR ${text}`) : new TooMuchWork(text);
     }
   }
@@ -494,7 +549,7 @@ export class EvaluationContext implements CommandContext, RawRows {
     if (!isNew && view.base.kept === undefined) {
       throw new Refusal("ERR this server cannot read ranges");
     }
-    return view.range(range, {
+    const found = view.range(range, {
       isNew,
       isRepeated: isRanked,
       isExpired: (stored) => this.isExpired(stored),
@@ -506,6 +561,8 @@ export class EvaluationContext implements CommandContext, RawRows {
         this.pay(Math.min(changes, this.changes) * STEPS_PER_CHANGE + (isRanked ? rows : 0));
       },
     });
+    if (found.rows.length > BASE_LIMITS.rows) this.#checkTime(this.limits.rows > BASE_LIMITS.rows);
+    return found;
   }
 
   missRange(range: RowRange): void {
@@ -534,6 +591,16 @@ export class EvaluationContext implements CommandContext, RawRows {
   }
 }
 
+/** A request with more rows than its primary can hold, or load in time, becomes a transaction, which reads them page by page. */
+function limitsIn({ memory: { limits }, scope, pacing }: ContextOptions): Limits {
+  if (limits === BASE_LIMITS || scope.kind !== "partition" || !scope.mayLeave) return limits;
+  const { readBytes, changedBytes, replyBytes, steps, ms } = limits;
+  const rows = Math.min(limits.rows, Math.max(BASE_LIMITS.rows, pacing?.loadableRows ?? Infinity));
+  return { rows, readBytes, changedBytes, replyBytes, steps, ms, beyondRows: leavePartition };
+}
+
+const leavePartition = (): Error => new OtherPartition();
+
 /** Whether a raw key is that of the head of a hash key. */
 function isHeadOf(raw: Uint8Array, hashKey: Uint8Array): boolean {
   const { length } = hashKey;
@@ -545,8 +612,4 @@ function isHeadOf(raw: Uint8Array, hashKey: Uint8Array): boolean {
 }
 
 /** The reply to a command whose own reply is too long. */
-export const TOO_LONG = refusal(`ERR the reply is longer than ${TOGETHER_MAX.answerBytes} bytes`);
-
-function boundedReply(reply: Reply): Reply {
-  return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? TOO_LONG : reply;
-}
+export const TOO_LONG = refusal(`ERR the reply is longer than ${BASE_LIMITS.replyBytes} bytes`);

@@ -10,10 +10,7 @@ import {
   SMALL_TRANSACTION_KEYS_MAX,
   TRANSACTION_KEYS_MAX,
 } from "../../../schema/messages/transaction_records.ts";
-import {
-  TRANSACTION_BYTES_MAX,
-  TRANSACTION_ROW_BYTES,
-} from "../../../schema/messages/write_size.ts";
+import { TRANSACTION_ROW_BYTES } from "../../../schema/messages/write_size.ts";
 import {
   encodeValue,
   expireTsOf,
@@ -22,7 +19,7 @@ import {
 } from "../../../schema/value_format.ts";
 import type { CommandCall } from "../values/arguments.ts";
 import type { Evaluate, StructureRules, WrittenKey } from "../view/context.ts";
-import { ROWS_READ_MAX, TOGETHER_MAX } from "../values/limits.ts";
+import { BASE_LIMITS, checkRows, type Limits } from "../values/limits.ts";
 import type { StoredRow } from "../formats/rows.ts";
 import type { EvaluationMemory } from "../view/evaluation_memory.ts";
 import { EvaluationContext, TooMuchWork } from "./evaluation_context.ts";
@@ -45,30 +42,35 @@ import { WriteBatch } from "../../../schema/write_batch.ts";
 import type { RowSource } from "../view/row_source.ts";
 import { isLeaseRow } from "../formats/leases.ts";
 
-/** Of all rows that are read: they are held in memory. */
-const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
-/** What a row takes there besides its bytes. */
+/** The memory of a fetched row besides its bytes. */
 const ROW_COST = 100;
 /** The commands start again after each round of reads. All evaluations together may take as long as this many. */
 const EVALUATIONS_MAX = 5;
 
 const MIB = 1024 * 1024;
-const LIMITS = "not executed: a cross-partition command may touch " +
-  `${TRANSACTION_KEYS_MAX} keys, write ${TRANSACTION_BYTES_MAX / MIB} MiB, read ` +
-  `${READ_BYTES_MAX / MIB} MiB and take about a second`;
 
 /** The commands are more than a transaction: none is done. */
 export class BeyondTransaction extends Error {
   override readonly name = "BeyondTransaction";
 
-  constructor(what: string) {
-    super(`${LIMITS}; ${what}`);
+  constructor(what: string, limits: Limits) {
+    super(`${describeLimits(limits)}; ${what}`);
   }
 }
 
+function describeLimits({ changedBytes, readBytes, ms }: Limits): string {
+  const time = ms > 1000 ? `${ms} ms` : "about a second";
+  return `not executed: a cross-partition command may touch ${TRANSACTION_KEYS_MAX} keys, write ` +
+    `${Math.floor(changedBytes / MIB)} MiB, read ${
+      Math.floor(readBytes / MIB)
+    } MiB and take ${time}`;
+}
+
 /** Refuses too many keys before any is read. @throws {BeyondTransaction} */
-export function checkKeys(count: number): void {
-  if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`it has at least ${count} keys`);
+export function checkKeys(count: number, limits: Limits): void {
+  if (count > TRANSACTION_KEYS_MAX) {
+    throw new BeyondTransaction(`it has at least ${count} keys`, limits);
+  }
 }
 
 /** The members of all sets share this value. */
@@ -89,9 +91,9 @@ function rangeName({ from, to, isReverse }: WantedRange): string {
 /** The number of ranges of one key, such as the leaves of a rank index, that also serve the ranges within them. Each lookup searches all of them. */
 const ENCLOSING_MAX = 256;
 
-/** A server returns all rows of such a range, or refuses it. */
-function isWholeForward({ isReverse, count }: WantedRange): boolean {
-  return !isReverse && count >= ROWS_READ_MAX;
+/** All rows of such a range are fetched, or the command is refused. */
+function isWholeForward({ isReverse, count }: WantedRange, limits: Limits): boolean {
+  return !isReverse && count > limits.rows;
 }
 
 /** A row as commands have changed it. */
@@ -166,18 +168,13 @@ export class FetchedKey {
     return isSame;
   }
 
-  /** @returns How many bytes it has more. */
-  take({ single, ranges }: WantedRows, found: FoundRows): number {
-    let bytes = 0;
+  take({ single, ranges }: WantedRows, found: Pick<FoundRows, "single" | "ranges">): void {
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
       this.rows.set(latin(sortKey), row && encodeValue(row.value, row.expireTs, 0, 0, slab));
-      bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
       const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
-        bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
-        if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
         const stored = value.length === 0 ? STORED_EMPTY : encodeValue(value, 0, 0, 0, slab);
         return [encodeKey(this.hashKey, sortKey, slab), stored];
       });
@@ -186,7 +183,6 @@ export class FetchedKey {
       this.#ranges.set(rangeName(range), { count: range.count, rows });
     }
     this.#fetchedEnclosing = this.#enclosing.length;
-    return bytes;
   }
 
   /** What was read of a range, whatever count is wanted now. */
@@ -196,7 +192,6 @@ export class FetchedKey {
 
   /** All rows of a fetched range that includes the wanted one. */
   enclosingRows(wanted: WantedRange): readonly Entry[] | undefined {
-    if (!isWholeForward(wanted)) return undefined;
     return this.#enclosing.filter((outer) => encloses(outer, wanted)).map((outer) =>
       this.range(outer)
     )
@@ -209,7 +204,7 @@ export class FetchedKey {
    * @returns Whether a range of the next round was widened to include this one. Otherwise the caller requests this very object.
    */
   widenFor(wanted: WantedRange, rows: FetchedRows): boolean {
-    if (!isWholeForward(wanted)) return false;
+    if (!isWholeForward(wanted, rows.memory.limits)) return false;
     for (const other of this.#enclosing.slice(this.#fetchedEnclosing)) {
       const union = unionOf(other, wanted);
       // The union may exceed a limit that its parts do not.
@@ -226,6 +221,7 @@ export class FetchedKey {
 export class FetchedRows {
   readonly #keys = new Map<string, FetchedKey>();
   #bytes = 0;
+  #isReleased = false;
   /** Of all evaluations. */
   steps = 0;
   /** Whether rows were requested that the commands may not need. */
@@ -282,16 +278,37 @@ export class FetchedRows {
     const name = latin(hashKey);
     let key = this.#keys.get(name);
     if (key === undefined) {
-      checkKeys(this.#keys.size + 1);
+      checkKeys(this.#keys.size + 1, this.memory.limits);
       this.#keys.set(name, key = new FetchedKey(new Uint8Array(hashKey)));
     }
     return key;
   }
 
-  /** @throws {BeyondTransaction} */
-  take(key: FetchedKey, wanted: WantedRows, found: FoundRows): void {
-    this.#bytes += key.take(wanted, found);
-    if (this.#bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
+  /** Counts the memory of a page of rows. @returns False if another request has that memory. @throws {BeyondTransaction} */
+  charge({ hashKey }: FetchedKey, { single, ranges }: FoundRows): boolean {
+    for (const row of single) this.#bytes += ROW_COST + (row?.value.length ?? 0);
+    const cost = Math.max(ROW_COST, hashKey.length);
+    for (const rows of ranges) {
+      for (const { sortKey, value } of rows) this.#bytes += cost + sortKey.length + value.length;
+    }
+    if (this.#bytes > this.memory.limits.readBytes) {
+      throw new BeyondTransaction("it reads more", this.memory.limits);
+    }
+    if (this.#bytes <= BASE_LIMITS.readBytes) return true;
+    // The responses of other partitions may arrive after the attempt has failed.
+    return !this.#isReleased && this.memory.tryLargeRead(this);
+  }
+
+  /** Ends the attempt. */
+  release(): void {
+    this.#isReleased = true;
+    this.memory.endLargeRead(this);
+  }
+
+  /** Takes rows that have been charged. @throws {TooManyRows} */
+  take(key: FetchedKey, wanted: WantedRows, found: Pick<FoundRows, "single" | "ranges">): void {
+    for (const { length } of found.ranges) checkRows(length, this.memory.limits);
+    key.take(wanted, found);
   }
 }
 
@@ -333,13 +350,15 @@ export function evaluateFetched(
     generation: { newest: generation },
     draw: { seed },
   });
-  context.steps = Math.max(0, rows.steps - (EVALUATIONS_MAX - 1) * TOGETHER_MAX.steps);
-  const before = context.steps;
+  const before = Math.max(0, rows.steps - (EVALUATIONS_MAX - 1) * rows.memory.limits.steps);
+  context.steps = before;
   try {
     const replies = context.run(calls, evaluate);
     return replies ? { replies, changed: source.changed() } : { wanted: source.wanted };
   } catch (error) {
-    throw error instanceof TooMuchWork ? new BeyondTransaction(error.message) : error;
+    throw error instanceof TooMuchWork
+      ? new BeyondTransaction(error.message, context.limits)
+      : error;
   } finally {
     rows.steps += context.steps - before;
   }
@@ -368,9 +387,7 @@ class TransactionSource implements RowSource {
         const { owner, sortKey } = this.#locate(key);
         return owner.rows.get(latin(sortKey));
       },
-      kept: {
-        find: (range) => this.#find({ ...range, count: Math.min(range.count, ROWS_READ_MAX) }),
-      },
+      kept: { find: (range) => this.#find(range) },
     });
   }
 
@@ -404,7 +421,9 @@ class TransactionSource implements RowSource {
   }
 
   /** A range is fetched again from its start, with more rows each time. */
-  #find({ from, to, reverse, count }: RowRange): KnownRows {
+  #find({ from, to, reverse, count: asked }: RowRange): KnownRows {
+    const { limits } = this.#rows.memory;
+    const count = Math.min(asked, limits.rows + 1);
     const { owner, sortKey } = this.#locate(from);
     const upper = new Uint8Array(decodeKey(to)!.sortKey);
     const wanted = { from: new Uint8Array(sortKey), to: upper, isReverse: reverse, count };
@@ -412,11 +431,11 @@ class TransactionSource implements RowSource {
     if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
       return { rows: known.rows.slice(0, count), edge: undefined };
     }
-    const outer = owner.enclosingRows(wanted);
+    const outer = isWholeForward(wanted, limits) ? owner.enclosingRows(wanted) : undefined;
     if (outer !== undefined) {
       return { rows: outer.slice(positionOf(outer, from), positionOf(outer, to)), edge: undefined };
     }
-    const more = rangeCountAhead(count, known?.count ?? 0);
+    const more = Math.min(rangeCountAhead(count, known?.count ?? 0), limits.rows + 1);
     if (more > count && this.#rows.readAhead()) wanted.count = more;
     // Many commands may lack the same range. It is fetched once, with the most rows that any of them needs.
     const name = `${latin(from)} ${rangeName(wanted)}`;
@@ -438,7 +457,8 @@ class TransactionSource implements RowSource {
     const size = this.#sizes[this.mark()]! + (userData?.length ?? 0) +
       (before === undefined ? key.length + TRANSACTION_ROW_BYTES : 0) -
       (before ? before.length - VALUE_HEADER_BYTES : 0);
-    if (size > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
+    const { limits } = this.#rows.memory;
+    if (size > limits.changedBytes) throw new BeyondTransaction("it writes more", limits);
     if (userData === undefined) this.#batch.delete(key);
     else this.#batch.put(key, userData, encodeValue(EMPTY, expireTs, 0));
     this.#sizes[this.mark()] = size;
@@ -528,5 +548,5 @@ function elementsAhead(
 
 /** How many rows of a range to read if `needed` are needed and `known` were read before. */
 function rangeCountAhead(needed: number, known: number): number {
-  return Math.max(needed, Math.min(2 * known, known + AHEAD_MAX, ROWS_READ_MAX));
+  return Math.max(needed, Math.min(2 * known, known + AHEAD_MAX));
 }

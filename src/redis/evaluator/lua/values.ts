@@ -101,11 +101,20 @@ export class Run {
   pay(steps: number): void {
     this.#steps -= steps;
     // NaN is no number of steps to go on with either.
-    if (!(this.#steps >= 0)) throw new ScriptTooLong("The script exceeded its step limit");
+    if (!(this.#steps >= 0)) {
+      const lacking = PROGRESS_STEPS - this.#steps;
+      if (!this.extend(lacking)) throw new ScriptTooLong("The script exceeded its step limit");
+      this.#steps += lacking;
+    }
     if (steps > 0 && (this.#unreported += steps) >= PROGRESS_STEPS) {
       this.#unreported = 0;
       this.onProgress();
     }
+  }
+
+  /** Called when the steps have run out. @returns Whether the script gets this many more. */
+  extend(_steps: number): boolean {
+    return false;
   }
 
   /** Called regularly while the script runs. It may abort the script by throwing. */

@@ -4,7 +4,7 @@
 import { compareBytes, EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { nextKey } from "../../../schema/key_format.ts";
 import type { Row } from "../formats/rows.ts";
-import { ROWS_READ_MAX } from "../values/limits.ts";
+import { BASE_LIMITS } from "../values/limits.ts";
 import { type CollectionHead, restOf, sortableScore } from "../formats/heads.ts";
 import { expectRows, loaded, type Work } from "../view/paging.ts";
 import { memberCount, memberPages } from "./member_pages.ts";
@@ -151,7 +151,7 @@ export class Ranks {
 
   /** Whether an ordinary evaluation cannot count all its rows. */
   #isVeryLarge({ count }: Leaf): boolean {
-    return count >= Math.min(ROWS_READ_MAX, rowBudgetOf(this.#key.context));
+    return count >= Math.min(BASE_LIMITS.rows + 1, rowBudgetOf(this.#key.context));
   }
 
   /**

@@ -6,7 +6,7 @@ import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../../base/inte
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../../base/bytes.ts";
 import { checkRows } from "../values/limits.ts";
 import { Refusal } from "../values/reply.ts";
-import type { CommandContext } from "../view/context.ts";
+import { type CommandContext, limitsOf } from "../view/context.ts";
 import {
   behind,
   entryNameBytes,
@@ -236,7 +236,7 @@ export class Group {
   dismiss(name: Uint8Array): number | undefined {
     const known = this.consumer(name);
     if (known === undefined) return undefined;
-    checkRows(known.pending);
+    checkRows(known.pending, limitsOf(this.key.context));
     for (const id of this.owned(name, 0n, NAME_MAX, Infinity)) this.acknowledge(id);
     this.#changed.delete(toHex(name));
     this.key.removeMember(this.#life, "consumer", name);

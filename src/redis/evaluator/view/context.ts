@@ -6,6 +6,7 @@ import type { KeyPlacement } from "../../../schema/redis_colocation.ts";
 import type { KeyFormats } from "../../../schema/redis_formats.ts";
 import type { RankedRows, Row, StoredRow } from "../formats/rows.ts";
 import type { Args, CommandCall } from "../values/arguments.ts";
+import { BASE_LIMITS, type Limits } from "../values/limits.ts";
 import type { Reply } from "../values/reply.ts";
 import { EvaluationMemory } from "./evaluation_memory.ts";
 
@@ -13,6 +14,7 @@ import { EvaluationMemory } from "./evaluation_memory.ts";
 export interface CommandContext {
   readonly mode: Mode;
   readonly memory: EvaluationMemory;
+  readonly limits: Limits;
   readonly rules: StructureRules;
   /** Whether the command may use any key, because the table has one partition or the request can become a transaction. */
   readonly isWhole: boolean;
@@ -34,6 +36,8 @@ export interface CommandContext {
   chance(): number;
   /** Charges the request for work (limits.ts), and aborts it if that exceeds its limit. */
   pay(steps: number): void;
+  /** Whether the evaluation may continue beyond the base limits, because its time limit has not passed. */
+  hasTime(): boolean;
   /** Runs a part of a command, and undoes that part's writes if it replies with an error. */
   attempt(work: () => Reply): Reply;
 }
@@ -52,6 +56,11 @@ export const ATOMIC: Mode = { kind: "atomic" };
 /** Returns the row budget of a command, which is infinite unless its mode is "budgeted". */
 export function rowBudgetOf({ mode }: CommandContext): number {
   return mode.kind === "budgeted" ? mode.rowsMax : Infinity;
+}
+
+/** The limits of a command. One that can run page by page does so instead of exceeding the base limits. */
+export function limitsOf({ mode, limits }: CommandContext): Limits {
+  return mode.kind === "atomic" ? limits : BASE_LIMITS;
 }
 
 /** The driver of a paged evaluation. */
@@ -148,6 +157,7 @@ export function deriveContext(
   return {
     mode: base.mode,
     memory: base.memory,
+    limits: base.limits,
     rules: base.rules,
     isWhole: base.isWhole,
     mayPublish: base.mayPublish,
@@ -159,6 +169,7 @@ export function deriveContext(
     nextGeneration: () => base.nextGeneration(),
     chance: () => base.chance(),
     pay: (steps) => base.pay(steps),
+    hasTime: () => base.hasTime(),
     attempt: (work) => base.attempt(work),
     ...changes,
   };
@@ -170,6 +181,7 @@ export const EMPTY_CONTEXT: CommandContext = {
   get memory() {
     return new EvaluationMemory();
   },
+  limits: BASE_LIMITS,
   rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
   isWhole: false,
   mayPublish: false,
@@ -181,5 +193,6 @@ export const EMPTY_CONTEXT: CommandContext = {
   nextGeneration: () => 0n,
   chance: () => 0,
   pay: () => {},
+  hasTime: () => false,
   attempt: (work) => work(),
 };

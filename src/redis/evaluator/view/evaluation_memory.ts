@@ -4,6 +4,7 @@ import type { MemoryBudget } from "../../../base/memory_budget.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { memoize } from "../../../base/memoize.ts";
 import type { LuaFunction } from "../lua/values.ts";
+import { BASE_LIMITS, type Limits, limitsFor } from "../values/limits.ts";
 
 /** A compiled Lua script. */
 export interface Script {
@@ -34,6 +35,11 @@ export class EvaluationMemory {
     bigint,
     { readonly size: number; readonly added: bigint; readonly isFull: boolean }
   >;
+  limits: Limits = BASE_LIMITS;
+  /** Monotonic ms. */
+  now: () => number = () => 0;
+  /** The request that holds more rows than the base limits allow. */
+  #largeReader: object | undefined;
   #eventNumber = 0;
 
   constructor(readonly budget?: MemoryBudget) {
@@ -46,6 +52,21 @@ export class EvaluationMemory {
   /** The memory that the tables of a Lua script may hold. */
   get scriptBytesMax(): number {
     return this.budget?.scriptBytesMax ?? 0;
+  }
+
+  /** Raises the limits to what the budget allows. A server calls it after it has configured the budget. */
+  raiseLimits(now: () => number, ms: number, mutationBytes: number): void {
+    this.now = now;
+    this.limits = limitsFor(this.scriptBytesMax, ms, mutationBytes);
+  }
+
+  /** Lets a request hold rows beyond the base limits until {@link endLargeRead}. The budget has memory for one such request. */
+  tryLargeRead(request: object): boolean {
+    return (this.#largeReader ??= request) === request;
+  }
+
+  endLargeRead(request: object): void {
+    if (this.#largeReader === request) this.#largeReader = undefined;
   }
 
   /** Returns a 16-bit number that distinguishes an event row from the others of its mutation. */

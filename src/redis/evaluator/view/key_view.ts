@@ -4,7 +4,7 @@ import { slab } from "../../../base/byte_slab.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import { encodeKey } from "../../../schema/key_format.ts";
 import { userDataOf, VALUE_HEADER_BYTES } from "../../../schema/value_format.ts";
-import { BYTES_PER_STEP, checkRows, ROWS_READ_MAX } from "../values/limits.ts";
+import { BYTES_PER_STEP, checkRows, type Limits } from "../values/limits.ts";
 import type { KeyView } from "./context.ts";
 import type { RankedRows, Row, StoredRow } from "../formats/rows.ts";
 import { edgeAfter, type Entry, restOfRange, type RowRange } from "../../../schema/row_span.ts";
@@ -31,6 +31,7 @@ export interface RawRows {
   /** Requests a range. If it returns, the command continues without the rows, to find out what else it needs. */
   missRange(range: RowRange): void;
   pay(steps: number): void;
+  readonly limits: Limits;
 }
 
 /** The rows of one hash key. It translates sort keys to raw keys. */
@@ -86,7 +87,9 @@ export class HashKeyView implements KeyView {
     isRanked: boolean,
   ): readonly Entry[] {
     const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
-    const count = Math.min(most, ROWS_READ_MAX);
+    const { limits } = this.#context;
+    // One more row shows that the command exceeds the limit.
+    const count = Math.min(most, limits.rows + 1);
     let found: readonly Entry[] = [];
     // Only a search for a value takes several pages, each twice as long as the one before.
     for (let page: RowRange = { from, to, reverse, count };;) {
@@ -98,9 +101,9 @@ export class HashKeyView implements KeyView {
         return [];
       }
       if (rows.length < page.count) break;
-      page = restOfRange(page, edgeAfter(rows, reverse), Math.min(2 * page.count, ROWS_READ_MAX));
+      page = restOfRange(page, edgeAfter(rows, reverse), Math.min(2 * page.count, limits.rows));
     }
-    checkRows(found.length);
+    checkRows(found.length, limits);
     return found;
   }
 

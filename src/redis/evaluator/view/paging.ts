@@ -3,8 +3,8 @@
 // docs/internals/redis-gateway.md.
 
 import { concatBytes } from "../../../base/bytes.ts";
-import { checkRows, TOGETHER_MAX, TooManyRows } from "../values/limits.ts";
-import { type CommandContext, rowBudgetOf } from "./context.ts";
+import { BASE_LIMITS, checkRows, TooManyRows } from "../values/limits.ts";
+import { type CommandContext, limitsOf, rowBudgetOf } from "./context.ts";
 import { array, bytes, NIL, type Reply } from "../values/reply.ts";
 
 /** A sequence in bounded pieces. Even an empty page lets the driver load rows, so a consumer yields once for each page that it takes. */
@@ -19,7 +19,7 @@ export type ListKind = Extract<Reply, { readonly items: unknown }>["kind"];
 export function expectRows(context: CommandContext, rows: number, discount = 1): void {
   if (context.mode.kind === "paged") return;
   if (rows > discount * rowBudgetOf(context)) throw new TooManyRows();
-  checkRows(rows);
+  checkRows(rows, limitsOf(context));
 }
 
 /**
@@ -170,7 +170,7 @@ export function lookupReply(
     const item = lookUp(name);
     if (item.kind !== "bytes") return item;
     total += held(context, item.value)!.length;
-    if (total > TOGETHER_MAX.answerBytes && context.mode.kind === "budgeted") {
+    if (total > BASE_LIMITS.replyBytes && context.mode.kind === "budgeted") {
       throw new TooManyRows();
     }
     return item;

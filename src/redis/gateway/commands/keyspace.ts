@@ -15,7 +15,7 @@ import {
 import type { Client } from "../client.ts";
 import { NO_INTEGER, partlyApplied, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
-import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../evaluator/values/limits.ts";
 import { TOO_LONG } from "../../evaluator/evaluation/evaluation_context.ts";
 import type { KeyTransfer } from "../../evaluator/commands/keys.ts";
 import { copyDatabaseAt } from "../../evaluator/commands/scripts/script_keyspace.ts";
@@ -105,7 +105,7 @@ export async function keys(
       replyBytes += key.length;
       memory.charge(1, key.length);
     }
-    if (replyBytes > TOGETHER_MAX.answerBytes) return TOO_LONG;
+    if (replyBytes > BASE_LIMITS.replyBytes) return TOO_LONG;
     if (items.length > KEYS_MAX) {
       return refusal(`ERR more than ${KEYS_MAX} keys match: read them with SCAN`);
     }

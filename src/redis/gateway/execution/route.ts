@@ -6,7 +6,7 @@ import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_recor
 import type { LargeForm } from "../../evaluator/commands/large_forms.ts";
 import type { PendingCommand } from "./plan.ts";
 import type { Args } from "../../evaluator/values/arguments.ts";
-import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../evaluator/values/limits.ts";
 import type { Command } from "../../evaluator/commands/command.ts";
 import { Refusal } from "../../evaluator/values/reply.ts";
 import { keysOf } from "../../evaluator/commands/command_table.ts";
@@ -42,5 +42,5 @@ export function hasLongList(
   if (command.access === "read") return isLong && command.isPaged;
   const rowBytes = bytes + args.length * (args[0]!.length + ROW_OVERHEAD_BYTES);
   const takesList = command.large.route === "list" || command.large.route === "reduce";
-  return (isLong || ROWS_PER_ARGUMENT * rowBytes > TOGETHER_MAX.changedBytes) && takesList;
+  return (isLong || ROWS_PER_ARGUMENT * rowBytes > BASE_LIMITS.changedBytes) && takesList;
 }

@@ -2,7 +2,7 @@
 // Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
 // values are bounded, and beyond that bound the reply is NEEDS_PAGING.
 
-import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../evaluator/values/limits.ts";
 import { keysOf } from "../../evaluator/commands/command_table.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
 import {
@@ -69,7 +69,7 @@ export class Scatter {
     this.#hasChanged ||= hasChanged;
     const hadFailed = this.hasFailed;
     const isTooLong = reply.kind === "array" &&
-      (this.#bytes += replyBytesOf(reply.items[0]!)) > TOGETHER_MAX.answerBytes;
+      (this.#bytes += replyBytesOf(reply.items[0]!)) > BASE_LIMITS.replyBytes;
     const result = isTooLong ? NEEDS_PAGING : reply;
     if (result.kind === "error") {
       this.#failure ??= result;

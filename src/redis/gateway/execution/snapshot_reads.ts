@@ -7,7 +7,7 @@ import type { Step, Target } from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 import { discard } from "../streamed_reply.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
-import { TOGETHER_MAX } from "../../evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../evaluator/values/limits.ts";
 
 export type KeyedRead = Pick<KeyedCommand, "key" | "command" | "args">;
 
@@ -62,7 +62,7 @@ export async function readUnchanged(
       new KeyedCommand(key, command, args, (reply, hasChanged) => {
         bytes += replyBytesOf(replies[i] = reply);
         isValid &&= hasChanged === false && reply.kind !== "error" &&
-          bytes <= TOGETHER_MAX.answerBytes;
+          bytes <= BASE_LIMITS.replyBytes;
         if (!isValid) batch.stop();
       })
     ),

@@ -151,3 +151,12 @@ virtualTest(
     assert.deepEqual(sent, ["read y"]);
   },
 );
+
+virtualTest("A lock that an earlier primary cannot decode is never sent to one", async () => {
+  const changes = Array.from({ length: 100_001 }, (_, i) => ({ put: `${i}`, value: "" }));
+  const large = [{ ...parts[0], changes }, parts[1]];
+  const earlier = stage(() => undefined, 3);
+  await assert.rejects(write(earlier.home, large), /until all servers are upgraded/);
+  assert.deepEqual(earlier.sent, []);
+  await write(stage(() => undefined, 4).home, large);
+});

@@ -93,6 +93,14 @@ export class MapContext implements CommandContext {
     return this.attempt(() => evaluate(this, call));
   }
 
+  get limits() {
+    return this.memory.limits;
+  }
+
+  hasTime() {
+    return false;
+  }
+
   attempt(work: () => Reply): Reply {
     const before = new Map(this.rows);
     const reply = work();

@@ -5,7 +5,7 @@ import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { OutBuffer } from "../../../../src/base/out_buffer.ts";
 import { Refusal } from "../../../../src/redis/evaluator/values/reply.ts";
-import { TOGETHER_MAX } from "../../../../src/redis/evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../../../src/redis/evaluator/values/limits.ts";
 import { Conversation } from "../../../../src/redis/gateway/conversation.ts";
 import { Talk } from "./talk.ts";
 
@@ -101,7 +101,7 @@ Deno.test("MGET stops gathering values when its reply is too long, and asks for 
   table.snapshot = () => Promise.reject(new Refusal("ERR no snapshot"));
   const said = await talk.say(`MGET ${"a b c d ".repeat(250).trim()}`, "STRLEN a");
   assert.equal(said, `-ERR no snapshot :${LARGE}`);
-  assert.ok(valuesRead() <= TOGETHER_MAX.answerBytes / LARGE + 8, `${valuesRead()} were read`);
+  assert.ok(valuesRead() <= BASE_LIMITS.replyBytes / LARGE + 8, `${valuesRead()} were read`);
 });
 
 Deno.test("A pipeline of large reads writes its replies between rounds, and holds few of them", async () => {

@@ -62,7 +62,7 @@ export interface Scriptable {
   readonly keysOf: (call: CommandCall) => Args;
 }
 
-/** What a script may do: some 100 ms, in which its shard does nothing else. */
+/** The steps that every script may take, about 100 ms. It continues beyond them while its request has time. */
 const STEPS_MAX = 1_000_000;
 /**
  * A script gets more steps for each argument and distinct key, and for the largest value and the longest array that it reads, up to
@@ -151,8 +151,10 @@ export class ScriptRun extends Run {
   /** Commands with their arguments, if they are to be told. */
   readonly calls: Reply[] = [];
   #toldBytes: number;
-  /** The steps that it may take in total. */
+  /** The steps that it may take however long they last. */
   stepsMax: number = STEPS_MAX;
+  /** The steps that it has got beyond those, because there was time. */
+  extraSteps = 0;
   /** The first arguments of its commands, which are mostly keys. */
   #keys: Set<string> | undefined;
   /** The largest value that it has read. */
@@ -184,10 +186,17 @@ export class ScriptRun extends Run {
     this.#mayPublish = context.mayPublish;
   }
 
-  /** Charges the request for the steps so far. */
+  override extend(steps: number): boolean {
+    const fits = this.stepsMax + this.extraSteps + steps <= this.#context.limits.steps;
+    if (!fits || !this.#context.hasTime()) return false;
+    this.extraSteps += steps;
+    return true;
+  }
+
+  /** Charges the request for the steps so far. The extra ones are free, so that an endless loop aborts only its own command. */
   override onProgress(): void {
     const before = this.#chargedSteps;
-    this.#chargedSteps = this.stepsMax - this.stepsLeft;
+    this.#chargedSteps = this.stepsMax - Math.max(0, this.stepsLeft - this.extraSteps);
     this.#context.pay(this.#chargedSteps - before);
   }
 
@@ -332,9 +341,8 @@ export function answerOf(run: ScriptRun, name: string, work: () => LuaValue): Re
       );
     }
     if (error instanceof ScriptTooLong) {
-      throw new Refusal(
-        `ERR the script was aborted after ${run.stepsMax} steps, and nothing was written`,
-      );
+      const steps = Math.round(run.stepsMax + run.extraSteps);
+      throw new Refusal(`ERR the script was aborted after ${steps} steps, and nothing was written`);
     }
     if (error instanceof LuaError) {
       throw new Refusal(`${errorText(error)} script: ${name}, on @${run.chunk}:${run.line}.`);

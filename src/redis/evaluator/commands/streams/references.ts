@@ -6,7 +6,7 @@ import { type Args, SYNTAX_ERROR, wordOf } from "../../values/arguments.ts";
 import { checkRows } from "../../values/limits.ts";
 import { type Command, commandsOf } from "../command.ts";
 import { array, integer, Refusal, type Reply } from "../../values/reply.ts";
-import type { CommandContext } from "../../view/context.ts";
+import { type CommandContext, limitsOf } from "../../view/context.ts";
 import { entryNameBytes, type StreamHead } from "../../formats/heads.ts";
 import { countArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
@@ -52,7 +52,7 @@ export function trimReferenced(
 ): StreamHead {
   let [removed, examined] = [0, 0];
   for (let from: bigint | undefined = 0n; from !== undefined;) {
-    checkRows(examined);
+    checkRows(examined, limitsOf(context));
     const count = Math.max(most - removed, examined);
     const page = trimPage(context, key, head, policy, { from, limit, count, most: most - removed });
     [from, removed, examined] = [page.next, removed + page.removed, examined + count];

@@ -15,7 +15,7 @@ import {
   type Reply,
 } from "../../values/reply.ts";
 import type { Row } from "../../formats/rows.ts";
-import type { CommandContext, Handler } from "../../view/context.ts";
+import { type CommandContext, type Handler, limitsOf } from "../../view/context.ts";
 import { entryNameBytes, type StreamHead } from "../../formats/heads.ts";
 import { countArg, intArg } from "../../values/numbers.ts";
 import { StructureKey } from "../../types/structure_key.ts";
@@ -200,7 +200,7 @@ function oldest(
   count: number,
   limit?: bigint,
 ): readonly Row[] {
-  if (limit === undefined) checkRows(count);
+  if (limit === undefined) checkRows(count, limitsOf(key.context));
   const to = limit === undefined ? {} : { to: entryNameBytes(limit) };
   return key.members(generation, "entry", { ...to, count });
 }

@@ -12,7 +12,7 @@ import { KeyBusy } from "../../../../../src/redis/evaluator/formats/marks.ts";
 import { ALL_FORMATS } from "../../../../../src/schema/redis_formats.ts";
 import { seeded } from "../../../../support/seed.ts";
 import { rounds } from "../../../../support/soak.ts";
-import { TOGETHER_MAX } from "../../../../../src/redis/evaluator/values/limits.ts";
+import { BASE_LIMITS } from "../../../../../src/redis/evaluator/values/limits.ts";
 import { LargeContext } from "../large_context.ts";
 import { MapContext } from "../map_context.ts";
 import { toBasicEncoding } from "../../../../../src/redis/evaluator/key_rows/encodings.ts";
@@ -162,7 +162,7 @@ Deno.test("edits: the smallest step fits into one write, so that no key stays bu
     });
     for (let isOver = false; !isOver; written = 0) {
       isOver = context.call("edit step", "k", 1) === null;
-      assert.ok(written <= TOGETHER_MAX.changedBytes, `${line} writes ${written} bytes`);
+      assert.ok(written <= BASE_LIMITS.changedBytes, `${line} writes ${written} bytes`);
     }
   }
 });

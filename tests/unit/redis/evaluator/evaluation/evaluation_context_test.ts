@@ -7,7 +7,7 @@ import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import type { Evaluate } from "../../../../../src/redis/evaluator/view/context.ts";
 import { evaluate } from "../../../../../src/redis/evaluator/commands/command_table.ts";
 import { encodeHead, memberKey } from "../../../../../src/redis/evaluator/formats/heads.ts";
-import { memoryOf } from "../../../../../src/redis/evaluator/view/evaluation_memory.ts";
+import { memoryOf as evaluationMemoryOf } from "../../../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import { EvaluationContext } from "../../../../../src/redis/evaluator/evaluation/evaluation_context.ts";
 import { seeded } from "../../../../support/seed.ts";
@@ -64,7 +64,7 @@ const generation = { newest: 0n };
 /** A context that does something with the rows of {@link HASH_KEY}. */
 function contextOf(rows: RowSource, evaluate: Evaluate) {
   const context = new EvaluationContext(rows, {
-    memory: memoryOf(threadMemory),
+    memory: evaluationMemoryOf(threadMemory),
     rules: {
       hasCollections: true,
       hasPlainExpiry: false,
