@@ -162,6 +162,7 @@ function lock(
 const slab = new ByteSlab();
 
 const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
+const KEY_BUSY: Translation = { error: Err.KEY_BUSY, result: undefined };
 const TOO_LARGE: Translation = { error: Err.INVALID_DATA, result: undefined };
 
 /** The size of the old values that a table with `changes.old_value` logs together with these changes. */
@@ -203,6 +204,7 @@ function plansOf(
 ): KeyChanges[] | Translation {
   const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
+    if (rows.state.layout.waitsForHold(part, rows)) return KEY_BUSY;
     const plan = planOf(rows.state.layout.completePart(part, rows), rows);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);

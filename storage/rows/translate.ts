@@ -54,6 +54,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   readonly layout = ROW_LAYOUT;
   readonly expiringRows = new ExpiringRows(ROW_LAYOUT.expiryMsOf);
   readonly absentKeys = new AbsentKeys();
+  readonly sourceHolds: RowState["sourceHolds"] = new Map();
   envs: RowState["envs"] = NO_ENVS;
   readonly generation = { newest: 0n };
   readonly hashSeed: number = HASH_SEED;

@@ -53,6 +53,8 @@ export interface RowLayout {
   ): { value: Uint8Array; expireTs: number };
   /** Adds the changes that the client of a transaction could not know to be necessary. */
   completePart(part: TransactionPart, context: WriteContext): TransactionPart;
+  /** Whether a part of a transaction has to wait for a large command that reads its key. */
+  waitsForHold(part: TransactionPart, context: WriteContext): boolean;
   /** The key and expiry time that compaction rules see, or `undefined` if the row is exempt from them. */
   ruleSubject(
     row: RowKey,
@@ -80,6 +82,8 @@ export interface RowState {
   readonly locks: Locks;
   readonly expiringRows: ExpiringRows;
   readonly absentKeys: AbsentKeys;
+  /** By raw key and by the ID of a large Redis command, when its hold ends, in Unix ms (redis/source_holds.ts). */
+  readonly sourceHolds: Map<string, Map<string, number>>;
   readonly generation: { newest: bigint };
 }
 

@@ -43,6 +43,40 @@ const STORIES = {
     assert.ok(await wasLarge("back"));
   },
 
+  async "finish while a short string or an often empty key among their sources is written"(
+    { gateway, client, other },
+  ) {
+    await client.say(`SETBIT month ${8 * 20_000} 1`);
+    for (let i = 1; i <= 40; i++) await client.say(`SETBIT month ${8 * 8192 * i} 1`);
+    await client.say(`ZADD all ${names(60).map((name) => `1 ${name}`).join(" ")}`);
+    const cases = [
+      ["BITOP OR seen month today", "BITCOUNT seen", 41, (i) => [`SETBIT today ${i} 1`]],
+      ["BITOP OR own month own", "BITCOUNT own", 41, (i) => [`SETBIT own ${i} 1`]],
+      ["BITOP OR seen month flag", "BITCOUNT seen", 42, (i) => [`SET flag ${i % 2 ? "@" : '" "'}`]],
+      ["BITOP OR seen month flag", "BITCOUNT seen", 42, (i) => [`MSET flag @ a ${i} b ${i}`]],
+      ["ZUNIONSTORE sum 2 all new", "ZCARD sum", 60, () => ["ZADD new 1 m100", "DEL new"]],
+    ];
+    const second = await gateway.connect();
+    for (const [line, count, base, writesOf] of cases) {
+      let [isDone, started, finished] = [false, 0, 0];
+      const writers = [other, second].map(async (writer) => {
+        while (!isDone) {
+          for (const write of writesOf(started++)) assert.match(await writer.say(write), /^[+:]/);
+          finished++;
+        }
+      });
+      await waitFor("the first writes", () => finished > 3);
+      const before = finished;
+      const reply = await client.say(line).finally(() => isDone = true);
+      await Promise.all(writers);
+      assert.match(reply, /^:\d+$/, line);
+      const added = Number((await client.say(count)).slice(1)) - base;
+      if (line.includes("own")) assert.equal(added, started, "no write is lost");
+      else if (line.includes("today")) assert.ok(before <= added && added <= started);
+      else assert.equal(added, 0);
+    }
+  },
+
   async "store a geo search under any name, as its last STORE option specifies"({ client }) {
     await client.say(`GEOADD places ${names(20).map((name) => `1 1 ${name}`).join(" ")}`);
     assert.equal(await client.say("GEORADIUS places 1 1 5 km STOREDIST unused STORE store"), ":20");

@@ -17,12 +17,14 @@ import { keyExpireTs, withExpiry } from "../../../src/redis/evaluator/formats/he
 import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { isGarbage } from "../../../src/redis/evaluator/formats/leases.ts";
 import { withInlineFields } from "./inline_commits.ts";
+import { waitsForHold } from "./source_holds.ts";
 
 export const REDIS_LAYOUT: RowLayout = {
   expiryMsOf,
   hasOwnExpiry,
   isOrphan,
   completePart: withInlineFields,
+  waitsForHold,
   ruleSubject(row, stored, wallMs, redis) {
     const name = redis && headName(row);
     if (redis !== undefined && (name ? isInternal(name) : isMemberRow(redis, row))) {

@@ -16,6 +16,7 @@ import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import type { WriteContext } from "../write_context.ts";
 import { INVALID } from "../evaluate.ts";
 import { withinReserve } from "./full_disk.ts";
+import { applySourceHolds } from "./source_holds.ts";
 import type { RowSource } from "../../../src/redis/evaluator/view/row_source.ts";
 import { rulesWith } from "../../../src/redis/evaluator/view/context.ts";
 import { KeyBusy } from "../../../src/redis/evaluator/formats/marks.ts";
@@ -96,11 +97,17 @@ function unlockedCommands(
 
 /** The rows of the engine, of the mutations in flight, and of the mutation that is being built. */
 function writeSource(
-  { want, mustFetch }: StructureOp,
+  op: StructureOp,
   context: WriteContext,
   onRead: (key: Uint8Array) => void,
 ): RowSource {
   const { batch, state } = context;
+  const { want, mustFetch } = op;
+  const isHeld = applySourceHolds(op, context);
+  const passHold = (key: Uint8Array): Uint8Array => {
+    if (isHeld !== undefined && isHeadKey(key) && isHeld(key)) throw new KeyBusy();
+    return key;
+  };
   return {
     get: (key) => {
       onRead(key);
@@ -114,8 +121,8 @@ function writeSource(
     view: context.view,
     want,
     // Members live as long as their head, whatever the table's default.
-    put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
-    remove: (key) => context.remove(key),
+    put: (key, value, expireTs) => context.put(passHold(key), value, expireTs || EXPIRE_TS_MAX),
+    remove: (key) => context.remove(passHold(key)),
     mark: () => batch.count,
     undo: (mark) => {
       if (batch.count === mark) return;

@@ -110,7 +110,10 @@ interface Participant {
   readonly draft: DraftKey;
   /** Its version before the snapshot, which matters unless it is held. */
   seen: Uint8Array | undefined;
+  /** Its head has the hold. */
   isHeld: boolean;
+  /** Its primary has been asked to hold it in memory, which is possible for any key. */
+  isDelayed: boolean;
 }
 
 function isOne(reply: Reply | undefined): boolean {
@@ -131,7 +134,8 @@ class Attempt {
     this.#command = command;
     this.#keys = command.places.flatMap(({ keyspace, keys }) =>
       Array.from(new Map(keys.map((key) => [latin(key), key])).values(), (key) => {
-        return { keyspace, draft: new DraftKey(key, this.#id), seen: undefined, isHeld: false };
+        const draft = new DraftKey(key, this.#id);
+        return { keyspace, draft, seen: undefined, isHeld: false, isDelayed: false };
       })
     );
   }
@@ -169,6 +173,8 @@ class Attempt {
       const calls = keys.map((one) => this.#call("hold", one));
       const replies = await this.#transact(calls, [], this.#command.suspend);
       keys.forEach((one, i) => one.isHeld = isOne(replies![i]));
+      for (const one of keys) one.isDelayed = true;
+      await Promise.all(keys.map((one) => runStep(this.#call("renew", one))));
     } catch (error) {
       // The source of COPY may be in a table that cannot be written.
       if (!hasCode(error, Err.ACL_DENY, Err.WRONG_CLUSTER)) throw error;
@@ -242,8 +248,9 @@ class Attempt {
     await this.#sender.stored;
     await Promise.all(this.#keys.map((one) =>
       retrying(async () => {
-        const { draft, isHeld, seen } = one;
+        const { draft, isHeld, isDelayed, seen } = one;
         if (draft.batches > 0) await this.#require(this.#call("rows", one, draft.batches));
+        if (isDelayed && !isHeld) await runStep(this.#call("renew", one));
         if (isHeld) await this.#require(this.#call("renew", one));
         else if (draft.isSource && String(await versionOf(one)) !== String(seen)) {
           throw new DraftConflict();
@@ -259,7 +266,10 @@ class Attempt {
     for (const one of this.#keys) {
       const { keyspace, draft, isHeld, seen } = one;
       if (draft.isSource && !isHeld) watched.push({ keyspace, key: draft.name, seen });
-      if (claimsOf(one) > 0) calls.push(this.#call("settle", one, claimsOf(one)));
+      // Settling reads the lease row, which lets the commit pass the holds in memory (H3).
+      if (claimsOf(one) > 0 || draft.head !== undefined) {
+        calls.push(this.#call("settle", one, claimsOf(one)));
+      }
       if (draft.head === undefined) continue;
       const row = draft.head === null ? [] : [draft.head.value, draft.head.expireTs];
       calls.push(this.#call("publish", one, this.#command.events(draft).join(" "), ...row));
@@ -269,14 +279,13 @@ class Attempt {
     this.#isCommitted = true;
   }
 
-  /** Ends the holds and the lease of an attempt that may have failed. If this fails too, they expire. */
+  /** Ends the holds in memory, and the stored holds and the lease of an attempt that may have failed. Otherwise they expire. */
   async release(): Promise<void> {
-    if (this.#isCommitted) return;
     await Promise.allSettled([this.#sender.stored]);
     await Promise.allSettled(
-      this.#keys.filter(claimsOf).map((one) =>
-        one.keyspace.run(one.draft.name, [this.#call("release", one)])
-      ),
+      this.#keys.filter((one) => one.isDelayed || (!this.#isCommitted && claimsOf(one) > 0)).map((
+        one,
+      ) => one.keyspace.run(one.draft.name, [this.#call("release", one)])),
     );
   }
 

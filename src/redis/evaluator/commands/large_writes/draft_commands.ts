@@ -96,6 +96,7 @@ function heldHead({ view, id }: Subject): StoredRow | undefined {
   return mark?.id === id ? { value: mark.plain, expireTs: row!.expireTs } : undefined;
 }
 
+/** A primary that evaluates this step also holds the key in memory, until `release` (storage/rows/redis/source_holds.ts). */
 function renew(subject: Subject): Reply {
   return heldHead(subject) === undefined ? integer(0) : hold(subject);
 }
