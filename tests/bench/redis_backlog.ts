@@ -5,7 +5,13 @@ import { Redis } from "ioredis";
 import { openCluster } from "../../src/client/mod.ts";
 import { flagsOrExit } from "../support/flags.ts";
 import { DEFAULT_TIMINGS, withCluster } from "../support/harness.ts";
-import { addBacklog, addDelayed, backlogScripts, moveDue } from "../support/redis_backlog.ts";
+import {
+  addBacklog,
+  addDelayed,
+  backlogScripts,
+  besideProducer,
+  moveDue,
+} from "../support/redis_backlog.ts";
 import { Front } from "../support/redis_front.ts";
 import { cpuUs } from "./cpu_time.ts";
 
@@ -57,7 +63,7 @@ await withCluster({ replicas, settings }, async (cluster) => {
     const timed = async (work) => {
       const now = () => [performance.now(), cpuUs([gateway.pid]) / 1000, cpuUs(servers) / 1000];
       // Compactions and the rank index would otherwise count.
-      for (let used = Infinity, i = 0; used > 200 && i < 60; i++) {
+      for (let used = Infinity, i = 0; used > 200 && i < 20; i++) {
         const earlier = now()[2];
         await new Promise((resolve) => setTimeout(resolve, 500));
         used = (now()[2] - earlier) * 4;
@@ -81,7 +87,17 @@ await withCluster({ replicas, settings }, async (cluster) => {
     await addDelayed(redis, "later", due + 100, bytes);
     const backlog = { jobs: due + 100, due, bytes };
     const title = `Move ${due} due jobs of ${bytes} bytes`;
-    await measure(title, (timed) => moveDue(redis, "later", "ready", backlog, timed));
+    await measure(
+      title,
+      (timed) =>
+        moveDue(
+          redis,
+          "later",
+          "ready",
+          backlog,
+          (run) => timed(() => besideProducer(redis, "later", run)),
+        ),
+    );
     await redis.del("later", "ready");
   }
   const isStable = String(await ballots()) === String(before);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { openCluster } from "../../src/client/mod.ts";
 import { DEFAULT_TIMINGS, withCluster } from "../support/harness.ts";
-import { addDelayed, moveDue } from "../support/redis_backlog.ts";
+import { addDelayed, besideProducer, moveDue } from "../support/redis_backlog.ts";
 import { Front } from "../support/redis_front.ts";
 import { IS_SOAK } from "../support/soak.ts";
 
@@ -16,7 +16,8 @@ async function largeKeys(redis) {
   assert.equal(await redis.rename("sum", "total"), "OK");
   assert.equal((await redis.zrange("total", 0, -1)).length, MEMBERS);
   assert.equal(await redis.zremrangebyrank("total", 0, MEMBERS / 2 - 1), MEMBERS / 2);
-  await moveDue(redis, "scores", "ready", { jobs: MEMBERS, due: MEMBERS - 10, bytes: 20 });
+  const backlog = { jobs: MEMBERS, due: MEMBERS - 10, bytes: 20 };
+  await moveDue(redis, "scores", "ready", backlog, (run) => besideProducer(redis, "scores", run));
 }
 
 Deno.test("large keys and long scripts cause no failover with the default lease", async (test) => {

@@ -35,6 +35,20 @@ export async function moveDue(redis, delayed, ready, { jobs, due, bytes }, timed
   assert.deepEqual(await redis.zrange(delayed, 0, 0), jobs > due ? [jobOf(due, bytes)] : []);
 }
 
+/** Runs `work` while a producer keeps changing the delayed jobs. The producer's writes may time out. */
+export async function besideProducer(redis, delayed, work) {
+  const producer = redis.duplicate();
+  let isDone = false;
+  const producing = (async () => {
+    while (!isDone) {
+      await producer.zadd(delayed, Date.now(), "next").catch(() => {});
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+    await producer.zrem(delayed, "next").finally(() => producer.disconnect());
+  })();
+  return await work().finally(() => (isDone = true, producing));
+}
+
 /** Stores waiting and completed jobs as BullMQ does, without their hashes. */
 export function addBacklog(redis, { waiting, completed }, jobs) {
   return inBatches(jobs, 5000, (ids) =>
