@@ -11,11 +11,6 @@ import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_forma
 import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import type { RowRange } from "../../../src/schema/row_span.ts";
-import { LARGE_READ_BUSY } from "../../../src/redis/evaluator/values/limits.ts";
-import { memoryOf } from "../../../src/redis/evaluator/view/evaluation_memory.ts";
-import { threadMemory } from "../../../src/runtime/thread_memory.ts";
-
-const memory = memoryOf(threadMemory);
 
 /** A load reads ahead to this many rows, unless those have more bytes than this, because the next commands will need them. */
 const ROWS_MIN = 64;
@@ -89,6 +84,15 @@ export class PendingRequest {
   }
 }
 
+/** What a request may load beyond the rows that every request may hold. */
+export interface RowAllowance {
+  readonly bytesMax: number;
+  /** Admits one such request at a time. */
+  readonly memory: { tryLargeRead(request: object): boolean; endLargeRead(request: object): void };
+  /** The time until the deadline of the request. */
+  leftMs(): number;
+}
+
 /** The rows that an evaluation has found missing, and the ranges that its request holds in memory until it ends. */
 export class MissingRows {
   readonly #ranges: RowRange[] = [];
@@ -106,19 +110,15 @@ export class MissingRows {
   readonly #turns: LongEvaluations;
   #lacksTurn = false;
   #isLong = false;
+  readonly #allowance: RowAllowance | undefined;
 
-  /** Whether the request is one page of a longer read, whose client asks for less after a refusal. */
-  isPage = false;
-  readonly #leftMs: () => number;
-
-  /** @param leftMs Returns the time until the deadline of the request. */
-  constructor(turns: LongEvaluations, leftMs = () => Infinity) {
+  constructor(turns: LongEvaluations, allowance?: RowAllowance) {
     this.#turns = turns;
-    this.#leftMs = leftMs;
+    this.#allowance = allowance;
   }
 
   get loadableRows(): number {
-    return Math.floor(this.#leftMs() * LOADED_ROWS_PER_MS);
+    return Math.floor((this.#allowance?.leftMs() ?? Infinity) * LOADED_ROWS_PER_MS);
   }
 
   /** Whether a long evaluation may continue. A request that has waited for its turn always may. */
@@ -189,11 +189,13 @@ export class MissingRows {
       if (!counted.has(identity)) this.#bytes += bytes;
       counted.add(identity);
       if (this.#bytes > HELD_BYTES_MAX) {
-        const most = Math.max(HELD_BYTES_MAX, this.isPage ? 0 : memory.limits.readBytes);
+        const most = Math.max(HELD_BYTES_MAX, this.#allowance?.bytesMax ?? 0);
         if (this.#bytes > most) {
           return tooMuch(`The command needs more than ${most} bytes of rows at once`);
         }
-        if (!memory.tryLargeRead(this)) return { code: Err.BUSY, detail: LARGE_READ_BUSY };
+        if (this.#allowance?.memory.tryLargeRead(this) === false) {
+          return { code: Err.BUSY, detail: "Another request is using the memory for large reads" };
+        }
       }
       if (this.#rounds >= ROUNDS_USUAL) await this.#loadNeighbours(engine, range);
     }
@@ -218,7 +220,7 @@ export class MissingRows {
   }
 
   release(): void {
-    memory.endLargeRead(this);
+    this.#allowance?.memory.endLargeRead(this);
     while (this.#releases.length > 0) this.#releases.shift()!();
   }
 }

@@ -38,7 +38,6 @@ import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import { type SnapshotClient, TableSnapshot } from "./table_snapshot.ts";
-import { LARGE_READ_BUSY } from "../../redis/evaluator/values/limits.ts";
 import { needsPaging } from "../../redis/evaluator/view/row_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
@@ -61,6 +60,7 @@ const TRACKED_KEYS_MAX = 1000;
 const LONG_READ_BYTES = 2 * 1024 * 1024;
 
 const memory = memoryOf(threadMemory);
+const LARGE_READ_BUSY = "Another request is using the memory for large reads";
 
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");

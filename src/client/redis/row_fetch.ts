@@ -87,10 +87,8 @@ export async function fetchRows<Q extends RowQuery>(
       const code = error instanceof StoreError ? error.code : Err.OK;
       if (code === Err.PARENT_PARTITION_MISUSED && batch.length > 1) return await sendAll(batch);
       if (code !== Err.INVALID_DATA && code !== Err.FRAME_TOO_LARGE) throw notCommitted(error);
-      if (batch.length === 1) {
-        if (!progress.get(first)!.shrink()) throw notCommitted(error);
-        return await send(partition, batch);
-      }
+      if (batch.length === 1 && progress.get(first)!.shrink()) return await send(partition, batch);
+      if (batch.length === 1) throw notCommitted(error);
       // The rows are too much for one response. One half after the other, so that the receiver can end a read that is too large.
       const half = batch.length >> 1;
       return await send(partition, batch.slice(0, half)) + await send(partition, batch.slice(half));

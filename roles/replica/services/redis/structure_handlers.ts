@@ -268,8 +268,7 @@ class StructureDesk {
     evaluate: Evaluate,
   ): void {
     const { admission, clock, logger, traces } = this.#host;
-    const missing = this.#missingRows(call);
-    missing.isPage = request.commands[0]?.name === "stored rows";
+    const missing = this.#missingRows(request, call);
     const draw = {};
     // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
     const { partition, stale, stalenessMaxMs, keys, commands } = request;
@@ -328,9 +327,16 @@ class StructureDesk {
     }, missing);
   }
 
-  #missingRows({ deadline }: { readonly deadline: number }): MissingRows {
+  #missingRows(
+    { commands }: ReadRequest | WriteRequest,
+    { deadline }: { readonly deadline: number },
+  ): MissingRows {
     const { admission, clock } = this.#host;
-    return new MissingRows(admission.longEvaluations, () => deadline - monoOf(clock));
+    const memory = memoryOf(threadMemory);
+    // A transaction that is refused asks for a smaller page.
+    const bytesMax = commands[0]?.name === "stored rows" ? 0 : memory.limits.readBytes;
+    const leftMs = (): number => deadline - monoOf(clock);
+    return new MissingRows(admission.longEvaluations, { bytesMax, memory, leftMs });
   }
 
   #reorganize({ partition, waitsForIndex }: ReadRequest | WriteRequest, key: Uint8Array): boolean {
@@ -427,7 +433,7 @@ class StructureDesk {
     rights: number,
     bytes: number,
   ): void {
-    const missing = this.#missingRows(call);
+    const missing = this.#missingRows(request, call);
     const op: StructureOp = {
       kind: "structure",
       keys: request.keys,

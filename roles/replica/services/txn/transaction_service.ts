@@ -25,6 +25,7 @@ import {
   TransactionVote,
 } from "../../../../src/schema/messages/transaction_rpc.ts";
 import {
+  TRANSACTION_BYTES_MAX,
   transactionBytes,
   transactionSizeProblem,
 } from "../../../../src/schema/messages/write_size.ts";
@@ -44,7 +45,6 @@ import { keySetOf } from "../../../../storage/rows/locks.ts";
 import { waitForLocks } from "./lock_queue.ts";
 import { readBatch, readMoment } from "./moment_reads.ts";
 import { OpenTransactions } from "./open_transactions.ts";
-import { memoryOf } from "../../../../src/redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
 
@@ -177,7 +177,9 @@ function submit(
   const problem = parts.map(partProblem).find((one) => one !== undefined);
   if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
   const bytes = transactionBytes(parts);
-  const tooLong = transactionSizeProblem(parts, memoryOf(threadMemory).limits.changedBytes);
+  // A step exists in several copies. Its evaluation checks that it fits into a mutation.
+  const bytesMax = Math.max(TRANSACTION_BYTES_MAX, Math.floor(threadMemory.scriptBytesMax / 4));
+  const tooLong = transactionSizeProblem(parts, bytesMax);
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
   const { partition, session, sequence, answeredBelow, follows, revision } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;

@@ -511,19 +511,20 @@ export class EvaluationContext implements CommandContext, RawRows {
   #countChange(bytes: number): void {
     this.changes++;
     this.changedBytes += bytes;
-    const isLarge = this.changedBytes > BASE_LIMITS.changedBytes &&
-      this.#scope.kind === "partition";
-    if (this.changes % CHECK_CHANGES === 0) this.#checkTime(isLarge);
+    if (this.changes % CHECK_CHANGES === 0) this.#checkTime(false);
+    if (this.changedBytes <= BASE_LIMITS.changedBytes || this.#scope.kind !== "partition") return;
     const most = this.limits.changedBytes;
-    if (isLarge && this.#loggedBytes > most) {
+    const isTooLarge = this.#loggedBytes > most;
+    if (isTooLarge || this.changedBytes - bytes <= BASE_LIMITS.changedBytes) {
       // A mutation holds every version of a row, whereas a cross-partition transaction commits only the last one.
       const keys = this.#longValues ?? [];
       const hasRewrites = new Set(keys.map(latin)).size < keys.length;
       if (hasRewrites && this.#mayLeave) throw new OtherPartition();
-      const text = `more than ${most} bytes would be written at once`;
-      const isAlone = this.#changedBefore === 0 || this.changedBytes - this.#changedBefore > most;
-      throw isAlone ? new TooLarge(`ERR ${text}`) : new TooMuchWork(text);
     }
+    if (!isTooLarge) return void (this.#isTimed = true);
+    const text = `more than ${most} bytes would be written at once`;
+    const isAlone = this.#changedBefore === 0 || this.changedBytes - this.#changedBefore > most;
+    throw isAlone ? new TooLarge(`ERR ${text}`) : new TooMuchWork(text);
   }
 
   /** Records the raw prefix of a new collection when its first member is written. */

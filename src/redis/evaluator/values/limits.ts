@@ -64,8 +64,6 @@ export function limitsFor(bytes: number, ms: number, mutationBytes: number): Lim
   };
 }
 
-export const LARGE_READ_BUSY = "Another request is using the memory for large scripts";
-
 /** A command exceeds a limit of one evaluation. */
 export class TooLarge extends Refusal {}
 

@@ -6,6 +6,9 @@ import { memoize } from "../../../base/memoize.ts";
 import type { LuaFunction } from "../lua/values.ts";
 import { BASE_LIMITS, type Limits, limitsFor } from "../values/limits.ts";
 
+/** After this time, a request that may have been dropped without a response no longer keeps others from a large read. */
+const LARGE_READ_MS = 120_000;
+
 /** A compiled Lua script. */
 export interface Script {
   readonly run: LuaFunction;
@@ -39,7 +42,7 @@ export class EvaluationMemory {
   /** Monotonic ms. */
   now: () => number = () => 0;
   /** The request that holds more rows than the base limits allow. */
-  #largeReader: object | undefined;
+  #largeReader: { readonly request: object; readonly sinceMs: number } | undefined;
   #eventNumber = 0;
 
   constructor(readonly budget?: MemoryBudget) {
@@ -62,11 +65,15 @@ export class EvaluationMemory {
 
   /** Lets a request hold rows beyond the base limits until {@link endLargeRead}. The budget has memory for one such request. */
   tryLargeRead(request: object): boolean {
-    return (this.#largeReader ??= request) === request;
+    const now = this.now();
+    if (this.#largeReader === undefined || now - this.#largeReader.sinceMs > LARGE_READ_MS) {
+      this.#largeReader = { request, sinceMs: now };
+    }
+    return this.#largeReader.request === request;
   }
 
   endLargeRead(request: object): void {
-    if (this.#largeReader === request) this.#largeReader = undefined;
+    if (this.#largeReader?.request === request) this.#largeReader = undefined;
   }
 
   /** Returns a 16-bit number that distinguishes an event row from the others of its mutation. */
