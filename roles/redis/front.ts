@@ -12,7 +12,7 @@ import { Monitors } from "../../src/redis/gateway/monitors.ts";
 import { Pause } from "../../src/redis/gateway/pause.ts";
 import { Refusals } from "../../src/redis/gateway/refusals.ts";
 import type { Account, Host } from "../../src/redis/gateway/host.ts";
-import type { Logger } from "../../src/observe/logger.ts";
+import { type Logger, SILENT } from "../../src/observe/logger.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
 import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { VERSION } from "../process/version.ts";
@@ -41,9 +41,9 @@ export class Front {
   constructor(
     settings: FrontSettings,
     metrics: Metrics["redis"],
-    logger: Logger,
     open: (auth?: { readonly user: string; readonly password: string }) => Opened,
     clock: Clock = systemClock,
+    logger: Logger = SILENT,
   ) {
     this.#clock = clock;
     this.#settings = settings;

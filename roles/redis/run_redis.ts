@@ -54,12 +54,18 @@ async function assemble(process: ServerProcess): Promise<string> {
   const { time, clientClock } = followClusterTime(process);
   raiseEvaluationLimits("redis", settings);
   const own = frontSettings(listen, settings, security);
-  const front = new Front(own, metrics.live.redis, logger, (auth) => {
-    // Without our own certificate, which would say that a server comes.
-    const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
-    const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
-    return { cluster: new Cluster(rpc, { meta, servers }, clientClock), prover: dial.prover };
-  }, time.over(systemClock));
+  const front = new Front(
+    own,
+    metrics.live.redis,
+    (auth) => {
+      // Without our own certificate, which would say that a server comes.
+      const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
+      const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
+      return { cluster: new Cluster(rpc, { meta, servers }, clientClock), prover: dial.prover };
+    },
+    time.over(systemClock),
+    logger,
+  );
   front.preload();
   lifecycle.onStop("connections to the cluster", () => front.close());
   let address = advertise;

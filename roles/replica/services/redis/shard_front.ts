@@ -35,7 +35,7 @@ export class ShardFront {
     this.#host = host;
     const { clock, settings, security, metrics } = host;
     const own = frontSettings(settings.redisListener.redisListen, settings, security);
-    this.#front = new Front(own, metrics.redis, host.logger, (auth) => this.#open(auth), clock);
+    this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth), clock, host.logger);
   }
 
   /** `undefined` until it listens. */
