@@ -480,8 +480,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   }
 
   #assemble(stores: WatchedStores, sharedLog: WatchedLog, opened: OpenedReplica[]): void {
-    const env = this.#env;
-    const node = this.id;
+    const [env, node] = [this.#env, this.id];
     const server = rpcServerOf(this.#rpc, () => this.#planFlush(server), (rpc, request, answer) => {
       this.#answered(rpc, request, answer);
     });
