@@ -83,7 +83,7 @@ await withCluster({ replicas, settings }, async (cluster) => {
     });
   }
   const sizes = megabytes.map((size) => [Math.floor(size * 1e6 / JOB_BYTES), JOB_BYTES]);
-  for (const [due, bytes] of [...sizes, [jobs, 40]]) {
+  for (const [due, bytes] of [...sizes, [Math.min(jobs, 190_000), 100]]) {
     await addDelayed(redis, "later", due + 100, bytes);
     const backlog = { jobs: due + 100, due, bytes };
     const title = `Move ${due} due jobs of ${bytes} bytes`;

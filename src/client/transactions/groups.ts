@@ -52,7 +52,7 @@ export function checkBounds(
     const text = `The transaction has ${parts.length} hash keys, at most ${TRANSACTION_KEYS_MAX}`;
     throw new StoreError(Err.INVALID_DATA, `${text} are allowed`);
   }
-  const problem = transactionSizeProblem(parts, bytesMax);
+  const problem = transactionSizeProblem(parts, bytesMax, false);
   if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem);
 }
 

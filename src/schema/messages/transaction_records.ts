@@ -23,10 +23,10 @@ export const TRANSACTION_KEYS_MAX = 100_000;
 /** The same limit in servers before `Version.LARGE_WRITES`, which lock each hash key separately. */
 export const SMALL_TRANSACTION_KEYS_MAX = 100;
 
-/** Changes of one hash key. Only Redis commands may have more, from `Version.LARGE_SCRIPTS` on. */
+/** The changes of one hash key that servers before `Version.LARGE_SCRIPTS` can decode. */
 export const PART_CHANGES_MAX = 100_000;
-/** The changes of a transaction beyond the usual limits. A primary locks or applies them without a pause. */
-export const LARGE_CHANGES_MAX = 600_000;
+/** The changes in one partition of a larger transaction. A primary decodes and locks them without a pause, at up to 7 µs each. */
+export const LARGE_CHANGES_MAX = 200_000;
 
 /** Names a transaction for ever: its commit has this session and sequence in the partition of the hash key. */
 export const transactionName = struct({

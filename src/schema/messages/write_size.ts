@@ -134,19 +134,23 @@ export function isLargeTransaction(parts: readonly TransactionPart[]): boolean {
     transactionBytes(parts) > TRANSACTION_BYTES_MAX;
 }
 
-/** Why a transaction is too large; `undefined` if it is not. */
+/** Why a transaction is too large; `undefined` if it is not. @param isStep The parts belong to one partition */
 export function transactionSizeProblem(
   parts: readonly TransactionPart[],
   bytesMax: number,
+  isStep: boolean,
 ): string | undefined {
   if (!isLargeTransaction(parts)) return undefined;
   const bytes = transactionBytes(parts);
   if (bytes > bytesMax) {
     return `The transaction has ${bytes} bytes of keys and values, at most ${bytesMax} are allowed`;
   }
-  const changes = parts.reduce((sum, part) => sum + part.changes.length, 0);
+  const changes = parts.reduce(
+    (all, { changes: { length } }) => isStep ? all + length : Math.max(all, length),
+    0,
+  );
   if (changes <= LARGE_CHANGES_MAX) return undefined;
-  return `The transaction has ${changes} changes, at most ${LARGE_CHANGES_MAX} are allowed`;
+  return `The transaction has ${changes} changes in one partition, at most ${LARGE_CHANGES_MAX} are allowed`;
 }
 
 /** Why a write of so many bytes is refused; `undefined` if it is not. */

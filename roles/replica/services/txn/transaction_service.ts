@@ -179,7 +179,7 @@ function submit(
   const bytes = transactionBytes(parts);
   // A step exists in several copies. Its evaluation checks that it fits into a mutation.
   const bytesMax = Math.max(TRANSACTION_BYTES_MAX, Math.floor(threadMemory.scriptBytesMax / 4));
-  const tooLong = transactionSizeProblem(parts, bytesMax);
+  const tooLong = transactionSizeProblem(parts, bytesMax, true);
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
   const { partition, session, sequence, answeredBelow, follows, revision } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;

@@ -158,5 +158,8 @@ virtualTest("A lock that an earlier primary cannot decode is never sent to one",
   const earlier = stage(() => undefined, 3);
   await assert.rejects(write(earlier.home, large), /until all servers are upgraded/);
   assert.deepEqual(earlier.sent, []);
-  await write(stage(() => undefined, 4).home, large);
+  const { home } = stage(() => undefined, 4);
+  await write(home, large);
+  const tooMany = [{ ...parts[0], changes: [...changes, ...changes] }];
+  await assert.rejects(write(home, tooMany), /200002 changes in one partition, at most 200000/);
 });
