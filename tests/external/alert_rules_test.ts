@@ -297,3 +297,11 @@ Deno.test(
     await fires(errors("1x4 2x80"), { "12m": "", "15m": "" });
   },
 );
+
+Deno.test("one refused Redis script raises an alert", needs("prometheus"), async () => {
+  await fires({ 'pegasus_redis_over_limit_total{instance="a"}': "0x8 1x80" }, {
+    "1m": "",
+    "3m": "PegasusRedisOverLimit",
+    "15m": "",
+  });
+});
