@@ -446,13 +446,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   async bytesOf(key: Uint8Array): Promise<number | undefined> {
     const hashKey = await this.#hashKeyOf(key);
-    const { rows, complete } = await this.rows.multiGet(hashKey, { countMax: PAGE });
+    const { rows, complete } = await this.rows.multiGet(hashKey, { countMax: PAGE, stored: true });
     if (rows[0]?.sortKey.length !== 0) return undefined;
     let bytes = 0;
     for (const { sortKey, value } of rows) bytes += hashKey.length + sortKey.length + value.length;
     if (complete) return bytes;
     // The others are taken to be as large.
-    const all = await this.rows.sortKeyCount(hashKey);
+    const all = await this.rows.scan(hashKey, { stored: true }).count();
     return Math.round(bytes / rows.length * Math.max(all, rows.length));
   }
 

@@ -127,6 +127,7 @@ export class KeyListing {
       partitions: [partition],
       batchSize: PAGE,
       noValue: true,
+      stored: true,
       returnExpireTs: true,
       sortKeyFilter: { type: "exact", pattern: EMPTY },
       ...(hashKey === undefined ? {} : { after: { hashKey, sortKey: BEHIND_MEMBERS } }),

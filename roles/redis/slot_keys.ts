@@ -44,7 +44,7 @@ export async function* slotHeads(
 ): AsyncGenerator<TableRow> {
   const partitions = [partitionOfSlot(slot, partitionCount)];
   const head = headOf(slot);
-  const how = { partitions, batchSize: PAGE, noValue: true, returnExpireTs: true };
+  const how = { partitions, batchSize: PAGE, noValue: true, returnExpireTs: true, stored: true };
   let next: Place | undefined = before(head, HEAD_BYTES);
   while (next !== undefined) {
     const rows: AsyncIterable<TableRow> = table.fullScan({ ...how, after: next });

@@ -186,6 +186,11 @@ export interface MultiGetRange extends SortKeyRange, RowReadOptions {
   readonly reverse?: boolean;
   /** Returns empty values. Not on typed tables. @default false */
   readonly noValue?: boolean;
+  /**
+   * Returns the rows of Redis keys as they are stored, so that a chunked string is a header and its
+   * chunks instead of one value. Not on typed tables. @default false
+   */
+  readonly stored?: boolean;
 }
 
 export const MULTI_GET_RANGE: NamesOf<MultiGetRange> = {
@@ -194,6 +199,7 @@ export const MULTI_GET_RANGE: NamesOf<MultiGetRange> = {
   bytesMax: true,
   reverse: true,
   noValue: true,
+  stored: true,
   ...ROW_READ_OPTIONS,
 };
 

@@ -28,6 +28,11 @@ export interface ScanOptions {
    * with `noValue`, and older servers report no version. @default false
    */
   readonly returnVersion?: boolean;
+  /**
+   * Returns the rows of Redis keys as they are stored, so that a chunked string is a header and its
+   * chunks instead of one value. Not on typed tables. @default false
+   */
+  readonly stored?: boolean;
   /** Lets a secondary respond, as in `ReadOptions`. @default false */
   readonly stale?: Staleness;
   /**
@@ -45,6 +50,7 @@ const SCAN_OPTIONS: NamesOf<ScanOptions> = {
   returnExpireTs: true,
   returnWriteTs: true,
   returnVersion: true,
+  stored: true,
   stale: true,
   timeoutMs: true,
   signal: true,

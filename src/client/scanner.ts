@@ -384,6 +384,7 @@ class PartReader {
       returnWriteTs: options.returnWriteTs ?? false,
       returnVersion: options.returnVersion ?? false,
       returnPlace: this.#countOnly,
+      stored: options.stored ?? false,
     };
     const target = {
       hashKey: part.hashKey,

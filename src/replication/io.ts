@@ -4,7 +4,7 @@
 // tests/sim/ under the simulator. The rules are in docs/internals/replication.md; §n names its paragraphs.
 
 import type { ObstacleCause } from "../schema/messages/write_obstacles.ts";
-import type { ErrorCode } from "../base/errors.ts";
+import { type ErrorCode, StoreError } from "../base/errors.ts";
 import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
 import type { Now } from "../base/clock.ts";
 import type {
@@ -241,6 +241,8 @@ export type ReplicaEffect =
     readonly error: ErrorCode;
     readonly decree: Decree;
     readonly result: Uint8Array | undefined;
+    /** The cause of an {@link ExplainedRefusal}. */
+    readonly detail?: string;
     /** Of its mutation, if it came to one. */
     readonly times?: MutationTimes;
   }
@@ -469,6 +471,9 @@ export interface PendingView {
   /** The operations of these mutations, newest first. */
   readonly batches: readonly WriteBatch[];
 }
+
+/** Refuses a request because of the rows that it has read. The client gets its detail. */
+export class ExplainedRefusal extends StoreError {}
 
 /** What a write asks for has to be read in the background first: it was not done, and its sender comes back. */
 export class RowsMissing extends Error {

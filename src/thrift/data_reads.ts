@@ -112,6 +112,7 @@ function readMultiGet(from: ThriftReader, asked: Asked): RequestOf<typeof MultiG
     stopInclusive: false,
     sortKeyFilter: NO_FILTER,
     reverse: false,
+    stored: false,
   };
   let filterType = 0;
   let pattern = EMPTY;

@@ -49,6 +49,7 @@ function readGetScanner(from: ThriftReader, asked: Asked): RequestOf<typeof GetS
     returnWriteTs: false,
     returnVersion: false,
     returnPlace: false,
+    stored: false,
     count: COUNT_KEPT,
   };
   let [hashKeyType, sortKeyType] = [0, 0];

@@ -38,6 +38,11 @@ export function checkCondition(
   }
 }
 
+/** Whether a check depends on the bytes of a value. The others need only its row, which exists and is empty if the value is. */
+export function comparesValue(type: CheckType): boolean {
+  return !["no_check", "not_exist", "not_exist_or_empty", "exist", "not_empty"].includes(type);
+}
+
 function missing(type: CheckType): CheckOutcome {
   return compareWith(type, ZERO, ZERO) === "invalid" ? "invalid" : "failed";
 }

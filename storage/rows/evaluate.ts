@@ -16,7 +16,7 @@ import { isUserKey } from "../../src/schema/key_format.ts";
 import { rulePass } from "../../src/schema/rule_pass.ts";
 import { EXPIRE_TS_MAX, isExpired, timestampUsOf } from "../../src/schema/value_format.ts";
 import { RULES_KEY } from "./apply.ts";
-import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
+import { checkCondition, comparesValue, isInt64, parseInt64 } from "./conditions.ts";
 import type { WriteContext } from "./write_context.ts";
 import { FULL_DISK_TTL_BYTES_MAX } from "../../src/schema/messages/write_size.ts";
 
@@ -61,13 +61,14 @@ export function evaluateExpire(
   const row = context.live(key);
   const result = encode(expireResult, { exists: row !== undefined });
   if (row === undefined) return { error: Err.OK, result };
-  if (context.state.layout.hasOwnExpiry(key, row)) return INVALID;
+  const userData = context.value(key)!;
+  if (context.state.layout.hasOwnExpiry(key, { ...row, userData })) return INVALID;
   if (row.expireTs === expireTs) return { error: Err.OK, result };
-  if (context.isDiskFull && row.userData.length > FULL_DISK_TTL_BYTES_MAX) {
+  if (context.isDiskFull && userData.length > FULL_DISK_TTL_BYTES_MAX) {
     return { error: Err.DISK_INSUFFICIENT, result: undefined };
   }
-  context.put(key, row.userData, expireTs || EXPIRE_TS_MAX);
-  return { error: Err.OK, result, bytes: key.length + row.userData.length };
+  context.put(key, userData, expireTs || EXPIRE_TS_MAX);
+  return { error: Err.OK, result, bytes: key.length + userData.length };
 }
 
 export function evaluateChecked(
@@ -77,8 +78,10 @@ export function evaluateChecked(
   const mutations = op.kind === "checkAndSet" ? [op.row] : op.mutations;
   if (mutations.length === 0 || !isUserKey(op.checkKey)) return INVALID;
   for (const m of mutations) if ("remove" in m ? !isUserKey(m.key) : !isPut(m)) return INVALID;
-  const row = context.live(op.checkKey);
-  const outcome = checkCondition(op.checkType, row?.userData, op.checkOperand);
+  const value = op.returnCheckValue || comparesValue(op.checkType)
+    ? context.value(op.checkKey)
+    : context.live(op.checkKey)?.userData;
+  const outcome = checkCondition(op.checkType, value, op.checkOperand);
   if (outcome === "passed") {
     for (const m of mutations) {
       if ("remove" in m) context.remove(m.key);
@@ -87,8 +90,8 @@ export function evaluateChecked(
   }
   const result = encode(checkResult, {
     passed: outcome === "passed",
-    checkExists: op.returnCheckValue ? row !== undefined : undefined,
-    checkValue: op.returnCheckValue ? row?.userData : undefined,
+    checkExists: op.returnCheckValue ? value !== undefined : undefined,
+    checkValue: op.returnCheckValue ? value : undefined,
   });
   return { error: outcome === "invalid" ? Err.INVALID_ARGUMENT : Err.OK, result };
 }

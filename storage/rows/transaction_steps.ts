@@ -26,7 +26,7 @@ import {
 } from "../../src/schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
-import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
+import { checkCondition, comparesValue, isInt64, parseInt64 } from "./conditions.ts";
 import {
   APPLIED_KEY,
   changesOfLock,
@@ -124,7 +124,7 @@ function valuesOf(
   { hashKey, reads }: TransactionPart,
   rows: WriteContext,
 ): TransactionResult["values"] {
-  return reads.map((sortKey) => rows.live(encodeKey(hashKey, sortKey))?.userData);
+  return reads.map((sortKey) => rows.value(encodeKey(hashKey, sortKey)));
 }
 
 function lock(
@@ -282,8 +282,11 @@ function planOf(
       if (version !== undefined && rows.hasVersion(key, version)) continue;
       return { state: "failed", index };
     }
-    const row = rows.live(key);
-    const found = checkCondition(CHECK_TYPES[type] ?? "no_check", row?.userData, operand);
+    const check = CHECK_TYPES[type] ?? "no_check";
+    const own = rows.live(key)?.userData;
+    // The row tools name a Redis key by its stored head.
+    if (check === "bytes_equal" && own !== undefined && equalBytes(own, operand)) continue;
+    const found = checkCondition(check, comparesValue(check) ? rows.value(key) : own, operand);
     if (found !== "passed") return { state: found, index };
   }
   const after = new Map<string, LockedRow>();

@@ -7,6 +7,7 @@ import { Err, type ErrorCode, StoreError } from "../../src/base/errors.ts";
 import { EngineError } from "../engine/engine.ts";
 import { reportFailure } from "../../src/observe/background.ts";
 import {
+  ExplainedRefusal,
   type GroupView,
   type PendingView,
   RowsMissing,
@@ -162,6 +163,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     } catch (error) {
       this.versions.forgetState();
       if (error instanceof RowsMissing || error instanceof EngineError) throw error;
+      if (error instanceof ExplainedRefusal) throw error;
       // A retry, here or on another replica, would meet the same bug.
       reportFailure("evaluate_write", error, [], { op: op.kind });
       throw new StoreError(Err.EVALUATION_FAILED);

@@ -42,6 +42,8 @@ export interface RowSource extends Pick<Engine, "get" | "isCold"> {
 export interface RowLayout {
   /** When a stored row expires, in Unix ms; 0 = never. */
   readonly expiryMsOf: (key: Uint8Array, stored: Uint8Array) => number;
+  /** The value of an unexpired row, assembled from its parts. @throws {StoreError} If it is too long for a row */
+  wholeValue(key: Uint8Array, stored: Uint8Array, context: WriteContext): Uint8Array;
   /** Whether the value repeats the expiry time, so that changing only the row's would have no effect. */
   hasOwnExpiry(key: Uint8Array, row: LiveRow): boolean;
   /** The row to write in order to change its expiry time. */
@@ -162,7 +164,14 @@ export class WriteContext {
     else this.state.versions.remove(key, this.role, this.versioned, read);
   }
 
-  /** The row the application would read right now; `undefined` if there is none or it is expired. */
+  /** The value that the application would read right now. @throws {StoreError} If it is too long for a row */
+  value(key: Uint8Array): Uint8Array | undefined {
+    const stored = this.stored(key);
+    if (stored === undefined || isExpired(stored, this.nowSeconds)) return undefined;
+    return this.state.layout.wholeValue(key, stored, this);
+  }
+
+  /** A row as it is stored; `undefined` if there is none or it is expired. */
   live(key: Uint8Array): LiveRow | undefined {
     const stored = this.stored(key);
     if (stored === undefined || isExpired(stored, this.nowSeconds)) return undefined;

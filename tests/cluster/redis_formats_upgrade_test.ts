@@ -55,8 +55,8 @@ async function startCluster(stack, dir, name, program) {
     return stack.adopt(new Redis((await gateway.start()).address), (redis) => redis.disconnect());
   };
   const isBasic = async (key, table = "t") => {
-    // A get would assemble a chunked string.
-    const head = (await client.table(table).multiGet(key, { countMax: 1 })).rows[0].value;
+    const head =
+      (await client.table(table).multiGet(key, { countMax: 1, stored: true })).rows[0].value;
     return head[0] !== 0xff || head[2] === 0;
   };
   /** Creates the hash "probe", and returns whether it is inline. */

@@ -65,9 +65,9 @@ Deno.test(
         dir,
         old,
       );
-      // A get would assemble a chunked string, so the stored head is read as the first row of a range.
       const headBytes = async (key, table = "old") =>
-        (await client.table(table).multiGet(key, { countMax: 1 })).rows[0].value.length;
+        (await client.table(table).multiGet(key, { countMax: 1, stored: true })).rows[0].value
+          .length;
       const pairs = (from) => Array.from({ length: 10_000 }, (_, i) => from + (i >> 1));
       for (let i = 0; i < MEMBERS; i += 5000) await redis.zadd("large", pairs(i));
       await redis.zadd("z", pairs(0));

@@ -208,7 +208,8 @@ const STORIES = {
   async "check_redis_keys repairs what a copy of single rows has corrupted"(
     { tags, slots, shell, client, random, dir },
   ) {
-    const rowsOf = (name) => Array.fromAsync(client.table(name).fullScan({ returnExpireTs: true }));
+    const rowsOf = (name) =>
+      Array.fromAsync(client.table(name).fullScan({ returnExpireTs: true, stored: true }));
     await tags.scramble(random);
     await tags.call("zadd", "scores", 1, "ada", 2, "bob");
     await tags.call("hset", "user", "name", BEYOND_INLINE);

@@ -164,7 +164,8 @@ Deno.test("large writes", async (t) => {
       await client.say(`${command} ${key} ${names(at + 30).slice(at).join(" ")}`);
     }
   };
-  const rowsOf = (key: string) => Array.fromAsync(gateway.cluster.table("first").scan(key));
+  const rowsOf = (key: string) =>
+    Array.fromAsync(gateway.cluster.table("first").scan(key, { stored: true }));
   /** A draft has a random generation whose last bytes are 0, and an edit leaves result rows. */
   const wasLarge = async (key: string) =>
     (await rowsOf(key)).some(({ sortKey }) => sortKey[1] >= 0x80 && sortKey[7] + sortKey[8] === 0);

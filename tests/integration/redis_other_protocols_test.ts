@@ -14,7 +14,7 @@ function test(name, envs, run) {
         envs: { "redis.types": "all", ...envs },
       });
       const redis = new FrontClient(frontOf(client, "keys"));
-      await run({ redis, table: client.table("keys") });
+      await run({ redis, client, table: client.table("keys") });
     }));
 }
 
@@ -24,7 +24,7 @@ Deno.test("Point reads return a chunked string whole, or fail", async () => {
   const [redis, table] = [await gateway.connect(), gateway.cluster.table("first")];
   await redis.say(`SET log ${"x".repeat(20_000)}`);
   await redis.say("SETRANGE log 50000 y");
-  assert.ok(await table.sortKeyCount("log") > 1);
+  assert.ok(await table.scan("log", { stored: true }).count() > 1);
   const expected = `${"x".repeat(20_000)}${"\0".repeat(30_000)}y`;
   const many = Array.from({ length: 300 }, (_, i) => i === 0 ? "" : `absent${i}`);
   const values = [
@@ -42,13 +42,14 @@ Deno.test("Point reads return a chunked string whole, or fail", async () => {
 test(
   "A point read of a key that is stored elsewhere fails",
   { "redis.colocate": "rq:" },
-  async ({ redis, table }) => {
+  async ({ redis, client, table }) => {
     await redis.say("mset", "rq:a", "1", "other", "2");
     const reads = [
       () => table.get("rq:a", ""),
       () => table.exist("rq:a", ""),
       () => table.multiGet("rq:a", [""]),
       () => table.batchGet([{ hashKey: "rq:a", sortKey: "" }]),
+      () => client.transact((tx) => tx.table("keys").get("rq:a", "")),
     ];
     for (const read of reads) await assert.rejects(read, /another hash key/);
     assert.equal(fromUtf8(await table.get("other", "")), "2");

@@ -107,7 +107,7 @@ test("splitting a leaf does not abort WATCH, but repeats a transaction that has 
   await sleep(5000);
   await second(["watch", "z"]);
   const indexBytes = async () =>
-    (await Array.fromAsync(other.table("t").scan("z"))).reduce(
+    (await Array.fromAsync(other.table("t").scan("z", { stored: true }))).reduce(
       (sum, { value }) => sum + value.length,
       0,
     );
@@ -183,7 +183,9 @@ test("a slow transaction gets its rank while the index keeps changing", async ({
   await first(...across());
   await sleep(1000);
   const table = other.table("t");
-  const root = (await Array.fromAsync(table.scan("z"))).find(({ sortKey }) => isRankRoot(sortKey));
+  const root = (await Array.fromAsync(table.scan("z", { stored: true }))).find(({ sortKey }) =>
+    isRankRoot(sortKey)
+  );
   // Like each step of a long build, this rewrites the root but not the head.
   const step = () => table.set("z", root.sortKey, root.value).then(() => sleep(100));
   intercept(({ name }) => name === "structure_read" ? sleep(400) : undefined);
@@ -258,7 +260,9 @@ test("a draft is committed without an index if a step exceeds the limits of the 
 
 test("a late batch of copied rank nodes cannot overwrite an index step", async ({ client, other, first }) => {
   const rows = async () =>
-    (await Array.fromAsync(other.table("t").scan("b"))).map(({ value }) => value.join()).join(" ");
+    (await Array.fromAsync(other.table("t").scan("b", { stored: true }))).map(({ value }) =>
+      value.join()
+    ).join(" ");
   let [late, batches, isOverwritten] = [undefined, 0, false];
   const send = drafting(client, async ({ name, args }, run) => {
     const [replies, isCopy] = [await run(), fromUtf8(args[0]) === "b"];

@@ -159,6 +159,7 @@ function attacksByRequests(partition: number): Attacks {
       returnWriteTs: false,
       returnVersion: false,
       returnPlace: false,
+      stored: false,
       stalenessMaxMs: 0,
     },
   });

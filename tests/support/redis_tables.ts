@@ -104,7 +104,7 @@ class Port {
 export async function withRedisTables(story) {
   const { dir, settings } = makeStore();
   await withCluster(
-    { replicas: 1, settings: { ...settings, lease: "9s", grace: "10s" } },
+    { replicas: 1, settings: { ...settings, lease: "9s", grace: "10s", thrift: true } },
     async (cluster) => {
       /** Returns the JSON result of the last command, and the warnings. */
       const shell = async (table, commands, expected = 0, meta = cluster.metas[0]) => {

@@ -53,6 +53,7 @@ const FIRST_ROW = {
   returnWriteTs: false,
   returnVersion: false,
   returnPlace: false,
+  stored: true,
 };
 
 /** A partition that has a role in its log. */

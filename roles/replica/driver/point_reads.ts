@@ -4,7 +4,7 @@
 
 import { expireTsOf, isExpired } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
-import { checkMiss, wholeValue } from "../../../storage/rows/redis/point_reads.ts";
+import { checkMiss, wholeValue } from "../../../storage/rows/redis/native_reads.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { type Caller, nextSlice } from "./long_work.ts";
 import type { Scheduler } from "../../../src/runtime/scheduler.ts";

@@ -33,7 +33,12 @@ import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_for
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
 import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
-import { checkMiss, wholeValue } from "../../../storage/rows/redis/point_reads.ts";
+import {
+  checkMiss,
+  isInternalRow,
+  RangeValues,
+  wholeValue,
+} from "../../../storage/rows/redis/native_reads.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { type Caller, hasLeft, nextSlice } from "./long_work.ts";
 import { readPoints } from "./point_reads.ts";
@@ -195,7 +200,11 @@ export async function readMultiGetRange(
   let last: Uint8Array | undefined;
   let stopped = false;
   let complete = false;
-  const reader = new RangeReader(scope.engine.range({ ...range, reverse, live: scope }), scope);
+  const shows = shownRows(scope, request);
+  const iterator = scope.engine.range({ ...range, reverse, live: scope });
+  const reader = new RangeReader(iterator, { ...scope, shows });
+  const hasHead = request.startSortKey.length === 0 && request.startInclusive;
+  const values = hasHead ? rangeValues(scope, request) : undefined;
   try {
     // One row more than wanted: only a row behind the limit makes the answer incomplete. And as many as were looked at so
     // far: 3000 expired rows in front of 10 wanted ones are fetched in 17 blocks instead of 273.
@@ -205,7 +214,8 @@ export async function readMultiGetRange(
         last = entry[0].subarray(2 + hashKey.length);
         if (!isExpired(entry[1], scope.nowSeconds) && matchesFilter(last, sortKeyFilter)) {
           const expireTs = expireTsOf(entry[1]) || undefined;
-          rows.add(last, noValue ? undefined : userDataOf(entry[1]), expireTs);
+          const value = noValue ? undefined : values?.of(...entry) ?? userDataOf(entry[1]);
+          rows.add(last, value instanceof Promise ? await value : value, expireTs);
         }
         stopped = rows.count >= rowsMax || rows.dataBytes >= bytesMax ||
           examined >= scope.limits.multiGetExaminedMax;
@@ -215,10 +225,27 @@ export async function readMultiGetRange(
     }
     complete = !(await reader.fill(1));
   } finally {
-    await reader.close();
+    await Promise.all([reader.close(), values?.close()]);
   }
   if (reverse) rows.reverse();
   return { rows, complete, stoppedAt: complete || rows.count > 0 ? undefined : last };
+}
+
+/** Which rows a range has: those of its scope, without the chunks of Redis strings unless it asks for stored rows. */
+export function shownRows(
+  { redis, shows }: ReadScope,
+  { stored }: { readonly stored: boolean },
+): ReadScope["shows"] {
+  if (stored || redis?.hasCollections !== true) return shows;
+  return (key) => !isInternalRow(key) && shows?.(key) !== false;
+}
+
+/** What assembles the chunked strings of a range; `undefined` if its values are returned as they are stored. */
+export function rangeValues(
+  { redis, engine }: ReadScope,
+  { stored, noValue }: { readonly stored: boolean; readonly noValue: boolean },
+): RangeValues | undefined {
+  return stored || noValue || redis?.hasCollections !== true ? undefined : new RangeValues(engine);
 }
 
 /** Whether a read has to end where it is: its time is over, or its caller has left. @param deadline Monotonic ms */
@@ -241,12 +268,12 @@ export async function readSortKeyCount(
   { hashKey, from }: RequestOf<typeof SortKeyCount>,
 ): Promise<Answer<typeof SortKeyCount>> {
   if (hashKey.length > HASH_KEY_BYTES_MAX) return Err.INVALID_ARGUMENT;
-  const { engine, limits, nowSeconds, now, shows } = scope;
+  const { engine, limits, nowSeconds, now } = scope;
   const takesParts = from !== undefined;
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
   const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
   const reader = new RangeReader(engine.range({ ...range, live: scope }), {
-    shows,
+    shows: shownRows(scope, { stored: false }),
     readsAhead: true,
     atOnce: () => COUNTED_AT_ONCE,
   });

@@ -26,6 +26,7 @@ import {
   secondsSince2016,
   timestampUsOf,
   userDataOf,
+  VALUE_HEADER_BYTES,
 } from "../../../src/schema/value_format.ts";
 import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
 import { MEMTABLE_BYTES_MAX } from "../../../storage/engine/engine_memory.ts";
@@ -38,8 +39,11 @@ import {
   laterBound,
   matchesFilter,
   narrow,
+  rangeValues,
   type ReadScope,
+  shownRows,
 } from "./reads.ts";
+import type { RangeValues } from "../../../storage/rows/redis/native_reads.ts";
 
 /** Whose scan it is, as far as it ends with a connection. */
 export interface ScanClient {
@@ -62,6 +66,7 @@ interface OpenScan {
   /** Who asked for it last. */
   client: ScanClient;
   readonly reader: RangeReader;
+  readonly values: RangeValues | undefined;
   readonly request: GetScannerRequest;
   /** Time of the snapshot, in seconds since 2016. A later time would drop rows whose TTL has been extended since. */
   readonly nowSeconds: number;
@@ -132,7 +137,8 @@ export class ScanContexts {
     if (this.size >= scope.limits.scanContextsMax && !this.giveWay()) return Err.BUSY;
     const bounds = scanRange(request);
     if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
-    const { engine, nowSeconds, skipped, endOfTurn, isShared, shows } = scope;
+    const { engine, nowSeconds, skipped, endOfTurn, isShared } = scope;
+    const shows = shownRows(scope, request);
     const range = { ...bounds, live: { nowSeconds, skipped } };
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;
@@ -143,7 +149,8 @@ export class ScanContexts {
     const options = { readsAhead: true, skipTo, atOnce, endOfTurn, shows, nowSeconds };
     const reader = new RangeReader(engine.range(range), options);
     const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
-    const scan: OpenScan = { owner, client, reader, request, nowSeconds, ...idle };
+    const values = request.countOnly ? undefined : rangeValues(scope, request);
+    const scan: OpenScan = { owner, client, reader, values, request, nowSeconds, ...idle };
     return await this.#run(scope, scan);
   }
 
@@ -238,7 +245,7 @@ export class ScanContexts {
   }
 
   #release(scan: OpenScan): void {
-    const closing = scan.reader.close().catch(() => {
+    const closing = Promise.all([scan.reader.close(), scan.values?.close()]).catch(() => {
       // Closing an iterator frees memory; a closed engine has done so already.
     });
     this.#running.add(closing);
@@ -257,7 +264,7 @@ async function readBatch(
   scan: OpenScan,
 ): Promise<{ rows: RowBlock; count: number; more: boolean }> {
   const { limits } = scope;
-  const { reader, request, nowSeconds } = scan;
+  const { reader, values, request, nowSeconds } = scan;
   const rowsMax = Math.min(
     request.batchSize === 0 ? Infinity : request.batchSize,
     limits.scanRowsMax,
@@ -275,7 +282,10 @@ async function readBatch(
       last = entry[0];
       if (matches(entry, request, nowSeconds)) {
         matched++;
-        if (!request.countOnly) addRow(rows, entry, request);
+        const value = values?.of(...entry);
+        if (!request.countOnly) {
+          addRow(rows, entry, request, value instanceof Promise ? await value : value);
+        }
       }
       stopped = rows.count >= rowsMax || rows.dataBytes >= limits.scanBytesMax ||
         examined >= limits.scanExaminedMax;
@@ -320,9 +330,20 @@ function nextCandidate(
   return isPast ? nextHashKey(hashKey) : undefined;
 }
 
-function addRow(rows: RowBlock, [key, stored]: Entry, request: GetScannerRequest): void {
-  if (request.returnVersion && !request.noValue) return rows.add(key, stored);
-  const value = request.noValue ? undefined : userDataOf(stored);
+/** @param shown The value to return, if it may differ from the stored one. */
+function addRow(
+  rows: RowBlock,
+  [key, stored]: Entry,
+  request: GetScannerRequest,
+  shown: Uint8Array | undefined,
+): void {
+  if (request.returnVersion && !request.noValue) {
+    return rows.add(
+      key,
+      shown ? concatBytes([stored.subarray(0, VALUE_HEADER_BYTES), shown]) : stored,
+    );
+  }
+  const value = request.noValue ? undefined : shown ?? userDataOf(stored);
   rows.add(key, value, timeOf(stored, request));
 }
 

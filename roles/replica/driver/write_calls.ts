@@ -74,5 +74,5 @@ export function answer(effect: Reply): void {
   // The core responds with BUSY only to writes that it drops from, or keeps out of, a long queue.
   if (effect.error === Err.BUSY) shedCounts.queue_delay++;
   if (effect.error === Err.OK) call.reply({ decree: effect.decree, result: effect.result });
-  else call.fail(effect.error);
+  else call.fail(effect.error, effect.detail);
 }

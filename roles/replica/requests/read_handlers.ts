@@ -50,7 +50,7 @@ import {
   readSortKeyCount,
   readTtl,
 } from "../driver/reads.ts";
-import { UnreadableKey } from "../../../storage/rows/redis/point_reads.ts";
+import { UnreadableKey } from "../../../storage/rows/redis/native_reads.ts";
 import type { ScanClient } from "../driver/scans.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 

@@ -67,7 +67,7 @@ const exportCommand: Command = {
     const { table } = context;
     const { partitionCount } = await context.admin.tableConfig(table.name);
     const total = context.output.progress() !== undefined
-      ? await context.unlessInterrupted(table.fullScan().count())
+      ? await context.unlessInterrupted(table.fullScan({ stored: true }).count())
       : 0;
     const parallel = args.int("parallel") ?? 4;
     const path = args.needText("file");

@@ -110,7 +110,7 @@ export const COUNT_COMMAND: Command = {
       return;
     }
     if (walks || isRedis) return await walk(context, args, isRedis);
-    const scan = await tableScan(context, args, { noValue: true });
+    const scan = await tableScan(context, args, { noValue: true, stored: true });
     const rows = await context.unlessInterrupted(scan.count());
     context.answer({ rows, exact: true }, counted(rows, "row"));
   },
@@ -179,7 +179,10 @@ async function walk(context: Context, args: Args, isRedis: boolean): Promise<voi
   const progress = context.progress(0);
   const endsAt = performance.now() + seconds * 1000;
   let complete = true;
-  for await (const batch of (await tableScan(context, args, { noValue })).batches()) {
+  for await (
+    const batch of (await tableScan(context, args, { noValue, stored: !filtersValues(args) }))
+      .batches()
+  ) {
     for (const row of batch) {
       if (!passes(row)) continue;
       found.rows++;

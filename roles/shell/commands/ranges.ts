@@ -31,9 +31,9 @@ import { NO_AGE } from "./top_rows.ts";
 import { refusePartialRange } from "../redis/row_guard.ts";
 
 /** What the flags of {@link PRINT_FLAGS} ask of the servers. */
-function shownOptions(args: Args): { noValue: boolean; returnExpireTs: boolean } {
+function shownOptions(args: Args): { noValue: boolean; returnExpireTs: boolean; stored: boolean } {
   const noValue = args.has("no_value") && !filtersValues(args);
-  return { noValue, returnExpireTs: args.has("detailed") };
+  return { noValue, returnExpireTs: args.has("detailed"), stored: args.has("stored") };
 }
 
 /** Flags that choose rows by their times; a scan tells one of these. */

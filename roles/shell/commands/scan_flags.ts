@@ -83,6 +83,11 @@ export const PRINT_FLAGS: readonly Flag[] = [
   ...VALUE_FILTER,
   MAX_COUNT,
   NO_VALUE,
+  option(
+    "--stored",
+    "bool",
+    "Print a chunked Redis string as its stored rows instead of its value",
+  ),
   option("-d, --detailed", "bool", "Also print the remaining TTL in seconds"),
   TIMEOUT,
 ];
@@ -152,7 +157,7 @@ export function scanOptions(args: Args): { timeoutMs?: number; batchSize?: numbe
 export async function tableScan(
   context: Context,
   args: Args,
-  options: Pick<FullScanOptions, "noValue" | "returnExpireTs" | "returnWriteTs">,
+  options: Pick<FullScanOptions, "noValue" | "returnExpireTs" | "returnWriteTs" | "stored">,
 ): Promise<TableScan> {
   const isNamed = nameFilter(args);
   const isRedis = isNamed !== undefined &&

@@ -149,7 +149,11 @@ async function rankRows(
   };
   const progress = context.progress(0);
   let seen = 0;
-  const scan = await tableScan(context, args, { ...order.asks, noValue });
+  const scan = await tableScan(context, args, {
+    ...order.asks,
+    noValue,
+    stored: layout !== undefined,
+  });
   for await (const rows of scan.batches()) {
     for (const row of rows) {
       const score = passes(row) ? order.score(row) : undefined;

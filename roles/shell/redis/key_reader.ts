@@ -71,7 +71,7 @@ export async function readKey(
   const grouper = new SortedGrouper(DEFAULT_LAYOUT, keepsMembers, (unit) => {
     if (unit instanceof StoredKey) key = unit;
   });
-  for await (const rows of table.scan(hashKey, { returnVersion: true }).batches()) {
+  for await (const rows of table.scan(hashKey, { returnVersion: true, stored: true }).batches()) {
     for (const row of rows) {
       const owner = grouper.add(row as FullRow);
       if (owner !== undefined) onRow?.(row, owner);
@@ -93,7 +93,7 @@ export async function* readUnits(
   options: FullScanOptions,
   keepsMembers: boolean,
 ): AsyncGenerator<Unit[], void> {
-  const scan = table.fullScan({ ...options, returnExpireTs: true, parallel: 1 });
+  const scan = table.fullScan({ ...options, returnExpireTs: true, stored: true, parallel: 1 });
   const reread: KeyRereader = (hashKey, onRow) => readKey(table, hashKey, keepsMembers, onRow);
   yield* groupUnits(scan.batches() as AsyncIterable<FullRow[]>, layout, keepsMembers, reread);
 }

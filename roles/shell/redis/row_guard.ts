@@ -41,8 +41,7 @@ export async function refusePartialRange(
   range: SortKeyRange,
 ): Promise<void> {
   const { table } = context;
-  // A range read returns the head as it is stored, whereas a get would assemble a chunked string.
-  const [first] = (await table.multiGet(hashKey, { countMax: 1 })).rows;
+  const [first] = (await table.multiGet(hashKey, { countMax: 1, stored: true })).rows;
   const value = first?.sortKey.length === 0 ? first.value : undefined;
   const key = value && StoredKey.of({ hashKey, sortKey: EMPTY, value, expireTs: 0 });
   if (key === undefined || key.isSingleRow) return;

@@ -26,8 +26,6 @@ export interface LiveSlice {
   readonly redis: RedisLayout | undefined;
 }
 
-const SCAN = { returnVersion: true, batchSize: 1000 } as const;
-
 /** @throws {Error} If the table cannot be opened, or the options do not suit it */
 export async function planScan(options: Options<"scan">, mapping: Mapping): Promise<LiveSlice[]> {
   await using connection = await connect(options);
@@ -71,9 +69,10 @@ export async function* readLive(
 
 async function* scanSlice(
   table: Table,
-  { index, count, hashKeys }: LiveSlice,
+  { index, count, hashKeys, redis }: LiveSlice,
   { timeout: timeoutMs, keyPrefix }: Options<"scan">,
 ): AsyncGenerator<TableRow[], void> {
+  const how = { returnVersion: true, stored: redis !== undefined, batchSize: 1000, timeoutMs };
   if (hashKeys === undefined || hashKeys.includes("")) {
     const { partitionCount } = await table.loadRoutes();
     if (partitionCount % count !== 0) {
@@ -84,15 +83,15 @@ async function* scanSlice(
     const partitions = Array.from({ length: partitionCount / count }, (_, i) => index + i * count);
     const filter = keyPrefix === "" ? {} : { hashKeyFilter: containingName(utf8(keyPrefix)) };
     // This scan uses the routes that the indexes were computed from, and follows later splits by itself.
-    const scan = table.scanKnownPartitions({ ...SCAN, ...filter, timeoutMs, partitions });
+    const scan = table.scanKnownPartitions({ ...how, ...filter, partitions });
     const restOf = ({ hashKey, sortKey: start }: TableRow): AsyncIterable<TableRow[]> =>
-      table.scan(hashKey, { ...SCAN, timeoutMs, start, startInclusive: false }).batches();
+      table.scan(hashKey, { ...how, start, startInclusive: false }).batches();
     for await (const rows of withAdjacentKeys(scan, restOf)) {
       yield hashKeys === undefined ? rows : rows.filter((row) => row.hashKey.length === 0);
     }
   }
   for (const key of hashKeys ?? []) {
-    if (key !== "") yield* table.scan(fromHex(key)!, { ...SCAN, timeoutMs }).batches();
+    if (key !== "") yield* table.scan(fromHex(key)!, how).batches();
   }
 }
 

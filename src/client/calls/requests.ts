@@ -106,6 +106,7 @@ export function multiGetRequest(
     stopInclusive: range.stopInclusive ?? false,
     sortKeyFilter: toFilter(range.filter),
     reverse: range.reverse ?? false,
+    stored: range.stored ?? false,
   };
 }
 

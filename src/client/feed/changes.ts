@@ -89,9 +89,16 @@ const CHANGES_OPTIONS: NamesOf<ChangesOptions> = {
 
 /** Reads all rows of a table. */
 interface Scans {
-  scan(hashKey: Data, options: { readonly returnVersion: true }): AsyncIterable<TableRow>;
+  scan(
+    hashKey: Data,
+    options: { readonly returnVersion: true; readonly stored: true },
+  ): AsyncIterable<TableRow>;
   fullScan(
-    options: { readonly returnVersion: true; readonly hashKeyFilter?: KeyFilter },
+    options: {
+      readonly returnVersion: true;
+      readonly stored: true;
+      readonly hashKeyFilter?: KeyFilter;
+    },
   ): AsyncIterable<TableRow>;
 }
 
@@ -112,7 +119,8 @@ export function openFeed(
   if (from !== "now" && from !== "rows") decodePosition(from);
   const filter = toFeedFilter(options ?? {});
   const { kind, key } = filter;
-  const asked = { returnVersion: true } as const;
+  // The changes that follow are those of stored rows.
+  const asked = { returnVersion: true, stored: true } as const;
   const rows = () => {
     if (kind === "hashKey") return table.scan(key, asked);
     if (kind === "all") return table.fullScan(asked);

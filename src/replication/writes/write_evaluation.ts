@@ -3,7 +3,13 @@
 // once" (§16).
 
 import { Err, type ErrorCode, StoreError } from "../../base/errors.ts";
-import { type GroupView, RowsMissing, type Translation, type WriteRequest } from "../io.ts";
+import {
+  ExplainedRefusal,
+  type GroupView,
+  RowsMissing,
+  type Translation,
+  type WriteRequest,
+} from "../io.ts";
 import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
@@ -79,7 +85,8 @@ export function translated(
       return undefined;
     }
     if (cause instanceof StoreError) {
-      s.out.push(refusal(request, cause.code as ErrorCode));
+      const reply = refusal(request, cause.code as ErrorCode);
+      s.out.push(cause instanceof ExplainedRefusal ? { ...reply, detail: cause.detail } : reply);
       return undefined;
     }
     note(s, "unreadable", { op: request.op.kind, error: String(cause) });

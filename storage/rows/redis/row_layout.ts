@@ -18,11 +18,13 @@ import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/
 import { isGarbage } from "../../../src/redis/evaluator/formats/leases.ts";
 import { withInlineFields } from "./inline_commits.ts";
 import { waitsForHold } from "./source_holds.ts";
+import { wholeValue } from "./native_reads.ts";
 
 export const REDIS_LAYOUT: RowLayout = {
   expiryMsOf,
   hasOwnExpiry,
   isOrphan,
+  wholeValue: (key, stored, { state, view }) => wholeValue(state.envs.redis, view, key, stored),
   completePart: withInlineFields,
   waitsForHold,
   ruleSubject(row, stored, wallMs, redis) {

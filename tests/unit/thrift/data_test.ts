@@ -225,6 +225,7 @@ const WHOLE: readonly (readonly [name: keyof typeof REQUESTS, theirs: object, ou
     stopInclusive: true,
     sortKeyFilter: { type: "prefix", pattern: utf8("p") },
     reverse: true,
+    stored: false,
   }],
   ["BATCH_GET", { keys: [{ hash_key: utf8("h"), sort_key: utf8("s") }, { hash_key: utf8("g") }] }, {
     ...READ,
@@ -261,6 +262,7 @@ const WHOLE: readonly (readonly [name: keyof typeof REQUESTS, theirs: object, ou
     returnWriteTs: false,
     returnVersion: false,
     returnPlace: false,
+    stored: false,
   }],
   ["SCAN", { context_id: 2n ** 53n - 1n }, {
     partition: partitionId(2, 3),

@@ -48,6 +48,7 @@ const RANGE = {
   stopInclusive: false,
   sortKeyFilter: NO_FILTER,
   reverse: false,
+  stored: false,
 };
 const CHECK = {
   hashKey: utf8("h"),
@@ -270,6 +271,7 @@ export const VECTORS: readonly Vector[] = [
       returnWriteTs: false,
       returnVersion: false,
       returnPlace: false,
+      stored: false,
     },
     bytes: "5448465400000001000000250000005f0800010000000208000200000003080003000013880a0004d360" +
       "8692043ff643020005000080010001000000195250435f525244425f525244425f4745545f5343414e4e" +

@@ -22,10 +22,15 @@ import {
   isExpired,
   secondsSince2016,
   timestampUsOf,
-  userDataOf,
 } from "../../../../src/schema/value_format.ts";
 import { type Admission, type ReadNeeds, refusable } from "../../requests/admission.ts";
 import { readFailureDetail } from "../../requests/read_failure.ts";
+import {
+  checkMiss,
+  UnreadableKey,
+  wholeValue,
+} from "../../../../storage/rows/redis/native_reads.ts";
+import type { RedisLayout } from "../../../../src/schema/redis_layout.ts";
 
 type BatchRequest = RequestOf<typeof TransactionBatchRead>;
 type Query = BatchRequest["queries"][number];
@@ -82,19 +87,20 @@ function read(
     return call.fail(Err.INVALID_ARGUMENT, "A transaction needs hash keys");
   }
   const keys = queries.map(({ hashKey }) => encodeKey(hashKey, EMPTY));
-  admission.read({ ...request, keys }, call, NEEDS, ({ engine }, now) => {
+  admission.read({ ...request, keys }, call, NEEDS, ({ engine, guard }, now) => {
     const { core } = admission.driverOf(partition)!;
     const history = new RecentWrites(core);
     try {
       const results: Result[] = [];
       for (let i = 0, bytes = 0; i < queries.length && bytes < BATCH_BYTES; i++) {
         const query = queries[i]!;
-        const rows = rowsOf(engine, query, secondsSince2016(now.wall));
+        const rows = rowsOf(engine, query, secondsSince2016(now.wall), guard.envs.redis);
         for (const value of rows.values) bytes += value?.length ?? 0;
         results.push({ ...rows, applied: core.applied, isSame: history.isSameSince(query) });
       }
       respond(results);
     } catch (error) {
+      if (error instanceof UnreadableKey) return call.fail(error.code, error.detail);
       // The engine reports its own failures, and a corrupt replica is about to be replaced.
       reportFailure("transaction_read", error, [(one) => one instanceof EngineError]);
       call.fail(Err.INVALID_STATE, readFailureDetail(error));
@@ -106,13 +112,16 @@ function rowsOf(
   engine: Engine,
   { hashKey, sortKeys }: Query,
   nowSeconds: number,
+  redis: RedisLayout | undefined,
 ): Pick<Result, "values" | "headers"> {
-  const rows = sortKeys.map((sortKey) => {
-    const stored = engine.get(encodeKey(hashKey, sortKey));
-    return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
+  const keys = sortKeys.map((sortKey) => encodeKey(hashKey, sortKey));
+  const rows = keys.map((key) => {
+    const stored = engine.get(key);
+    if (stored !== undefined && !isExpired(stored, nowSeconds)) return stored;
+    return void checkMiss(redis, key);
   });
   return {
-    values: rows.map((row) => row && userDataOf(row)),
+    values: rows.map((row, i) => row && wholeValue(redis, engine, keys[i]!, row)),
     headers: rows.map((row) =>
       row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
     ),

@@ -88,6 +88,7 @@ export function scanRequest(changes: Partial<GetScannerRequest> = {}): GetScanne
     returnWriteTs: false,
     returnVersion: false,
     returnPlace: false,
+    stored: false,
     stalenessMaxMs: 0,
     ...changes,
   };

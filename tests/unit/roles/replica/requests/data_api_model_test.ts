@@ -248,6 +248,7 @@ class Pair {
       returnWriteTs: false,
       returnVersion: false,
       returnPlace: false,
+      stored: false,
       count: 0,
     };
     let batch = await this.shard.must(rpc.GetScanner, opening);
