@@ -25,6 +25,8 @@ export type RowRule =
     readonly on: "hashKey" | "sortKey";
     readonly pattern: Uint8Array;
     readonly match: typeof KEY_MATCHES[keyof typeof KEY_MATCHES];
+    /** The pattern applies to the names of Redis keys in every database, and not only in database 0. */
+    readonly allDatabases?: true;
   }
   /** Seconds that the row has left, both included; 0 and 0 = rows without an end. */
   | { readonly on: "life"; readonly min: number; readonly max: number };
@@ -105,7 +107,10 @@ function ruleAt(plain: unknown, place: string): RowRule {
   }
   const pattern = textAt(params, "pattern", inside);
   if (pattern === "") throw new Flaw(`${inside}.pattern is empty: no row could match`);
-  return { on, pattern: utf8(pattern), match: choiceAt(params, "match_type", inside, KEY_MATCHES) };
+  const match = choiceAt(params, "match_type", inside, KEY_MATCHES);
+  const { all_databases: all = false } = params as { all_databases?: unknown };
+  if (typeof all !== "boolean") throw flawAt(inside, "all_databases", all, "true or false");
+  return { on, pattern: utf8(pattern), match, ...all && { allDatabases: true } };
 }
 
 /** The JSON inside of `params`, and how to name it. */

@@ -12,6 +12,7 @@ import {
 import { containsBytes, endsWithBytes } from "./match.ts";
 import type { RedisLayout } from "../../src/schema/redis_layout.ts";
 import { ROW_LAYOUT } from "./ops.ts";
+import type { RuleSubject } from "./write_context.ts";
 
 /** The last moment there is would mean never. */
 const LAST_END = EXPIRE_TS_MAX - 1;
@@ -36,22 +37,30 @@ export function verdictOn(
   if (row === undefined || isExpired(stored, now)) return undefined;
   const subject = ROW_LAYOUT.ruleSubject(row, stored, wallMs, redis);
   if (subject === undefined) return undefined;
-  const { named, expireTs } = subject;
+  const { expireTs } = subject;
   let end = expireTs;
   for (const { rules, action } of operations) {
-    if (!rules.every((rule) => isMatch(rule, named, expireTs, now))) continue;
+    if (!rules.every((rule) => isMatch(rule, row, subject, now))) continue;
     if (action.kind === "remove") return "remove";
     end = endAfter(action, expireTs, wallMs) ?? end;
   }
   return end === expireTs ? undefined : end;
 }
 
-function isMatch(rule: RowRule, row: RowKey, expireTs: number, now: number): boolean {
+function isMatch(
+  rule: RowRule,
+  row: RowKey,
+  { name, expireTs }: RuleSubject,
+  now: number,
+): boolean {
   if (rule.on === "life") {
     if (expireTs === 0) return rule.min === 0 && rule.max === 0;
     return now + rule.min <= expireTs && expireTs <= now + rule.max;
   }
-  const key = row[rule.on];
+  // In another database, a pattern sees the stored hash key, so that a prefix does not delete the keys of another application.
+  const isNamed = rule.on === "hashKey" && name !== undefined &&
+    (name.database === 0 || rule.allDatabases);
+  const key = isNamed ? name.key : row[rule.on];
   switch (rule.match) {
     case "anywhere":
       return containsBytes(key, rule.pattern);

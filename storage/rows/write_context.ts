@@ -63,9 +63,15 @@ export interface RowLayout {
     stored: Uint8Array,
     wallMs: number,
     redis: TableEnvs["redis"],
-  ): { named: RowKey; expireTs: number } | undefined;
+  ): RuleSubject | undefined;
   /** Whether a row belongs to a value that was deleted or has expired. */
   isOrphan(key: Uint8Array, nowSeconds: number, context: WriteContext): boolean;
+}
+
+export interface RuleSubject {
+  /** Set if the row stands for a Redis key. */
+  readonly name: { readonly database: number; readonly key: Uint8Array } | undefined;
+  readonly expireTs: number;
 }
 
 /** What a primary keeps between writes, and the table's settings. */

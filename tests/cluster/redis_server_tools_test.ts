@@ -112,6 +112,15 @@ const STORIES = {
       await tags.snapshot(),
       retimed(kept, (ms, i) => i > 0 ? ms : 1000 * (ms < 0 ? seconds : seconds + 60)),
     );
+
+    const others = only(kept, ({ key }) => !key.startsWith("user:"));
+    assert.notEqual(Object.keys(others).length, Object.keys(kept).length);
+    await shell(
+      "tags",
+      "del_app_envs user_specified_compaction; add_compaction_operation -o delete " +
+        "--hashkey_pattern user: --hashkey_match prefix --all_databases; manual_compact tags",
+    );
+    assert.deepEqual(Object.keys(await tags.snapshot()).sort(), Object.keys(others).sort());
   },
 };
 

@@ -39,11 +39,15 @@ function operationOf(args: Args): Part {
 
 function rulesOf(args: Args): Part[] {
   const rules: Part[] = [];
+  if (args.has("all_databases") && args.text("hashkey_pattern") === undefined) {
+    throw new UsageProblem("--all_databases requires --hashkey_pattern");
+  }
   for (const key of ["hashkey", "sortkey"]) {
     const pattern = args.text(`${key}_pattern`);
     if (pattern === undefined) continue;
     const match = MATCHES[args.text(`${key}_match`) ?? "anywhere"];
-    const params = JSON.stringify({ pattern, match_type: match });
+    const scope = key === "hashkey" && args.has("all_databases") && { all_databases: true };
+    const params = JSON.stringify({ pattern, match_type: match, ...scope });
     rules.push({ type: `FRT_${key.toUpperCase()}_PATTERN`, params });
   }
   const [start, stop] = [args.int("start_ttl"), args.int("stop_ttl")];
@@ -91,6 +95,11 @@ export const ROW_RULE_COMMAND: Command = {
       choices: Object.keys(MATCHES),
       default: "anywhere",
     }),
+    option(
+      "--all_databases",
+      "bool",
+      "Match the names of Redis keys in every database, not only in database 0",
+    ),
     option("--sortkey_pattern", "text", "Pattern to match in the sort key"),
     option("--sortkey_match", "text", "Where the sort key pattern must match", {
       choices: Object.keys(MATCHES),

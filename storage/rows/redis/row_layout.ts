@@ -34,10 +34,7 @@ export const REDIS_LAYOUT: RowLayout = {
     }
     const own = expireTsOf(stored);
     const expireTs = name ? keyExpireTs({ value: userDataOf(stored), expireTs: own }, wallMs) : own;
-    if (expireTs === undefined) return undefined;
-    // In another database, a pattern sees the stored hash key, so that a prefix never deletes the keys of another application.
-    const named = name?.database === 0 ? { ...row, hashKey: name.key } : row;
-    return { named, expireTs };
+    return expireTs === undefined ? undefined : { name, expireTs };
   },
   withExpiry(key, stored, expireTs, context) {
     const old = { value: userDataOf(stored), expireTs: expireTsOf(stored) };
