@@ -124,6 +124,42 @@ const STORIES = {
     });
   },
 
+  async "a value filter spares small hashes, and the empty sort key selects whole keys"(
+    { tags, shell },
+  ) {
+    await tags.call("flushall");
+    await tags.call("hset", "small", "a", "stale", "b", "fresh");
+    await tags.call("sadd", "set", "a");
+    await tags.call("set", "string", "stale");
+    assert.match(
+      (await shell("tags", "clear_data -v anywhere -z stale -f", 1)).text,
+      /was skipped/,
+    );
+    assert.deepEqual((await tags.call("keys", "*")).sort(), ["set", "small"]);
+    await shell("tags", "clear_data -s exact -y '' -f");
+    assert.deepEqual(await tags.call("keys", "*"), []);
+  },
+
+  async "--zstd applies to the rows of other clients in a shared table"(
+    { tags, slots, shell, client, dir },
+  ) {
+    await Promise.all([tags, slots].map((port) => port.call("flushall")));
+    const text = "compressible ".repeat(100);
+    await client.table("tags", { compression: "zstd" }).set("native", "row", text);
+    const frame = Buffer.from(await client.table("tags").get("native", "row"));
+    await tags.call("set", "string", text);
+    await tags.call("rpush", "list", frame);
+    await shell(
+      "tags",
+      `export ${dir}/zstd.jsonl --zstd; use slots; import ${dir}/zstd.jsonl --zstd`,
+    );
+    assert.equal(Deno.readTextFileSync(`${dir}/zstd.jsonl`).split(text).length - 1, 2);
+    assert.deepEqual(Buffer.from(await client.table("slots").get("native", "row")), frame);
+    assert.equal(await slots.call("strlen", "string"), text.length);
+    assert.equal(await slots.call("lindex", "list", 0), frame.toString("latin1"));
+    for (const name of ["tags", "slots"]) await client.table(name).del("native", "row");
+  },
+
   async "large values, long names and large collections survive every route"(
     { tags, slots, shell, random, dir },
   ) {

@@ -15,7 +15,7 @@ import { TOP_ROWS_COMMAND } from "./top_rows.ts";
 import { CHECK_KEYS_COMMAND } from "./check_keys.ts";
 import { exportedRows } from "../redis/key_export.ts";
 import { layoutOf } from "../redis/key_reader.ts";
-import { KeyFailures, refuseCompression } from "../redis/key_report.ts";
+import { KeyFailures } from "../redis/key_report.ts";
 
 /** How rows are written. */
 export const FORMAT: Flag = option("-f, --format", "text", "File format", {
@@ -72,7 +72,6 @@ const exportCommand: Command = {
     const parallel = args.int("parallel") ?? 4;
     const path = args.needText("file");
     const layout = await layoutOf(context.cluster, table.name);
-    if (layout !== undefined) refuseCompression(context);
     const failures = new KeyFailures(context);
     const scan: ScanRows = (options) =>
       layout === undefined

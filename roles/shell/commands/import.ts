@@ -18,7 +18,7 @@ import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { parseTableEnvs } from "../../../src/schema/table_envs.ts";
 import { KeyImport } from "../redis/key_import.ts";
 import { settingsOf } from "../redis/key_reader.ts";
-import { CollectionNotice, refuseCompression } from "../redis/key_report.ts";
+import { CollectionNotice } from "../redis/key_report.ts";
 import { isInvalid } from "../redis/key_writer.ts";
 import { headName } from "../../../src/redis/evaluator/key_rows/names.ts";
 
@@ -228,7 +228,9 @@ async function startImport(
   if (layout === undefined) return state;
   if (args.has("key")) {
     context.warn("--key writes rows with sort keys, which Redis clients do not see");
-  } else refuseCompression(context);
+  } else if (context.compression !== "none") {
+    context.warn("--zstd does not compress Redis keys, which include all rows without a sort key");
+  }
   const defaultTtl = args.has("default_ttl") ? parseTableEnvs(settings).defaultTtlSeconds : 0;
   const options = {
     layout,

@@ -10,7 +10,7 @@ import type { Context } from "../context.ts";
 import type { Args } from "../declare.ts";
 import { readUnits } from "../redis/key_reader.ts";
 import type { KeyFailures } from "../redis/key_report.ts";
-import { nameFilter, rowFilter, tableScanOptions } from "./scan_flags.ts";
+import { filtersValues, nameFilter, rowFilter, tableScanOptions } from "./scan_flags.ts";
 
 /** One batch of a scan. */
 export interface Selection {
@@ -57,7 +57,8 @@ export async function* selectKeys(
     if (isInternal(key.name)) return false;
     const { stringValue } = key;
     const isMatch = passes({ sortKey: EMPTY, value: stringValue ?? key.row.value });
-    if (stringValue !== undefined || key.rows === 1) return isMatch;
+    // A filter that passes the empty sort key, whatever its value, selects the head and thus the key.
+    if (stringValue !== undefined || (isMatch && !filtersValues(args))) return isMatch;
     if (isMatch || Iterator.from(key.members).some(passes)) {
       failures.add(key, "was skipped: a sort key or value filter cannot select a part of a key");
     }

@@ -14,6 +14,7 @@ import { RowSpill } from "./row_spill.ts";
 import { isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { rowFromFile } from "../../../src/redis/evaluator/key_rows/file_rows.ts";
 import { expiryOf } from "../../rows/expiry.ts";
+import { storedTable } from "./key_reader.ts";
 
 /** The counters of an import. */
 export interface ImportTally {
@@ -110,7 +111,7 @@ export class KeyImport implements Disposable {
 
   async #flush(repairs: boolean): Promise<void> {
     const [context, tally] = [this.#context, this.#tally];
-    const { cluster, table } = context;
+    const [cluster, table] = [context.cluster, storedTable(context)];
     const whole: { readonly key: StoredKey; readonly place: PlacedRow }[] = [];
     const keys = this.#ready.splice(0).filter((unit) => unit instanceof StoredKey);
     for (const unit of keys) {

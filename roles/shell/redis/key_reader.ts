@@ -20,6 +20,7 @@ import { hashKeyIn } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { foundRowsIn, storedRowsCall } from "../../../src/redis/evaluator/commands/stored_rows.ts";
 import { RowSpill } from "./row_spill.ts";
 import { COLOCATE_ENV } from "../../../src/schema/redis_colocation.ts";
+import type { Context } from "../context.ts";
 
 /** At least the settings of a table that affect Redis keys; `undefined` if they cannot be found out. */
 export async function settingsOf(
@@ -58,6 +59,11 @@ async function settingsOfReplica(table: Table): Promise<Map<string, string> | un
 /** `undefined` unless the table is known to be a Redis table. */
 export async function layoutOf(cluster: Cluster, table: string): Promise<RedisLayout | undefined> {
   return redisLayoutOf(await settingsOf(cluster, table) ?? []);
+}
+
+/** The current table without the compression of --zstd, which must not change the rows of Redis keys. */
+export function storedTable({ cluster, table }: Context): Table {
+  return cluster.table(table.name, { timeoutMs: table.timeoutMs });
 }
 
 /** Reads one key from one snapshot, unless its server fails meanwhile. @param onRow Sees its rows with their versions */

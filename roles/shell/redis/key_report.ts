@@ -8,7 +8,6 @@ import type { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key
 import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import type { Json } from "../render.ts";
-import { UsageProblem } from "../words.ts";
 import { settingsOf } from "./key_reader.ts";
 
 const SHOWN_MAX = 20;
@@ -25,14 +24,6 @@ export function showKey(context: Context, { type, name }: StoredKey): string {
 
 export function jsonName({ database, key }: KeyName): Record<string, Json> {
   return { database, key: jsonBytes(key) };
-}
-
-/** @throws {UsageProblem} With --zstd */
-export function refuseCompression(context: Context): void {
-  if (context.compression === "none") return;
-  throw new UsageProblem(
-    "--zstd cannot be used on a Redis table, because Redis keys are not compressed",
-  );
 }
 
 export function warnOfInternalKey(context: Context, { name }: StoredKey): void {
