@@ -1,7 +1,7 @@
 // Implements the gateway's `Keyspace` for one table with the client library, which provides routing, retries and exactly-once
 // writes. It routes commands itself, and delegates listing, counting, flushing and WAIT to the files beside it.
 
-import { EMPTY, toHex } from "../../src/base/bytes.ts";
+import { EMPTY, latin, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import { keyIn } from "../../src/redis/gateway/kept/hidden_keys.ts";
@@ -45,6 +45,8 @@ import { isShown, KeyListing, PAGE } from "./key_listing.ts";
 import { WriteCopies } from "./write_copies.ts";
 import { whenFree } from "./busy_keys.ts";
 import { hasCode } from "../../src/base/errors.ts";
+
+const FIRST_PLACE: ScanPlace = { partition: 0, after: undefined };
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis/modules.ts";
 
@@ -406,23 +408,25 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return this.#listing.scan(place, count, withType, database);
   }
 
+  /** Draws from the next {@link PAGE} keys of a scan that goes around the table, so that all keys are offered equally often. */
   async randomKey(database = 0): Promise<Uint8Array | undefined> {
-    // Another page each time, over the whole table, and one of its keys.
-    for (let isAnew = false;;) {
-      const place = this.#random[database] ?? { partition: 0, after: undefined };
-      const { keys, next } = await this.scan(place, PAGE, false, database);
-      const { partition } = place;
-      if (keys === undefined) {
-        if (isAnew) return undefined;
-        isAnew = true;
-        this.#random[database] = { partition: 0, after: undefined };
-        continue;
-      }
-      this.#random[database] = next === undefined
-        ? { partition: partition + 1, after: undefined }
-        : { partition, after: next };
-      if (keys.length > 0) return keys[Math.floor(Math.random() * keys.length)]!.key;
+    let place = this.#random[database] ?? FIRST_PLACE;
+    const window = new Map<string, Uint8Array>();
+    // A scan that starts within the table passes its end once before it has seen all keys.
+    for (let ends = place === FIRST_PLACE ? 1 : 2; window.size < PAGE && ends > 0;) {
+      // A smaller count would leave keys that were read ahead, and may have been deleted by the next call.
+      const { keys } = await this.scan(place, PAGE, false, database);
+      const taken = keys?.slice(0, PAGE - window.size) ?? [];
+      for (const { key } of taken) window.set(latin(key), key);
+      const next = taken.at(-1)?.key;
+      if (keys === undefined) ends--;
+      place = keys === undefined
+        ? FIRST_PLACE
+        : { partition: place.partition + Number(next === undefined), after: next };
     }
+    this.#random[database] = window.size < PAGE ? FIRST_PLACE : place;
+    const [chance] = crypto.getRandomValues(new Uint32Array(1));
+    return [...window.values()][chance! % window.size];
   }
 
   count(database = 0): Promise<number> {

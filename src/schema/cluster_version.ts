@@ -18,6 +18,8 @@ export const Version = {
   REDIS_FORMATS: 3,
   /** Transactions of more than 24 MiB, or with more than 100,000 changes of one hash key. */
   LARGE_SCRIPTS: 4,
+  /** Rank indexes of Redis sets and hashes. */
+  NAME_RANKS: 4,
 } as const;
 
 /** The version of this build. */

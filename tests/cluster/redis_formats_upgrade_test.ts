@@ -1,4 +1,4 @@
-// The Redis formats of cluster version 3 beside the last release without them: its data, servers, gateways and clusters.
+// The Redis formats of cluster versions 3 and 4 beside the last releases without them: its data, servers, gateways and clusters.
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
@@ -8,6 +8,7 @@ import {
   RELEASES,
   releasesMissing,
   ROOT,
+  run,
   Server,
   withPrevious,
 } from "../support/previous_version.ts";
@@ -67,12 +68,12 @@ async function startCluster(stack, dir, name, program) {
   return { client, meta, replica, restart, shell, connect, isBasic, inlines };
 }
 
-function story(title, body) {
+function story(title, body, release = RELEASES[4]) {
   Deno.test(title, needs("git", releasesMissing), () =>
     withPrevious(async (dir, old) => {
       await using stack = new globalThis.AsyncDisposableStack();
       await body((name, program) => startCluster(stack, dir, name, program), old);
-    }, RELEASES[4]));
+    }, release));
 }
 
 story(
@@ -247,4 +248,47 @@ story(
     await check(earlier);
     assert.equal((await table.get("native", "")).length, 11 + text.length);
   },
+);
+
+story(
+  "Rank indexes of sets and hashes wait for the upgrade, serve old programs, and can be rolled back",
+  async (start, old) => {
+    const { meta, replica, restart, shell, connect, isBasic } = await start("one", old);
+    await shell("create t -p 4 -r 1 -e redis.types=all");
+    const [earlier, redis] = await Promise.all([connect(old), connect(ROOT)]);
+    await earlier.sadd("set", MEMBERS);
+    await earlier.hset("hash", MEMBERS);
+    const draw = () => Promise.all([redis.srandmember("set", 20), redis.hrandfield("hash", 20)]);
+    const areBasic = async () => (await Promise.all([isBasic("set"), isBasic("hash")])).join();
+    const index = () =>
+      waitFor("rank indexes", async () => await draw() && await areBasic() === "false,false");
+    await restart(ROOT, replica);
+    for (let i = 0; i < 10; i++) await draw();
+    assert.equal(await areBasic(), "true,true");
+    await restart(ROOT, meta);
+    await index();
+
+    assert.equal((await earlier.smembers("set")).length, 24_000);
+    assert.equal((await earlier.hkeys("hash")).length, 12_000);
+    assert.equal(await earlier.copy("set", "copy"), 1);
+    await shell("create other -p 1 -r 1 -e redis.types=all");
+    await run(
+      old,
+      "shell",
+      `--meta=${meta.address}`,
+      "-e",
+      "use t; check_redis_keys; copy_data other",
+    );
+    assert.match(await shell("use other; check_redis_keys"), /3 keys checked/);
+    const replies = await earlier.multi().srem("set", "m1").hdel("hash", "1").del("copy").exec();
+    assert.deepEqual(replies, [[null, 1], [null, 1], [null, 1]]);
+    await index();
+    await shell("use t; check_redis_keys");
+
+    await shell("use t; set_app_envs redis.encodings basic");
+    assert.match(await shell("use t; check_redis_keys --repair"), /2 repaired/);
+    await restart(old, replica, meta);
+    assert.deepEqual([await earlier.scard("set"), await earlier.hlen("hash")], [23_999, 11_999]);
+  },
+  RELEASES[5],
 );

@@ -31,6 +31,7 @@ import type { RouteMap } from "../routes/route_map.ts";
 import { loadRoutes, type Transactor } from "../transactions/transactor.ts";
 import { fetchRows, nextHoldMs } from "./row_fetch.ts";
 import { headKey } from "./structures.ts";
+import { OWN_VERSION } from "../../schema/cluster_version.ts";
 
 const OPEN = spec({ rpc: SnapshotOpen, result: (response) => response });
 const RETRY_MS = 50;
@@ -281,7 +282,15 @@ export class TableSnapshot {
 
   #send({ server, partition, id }: Part, query: Query): Promise<ResponseOf<typeof SnapshotRead>> {
     const { executor, timeoutMs } = this.#client;
-    const request = { partition, id, keys: EMPTY, range: undefined, releases: false, ...query };
+    const request = {
+      partition,
+      id,
+      keys: EMPTY,
+      range: undefined,
+      releases: false,
+      version: OWN_VERSION,
+      ...query,
+    };
     return executor.once(server, SnapshotRead, request, timeoutMs);
   }
 

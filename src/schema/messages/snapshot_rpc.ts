@@ -1,8 +1,9 @@
 // Snapshots of a partition, from which a Redis gateway reads large keys page by page. docs/internals/redis-gateway.md.
 
-import { bool, bytes, list, optional, str, struct, u32, u53 } from "../codec/field.ts";
+import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
 import { LIST_MAX } from "./client_rpc.ts";
 import { defineRpc } from "./rpc.ts";
+import { Version } from "../cluster_version.ts";
 
 /** A server releases a snapshot that has had no request for this long. */
 export const SNAPSHOT_LEASE_MS = 20_000;
@@ -35,6 +36,8 @@ export const SnapshotRead = defineRpc({
     /** Raw keys; `to` is exclusive. `headsOnly` skips members, and returns no values. */
     range: optional(struct({ from: bytes, to: bytes, reverse: bool, count: u32, headsOnly: bool })),
     releases: bool,
+    /** The version of the client. */
+    version: withDefault(u32, Version.UNKNOWN),
   },
   response: {
     /**

@@ -8,7 +8,7 @@ import type { StructureOp } from "./structure_op.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { isTombstone, userDataOf } from "../../../src/schema/value_format.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
-import { decodeHead, isInline, kindOf } from "../../../src/redis/evaluator/formats/heads.ts";
+import { decodeHead, isInline, isRankRow } from "../../../src/redis/evaluator/formats/heads.ts";
 
 /** Makes a command fail, and thus undoes it, if it stores too much. The other commands of its request are not affected. */
 export function withinReserve({ evaluate, spaceCostOf }: StructureOp, batch: WriteBatch): Evaluate {
@@ -22,7 +22,7 @@ export function withinReserve({ evaluate, spaceCostOf }: StructureOp, batch: Wri
       const [row, value] = [decodeKey(op.key()), op.value()];
       if (row === undefined || value === undefined || isTombstone(value)) continue;
       // A removal must keep a rank index exact, which takes a few hundred bytes per member at most.
-      if (kindOf(row.sortKey) === "rank") continue;
+      if (isRankRow(row.sortKey)) continue;
       // Whether a hash can get a TTL must not depend on its encoding, and an inline one is small.
       const head = row.sortKey.length === 0 && decodeHead(userDataOf(value), 0);
       if (typeof head === "object" && isInline(head)) continue;

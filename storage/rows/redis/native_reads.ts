@@ -19,6 +19,7 @@ import {
   kindOf,
   memberKey,
   STAGING_EXPIRE_MS,
+  withoutNameIndex,
 } from "../../../src/redis/evaluator/formats/heads.ts";
 import { decodeKey, encodeKey, hashKeyOf, isHeadKey } from "../../../src/schema/key_format.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
@@ -46,10 +47,11 @@ export function checkMiss(layout: RedisLayout | undefined, key: Uint8Array): voi
   );
 }
 
-/** Whether a row of a table with collections is left out of ranges, because it is a part of the value of its head. */
+/** Whether a row of a table with collections is left out of ranges, because the head that a read returns does not refer to it. */
 export function isInternalRow(key: Uint8Array): boolean {
   const { hashKey, sortKey } = decodeKey(key) ?? { hashKey: EMPTY, sortKey: EMPTY };
-  return hashKey.length > 0 && generationOf(sortKey) !== undefined && kindOf(sortKey) === "chunk";
+  const kind = hashKey.length > 0 && generationOf(sortKey) !== undefined && kindOf(sortKey);
+  return kind === "chunk" || kind === "nameRank";
 }
 
 /** Returns the value of an unexpired row. A chunked string is assembled from `rows`. @throws {UnreadableKey} If it is too long */
@@ -59,9 +61,9 @@ export function wholeValue(
   key: Uint8Array,
   stored: Uint8Array,
 ): Uint8Array {
-  const own = userDataOf(stored);
-  const head = layout?.hasCollections === true ? chunkedHead(key, stored) : undefined;
-  if (head === undefined) return own;
+  if (layout?.hasCollections !== true) return userDataOf(stored);
+  const head = chunkedHead(key, stored);
+  if (head === undefined) return rowValue(key, stored);
   const value = new Uint8Array(head.length);
   for (let chunk = 0; chunk * CHUNK_BYTES < head.length; chunk++) {
     const row = rows.get(chunkKey(key, head, chunk));
@@ -83,7 +85,7 @@ export class RangeValues {
   /** As {@link wholeValue}. The result is a promise only for a chunked string. @throws {UnreadableKey | EngineError} */
   of(key: Uint8Array, stored: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const head = chunkedHead(key, stored);
-    return head === undefined ? userDataOf(stored) : this.#assemble(key, head);
+    return head === undefined ? rowValue(key, stored) : this.#assemble(key, head);
   }
 
   async #assemble(key: Uint8Array, head: ChunkedHead): Promise<Uint8Array> {
@@ -112,6 +114,11 @@ export class RangeValues {
 const CHUNKS_AT_ONCE = 32;
 /** An error message has this much of a key. */
 const SHOWN_NAME_BYTES = 100;
+
+/** The row tools of earlier builds read sets and hashes in this way too, and know no index of those. */
+function rowValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
+  return isHeadKey(key) ? withoutNameIndex(userDataOf(stored)) : userDataOf(stored);
+}
 
 /** @returns `undefined` unless the row is the head of a chunked string. @throws {UnreadableKey} If that is too long for a row */
 function chunkedHead(key: Uint8Array, stored: Uint8Array): ChunkedHead | undefined {

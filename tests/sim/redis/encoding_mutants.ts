@@ -11,7 +11,7 @@ export const ENCODING_MUTANTS: readonly Mutant[] = [
     file: `${EVALUATOR}/evaluation/fetched_rows.ts`,
     test: SIMULATED,
     filter: "WATCH",
-    edits: [['kindOf(sortKey) === "rank"', "false"]],
+    edits: [["isRankRow(sortKey)", "false"]],
   },
   {
     name: "M881 a transaction that only reads ranks conflicts with every split of a leaf",

@@ -9,12 +9,12 @@ import {
   tableFormats,
 } from "../../../src/schema/redis_formats.ts";
 
-function formats(settings: Record<string, string>, version = 3) {
+function formats(settings: Record<string, string>, version = 4) {
   const all = { "redis.types": "all", "redis.encodings": "compact", ...settings };
   return formatsAt(version, tableFormats(new Map(Object.entries(all))));
 }
 
-Deno.test("format gate: it needs version 3 here and in every follower cluster", () => {
+Deno.test("format gate: it needs version 3, or 4 for indexes of sets, here and in every follower cluster", () => {
   const follower = (version?: number) => ({
     "dup.1": JSON.stringify({ cluster: 2, table: "t", version }),
   });
@@ -22,7 +22,10 @@ Deno.test("format gate: it needs version 3 here and in every follower cluster", 
   assert.deepEqual(formats({}, 2), BASIC_FORMATS);
   assert.deepEqual(formats(follower()), BASIC_FORMATS);
   assert.deepEqual(formats(follower(2)), BASIC_FORMATS);
-  assert.deepEqual(formats(follower(3)), ALL_FORMATS);
+  for (const earlier of [formats({}, 3), formats(follower(3))]) {
+    assert.deepEqual(earlier, { ...ALL_FORMATS, mayRankNames: false });
+  }
+  assert.deepEqual(formats(follower(4)), ALL_FORMATS);
 });
 
 Deno.test("format gate: other encodings need both table settings", () => {

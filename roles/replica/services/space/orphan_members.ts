@@ -138,7 +138,9 @@ function rowsOf(head: Collection | undefined): number {
 
 /** The IDs of the parts that a head can drop without changing its generation. */
 function groupsOf(head: Collection | undefined): bigint[] {
-  if (head?.type === "zset" && head.rankIndex !== undefined) return [head.rankIndex];
+  if (head !== undefined && "members" in head && head.rankIndex !== undefined) {
+    return [head.rankIndex];
+  }
   return head?.type === "stream" ? head.groups.map(({ life }) => life) : [];
 }
 

@@ -7,17 +7,12 @@ import { bytes, integer, OK, Refusal, type Reply } from "../values/reply.ts";
 import type { Row } from "../formats/rows.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
 import { HashWriter } from "../types/hash_writer.ts";
-import {
-  Collection,
-  countMembers,
-  memberReply,
-  randomMembers,
-  scanMembers,
-} from "../types/members.ts";
+import { Collection, countMembers, memberReply, scanMembers } from "../types/members.ts";
 import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "../values/numbers.ts";
 import { lookupReply } from "../view/paging.ts";
 import { elements } from "./large_forms.ts";
 import { firstKey } from "./key_specs.ts";
+import { randomMembers } from "../types/random_members.ts";
 
 const hashOf = (context: CommandContext, name: Uint8Array): Collection =>
   new Collection(context, name, "hash");

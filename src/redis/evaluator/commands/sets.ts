@@ -9,10 +9,9 @@ import { restOf } from "../formats/heads.ts";
 import {
   Collection,
   countMembers,
-  drawDifferent,
   memberReply,
-  randomMembers,
   removeMembers,
+  saveSet,
   scanMembers,
 } from "../types/members.ts";
 import { popCountArg } from "../values/numbers.ts";
@@ -21,19 +20,20 @@ import { lookupReply } from "../view/paging.ts";
 import { moveEvents } from "./first_pops.ts";
 import { edit, elements } from "./large_forms.ts";
 import { firstKey, twoKeys } from "./key_specs.ts";
+import { draw, randomMembers } from "../types/random_members.ts";
+import type { Row } from "../formats/rows.ts";
 
 /** @returns How many are new */
 function addMembers(context: CommandContext, name: Uint8Array, members: Args): number {
   const key = new StructureKey(context, name);
   const head = key.collectionToFill("set");
-  let added = 0;
-  for (const member of members) {
-    if (key.getMember(head.generation, "member", member) !== undefined) continue;
+  const added = members.filter((member) => {
+    if (key.getMember(head.generation, "member", member) !== undefined) return false;
     key.putMember(head.generation, "member", member, EMPTY);
-    added++;
-  }
-  if (added > 0) key.put({ ...head, members: head.members + added });
-  return added;
+    return true;
+  });
+  saveSet(key, head, added, 1);
+  return added.length;
 }
 
 function add(context: CommandContext, [name, ...members]: Args): Reply {
@@ -42,24 +42,21 @@ function add(context: CommandContext, [name, ...members]: Args): Reply {
 
 function pop(context: CommandContext, [name, count, ...rest]: Args): Reply {
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
-  const items = popMembers(context, name!, popCountArg(count));
+  const wanted = popCountArg(count);
+  const set = new Collection(context, name!, "set");
+  const items = popMembers(set, draw(set, wanted));
   return count === undefined ? items[0] ?? NIL : setReply(items);
 }
 
-export function popMembers(
-  context: CommandContext,
-  name: Uint8Array,
-  wanted: number,
-): readonly Reply[] {
-  const set = new Collection(context, name, "set");
-  const rows = drawDifferent(context, set, wanted);
+/** Removes members that were drawn, and returns them as replies. */
+export function popMembers({ key, head }: Collection, rows: readonly Row[]): readonly Reply[] {
   const items = rows.map(memberReply);
-  const { key, head } = set;
   if (rows.length === head?.members) key.remove();
-  else if (head !== undefined && rows.length > 0) {
+  else if (head !== undefined) {
+    const names = rows.map(({ sortKey }) => restOf(sortKey));
     // The members are known to exist, and looking them up might have to wait for the disk.
-    for (const { sortKey } of rows) key.removeMember(head.generation, "member", restOf(sortKey));
-    key.put({ ...head, members: head.members - rows.length });
+    for (const name of names) key.removeMember(head.generation, "member", name);
+    saveSet(key, head, names, -1);
   }
   return items;
 }

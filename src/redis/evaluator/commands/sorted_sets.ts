@@ -34,13 +34,7 @@ import type { Row } from "../formats/rows.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
 import { popsFirst } from "./first_pops.ts";
 import { behind, scoreIndex, scoreOf, withoutRankIndex } from "../formats/heads.ts";
-import {
-  Collection,
-  countMembers,
-  memberReply,
-  randomMembers,
-  scanMembers,
-} from "../types/members.ts";
+import { Collection, countMembers, memberReply, scanMembers } from "../types/members.ts";
 import { doubleArg, popCountArg } from "../values/numbers.ts";
 import {
   atPlaces,
@@ -76,6 +70,7 @@ import { SortedSetWriter } from "../types/sorted_set_writer.ts";
 import { edit, type ElementList, elements } from "./large_forms.ts";
 import { firstKey, twoKeys } from "./key_specs.ts";
 import type { EditName } from "../formats/stored_edit.ts";
+import { randomMembers } from "../types/random_members.ts";
 
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
 const REWRITTEN_MIN = 1000;

@@ -20,7 +20,7 @@ import { BOUNDED, type Command, commandsOf } from "./command.ts";
 import type { CommandCall } from "../values/arguments.ts";
 import { Refusal } from "../values/reply.ts";
 import type { CommandContext, StructureRules } from "../view/context.ts";
-import { headExpiryMs, ignoresColocation, keyFrom } from "../formats/heads.ts";
+import { headExpiryMs, ignoresColocation, keyFrom, withoutNameIndex } from "../formats/heads.ts";
 import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../formats/marks.ts";
 import { OWN_VERSION, Version } from "../../../schema/cluster_version.ts";
@@ -81,7 +81,9 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
       if (row && sortKey.length === 0) refuseEdited(row.value, keyFrom(hashKey!));
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.
       const expiresAtMs = row && sortKey.length === 0 ? headExpiryMs(row.value, row.expireTs) : 0;
-      return expiresAtMs !== 0 && expiresAtMs <= context.nowMs ? undefined : row;
+      if (expiresAtMs !== 0 && expiresAtMs <= context.nowMs) return undefined;
+      const isEarlier = row && sortKey.length === 0 && version < Version.NAME_RANKS;
+      return isEarlier ? { value: withoutNameIndex(row.value), expireTs: row.expireTs } : row;
     }),
     ranges: ranges.map(({ from, to, isReverse, count }) => {
       const rows = view.range(from, to, isReverse, count);

@@ -28,8 +28,8 @@ import {
   headExpiryMs,
   isGroupRow,
   isRankRoot,
+  isRankRow,
   isRequestRow,
-  kindOf,
   memberKey,
   positionBytes,
   restOf,
@@ -110,7 +110,7 @@ interface RowVersion {
 
 /** Whether a row is a node of a rank index, or a request with the wait flag, after whose refusal a very large leaf is counted. */
 function needsCurrentIndex(sortKey: Uint8Array): boolean {
-  return kindOf(sortKey) === "rank" || (isRequestRow(sortKey) && restOf(sortKey)[0] === 1);
+  return isRankRow(sortKey) || (isRequestRow(sortKey) && restOf(sortKey)[0] === 1);
 }
 
 /** One key, with what was read of it. */

@@ -34,8 +34,9 @@ const COLLECTION_HEAD_BYTES = 23;
 /** A hash has this version while it has field TTLs, so that servers without them refuse it and keep its rows. */
 const FIELD_TTL_VERSION = 1;
 const FIELD_TTL_HEAD_BYTES = 51;
-/** The same for a sorted set with a rank index, and for a string in chunks. */
-const RANKED_VERSION = 1;
+/** The same for a collection with a rank index, and for a string in chunks. */
+const RANKED_VERSIONS: Readonly<Record<CollectionType, number>> = { zset: 1, set: 1, hash: 3 };
+const RANKED_FIELD_TTL_VERSION = 4;
 const RANKED_HEAD_BYTES = 31;
 const CHUNKED_VERSION = 1;
 const CHUNKED_HEAD_BYTES = 31;
@@ -92,9 +93,9 @@ export interface CollectionHead extends Life {
   /** All fields of a small hash (inline_fields.ts), which has no member rows. */
   readonly inline?: Uint8Array;
   readonly fieldTtls?: FieldTtls;
-  /** The ID of a sorted set's rank index (rank_index.ts). */
+  /** The ID of its rank index (rank_index.ts). */
   readonly rankIndex?: bigint;
-  /** The latest changes of score rows, which the nodes of that index do not count yet (rank_nodes.ts). */
+  /** The latest changes of members, which the nodes of that index do not count yet (rank_nodes.ts). */
   readonly uncounted?: Uint8Array;
 }
 
@@ -149,6 +150,22 @@ export function withoutRankIndex<H extends Head>(head: H): H {
   return rest as H;
 }
 
+export function rankIndexOf(head: Head | undefined): bigint | undefined {
+  return head !== undefined && "members" in head ? head.rankIndex : undefined;
+}
+
+/** The value of a head row for readers before `Version.NAME_RANKS`, who know no set or hash with a rank index. */
+export function withoutNameIndex(stored: Uint8Array): Uint8Array {
+  if (stored[0] !== MARK) return stored;
+  const mark = markOf(stored);
+  const head = decodeHead(mark?.plain ?? stored, 0);
+  if (typeof head === "string" || head.type === "zset" || rankIndexOf(head) === undefined) {
+    return stored;
+  }
+  const plain = encodeHead(withoutRankIndex(head));
+  return mark === undefined ? plain : withMark(plain, mark);
+}
+
 /** When a key stops existing, in Unix ms; 0 = never. A hash also does when its last field expires. */
 export function effectiveExpiryMs(head: Head): number {
   if (head.unfinished !== undefined) return 0;
@@ -197,8 +214,10 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
     return decodeStream(stored);
   }
   if (collection === "hash" && stored[2] === INLINE_VERSION) return decodeInline(stored);
-  if (collection === "hash" && stored[2] === FIELD_TTL_VERSION) return decodeHash(stored);
-  if (collection === "zset" && stored[2] === RANKED_VERSION) return decodeRanked(stored);
+  if (collection === "hash" && isFieldTtlVersion(stored[2])) return decodeHash(stored);
+  if (collection !== undefined && stored[2] === RANKED_VERSIONS[collection]) {
+    return decodeRanked(collection, stored);
+  }
   if (letter === STRING && stored[2] === CHUNKED_VERSION) return decodeChunked(stored);
   if (stored.length > 2 && stored[2] !== VERSION) {
     return `its format is version ${stored[2]}, which a later version of the servers wrote`;
@@ -228,11 +247,17 @@ export function hasFieldTtls(row: Uint8Array): boolean {
   if (row[at] === MARK && row[at + 1] === LIST) {
     at = row.length - (markOf(row.subarray(at))?.plain.length ?? 0);
   }
-  return row[at] === MARK && row[at + 1] === LETTERS.hash && row[at + 2] === FIELD_TTL_VERSION;
+  return row[at] === MARK && row[at + 1] === LETTERS.hash && isFieldTtlVersion(row[at + 2]);
+}
+
+function isFieldTtlVersion(version: number | undefined): boolean {
+  return version === FIELD_TTL_VERSION || version === RANKED_FIELD_TTL_VERSION;
 }
 
 function decodeHash(stored: Uint8Array): CollectionHead | string {
-  if (stored.length !== FIELD_TTL_HEAD_BYTES) {
+  const isRanked = stored[2] === RANKED_FIELD_TTL_VERSION;
+  const end = FIELD_TTL_HEAD_BYTES;
+  if (isRanked ? stored.length < end + 8 : stored.length !== end) {
     return "its first row has the wrong length for a hash";
   }
   return {
@@ -245,13 +270,19 @@ function decodeHash(stored: Uint8Array): CollectionHead | string {
       firstMs: timeFrom(stored, 35),
       lastMs: timeFrom(stored, 43),
     },
+    ...isRanked && { rankIndex: getBigU64BE(stored, end), uncounted: stored.subarray(end + 8) },
   };
 }
 
 /** The effective expiry time stands where every head has its expiry time, so {@link headExpiryMs} needs no special case. */
 function encodeHash(head: CollectionHead, { count, firstMs, lastMs }: FieldTtls): Uint8Array {
-  const stored = marked(LETTERS.hash, FIELD_TTL_HEAD_BYTES, effectiveExpiryMs(head));
-  stored[2] = FIELD_TTL_VERSION;
+  const { rankIndex, uncounted = EMPTY } = head;
+  const index = rankIndex === undefined
+    ? EMPTY
+    : concatBytes([positionBytes(rankIndex), uncounted]);
+  const stored = marked(LETTERS.hash, FIELD_TTL_HEAD_BYTES + index.length, effectiveExpiryMs(head));
+  stored[2] = rankIndex === undefined ? FIELD_TTL_VERSION : RANKED_FIELD_TTL_VERSION;
+  stored.set(index, FIELD_TTL_HEAD_BYTES);
   putBigU64BE(stored, 11, head.generation);
   putU32BE(stored, 19, head.members);
   stored.set(timeBytes(head.expireMs), 23);
@@ -261,12 +292,12 @@ function encodeHash(head: CollectionHead, { count, firstMs, lastMs }: FieldTtls)
   return stored;
 }
 
-function decodeRanked(stored: Uint8Array): CollectionHead | string {
+function decodeRanked(type: CollectionType, stored: Uint8Array): CollectionHead | string {
   if (stored.length < RANKED_HEAD_BYTES) {
-    return "its first row has the wrong length for a sorted set";
+    return "its first row has the wrong length for an indexed collection";
   }
   return {
-    type: "zset",
+    type,
     expireMs: timeFrom(stored, 3),
     generation: getBigU64BE(stored, 11),
     members: getU32BE(stored, 19),
@@ -277,8 +308,8 @@ function decodeRanked(stored: Uint8Array): CollectionHead | string {
 
 function encodeRanked(head: CollectionHead, rankIndex: bigint): Uint8Array {
   const { uncounted = EMPTY } = head;
-  const stored = marked(LETTERS.zset, RANKED_HEAD_BYTES + uncounted.length, head.expireMs);
-  stored[2] = RANKED_VERSION;
+  const stored = marked(LETTERS[head.type], RANKED_HEAD_BYTES + uncounted.length, head.expireMs);
+  stored[2] = RANKED_VERSIONS[head.type];
   putBigU64BE(stored, 11, head.generation);
   putU32BE(stored, 19, head.members);
   putBigU64BE(stored, 23, rankIndex);
@@ -441,7 +472,7 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
   if (head.type === "stream") return encodeStream(head);
   if (head.type === "hash" && head.inline) return encodeInline(head, head.inline);
   if (head.type === "hash" && head.fieldTtls) return encodeHash(head, head.fieldTtls);
-  if (head.type === "zset" && head.rankIndex !== undefined) {
+  if (head.type !== "list" && head.rankIndex !== undefined) {
     return encodeRanked(head, head.rankIndex);
   }
   const isList = head.type === "list";
@@ -494,6 +525,7 @@ export type MemberKind =
   | "member"
   | "score"
   | "rank"
+  | "nameRank"
   | "chunk"
   | "request"
   | "tail"
@@ -512,6 +544,7 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   member: 0x6d,
   score: 0x73,
   rank: 0x72,
+  nameRank: 0x52,
   chunk: 0x62,
   request: 0x71,
   tail: 0x74,
@@ -549,9 +582,23 @@ export function isGroupRow(sortKey: Uint8Array): boolean {
   return sortKey.length === MEMBER_HEAD_BYTES && sortKey[0] === MARK && sortKey[9] === KINDS.group;
 }
 
+/** The rows that the rank index of a type counts, and its own. The latter sort first, so that it can be checked in one pass. */
+export const RANKED_KINDS: Readonly<
+  Record<CollectionType, { readonly counted: MemberKind; readonly nodes: MemberKind }>
+> = {
+  zset: { counted: "score", nodes: "rank" },
+  set: { counted: "member", nodes: "nameRank" },
+  hash: { counted: "field", nodes: "nameRank" },
+};
+
+/** Whether the row of a key is a part of a node of a rank index. */
+export function isRankRow(sortKey: Uint8Array): boolean {
+  return sortKey[9] === KINDS.rank || sortKey[9] === KINDS.nameRank;
+}
+
 /** Whether a row has the counts of the root of a rank index, which every split of a leaf writes. */
 export function isRankRoot(sortKey: Uint8Array): boolean {
-  return sortKey.length === MEMBER_HEAD_BYTES + 17 && sortKey[9] === KINDS.rank &&
+  return sortKey.length === MEMBER_HEAD_BYTES + 17 && isRankRow(sortKey) &&
     sortKey.subarray(MEMBER_HEAD_BYTES + 8).every((byte) => byte === 0);
 }
 
@@ -621,7 +668,7 @@ export function isMemberOf(head: Head, sortKey: Uint8Array): boolean {
     }
     return head.type === "stream" && head.groups.some(({ life }) => life === generation);
   }
-  if (head.type === "zset" && sortKey[9] === KINDS.rank) {
+  if ("members" in head && sortKey[9] === KINDS[RANKED_KINDS[head.type].nodes]) {
     return head.rankIndex === getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
   }
   if (isInline(head)) return false;

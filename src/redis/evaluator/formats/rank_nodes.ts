@@ -56,7 +56,7 @@ export function appendChanges(
 
 export function decodeChanges(stored: Uint8Array = EMPTY): CountChange[] {
   const changes: CountChange[] = [];
-  for (let at = 0; at + 2 < stored.length;) {
+  for (let at = 0; at + 2 <= stored.length;) {
     const delta = stored[at] === 1 ? 1 : -1;
     changes.push({ delta, position: stored.subarray(at + 2, at += 2 + stored[at + 1]!) });
   }

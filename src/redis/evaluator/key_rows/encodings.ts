@@ -1,7 +1,7 @@
 // Keys in an encoding that a table does not allow. docs/internals/redis-format.md, "Format gate".
 
 import type { RedisLayout } from "../../../schema/redis_layout.ts";
-import { inlineRows, isInline, isPlainString } from "../formats/heads.ts";
+import { inlineRows, isInline, isPlainString, rankIndexOf } from "../formats/heads.ts";
 import { markOf } from "../formats/marks.ts";
 import { headRow } from "../formats/head_row.ts";
 import { StoredKey } from "./stored_key.ts";
@@ -14,10 +14,13 @@ export function needsBasicEncoding({ head }: StoredKey, { formats }: RedisLayout
 
 /** Why a key of a table needs to be converted, as a clause; `undefined` if it does not. */
 export function encodingProblem(key: StoredKey, layout: RedisLayout): string | undefined {
-  const hasIndex = key.head?.type === "zset" && key.head.rankIndex !== undefined;
+  const hasIndex = rankIndexOf(key.head) !== undefined;
   // An interrupted large write leaves its mark until the key is written again.
   const isExtended = hasIndex || markOf(key.row.value) !== undefined;
-  const isAllowed = (!isExtended || layout.formats?.mayExtend) && !needsBasicEncoding(key, layout);
+  const mayExtend = hasIndex && key.type !== "zset"
+    ? layout.formats?.mayRankNames
+    : layout.formats?.mayExtend;
+  const isAllowed = (!isExtended || mayExtend) && !needsBasicEncoding(key, layout);
   return isAllowed ? undefined : "it has an encoding that the table no longer allows";
 }
 

@@ -1,8 +1,8 @@
-// Checks a rank index against the score rows of its set. It holds the index, which is about a thousandth of the set.
+// Checks a rank index against the rows that it counts. It holds the index, which is about a thousandth of the collection.
 
 import { EMPTY, latin } from "../../../base/bytes.ts";
 import type { Row } from "../formats/rows.ts";
-import { type CollectionHead, kindOf, restOf } from "../formats/heads.ts";
+import { type CollectionHead, kindOf, RANKED_KINDS, restOf } from "../formats/heads.ts";
 import { decodeChanges, netChange, nodeRowName, RankNode, ROOT } from "../formats/rank_nodes.ts";
 
 interface CountedLeaf {
@@ -12,7 +12,7 @@ interface CountedLeaf {
   missing: number;
 }
 
-/** Takes the rows of one sorted set in key order, in which the index precedes the score rows. */
+/** Takes the rows of one collection in key order, in which the index precedes the counted rows. */
 export class RankAudit {
   readonly #head: CollectionHead;
   readonly #rows = new Map<string, Uint8Array>();
@@ -25,8 +25,9 @@ export class RankAudit {
 
   add({ sortKey, value }: Row): void {
     const kind = kindOf(sortKey);
-    if (kind === "rank") this.#rows.set(latin(restOf(sortKey)), new Uint8Array(value));
-    if (kind !== "score") return;
+    const { counted, nodes } = RANKED_KINDS[this.#head.type];
+    if (kind === nodes) this.#rows.set(latin(restOf(sortKey)), new Uint8Array(value));
+    if (kind !== counted) return;
     const leaves = this.#leaves ??= this.#allLeaves();
     const position = latin(restOf(sortKey));
     while (this.#current + 1 < leaves.length && leaves[this.#current + 1]!.from <= position) {

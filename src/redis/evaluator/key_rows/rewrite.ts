@@ -8,6 +8,7 @@ import {
   generationOf,
   type Head,
   isPlainString,
+  isRankRow,
   kindOf,
   MEMBER_HEAD_BYTES,
   rowExpiryOf,
@@ -59,7 +60,7 @@ export class KeyRewriter {
 
   /** The new form of a row that the key owns; `undefined` if it is no longer needed. */
   member(row: Row): KeyRow | undefined {
-    if (!this.#options.keepsRankIndex && kindOf(row.sortKey) === "rank") return undefined;
+    if (!this.#options.keepsRankIndex && isRankRow(row.sortKey)) return undefined;
     let { value } = row;
     const sortKey = new Uint8Array(row.sortKey);
     putBigU64BE(sortKey, 1, this.#generation(generationOf(sortKey)!));

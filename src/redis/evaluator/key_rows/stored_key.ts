@@ -8,7 +8,7 @@ import {
   type Head,
   isMemberOf,
   isPlainString,
-  kindOf,
+  isRankRow,
   withoutRankIndex,
 } from "../formats/heads.ts";
 import { Audit, declaredSize } from "./audit.ts";
@@ -99,7 +99,7 @@ export class StoredKey {
     const head = this.head = visibleHead(row);
     this.bytes = row.value.length;
     this.#audit = head === undefined || isPlainString(head) ? undefined : new Audit(head);
-    if (head?.type === "zset" && head.rankIndex !== undefined) {
+    if (head !== undefined && "members" in head && head.rankIndex !== undefined) {
       this.#rankAudit = new RankAudit(head);
     }
     this.#keepsMembers = keepsMembers;
@@ -158,7 +158,7 @@ export class StoredKey {
   add(row: KeyRow): boolean {
     if (!this.owns(row.sortKey)) return false;
     this.#rankAudit?.add(row);
-    if (this.#rankAudit !== undefined && kindOf(row.sortKey) === "rank") return true;
+    if (this.#rankAudit !== undefined && isRankRow(row.sortKey)) return true;
     this.rows++;
     this.bytes += row.sortKey.length + row.value.length;
     this.#hasExpiringMembers ||= row.expireTs !== 0;

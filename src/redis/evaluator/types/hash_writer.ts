@@ -13,6 +13,8 @@ import {
 } from "../formats/heads.ts";
 import { StructureKey } from "./structure_key.ts";
 import { INLINE_FIELDS_MAX, inlineValue, withInlineField } from "../formats/inline_fields.ts";
+import type { CountChange } from "../formats/rank_nodes.ts";
+import { RankIndex } from "./rank_index.ts";
 
 /** A write also removes expired fields, up to this number and this total length of their names. */
 const PURGED_MAX = 256;
@@ -36,6 +38,8 @@ export class HashWriter {
   #members: number;
   #ttls: FieldTtls;
   #isChanged = false;
+  /** The fields that were added or removed, if the hash has a rank index. */
+  readonly #changes: CountChange[] = [];
   /** The field that expires last may have lost its TTL. */
   #isLastStale = false;
 
@@ -72,7 +76,7 @@ export class HashWriter {
     this.#head ??= this.#key.collectionToFill("hash");
     const old = this.#stored(name);
     const isNew = old === undefined || this.#isPast(old.expireMs);
-    if (old === undefined) this.#members++;
+    if (old === undefined) this.#count(name, 1);
     this.#store(name, value);
     if (expireMs !== "keep" || isNew) {
       this.#changeTtl(name, old?.expireMs ?? 0, expireMs === "keep" ? 0 : expireMs);
@@ -98,8 +102,18 @@ export class HashWriter {
   save(expireMs?: number): void {
     if (!this.#isChanged) return;
     if (this.#ttls.firstMs <= this.#nowMs) this.#purge();
-    const { type, generation, expireMs: ownMs } = this.#head!;
-    const head = { type, generation, expireMs: expireMs ?? ownMs, members: this.#members };
+    const { type, generation, expireMs: ownMs, rankIndex } = this.#head!;
+    let head: CollectionHead = {
+      type,
+      generation,
+      expireMs: expireMs ?? ownMs,
+      members: this.#members,
+    };
+    if (rankIndex !== undefined) {
+      const { fieldTtls: _, ...before } = this.#head!;
+      const index = new RankIndex(this.#key, before);
+      head = { ...index.update(this.#changes, this.#members), expireMs: head.expireMs };
+    }
     if (this.#inline !== undefined) return this.#key.put({ ...head, inline: this.#inline });
     if (this.#ttls.count === 0) return this.#key.put(head);
     const [last] = this.#isLastStale
@@ -107,6 +121,11 @@ export class HashWriter {
       : [];
     const lastMs = last === undefined ? this.#ttls.lastMs : timeFrom(restOf(last.sortKey));
     this.#key.put({ ...head, fieldTtls: { ...this.#ttls, lastMs } });
+  }
+
+  #count(position: Uint8Array, delta: CountChange["delta"]): void {
+    this.#members += delta;
+    if (this.#head?.rankIndex !== undefined) this.#changes.push({ position, delta });
   }
 
   #isPast(expireMs: number): boolean {
@@ -142,7 +161,7 @@ export class HashWriter {
 
   #remove(name: Uint8Array, expireMs: number): void {
     this.#store(name, undefined);
-    this.#members--;
+    this.#count(name, -1);
     this.#changeTtl(name, expireMs, 0);
     this.#isChanged = true;
   }

@@ -1,8 +1,6 @@
-// What hashes, sets and sorted sets have in common: a row for each member, which is looked up, removed, scanned page by page,
-// or drawn at random.
+// What hashes, sets and sorted sets have in common: a row for each member, which is looked up, removed, or scanned page by page.
 
-import { compareBytes, concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../../base/bytes.ts";
-import { Prng } from "../../../base/prng.ts";
+import { concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
 import type { RankedRows, Row } from "../formats/rows.ts";
 import { array, bytes, integer, Refusal, type Reply, textReply } from "../values/reply.ts";
@@ -12,36 +10,28 @@ import {
   behind,
   type CollectionHead,
   type CollectionType,
-  memberKey,
   type MemberKind,
   restOf,
-  scoreBytes,
   timeBytes,
   timeFrom,
 } from "../formats/heads.ts";
 import { intArg } from "../values/numbers.ts";
 import { StructureKey } from "./structure_key.ts";
 import {
-  collect,
   computedReply,
   expectRows,
   finish,
-  firstReply,
   flatMapPages,
   joinPages,
   type ListKind,
   listReply,
-  loaded,
-  mapPages,
   mapWork,
   type Pages,
-  slicePages,
   type Work,
 } from "../view/paging.ts";
 import { memberCount, memberPages, type PagedRange } from "./member_pages.ts";
-import { SKIPPED_PER_ROW } from "../view/row_budget.ts";
-import { Ranks } from "./ranks.ts";
-import { assert } from "../../../base/assert.ts";
+import { RankIndex } from "./rank_index.ts";
+import type { CountChange } from "../formats/rank_nodes.ts";
 
 /**
  * Up to so many members with short names and values are given at once, whatever COUNT says, and more of a set that has only
@@ -151,15 +141,27 @@ export class Collection {
   remove(members: Args): number {
     const { key, head } = this;
     if (head === undefined) return 0;
-    let removed = 0;
-    for (const member of members) {
-      if (this.get(member) === undefined) continue;
+    const removed = members.filter((member) => {
+      if (this.get(member) === undefined) return false;
       key.removeMember(head.generation, this.kind, member);
-      removed++;
-    }
-    if (removed > 0) key.put({ ...head, members: head.members - removed });
-    return removed;
+      return true;
+    });
+    saveSet(key, head, removed, -1);
+    return removed.length;
   }
+}
+
+/** Stores the head of a set whose rows for `members` were just added or removed. */
+export function saveSet(
+  key: StructureKey,
+  head: CollectionHead,
+  members: Args,
+  delta: CountChange["delta"],
+): void {
+  if (members.length === 0) return;
+  const size = head.members + delta * members.length;
+  if (head.rankIndex === undefined) return key.put({ ...head, members: size });
+  key.put(new RankIndex(key, head).update(members.map((position) => ({ position, delta })), size));
 }
 
 /** The name of a member as a reply. */
@@ -272,192 +274,4 @@ export function cursorReply(name: string, reply: Reply, numbers: PlaceNumbers): 
   const [place, members] = reply.items;
   if (place?.kind !== "bytes" || place.value[0] !== PLACE_MARK) return reply;
   return array([textReply(numbers.numberOf(place.value)), members!]);
-}
-
-// A draw is uniform if it chooses ranks among all members. Where that would cost too much, it chooses among the neighbors of a random
-// name instead. docs/develop/redis-compatibility.md, "Random members".
-
-/** Every command may count this many members. */
-const DRAWN_FROM_MAX = 10_000;
-/** Outside scripts and MULTI, whose commands share one limit on work, it may count this many, if they have about this size at most. */
-const RANKED_MAX = { members: 100_000, bytes: 16 * 1024 * 1024 };
-/** The rank index serves this many draws, each of which reads up to half of a leaf. */
-const INDEXED_DRAWS_MAX = 100;
-const NEIGHBOURS = 256;
-/** So much of two names tells which bytes such names have. */
-const ALPHABET_BYTES = 64;
-
-/** Each command takes one number from the request, so the later ones ask for the same rows whether or not this one had its own. */
-function randomFor(context: CommandContext): Prng {
-  return new Prng(String(context.chance()));
-}
-
-/** Members to draw from. */
-function candidates(random: Prng, all: Collection, count: number): RankedRows {
-  const { key, head, kind } = all;
-  const { generation, members } = head!;
-  if (members <= DRAWN_FROM_MAX || count >= members) return all.ranked();
-  if (head!.type === "zset" && count <= INDEXED_DRAWS_MAX && key.context.rules.formats?.mayExtend) {
-    return byRankIndex(all);
-  }
-  if (mayRankAll(all)) return all.ranked();
-  const from = randomName(random, all);
-  const wanted = Math.max(NEIGHBOURS, count);
-  const rows = key.members(generation, kind, { from, count: wanted });
-  const rest = key.members(generation, kind, { count: wanted - rows.length });
-  const found = [...all.unexpired(rows), ...all.unexpired(rest)];
-  return found.length >= count || found.length === rows.length + rest.length
-    ? found
-    : collect(all.pages());
-}
-
-function mayRankAll({ key, head, kind }: Collection): boolean {
-  const { mode } = key.context;
-  const { generation, members, fieldTtls } = head!;
-  if (mode.kind !== "budgeted" || fieldTtls !== undefined) return false;
-  if (members > Math.min(RANKED_MAX.members, SKIPPED_PER_ROW * mode.rowsMax)) return false;
-  const [{ sortKey, value }] = key.members(generation, kind, { count: 1 }) as [Row];
-  return members * (key.nameBytes + sortKey.length + value.length) <= RANKED_MAX.bytes;
-}
-
-/** The members of a sorted set by their ranks. A row that is not loaded yet is empty, and the evaluation is then repeated. */
-function byRankIndex({ key, head }: Collection): RankedRows {
-  const ranks = new Ranks(key, head!);
-  const { generation, members } = head!;
-  const slice = (rank: number): Row[] => {
-    const position = finish(ranks.positionOf(rank));
-    if (position === undefined) {
-      assert(key.context.lacksRows(), "A sorted set has no member at a rank below its size");
-      return [{ sortKey: memberKey(generation, "member", EMPTY), value: scoreBytes(0) }];
-    }
-    const sortKey = memberKey(generation, "member", position.subarray(8));
-    return [{
-      sortKey,
-      value: key.getMember(generation, "member", restOf(sortKey)) ?? scoreBytes(0),
-    }];
-  };
-  return { length: members, slice };
-}
-
-function randomName(random: Prng, { key, head, kind }: Collection): Uint8Array {
-  const [first] = key.members(head!.generation, kind, { count: 1 });
-  const [last] = key.members(head!.generation, kind, { count: 1, reverse: true });
-  return between(random, restOf(first!.sortKey), restOf(last!.sortKey));
-}
-
-/** A name between two others, of bytes such as theirs. */
-function between(random: Prng, low: Uint8Array, high: Uint8Array): Uint8Array {
-  let same = 0;
-  while (same < low.length && low[same] === high[same]) same++;
-  const end = same + ALPHABET_BYTES;
-  const tails = [...low.subarray(same, end), ...high.subarray(same, end)];
-  const [least, most] = [Math.min(...tails), Math.max(...tails)];
-  const length = Math.min(Math.max(low.length, high.length), same + 8);
-  const name = new Uint8Array(length);
-  name.set(low.subarray(0, same));
-  for (let i = same; i < length; i++) {
-    const [from, to] = i === same ? [low[i] ?? 0, high[i]!] : [least, most];
-    name[i] = from + random.below(to - from + 1);
-  }
-  return compareBytes(name, low) < 0 ? low : name;
-}
-
-/** So many different members, in no order that means anything. */
-export function drawDifferent(
-  context: CommandContext,
-  from: Collection,
-  count: number,
-): readonly Row[] {
-  const random = randomFor(context);
-  const all = from.size === 0 || count === 0 ? [] : candidates(random, from, count);
-  return shuffled(random, all, count);
-}
-
-function shuffled(random: Prng, all: RankedRows, count: number): readonly Row[] {
-  if (count >= all.length) return all.slice(0);
-  // A Fisher-Yates shuffle that stores only the ranks that it has moved.
-  const moved = new Map<number, number>();
-  return Array.from({ length: count }, (_, i) => {
-    const other = i + random.below(all.length - i);
-    const rank = moved.get(other) ?? other;
-    moved.set(other, moved.get(i) ?? i);
-    return rowAt(all, rank);
-  });
-}
-
-function rowAt(rows: RankedRows, rank: number): Row {
-  return rows.slice(rank, rank + 1)[0]!;
-}
-
-/** Most members that are drawn with repetitions: each is a part of the answer. */
-const REPEATED_MAX = 100_000;
-const PAGED_REPEATED_MAX = 100_000_000;
-
-/** @param count Negative if members may repeat. */
-function draw(context: CommandContext, from: Collection, count: number): readonly Row[] {
-  if (count >= 0 || from.size === 0) return drawDifferent(context, from, Math.max(0, count));
-  if (context.mode.kind === "budgeted") expectRows(context, -count);
-  if (count < -REPEATED_MAX) throw new Refusal("ERR value is out of range");
-  const random = randomFor(context);
-  const rows = candidates(random, from, -count);
-  return Array.from(
-    { length: -count },
-    () => rowAt(rows, random.below(rows.length)),
-  );
-}
-
-/** As {@link draw}, from the pages of all members, or of a window of them that starts at a random name. Only each page is shuffled. */
-function* drawPages(
-  context: CommandContext,
-  all: Collection,
-  count: number,
-  seed: string,
-): Pages<Row> {
-  const total = Math.abs(count);
-  const members = yield* all.count();
-  const size = members <= Math.max(RANKED_MAX.members, SKIPPED_PER_ROW * total)
-    ? members
-    : Math.max(DRAWN_FROM_MAX, total);
-  if (size === 0) return;
-  const start = yield* loaded(context, () => randomName(new Prng(seed), all));
-  function* around(): Pages<Row> {
-    yield* all.pages({ from: start });
-    yield* all.pages({ to: start });
-  }
-  const random = new Prng(`${seed} draws`);
-  let [left, unseen] = [count < 0 ? total : Math.min(total, size), size];
-  for (const page of slicePages(around(), 0, size)) {
-    // Each page gets its share of the draws, rounded at random.
-    let share = page.length && Math.floor(left * page.length / unseen + random.float());
-    left -= share;
-    unseen -= page.length;
-    yield count >= 0 ? shuffled(random, page, share) : [];
-    for (; count < 0 && share > 0; share -= NEIGHBOURS) {
-      const length = Math.min(share, NEIGHBOURS);
-      yield Array.from({ length }, () => page[random.below(page.length)]!);
-    }
-  }
-}
-
-/** HRANDFIELD and its like. @param pairs The option that adds values or scores, and a row's items with it */
-export function randomMembers(
-  type: CollectionType,
-  pairs?: { readonly option: string; readonly of: (row: Row) => readonly Reply[] },
-): Handler {
-  return (context, [name, count, option, ...rest]) => {
-    if ((option !== undefined && wordOf(option) !== pairs?.option) || rest.length > 0) {
-      throw new Refusal(SYNTAX_ERROR);
-    }
-    const from = new Collection(context, name!, type);
-    const wanted = count === undefined ? 1 : intArg(count);
-    if (wanted < -PAGED_REPEATED_MAX) throw new Refusal("ERR value is out of range");
-    const seed = context.mode.kind === "paged" ? String(context.chance()) : undefined;
-    const rows = (): Pages<Row> =>
-      seed === undefined ? [draw(context, from, wanted)] : drawPages(context, from, wanted, seed);
-    if (option !== undefined) {
-      return listReply(context, "pairs", () => flatMapPages(rows(), pairs!.of));
-    }
-    const names = (): Pages<Reply> => mapPages(rows(), memberReply);
-    return count === undefined ? firstReply(context, names()) : listReply(context, "array", names);
-  };
 }

@@ -1,10 +1,17 @@
-// The rank index of a sorted set: a B+-tree that counts its score rows. A leaf may have any size, and a set without an index is
-// one leaf. Commands only adjust counts, and large leaves are split in the background, which is also how an index is built.
-// A position is the end of a score row's sort key, or a prefix of one. docs/internals/redis-format.md, "Rank index".
+// The rank index of a collection: a B+-tree that counts its score rows, members or fields. A leaf may have any size, and a
+// collection without an index is one leaf. Commands only adjust counts, and large leaves are split in the background, which is also
+// how an index is built. A position is the end of a counted row's sort key, or a prefix of one.
+// docs/internals/redis-format.md, "Rank index".
 
 import { compareBytes, EMPTY } from "../../../base/bytes.ts";
 import type { CommandContext } from "../view/context.ts";
-import { type CollectionHead, restOf, withoutRankIndex } from "../formats/heads.ts";
+import {
+  type CollectionHead,
+  type MemberKind,
+  RANKED_KINDS,
+  restOf,
+  withoutRankIndex,
+} from "../formats/heads.ts";
 import {
   appendChanges,
   type Child,
@@ -31,7 +38,7 @@ export interface TreeShape {
 
 export const TREE_SHAPE: TreeShape = { leafRows: 256, childrenMax: 128, stepLeaves: 32 };
 
-/** A larger set is indexed before it is asked for a rank, because a script would have to wait for about a second. */
+/** A larger sorted set is indexed before it is asked for a rank, because a script would have to wait for about a second. */
 const UNINDEXED_MAX = 250_000;
 /** A step reads about this many bytes of members at most. */
 const STEP_BYTES = 2 * 1024 * 1024;
@@ -59,17 +66,27 @@ interface PathStep {
 
 type Choice = (node: RankNode, firstRank: number) => number;
 
+/** Whether the table allows an index to be built for a collection. */
+export function mayIndex(
+  { rules: { formats } }: CommandContext,
+  { type }: CollectionHead,
+): boolean {
+  return (type === "zset" ? formats?.mayExtend : formats?.mayRankNames) === true;
+}
+
 /** The index as of one head. An index with an inconsistent node counts as absent, and so is replaced when it is needed. */
 export class RankIndex {
   readonly #context: CommandContext;
   readonly #key: StructureKey;
   readonly #head: CollectionHead;
+  readonly #nodes: MemberKind;
   #id: bigint | undefined;
 
   constructor(key: StructureKey, head: CollectionHead) {
     this.#context = key.context;
     this.#key = key;
     this.#head = head;
+    this.#nodes = RANKED_KINDS[head.type].nodes;
     this.#id = key.context.rules.formats?.isMultiMaster === true ? undefined : head.rankIndex;
   }
 
@@ -87,7 +104,7 @@ export class RankIndex {
 
   /** Asks for the leaf that starts at `from` to be split. See {@link StructureKey.requestReorganization}. */
   requestSplit(from: Uint8Array, mustWait = false): void {
-    if (this.#context.rules.formats?.mayExtend !== true) return;
+    if (!mayIndex(this.#context, this.#head)) return;
     this.#key.requestReorganization(from, mustWait);
   }
 
@@ -130,7 +147,7 @@ export class RankIndex {
       const root = { id: ROOT, from: EMPTY, count: members - netChange(all) };
       if (this.#update(root, all)) return { ...head, members, uncounted: EMPTY };
     }
-    const isLarge = members > Math.max(UNINDEXED_MAX, head.members);
+    const isLarge = head.type === "zset" && members > Math.max(UNINDEXED_MAX, head.members);
     if (isLarge && !this.#context.lacksRows()) this.requestSplit(EMPTY);
     return { ...withoutRankIndex(head), members };
   }
@@ -213,12 +230,15 @@ export class RankIndex {
   /** Cuts new leaves from the start of a large one. The last result is the remainder. */
   #divide({ from, to, count }: Leaf, { leafRows, stepLeaves }: TreeShape): Child[] {
     const read = (leaves: number) =>
-      this.#key.rankedMembers(this.#head.generation, "score", {
+      this.#key.rankedMembers(this.#head.generation, RANKED_KINDS[this.#head.type].counted, {
         from,
         to,
         count: leaves * leafRows + 1,
       });
-    const leafBytes = read(1).slice(0).reduce((sum, { sortKey }) => sum + sortKey.length, 1);
+    const leafBytes = read(1).slice(0).reduce(
+      (sum, { sortKey, value }) => sum + sortKey.length + value.length,
+      1,
+    );
     const rows = read(
       Math.min(Math.floor(count / leafRows) - 1, stepLeaves, Math.ceil(STEP_BYTES / leafBytes)),
     );
@@ -273,7 +293,7 @@ export class RankIndex {
 
   #read(id: bigint, count: number, parent: RankNode | undefined): RankNode | undefined {
     const row = (part: NodePart): Uint8Array | undefined =>
-      this.#key.getMember(this.#head.generation, "rank", nodeRowName(this.#id!, id, part));
+      this.#key.getMember(this.#head.generation, this.#nodes, nodeRowName(this.#id!, id, part));
     return RankNode.read(row, count, parent);
   }
 
@@ -286,7 +306,7 @@ export class RankIndex {
 
   #put(id: bigint, part: NodePart, value: Uint8Array | undefined): void {
     const name = nodeRowName(this.#id!, id, part);
-    if (value === undefined) this.#key.removeMember(this.#head.generation, "rank", name);
-    else this.#key.putMember(this.#head.generation, "rank", name, value);
+    if (value === undefined) this.#key.removeMember(this.#head.generation, this.#nodes, name);
+    else this.#key.putMember(this.#head.generation, this.#nodes, name, value);
   }
 }

@@ -1,16 +1,17 @@
-// Converts between the ranks and the positions of a sorted set's members. It counts rows only within one or two leaves of the rank
+// Converts between the ranks and the positions of a collection's members. It counts rows only within one or two leaves of the rank
 // index, and asks for a leaf to be split if they are many.
 
 import { compareBytes, EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { nextKey } from "../../../schema/key_format.ts";
 import type { Row } from "../formats/rows.ts";
 import { BASE_LIMITS } from "../values/limits.ts";
-import { type CollectionHead, restOf, sortableScore } from "../formats/heads.ts";
+import { type CollectionHead, RANKED_KINDS, restOf, sortableScore } from "../formats/heads.ts";
 import { expectRows, loaded, type Work } from "../view/paging.ts";
 import { memberCount, memberPages } from "./member_pages.ts";
 import { type Leaf, RankIndex, UNLOADED } from "./rank_index.ts";
 import type { StructureKey } from "./structure_key.ts";
 import { rowBudgetOf } from "../view/context.ts";
+import { SKIPPED_PER_ROW } from "../view/row_budget.ts";
 
 /** Counting up to this many rows is no reason for an index, which every later write would have to maintain. */
 export const COUNTED_ROWS_MAX = 1024;
@@ -29,7 +30,7 @@ function isInUpperHalf({ from, to = END }: Leaf, position: Uint8Array): boolean 
   return 2 * numberOf(position) > numberOf(from) + numberOf(to);
 }
 
-/** The ranks of one sorted set. */
+/** The ranks of one collection. Only a sorted set has ranges of positions. */
 export class Ranks {
   readonly #key: StructureKey;
   readonly #head: CollectionHead;
@@ -103,6 +104,46 @@ export class Ranks {
       : undefined;
   }
 
+  /** The counted rows at some ranks, without those that are not loaded yet. Only for an ordinary evaluation. */
+  rowsAt(ranks: readonly number[]): Row[] {
+    const { context } = this.#key;
+    const { generation, type } = this.#head;
+    const sorted = [...new Set(ranks)].sort((a, b) => a - b);
+    const found = new Map<number, Row | undefined>();
+    for (let next = 0; next < sorted.length;) {
+      const first = next++;
+      const leaf = this.#index.leafOfRank(sorted[first]!);
+      if (leaf === UNLOADED) continue;
+      // A single draw reads its whole leaf, which stays the same when the earlier draws of a script have shifted its rank.
+      const isWhole = sorted.length === 1 && leaf.count <= COUNTED_ROWS_MAX;
+      const middle = leaf.rank + leaf.count / 2;
+      const reverse = !isWhole && sorted[first]! >= middle;
+      while (sorted[next]! < (reverse ? leaf.rank + leaf.count : middle)) next++;
+      const offsetOf = (rank: number): number =>
+        reverse ? leaf.rank + leaf.count - 1 - rank : rank - leaf.rank;
+      const farthest = offsetOf(sorted[reverse ? first : next - 1]!);
+      if (!this.#prepare(leaf, farthest)) continue;
+      expectRows(context, farthest + 1, SKIPPED_PER_ROW);
+      const range = {
+        from: leaf.from,
+        to: leaf.to,
+        reverse,
+        count: isWhole ? Infinity : farthest + 1,
+      };
+      const rows = this.#key.rankedMembers(generation, RANKED_KINDS[type].counted, range);
+      for (const rank of sorted.slice(first, next)) {
+        found.set(rank, rows.slice(offsetOf(rank), offsetOf(rank) + 1)[0]);
+      }
+    }
+    return ranks.flatMap((rank) => found.get(rank) ?? []);
+  }
+
+  /** Waits while the index is being built, which proceeds from the first member to the last. @throws {KeyBusy} */
+  awaitIndex(): void {
+    const leaf = this.#index.leafOfRank(this.#head.members - 1);
+    this.#prepare(leaf, leaf.count);
+  }
+
   /** The position of the member that follows `offset` others in a range, if the range has that many. */
   *positionIn(
     range: Pick<Leaf, "from" | "to">,
@@ -141,8 +182,11 @@ export class Ranks {
     const key = this.#key;
     expectRows(key.context, Math.min(offset + 1, this.#head.members));
     const range = { from, to, reverse, offset, count: 1 };
+    const { generation, type } = this.#head;
     let row: Row | undefined;
-    for (const page of memberPages(key.context, key, this.#head.generation, "score", range)) {
+    for (
+      const page of memberPages(key.context, key, generation, RANKED_KINDS[type].counted, range)
+    ) {
       row ??= page[0];
       yield [];
     }

@@ -5,7 +5,7 @@ import type { CommandCall } from "../values/arguments.ts";
 import { bytes, NIL, OK, orRefusal, type Reply } from "../values/reply.ts";
 import type { CommandContext } from "../view/context.ts";
 import { keyFrom } from "../formats/heads.ts";
-import { RankIndex } from "./rank_index.ts";
+import { mayIndex, RankIndex } from "./rank_index.ts";
 import { StringValue } from "./string_value.ts";
 import { StructureKey } from "./structure_key.ts";
 
@@ -21,7 +21,7 @@ export function reorganize(
   return orRefusal(() => {
     const key = new StructureKey(context, keyFrom(hashKey!));
     const head = key.head();
-    if (head?.type === "zset" && context.rules.formats?.mayExtend === true) {
+    if (head !== undefined && "members" in head && mayIndex(context, head)) {
       const next = new RankIndex(key, head).split(position!);
       return next === true ? OK : next === false ? NIL : bytes(next);
     }

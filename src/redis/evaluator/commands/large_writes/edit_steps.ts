@@ -31,6 +31,10 @@ import { trimPage } from "../streams/references.ts";
 import { trimOf } from "../streams/streams.ts";
 import { StructureKey } from "../../types/structure_key.ts";
 import type { EditName, Progress } from "../../formats/stored_edit.ts";
+import { draw, randomFor, ROWS_PER_DRAW } from "../../types/random_members.ts";
+import { TooManyRows } from "../../values/limits.ts";
+import type { Row } from "../../formats/rows.ts";
+import { TREE_SHAPE } from "../../types/rank_index.ts";
 
 /** A step that changes nothing examines this many times more elements. */
 const SEARCH_FACTOR = 5;
@@ -124,6 +128,41 @@ function pops(
       new StructureKey(context, key).head() === undefined;
     return { items, result: isOver ? progress.removed : undefined };
   };
+}
+
+/** Takes few members of an indexed set by their ranks. Otherwise it passes over the set once, and decides on each member in turn. */
+function popRandom({ context, key, args, progress, size }: Step): Outcome {
+  const set = new Collection(context, key, "set");
+  const { generation, members, rankIndex } = set.head!;
+  // The members before the cursor have been passed over, and stay.
+  let unseen = members - progress.passed;
+  let left = Math.min(popCountArg(args[0]) - progress.removed, unseen);
+  let rows: readonly Row[] | undefined;
+  if (rankIndex !== undefined && progress.passed === 0 && left * TREE_SHAPE.leafRows < members) {
+    try {
+      rows = draw(set, Math.min(left, Math.ceil(SEARCH_FACTOR * size / ROWS_PER_DRAW)));
+      left -= rows.length;
+    } catch (error) {
+      // A leaf is too large to be counted.
+      if (!(error instanceof TooManyRows)) throw error;
+    }
+  }
+  if (rows === undefined) {
+    const random = randomFor(context);
+    const page = set.key.members(generation, "member", { from: progress.cursor, count: size });
+    rows = page.filter(({ sortKey }) => {
+      const isDrawn = random.below(unseen--) < left;
+      if (isDrawn) left--;
+      else progress.passed++;
+      const name = restOf(sortKey);
+      // A long name that is a part of the reply would not fit into the write a second time.
+      if (!isDrawn || name.length <= INLINE_NAME_BYTES) progress.cursor = behind(name);
+      return isDrawn;
+    });
+    if (page.length === 0) left = 0;
+  }
+  progress.removed += rows.length;
+  return { items: popMembers(set, rows), result: left > 0 ? undefined : progress.removed };
 }
 
 /** The next elements of a walk from the gap before `start` to an end of the list, in the order of the list. */
@@ -261,7 +300,7 @@ export const EDIT_STEPS: Readonly<Record<EditName, (step: Step) => Outcome>> = {
   zremrangebylex: removesBy(byLex),
   zpopmin: popsScored(false),
   zpopmax: popsScored(true),
-  spop: pops(popMembers),
+  spop: popRandom,
   lpop: pops((context, key, count) => take(listOf(context, key)!, "LEFT", count).map(bytes)),
   rpop: pops((context, key, count) => take(listOf(context, key)!, "RIGHT", count).map(bytes)),
   lrem: removeElements,

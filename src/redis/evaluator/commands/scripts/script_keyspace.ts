@@ -112,6 +112,7 @@ export class ScriptKeyspace {
   readonly #own: Database;
   #others: Map<number, Database> | undefined;
   #selected: Database;
+  #hasDrawn = false;
 
   constructor(context: CommandContext, listings: Listings) {
     this.#listings = listings;
@@ -227,8 +228,12 @@ export class ScriptKeyspace {
     return integer(Math.max(0, size));
   }
 
-  /** Chooses from the first page of SCAN that still has a key. */
+  /** The gateway draws one key for a script. Later calls, and those after writes, choose from the first page of SCAN with a key. */
   #randomKey(database: Database): Reply {
+    if (!this.#hasDrawn && database.written.size === 0) {
+      this.#hasDrawn = true;
+      return this.#ask(database, "randomkey", []);
+    }
     for (let cursor = FIRST_CURSOR;;) {
       const reply = this.#ask(database, "scan", [cursor], "randomkey");
       if (reply.kind !== "array") return reply;
