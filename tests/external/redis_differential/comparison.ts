@@ -6,7 +6,20 @@ import { FAR_FUTURE } from "./grammar.ts";
 
 /** Commands whose elements come in no defined order, with the number of items per element. */
 const UNORDERED = new Map([
-  ...["smembers", "sinter", "sunion", "sdiff", "spop", "srandmember", "hkeys", "hvals", "keys"]
+  ...[
+    "smembers",
+    "sinter",
+    "sunion",
+    "sdiff",
+    "spop",
+    "srandmember",
+    "hkeys",
+    "hvals",
+    "keys",
+    "hrandfield",
+    "zrandmember",
+    "geosearch",
+  ]
     .map((name) => [name, 1] as const),
   ["hgetall", 2],
 ]);
@@ -16,8 +29,9 @@ const EXPIRY_UNITS = new Map([["ttl", 1000], ["pttl", 1], ["expiretime", 1000], 
   "pexpiretime",
   1,
 ]]);
-/** The servers execute a command at different times. Relative TTLs differ from each other by far more than this. */
-const CLOCK_TOLERANCE_MS = 600_000;
+/** The errors about arguments, which Redis and the cluster may find before or after a key of the wrong type. */
+const ARGUMENT_ERROR =
+  /^ERR (value is |min or max |syntax error|Invalid stream ID|invalid expire time|(bit )?offset is |RANK can't|(COUNT|MAXLEN|LIMIT) can't|count should be|The (MAXLEN|ID))/;
 
 /** XREADGROUP creates its consumer even if it finds no entry, as in Redis 8 but not in 7.0. This tracks those consumers. */
 export class IdleConsumers {
@@ -37,17 +51,23 @@ export class IdleConsumers {
   }
 }
 
-/** @returns Where the replies differ; `undefined` if they agree. */
+/**
+ * @param skewMs The longest time between the two servers' executions of a command so far.
+ * @returns Where the replies differ; `undefined` if they agree.
+ */
 export function differenceOf(
   command: Command,
   ours: Reply,
   redis: Reply,
   consumers: IdleConsumers,
+  skewMs: number,
 ): string | undefined {
   const { words: [name], inner } = command;
-  if (inner !== undefined && ours.items?.length === inner.length && redis.items !== undefined) {
+  const isWhole = ours.type === redis.type &&
+    [ours, redis].every(({ items }) => items?.length === inner?.length);
+  if (inner !== undefined && isWhole) {
     for (const [i, one] of inner.entries()) {
-      const difference = differenceOf(one, ours.items[i]!, redis.items[i]!, consumers);
+      const difference = differenceOf(one, ours.items[i]!, redis.items[i]!, consumers, skewMs);
       if (difference !== undefined) return `${difference}\n  inside ${name}`;
     }
     return undefined;
@@ -56,9 +76,14 @@ export function differenceOf(
     return undefined;
   }
   // A command with both an invalid argument and a key of the wrong type may report either.
-  const isWrongType = [ours, redis].filter(({ text }) => text?.startsWith("WRONGTYPE"));
-  if (ours.type === "-" && redis.type === "-" && isWrongType.length === 1) return undefined;
-  if (isSameExpiry(name!, ours, redis)) return undefined;
+  const errors = [ours, redis].map(({ type, text }) => type === "-" ? text! : "");
+  if (
+    errors.some((text) => text.startsWith("WRONGTYPE")) &&
+    errors.some((text) => ARGUMENT_ERROR.test(text))
+  ) {
+    return undefined;
+  }
+  if (isSameExpiry(name!, ours, redis, skewMs)) return undefined;
   const [a, b] = [ours, redis].map((reply) => canonical(reply, UNORDERED.get(name!))) as [
     string,
     string,
@@ -75,12 +100,13 @@ export function differenceOf(
   return `${show(command)}\n  ours:  ${excerpt(a)}\n  Redis: ${excerpt(b)}`;
 }
 
-function isSameExpiry(name: string, ours: Reply, redis: Reply): boolean {
+function isSameExpiry(name: string, ours: Reply, redis: Reply, skewMs: number): boolean {
   const unit = EXPIRY_UNITS.get(name);
   if (unit === undefined || ours.type !== ":" || redis.type !== ":") return false;
   const [a, b] = [Number(ours.text) * unit, Number(redis.text) * unit];
   const isAbsolute = name.endsWith("time") && b >= FAR_FUTURE * 1000;
-  return a > 0 && b > 0 && !isAbsolute && Math.abs(a - b) < CLOCK_TOLERANCE_MS;
+  // The TTL was set and read at different times, and the result is rounded.
+  return a > 0 && b > 0 && !isAbsolute && Math.abs(a - b) <= 2 * skewMs + unit;
 }
 
 function canonical({ type, text, items }: Reply, unorderedBy?: number): string {

@@ -81,7 +81,7 @@ export const TEMPLATES: readonly string[] = `
   pexpire $any $millis nx|xx?
   expireat $any $atSeconds nx|xx|gt|lt?
   pexpireat $any $atMillis nx|xx|gt|lt?
-  sort $list|$set|$zset limit,$int,$count? desc?
+  sort|sort_ro $list|$set|$zset limit,$int,$count? desc?
   sort $list|$set|$zset alpha desc? store $list
 
   set $string $value nx|xx? get? keepttl|ex,$seconds|px,$millis|exat,$atSeconds|pxat,$atMillis?
@@ -94,7 +94,8 @@ export const TEMPLATES: readonly string[] = `
   mset|msetnx $string,$value+
   mget $string+
   setrange $string $offset $member
-  getrange $string $index $index
+  bitfield_ro $string get,$field,$offset+
+  getrange|substr $string $index $index
   setbit $string $offset 0|1
   getbit $string $offset
   bitcount $string $index,$index|$index,$index,bit?
@@ -110,6 +111,7 @@ export const TEMPLATES: readonly string[] = `
   hincrby $hash $member $int
   hincrbyfloat $hash $member $float
   hlen|hgetall|hkeys|hvals $hash
+  hrandfield $hash 0|20000
 
   sadd $set $member+
   sadd|srem|smismember $set $member+
@@ -128,6 +130,7 @@ export const TEMPLATES: readonly string[] = `
   zrem|zmscore $zset $member+
   zscore|zrank|zrevrank $zset $member
   zcard $zset
+  zrandmember $zset 0|20000
   zrange|zrevrange $zset $index $index withscores?
   zrange $zset $bound $bound byscore rev? limit,$int,$count? withscores?
   zrangebyscore|zrevrangebyscore $zset $bound $bound withscores? limit,$int,$count?
@@ -184,5 +187,6 @@ export const TEMPLATES: readonly string[] = `
   pfmerge $hll $hll+
   geoadd $geo nx|xx? ch? $longitude,$latitude,$member+
   geodist $geo $member $member km?
-  geohash $geo $member+
+  geohash|geopos $geo $member+
+  geosearch $geo fromlonlat,$longitude,$latitude|frommember,$member byradius,1500,km|bybox,2000,900,km withdist? withhash?
 `.split("\n").map((line) => line.trim()).filter((line) => line !== "");

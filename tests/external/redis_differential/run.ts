@@ -11,6 +11,7 @@ import { type Batch, type Command, Generator, type Step } from "./generator.ts";
 import { GROUPS, type KeyType } from "./grammar.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { SortedSetModel, StringModel } from "../../support/redis_large_keys.ts";
+import { keyScanProblem, sampleProblem } from "./samples.ts";
 
 /** In the order of their database numbers. Cluster clients use the first. */
 const TABLES = [
@@ -179,6 +180,8 @@ class PathRun implements Disposable {
   readonly #database: number;
   #step = 0;
   #replies = 0;
+  #skewMs = 0;
+  #samples = 0;
 
   constructor(
     readonly path: string,
@@ -216,6 +219,9 @@ class PathRun implements Disposable {
     if (this.#gateway !== "cluster") {
       const commands = [{ words: ["keys", `${this.path}:*`] }];
       await this.#compare({ batches: [{ client: 0, commands }], keys: [] });
+      const servers = [await this.#addressOf(undefined), this.redis];
+      const [ours, redis] = await Promise.all(servers.map((one) => this.#connection(one, 0)));
+      this.#report(await keyScanProblem(ours, redis, `${this.path}:*`));
     }
     log(`${this.path}: ${this.#replies} replies, ${this.#differences.length} differences`);
     return this.#differences;
@@ -254,7 +260,20 @@ class PathRun implements Disposable {
       const batches = [commands, rowReads].filter(({ length }) => length > 0)
         .map((commands) => ({ client: 1, commands }));
       await this.#compare({ batches, keys: [key] });
+      const servers = [await this.#addressOf(key), this.redis];
+      const client = this.#samples++ % 2;
+      const [ours, redis] = await Promise.all(servers.map((one) => this.#connection(one, client)));
+      // Pages of two members make each command on a large collection slow.
+      const sizeMax = this.#gateway === "paged" ? 200 : Infinity;
+      this.#report(await sampleProblem(ours, redis, key, text!, sizeMax));
     }
+  }
+
+  #report(problem: string | undefined): void {
+    if (problem === undefined) return;
+    this.#differences.push(
+      `Seed ${this.options.seed}, path ${this.path}, step ${this.#step}: ${problem}`,
+    );
   }
 
   async #compare({ batches, keys }: Step): Promise<void> {
@@ -288,15 +307,23 @@ class PathRun implements Disposable {
 
   /** @returns The first difference. */
   async #send(address: string, { client, commands, pauseMs }: Batch): Promise<string | undefined> {
+    const startedAt = performance.now();
     const [ours, redis] = await Promise.all([address, this.redis].map(async (server) => {
       return await (await this.#connection(server, client)).send(
         commands.map(({ words }) => words),
       );
     }));
+    this.#skewMs = Math.max(this.#skewMs, performance.now() - startedAt);
     if (pauseMs !== undefined) await new Promise((resolve) => setTimeout(resolve, pauseMs));
     this.#replies += commands.length;
     for (const [i, command] of commands.entries()) {
-      const difference = differenceOf(command, ours![i]!, redis![i]!, this.#consumers);
+      const difference = differenceOf(
+        command,
+        ours![i]!,
+        redis![i]!,
+        this.#consumers,
+        this.#skewMs,
+      );
       this.#history.push(command);
       if (difference !== undefined) return difference;
     }
