@@ -30,6 +30,7 @@ import { memoryOf } from "../../redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
 import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows, nextHoldMs, type RowQuery } from "./row_fetch.ts";
+import { FIRST_ROWS } from "./row_pages.ts";
 import { accessOf, type TableAccess } from "./table_access.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraTimeoutMs } from "../transactions/groups.ts";
@@ -55,6 +56,10 @@ interface Facts {
 
 /** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
 const TRACKED_KEYS_MAX = 1000;
+
+/** A conflict ends a paged read early, so its duration is unknown. The next attempt asks for the longest locks. */
+const PAGED_WORK_MS = 5000;
+const PAGED_BYTES = 8 * 1024 * 1024;
 
 /** An evaluation over so many bytes of rows waits for a turn. */
 const LONG_READ_BYTES = 2 * 1024 * 1024;
@@ -127,8 +132,8 @@ function partOf(
 
 /** Commands with what they have read so far. */
 interface Try extends Timing {
-  /** Shared by all tries. Large reads postpone the deadline by this much. */
-  readonly extra: { ms: number };
+  /** Shared by all tries: how far large reads postpone the deadline, and whether one has needed several pages. */
+  readonly extra: { ms: number; isPaged: boolean };
   readonly tables: TableSet;
   readonly calls: readonly TableCall[];
   /** Hash keys that they name. */
@@ -250,7 +255,12 @@ export class ApartCommands {
       const all = [...named, ...seen];
       const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
       const extraMs = extraTimeoutMs(isLarge ? all.length : 0, argumentBytes(calls));
-      const timing = { startedAt, deadline: usualDeadline + extraMs, triesOnce, extra: { ms: 0 } };
+      const timing = {
+        startedAt,
+        deadline: usualDeadline + extraMs,
+        triesOnce,
+        extra: { ms: 0, isPaged: false },
+      };
       const same = {
         tables,
         calls,
@@ -288,7 +298,7 @@ export class ApartCommands {
     for (let tries = 1;; tries++) {
       const rows = new FetchedRows(memory, readAhead.isOn);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
-      const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX
+      const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX || same.extra.isPaged
         ? 1
         : OPTIMISTIC_ATTEMPTS_MAX;
       // What reads nothing meets no other conflicts than those that the transactor sits out.
@@ -325,6 +335,7 @@ export class ApartCommands {
       }
       if (rows.keys.length > 0) touched = rows.keys;
       if (rows.isLarge) workMs = Math.max(workMs, this.#transactor.now() - before);
+      if (same.extra.isPaged) workMs = Math.max(workMs, PAGED_WORK_MS);
       await this.#transactor.rest(tries, timingOf(own).deadline);
     }
   }
@@ -487,6 +498,8 @@ export class ApartCommands {
         const { key, table } = query;
         if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
         if (!rows.charge(key, found)) throw new StoreError(Err.BUSY, LARGE_READ_BUSY);
+        extra.isPaged ||= rows.bytes > PAGED_BYTES ||
+          found.ranges.some(({ length }) => length >= FIRST_ROWS);
         if (rows.isLarge) extra.ms = Math.max(extra.ms, extraTimeoutMs(0, rows.bytes));
         if (this.#facts.get(table)?.nowMs === found.nowMs && this.#hasFacts(own, table)) {
           return isSame;

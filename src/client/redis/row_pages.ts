@@ -5,7 +5,7 @@ import type { FoundRows, WantedRows } from "../../redis/evaluator/commands/store
 import { behind } from "../../redis/evaluator/formats/heads.ts";
 
 /** The first page has this many rows of each range, because their size is unknown. */
-const FIRST_ROWS = 4096;
+export const FIRST_ROWS = 4096;
 /** Later pages aim at this size, which takes a server some tens of milliseconds. */
 const PAGE_BYTES = 4 * 1024 * 1024;
 const PAGE_ROWS_MAX = 20_000;
