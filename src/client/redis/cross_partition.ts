@@ -59,6 +59,7 @@ const TRACKED_KEYS_MAX = 1000;
 
 /** A conflict ends a paged read early, so its duration is unknown. The next attempt asks for the longest locks. */
 const PAGED_WORK_MS = 5000;
+const PAGED_TIMEOUT_MS = 25_000;
 const PAGED_BYTES = 8 * 1024 * 1024;
 
 /** An evaluation over so many bytes of rows waits for a turn. */
@@ -335,7 +336,11 @@ export class ApartCommands {
       }
       if (rows.keys.length > 0) touched = rows.keys;
       if (rows.isLarge) workMs = Math.max(workMs, this.#transactor.now() - before);
-      if (same.extra.isPaged) workMs = Math.max(workMs, PAGED_WORK_MS);
+      if (same.extra.isPaged) {
+        workMs = Math.max(workMs, PAGED_WORK_MS);
+        // The deadline of a commit under locks is fixed before its reads could postpone it.
+        same.extra.ms = Math.max(same.extra.ms, PAGED_TIMEOUT_MS);
+      }
       await this.#transactor.rest(tries, timingOf(own).deadline);
     }
   }
