@@ -182,7 +182,7 @@ export class Resolver {
   /** How the next refresh ends, or that it takes longer than `ms`. */
   #refreshed(ms: number): Promise<RouteOutcome> {
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(NO_ANSWER), Math.min(ms, TIMER_MS_MAX));
+      const timer = setTimeout(() => resolve(NO_ANSWER), Math.max(0, Math.min(ms, TIMER_MS_MAX)));
       this.refresh((code, detail) => {
         clearTimeout(timer);
         resolve({ code, detail });
