@@ -10,6 +10,7 @@ const STREAM = "stream";
 const GROUP = "group";
 const CONSUMERS = ["a", "b", "c"];
 const AT_ONCE = "3";
+const RESTART_EVERY = 5;
 
 /** Runs one operation and counts its outcome. */
 type Attempt = (
@@ -68,7 +69,7 @@ export class Deliveries {
   }
 
   #consumer(name: string): () => Promise<void> {
-    let isSure = true;
+    let [isSure, batches] = [true, 0];
     return async () => {
       if (!this.#isMade) return;
       const answer = await this.#attempt(() => this.#read(name, isSure ? ">" : "0"));
@@ -76,6 +77,10 @@ export class Deliveries {
       if (answer.outcome === "unknown") isSure = false;
       if (answer.outcome !== "ok") return;
       const entries = entriesIn(answer.value);
+      // The consumer restarts before it has processed these entries.
+      if (isSure && entries.length > 0 && ++batches % RESTART_EVERY === 0) {
+        return void (isSure = false);
+      }
       this.#note(name, entries, isSure);
       isSure ||= entries.length === 0;
       const ids = entries.map(([id]) => id);
