@@ -45,13 +45,12 @@ import { isShown, KeyListing, PAGE } from "./key_listing.ts";
 import { WriteCopies } from "./write_copies.ts";
 import { whenFree } from "./busy_keys.ts";
 import { hasCode } from "../../src/base/errors.ts";
-
-const FIRST_PLACE: ScanPlace = { partition: 0, after: undefined };
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis/modules.ts";
 
 /** What servers keep for their answer, when they wait for a key. */
 const WAIT_SLACK_MS = 500;
+const FIRST_PLACE: ScanPlace = { partition: 0, after: undefined };
 
 /** A shard of a server, as a front in it sees it for one user. */
 export interface OwnShard {

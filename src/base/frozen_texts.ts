@@ -30,21 +30,6 @@ export const SPLIT_PROCEEDS = {
 /** Marks the lines of a remote command's output that come from one shard. */
 export const SHARD_PREFIX = /^shard \d+: /;
 
-/** Redis errors that refuse a request because of its cost. An error reply has nothing but its text. */
-export const REDIS_LIMIT: RegExp = new RegExp(
-  "^(ERR|OOM|CROSSSLOT) (" + [
-    "the command would examine more than",
-    "more than \\d+ bytes would be written",
-    "the repl(y is|ies are) longer than",
-    "the request needs over",
-    "the command needs more than",
-    "the script was aborted (after|at)",
-    "not executed: a (transaction|cross-partition command) may",
-    "(the|a) transaction (has|may have) ",
-  ].join("|") + ")",
-  "i",
-);
-
 /** Fields in the output of the remote commands `server-stat` and `server-info`. */
 export const SERVER_FIELDS = {
   memory: /memory (\d+ \w+)/,

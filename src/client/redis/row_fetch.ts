@@ -3,7 +3,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { REDIS_LIMIT } from "../../base/frozen_texts.ts";
+import { REDIS_LIMIT } from "../../redis/evaluator/values/limits.ts";
 import { threadEvaluations } from "../../runtime/long_evaluations.ts";
 import { decodeReply, Refusal } from "../../redis/evaluator/values/reply.ts";
 import { RANGE_MISSES_MAX } from "../../redis/evaluator/evaluation/evaluation_context.ts";

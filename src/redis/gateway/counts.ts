@@ -2,7 +2,7 @@
 // LATENCY tell it. A call costs a few additions, and the clock is read for all that came together; docs/develop/redis-compatibility.md, "INFO and statistics".
 
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { REDIS_LIMIT } from "../../base/frozen_texts.ts";
+import { REDIS_LIMIT } from "../evaluator/values/limits.ts";
 import type { Reply } from "../evaluator/values/reply.ts";
 
 /** Buckets of times: four for each power of two of microseconds, up to half an hour. */

@@ -64,6 +64,21 @@ export function limitsFor(bytes: number, ms: number, mutationBytes: number): Lim
   };
 }
 
+/** Redis errors that refuse a request because of its cost. An error reply has nothing but its text. */
+export const REDIS_LIMIT: RegExp = new RegExp(
+  "^(ERR|OOM|CROSSSLOT) (" + [
+    "the command would examine more than",
+    "more than \\d+ bytes would be written",
+    "the repl(y is|ies are) longer than",
+    "the request needs over",
+    "the command needs more than",
+    "the script was aborted (after|at)",
+    "not executed: a (transaction|cross-partition command) may",
+    "(the|a) transaction (has|may have) ",
+  ].join("|") + ")",
+  "i",
+);
+
 /** A command exceeds a limit of one evaluation. */
 export class TooLarge extends Refusal {}
 
