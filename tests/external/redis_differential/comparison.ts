@@ -89,6 +89,10 @@ export function differenceOf(
     string,
   ];
   if (a === b) return undefined;
+  // Redis 7.0 prints coordinates with 17 decimals, and the cluster prints the same doubles in their shortest form.
+  if (name === "geopos" && a === b.replace(/-?\d+\.\d+/g, (text) => String(Number(text)))) {
+    return undefined;
+  }
   // A score of negative zero is reported as 0.
   if (name!.startsWith("z") && a === b.replace(/([$,])-0(?![.\d])/g, (_, type) => `${type}0`)) {
     return undefined;
