@@ -151,7 +151,10 @@ const STORIES = {
     assert.equal((await shell("tags", "hash_scan sparse --stored")).result.length, 2);
     for (const copy of ["copy_data slots", `export ${dir}/keys; use slots; import ${dir}/keys`]) {
       await slots.call("flushall");
-      await shell("tags", `check_redis_keys; count_data -a; top_rows largest; top_rows oldest; ${copy}`);
+      await shell(
+        "tags",
+        `check_redis_keys; count_data -a; top_rows largest; top_rows oldest; ${copy}`,
+      );
       assert.equal(await slots.call("bitpos", "sparse", 1), 2 ** 28);
     }
     assert.ok(await tags.call("memory", "usage", "sparse") > 0);
