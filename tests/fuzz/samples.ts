@@ -101,7 +101,7 @@ function addClientRequests(add: Add): void {
       stopSortKey: utf8("z"),
       stopInclusive: false,
     },
-    ...{ sortKeyFilter: any, reverse: true },
+    ...{ sortKeyFilter: any, reverse: true, stored: false },
   });
 }
 

@@ -47,6 +47,7 @@ const WHOLE_ROWS = {
   stopInclusive: false,
   sortKeyFilter: { type: "none", pattern: new Uint8Array(0) },
   reverse: false,
+  stored: false,
   stalenessMaxMs: 0,
 };
 
