@@ -1,6 +1,6 @@
 // Lists the Redis keys of a table for SCAN, and for the commands that count or delete all keys.
 
-import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
+import { EMPTY, toHex } from "../../src/base/bytes.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
 import { Err, type Table, type TableRow } from "../../src/client/mod.ts";
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
@@ -10,7 +10,7 @@ import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { databaseOfName } from "../../src/redis/evaluator/values/databases.ts";
-import { hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
+import { hashKeyFor, isRedisHashKey, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
 import { BEHIND_MEMBERS } from "./slot_keys.ts";
 import type { KeyPlacement } from "../../src/schema/redis_colocation.ts";
 import { hasCode } from "../../src/base/errors.ts";
@@ -44,7 +44,7 @@ export function isShown(
   if (sortKey.length > 0) return false;
   const name = keyFrom(hashKey);
   return !isHidden(name) && (database === undefined || databaseOfName(name) === database) &&
-    equalBytes(hashKeyFor(name, placement), hashKey);
+    isRedisHashKey(hashKey, placement);
 }
 
 /** Names keys that were read from a place on. */

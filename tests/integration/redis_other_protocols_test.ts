@@ -74,6 +74,7 @@ Deno.test("SCAN returns every Redis key beside native rows, and no row that GET 
     found.push(...words.slice(4).filter((word) => !word.startsWith("$")));
   }
   assert.deepEqual(found, keys);
+  assert.match(await redis.say("KEYS *"), /^\*60 /);
   assert.equal(await redis.say("DBSIZE"), ":60");
   await redis.say("FLUSHDB");
   assert.equal(await table.fullScan().count(), 60);

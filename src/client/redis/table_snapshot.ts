@@ -7,7 +7,7 @@ import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { partitionId } from "../../base/ids.ts";
 import type { Row } from "../../redis/evaluator/formats/rows.ts";
 import type { StructureRules } from "../../redis/evaluator/view/context.ts";
-import { hashKeyFor } from "../../redis/evaluator/formats/heads.ts";
+import { hashKeyFor, isRedisHashKey } from "../../redis/evaluator/formats/heads.ts";
 import type {
   RangeLookup,
   RowLookup,
@@ -233,7 +233,7 @@ export class TableSnapshot {
     }
   }
 
-  /** The hash keys of all heads in the partitions. @throws {StoreError} */
+  /** The hash keys of all Redis keys in the partitions. @throws {StoreError} */
   async *heads(): AsyncGenerator<readonly Uint8Array[]> {
     for (const index of [...this.#parts.keys()].sort((a, b) => a - b)) {
       for (let from: Uint8Array | undefined = new Uint8Array(2); from !== undefined;) {
@@ -246,7 +246,9 @@ export class TableSnapshot {
         };
         const { items, next } = await this.#read(index, { range });
         // After a split, a partition keeps the rows of its other half for a while.
-        yield items.filter((hashKey) => this.#indexOf(hashKey) === index);
+        yield items.filter((hashKey) =>
+          this.#indexOf(hashKey) === index && isRedisHashKey(hashKey, this.#map)
+        );
         from = next;
       }
     }

@@ -758,6 +758,11 @@ export function keyFrom(hashKey: Uint8Array): Uint8Array {
   return colocatedName(hashKey) ?? taggedName(hashKey) ?? hashKey.subarray(1);
 }
 
+/** Whether Redis clients look for a key under this hash key. A native row may have one that they would encode differently. */
+export function isRedisHashKey(hashKey: Uint8Array, placement: KeyPlacement): boolean {
+  return equalBytes(hashKeyFor(keyFrom(hashKey), placement), hashKey);
+}
+
 /** Whether a client has derived a hash key without the table's `redis.colocate`, which stores that key elsewhere. */
 export function ignoresColocation(hashKey: Uint8Array, { colocation }: KeyPlacement): boolean {
   const expected = colocation && colocatedHashKey(keyFrom(hashKey), colocation);
