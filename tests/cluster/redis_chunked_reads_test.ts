@@ -148,7 +148,9 @@ const STORIES = {
       assert.match((await shell("tags", command)).text, /"z{20000}"/, command);
     }
     assert.match((await shell("tags", "hash_scan sparse", 1)).text, /33554433 bytes/);
-    assert.equal((await shell("tags", "hash_scan sparse --stored")).result.length, 2);
+    // A name of an earlier step may still have chunks that the sweeper has not removed.
+    await tags.call("setbit", "unused", 2 ** 28, 1);
+    assert.equal((await shell("tags", "hash_scan unused --stored")).result.length, 2);
     for (const copy of ["copy_data slots", `export ${dir}/keys; use slots; import ${dir}/keys`]) {
       await slots.call("flushall");
       await shell(
