@@ -415,7 +415,8 @@ export class Transactor {
     deadline: number,
   ): Promise<TableRoutes> {
     const tables = [...new Set(parts.map(({ table }) => table))];
-    // An unknown version is no obstacle: it also means that a server is down, and each partition checks its own members.
+    // An unknown version is no obstacle: it also means that a new meta leader has not heard from every server, and each
+    // partition checks its own members.
     // A large transaction is the exception, because an earlier primary cannot decode it.
     const isLarge = !isSmall && isLargeTransaction(parts.map(({ part }) => part));
     const isOld = (routes: TableRoutes) =>

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { MetaBody } from "../../../src/meta/state/io.ts";
+import { OWN_VERSION, Version } from "../../../src/schema/cluster_version.ts";
 import { World } from "./world.ts";
 
 type Known = MetaBody<"queryConfig">["known"];
@@ -44,4 +45,20 @@ Deno.test("Routes are told again when they have changed, when a member listens e
   w.epoch--;
   w.restartMeta();
   assert.deepEqual(ask(w, known).indices, [0, 1, 2, 3]);
+});
+
+Deno.test("Routes have the cluster version although a server died before the leader heard from it", () => {
+  const w = new World(3);
+  for (const node of w.nodes.values()) node.version = OWN_VERSION;
+  w.table("t");
+  const version = () => w.ok("queryConfig", { table: "t", indices: [] }).clusterVersion;
+  const lost = w.node(w.shown("t", 0).secondaries[0]!);
+  lost.up = false;
+  w.restartMeta();
+  assert.equal(version(), Version.UNKNOWN);
+  w.run(200_000);
+  assert.equal(version(), OWN_VERSION);
+  Object.assign(lost, { up: true, incarnation: 2, version: Version.LARGE_WRITES });
+  w.beacons();
+  assert.equal(version(), Version.LARGE_WRITES);
 });

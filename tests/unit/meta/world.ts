@@ -54,6 +54,7 @@ export interface FakeNode {
   /** As its settings say, ms. */
   leaseMs: number;
   replicaCapacity?: number;
+  version?: number;
   /** What its heartbeats say about outages. @default nothing, as from an earlier build */
   outage?: { isActive: boolean; contactAt: number; reign?: string };
   /** Its health report, given the peers that it was told to probe. */
@@ -298,6 +299,7 @@ export class World {
         ? undefined
         : { system: this.wall, time: this.wall, delay: undefined },
       obstacles: node.obstacles,
+      version: node.version,
       health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;
