@@ -131,7 +131,7 @@ function chunkedHead(key: Uint8Array, stored: Uint8Array): ChunkedHead | undefin
   const name = JSON.stringify(fromUtf8(keyFrom(hashKeyOf(key)!).subarray(0, SHOWN_NAME_BYTES)));
   throw new UnreadableKey(
     Err.INVALID_ARGUMENT,
-    `Redis string ${name} has ${head.length} bytes, more than the ${REDIS_VALUE_BYTES_MAX} of a row. Read it with a Redis client`,
+    `Redis string ${name} has ${head.length} bytes, more than the ${REDIS_VALUE_BYTES_MAX} of a row. Read it with a Redis client, or scan with the option "stored"`,
   );
 }
 
