@@ -12,12 +12,15 @@ import {
   Server,
   withPrevious,
 } from "../support/previous_version.ts";
+import { addDelayed, MOVE_DUE, moveDue } from "../support/redis_backlog.ts";
 import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { inputCalls } from "../../src/redis/evaluator/commands/large_writes/edit_input.ts";
+import { REDIS_LIMIT } from "../../src/redis/evaluator/values/limits.ts";
+import { OWN_VERSION } from "../../src/schema/cluster_version.ts";
 
 const COLOCATED = "-e redis.types=all,redis.colocate=rq:";
 const MEMBERS = Array.from({ length: 12_000 }, (_, i) => [i, `m${i}`]).flat();
@@ -49,8 +52,8 @@ async function startCluster(stack, dir, name, program) {
     assert.equal(status, expected, `${line}: ${printed.out}${printed.err}`);
     return printed.out + printed.err;
   };
-  const connect = async (program) => {
-    const flags = ["--redis-tables=t,queues", "--redis-timeout=60s"];
+  const connect = async (program, ...more) => {
+    const flags = ["--redis-tables=t,queues", "--redis-timeout=60s", ...more];
     const main = program === ROOT ? undefined : `${program}/roles/main.ts`;
     const gateway = stack.use(new Front({ metas: [meta.address] }, flags, {}, main));
     return stack.adopt(new Redis((await gateway.start()).address), (redis) => redis.disconnect());
@@ -289,6 +292,29 @@ story(
     assert.match(await shell("use t; check_redis_keys --repair"), /2 repaired/);
     await restart(old, replica, meta);
     assert.deepEqual([await earlier.scard("set"), await earlier.hlen("hash")], [23_999, 11_999]);
+  },
+  RELEASES[5],
+);
+
+story(
+  "A script beyond the base limits changes nothing until the last server is upgraded",
+  async (start, old) => {
+    const { client, meta, replica, restart, shell, connect } = await start("one", old);
+    await shell("create t -p 4 -r 1 -e redis.types=all");
+    const redis = await connect(ROOT, "--memory-limit=8GiB");
+    const backlog = { jobs: 1400, due: 1300, bytes: 20_000 };
+    await addDelayed(redis, "delayed", backlog.jobs, backlog.bytes);
+    for (const server of [meta, replica]) {
+      await assert.rejects(
+        redis.eval(MOVE_DUE, 2, "delayed", "ready", backlog.due - 1),
+        ({ message }) => REDIS_LIMIT.test(message),
+      );
+      assert.deepEqual([await redis.zcard("delayed"), await redis.llen("ready")], [1400, 0]);
+      await restart(ROOT, server);
+    }
+    const version = async () => (await client.admin.tableConfig("t")).clusterVersion;
+    await waitFor("the cluster version", async () => await version() === OWN_VERSION);
+    await moveDue(redis, "delayed", "ready", backlog);
   },
   RELEASES[5],
 );

@@ -1,6 +1,7 @@
 // The Redis loads that make a gateway or a server hold most memory.
 
 import { Buffer } from "node:buffer";
+import { jobOf, MOVE_DUE } from "../../support/redis_backlog.ts";
 import { pause, valueOf } from "./load.ts";
 import { command, OutcomeClient } from "./redis_client.ts";
 
@@ -15,6 +16,9 @@ const MIB = 2 ** 20;
 const times = <T>(count: number, make: (i: number) => T): T[] =>
   Array.from({ length: count }, (_, i) => make(i));
 const members = (name: string, i: number) => times(2000, (j) => `user:${name}${i}:${j}`);
+/** Backlogs just within the base limits of a script, and beyond them. */
+const QUEUES = [[90_000, 20], [300_000, 20], [10_000, 1000], [40_000, 1000]]
+  .map(([jobs, bytes]) => ({ jobs, bytes }));
 
 /** The commands that write the data of the loads. */
 export const DATA = {
@@ -30,6 +34,13 @@ export const DATA = {
   sorted: () =>
     ["a", "b"].flatMap((name) =>
       times(10, (i) => command("ZADD", `{z}${name}`, ...members(name, i).flatMap((m, j) => [j, m])))
+    ),
+  queues: () =>
+    QUEUES.flatMap(({ jobs, bytes }, queue) =>
+      times(jobs / 500, (i) => {
+        const items = times(500, (j) => [500 * i + j, jobOf(500 * i + j, bytes)]);
+        return command("ZADD", `{q${queue}}delayed`, ...items.flat());
+      })
     ),
   keys: () =>
     times(
@@ -146,6 +157,14 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
   scripts: { reads: "strings", run: clients(3, (client) => inSequence(client, SCRIPTS)) },
   "long-scripts": {
     run: each(60, (i) => command("EVAL_RO", "for i = 1, 1e7 do local t = { i .. '' } end", 1, i)),
+  },
+  backlogs: {
+    reads: "queues",
+    // Each queue has a script in its partition, and one that needs a distributed transaction.
+    run: each(2 * QUEUES.length, (i) => {
+      const tag = `{q${i >> 1}}`;
+      return command("EVAL", MOVE_DUE, 2, `${tag}delayed`, `${i % 2 ? tag : i}ready`, "+inf");
+    }),
   },
   hgetall: { reads: "hash", run: each(50, () => command("HGETALL", "hash")) },
   smembers: { reads: "sets", run: each(10, () => command("SMEMBERS", "set")) },
