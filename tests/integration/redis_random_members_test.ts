@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
-import { withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
+import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
 
 /** Names of very different density, in their stored order. */
 function namesOf(length) {
@@ -39,7 +39,7 @@ function test(name, envs, run) {
       });
       const redis = new FrontClient(frontOf(client, "keys"));
       const call = async (...words) => (await redis.pipeline([words.map(String)]))[0];
-      await run({ redis, call, table: client.table("keys") });
+      await run({ redis, call, table: client.table("keys"), admin: client.admin });
     }));
 }
 
@@ -124,6 +124,24 @@ test(
     assert.equal(await world.table.scan("set", { stored: true }).count(), 13_000 - 800 + 1);
   },
 );
+
+test("A table that cannot be written counts its random members", {}, async (world) => {
+  const names = namesOf(13_000);
+  await world.call("sadd", "set", ...names);
+  await world.admin.updateEnvs("keys", {
+    set: { "replica.deny_client_request": "reconfig*write" },
+  });
+  await sleep(15_000);
+  const assertUniform = uniformityOf(names);
+  assertUniform(
+    await world.redis.pipeline(Array(100).fill(["srandmember", "set"])),
+    100,
+    "pipeline",
+  );
+  assertUniform(await world.call("eval_ro", REPEAT, 1, "set", "srandmember", 200), 200, "script");
+  assertUniform(await world.call("srandmember", "set", 1000), 1000, "1000");
+  assert.equal(await world.table.scan("set", { stored: true }).count(), 13_001);
+});
 
 test("RANDOMKEY is uniform, however the keys are spread over partitions", {}, async (world) => {
   const names = Array.from({ length: 100 }, (_, i) => `{${i < 90 ? "a" : "d"}}${100 + i}`);

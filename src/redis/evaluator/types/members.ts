@@ -30,7 +30,7 @@ import {
   type Work,
 } from "../view/paging.ts";
 import { memberCount, memberPages, type PagedRange } from "./member_pages.ts";
-import { RankIndex } from "./rank_index.ts";
+import { RankIndex, UNINDEXED_MAX } from "./rank_index.ts";
 import type { CountChange } from "../formats/rank_nodes.ts";
 
 /**
@@ -160,7 +160,9 @@ export function saveSet(
 ): void {
   if (members.length === 0) return;
   const size = head.members + delta * members.length;
-  if (head.rankIndex === undefined) return key.put({ ...head, members: size });
+  if (head.rankIndex === undefined && size <= UNINDEXED_MAX) {
+    return key.put({ ...head, members: size });
+  }
   key.put(new RankIndex(key, head).update(members.map((position) => ({ position, delta })), size));
 }
 

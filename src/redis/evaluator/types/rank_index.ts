@@ -38,8 +38,11 @@ export interface TreeShape {
 
 export const TREE_SHAPE: TreeShape = { leafRows: 256, childrenMax: 128, stepLeaves: 32 };
 
-/** A larger sorted set is indexed before it is asked for a rank, because a script would have to wait for about a second. */
-const UNINDEXED_MAX = 250_000;
+/**
+ * A larger set or sorted set is indexed before it is asked for a rank. A script would otherwise have to wait for about a second, and
+ * a follower cluster, which cannot build an index, would count the members for each command.
+ */
+export const UNINDEXED_MAX = 250_000;
 /** A step reads about this many bytes of members at most. */
 const STEP_BYTES = 2 * 1024 * 1024;
 /** Neighbors that have a longer prefix in common stay in one leaf. */
@@ -147,7 +150,7 @@ export class RankIndex {
       const root = { id: ROOT, from: EMPTY, count: members - netChange(all) };
       if (this.#update(root, all)) return { ...head, members, uncounted: EMPTY };
     }
-    const isLarge = head.type === "zset" && members > Math.max(UNINDEXED_MAX, head.members);
+    const isLarge = head.type !== "hash" && members > Math.max(UNINDEXED_MAX, head.members);
     if (isLarge && !this.#context.lacksRows()) this.requestSplit(EMPTY);
     return { ...withoutRankIndex(head), members };
   }

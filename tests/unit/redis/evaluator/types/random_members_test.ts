@@ -102,6 +102,17 @@ Deno.test("Draws from an indexed hash skip its expired fields", () => {
   }
 });
 
+Deno.test("A very large set is indexed before its first draw, so a follower cluster need not count it", () => {
+  const context = new LargeContext();
+  for (let at = 0; at < 260_000; at += 10_000) {
+    assert.equal(context.requests.length, 0);
+    context.call("sadd", "k", Array.from({ length: 10_000 }, (_, i) => 1e6 + at + i));
+  }
+  context.settle();
+  assert.ok(context.call("srandmember", "k") >= 1e6);
+  assert.ok(context.cost.rows < 600, `${context.cost.rows} rows`);
+});
+
 Deno.test("A paged draw of few members follows the index", () => {
   const context = indexed("hash");
   context.cost.rows = 0;
