@@ -107,6 +107,9 @@ async function tryTest(test: string, filter: string, dir: string): Promise<Outco
   if (output.includes("JavaScript out of memory")) return { seeds: 0, found: true, by };
   const summary = /(\d+) passed.* (\d+) failed/.exec(output);
   if (summary === null) throw new Error(`${test} did not run: ${output.slice(-2000)}`);
+  if (summary[1] === "0" && summary[2] === "0") {
+    return { seeds: 0, found: false, by: `${by}, in which no test has "${filter}" in its title` };
+  }
   return { seeds: 0, found: summary[2] !== "0", by };
 }
 

@@ -77,7 +77,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     file: "roles/shell/commands/cutover.ts",
     edits: [['if (reverse?.state === "running") await', 'if (reverse?.state === "never") await']],
     test: "tests/unit/roles/shell/migration_test.ts",
-    filter: "pauses",
+    filter: "every primary has paused",
   },
   {
     name: "M510 Redis connections are never paused for memory",
