@@ -169,6 +169,7 @@ Deno.test("check_cutover succeeds only when every primary has paused the reverse
     reports = [lagging];
     const { status, result } = await both.run("check_cutover t old --wait_seconds 1");
     assert.deepEqual([status, result.safe, result.reason], [1, false, "reverse_running"]);
+    assert.deepEqual(controls, ["pause"]);
   }
   reports = [...Array(3).fill(streamsIn("following", "paused")), REVERSE.streams];
   assert.equal((await both.run("check_cutover t old")).result.safe, true);
