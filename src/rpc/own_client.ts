@@ -35,7 +35,7 @@ export class OwnClient extends TcpRpcClient {
 
   /** The short way, as soon as there is one. */
   get own(): OwnConnection | undefined {
-    if (this.#needsLogin && performance.now() - this.#askedAt >= AGAIN_MS) void this.logIn();
+    if (this.#needsLogin && performance.now() - this.#askedAt >= AGAIN_MS) void this.#attempt();
     return this.#own;
   }
 
@@ -45,7 +45,13 @@ export class OwnClient extends TcpRpcClient {
   }
 
   /** Opens the short way now, unless it is open. If that fails, there is still the long way. */
-  logIn(): Promise<void> {
+  async logIn(): Promise<void> {
+    // An attempt that is already running may have read an earlier password.
+    if (this.#loggingIn !== undefined) await this.#loggingIn;
+    await this.#attempt();
+  }
+
+  #attempt(): Promise<void> {
     return this.#loggingIn ??= this.#logIn().finally(() => this.#loggingIn = undefined);
   }
 

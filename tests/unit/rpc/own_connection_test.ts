@@ -152,3 +152,16 @@ Deno.test("own: one request that is larger than the share does not get the other
     await server.close(0);
   }
 });
+
+Deno.test("A login does not rely on an attempt that began before it", async () => {
+  const earlier = Promise.withResolvers();
+  const connection = { refusal: "", drop: () => {} };
+  const attempts = [earlier.promise, Promise.resolve(connection)];
+  const client = new OwnClient(optionsOf(CLIENT), "127.0.0.1:1", () => attempts.shift());
+  assert.equal(client.own, undefined);
+  const login = client.logIn();
+  earlier.resolve(undefined);
+  await login;
+  assert.equal(client.own, connection);
+  await client.close();
+});
