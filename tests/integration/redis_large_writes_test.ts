@@ -351,7 +351,8 @@ test("a stalled gateway loses its holds and its lease", async (world) => {
   }
 });
 
-test("a hold lets a draft succeed although its source is written before every commit", async (world) => {
+/** Copies a list that is written before every commit. @param beforeLast Runs while the second attempt holds the list. */
+async function copyBesideWrites(world, beforeLast = () => {}) {
   await world.client.say("rpush", "l", ...Array(50).fill("old"));
   const host = {
     ...frontOf(openProgram(world.cluster.env, "copier:1", 5000), "t"),
@@ -362,6 +363,7 @@ test("a hold lets a draft succeed although its source is written before every co
   const writes = [];
   keyspace.transactAcross = async (calls, watched) => {
     if (calls.some(({ name }) => name === "draft publish")) {
+      if (writes.length === 1) await beforeLast();
       writes.push(world.connect().pipeline([["rpush", "l", "new"]]));
       await sleep(500);
     }
@@ -372,7 +374,20 @@ test("a hold lets a draft succeed although its source is written before every co
     51,
   ]);
   assert.deepEqual(await Promise.all(writes), [[51], [52]]);
-});
+}
+
+test(
+  "a hold lets a draft succeed although its source is written before every commit",
+  copyBesideWrites,
+);
+
+test("a stored hold outlasts a failover", (world) =>
+  copyBesideWrites(world, async () => {
+    const fault = async (address) =>
+      world.cluster.machines.find(({ id }) => id === address).crash("process");
+    const reader = world.connect({ isDue: isCommand("llen"), fault });
+    assert.deepEqual(await reader.pipeline([["llen", "l"]]), [51]);
+  }));
 
 test("WATCH sees the keys that change, and a source that expires is not renamed", async (world) => {
   const { client } = world;

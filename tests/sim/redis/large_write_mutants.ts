@@ -41,9 +41,9 @@ export const LARGE_WRITE_MUTANTS: readonly Mutant[] = [
     edits: [["if (this.#wasHeld) refuseEdited(row.value, this.#name);", ""]],
   },
   {
-    name: "M826 a hold does not delay writes",
+    name: "M826 a stored hold does not delay writes",
     file: `${EVALUATOR}/formats/marks.ts`,
-    ...checker("before every commit"),
+    ...checker("stored hold"),
     edits: [["return nowMs < timeMs &&", "return false &&"]],
   },
   {
