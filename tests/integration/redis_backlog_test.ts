@@ -6,6 +6,8 @@ import { memoryOf } from "../../src/redis/evaluator/view/evaluation_memory.ts";
 import { limitsFor } from "../../src/redis/evaluator/values/limits.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { addDelayed, backlogScripts, MOVE_DUE, moveDue } from "../support/redis_backlog.ts";
+import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
+import { sleep, withSimulatedCluster } from "../unit/client/transactions/simulated_cluster.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
 
 const MIB = 1024 * 1024;
@@ -55,7 +57,6 @@ const STORIES = {
     const across = "return #redis.call('lrange', KEYS[1], 0, -1) + redis.call('llen', KEYS[2])";
     assert.equal(await redis.eval(across, 2, "large", "none"), 70);
     assert.ok(memory.tryLargeRead(this), "both requests have released the memory");
-    await assert.rejects(redis.eval(across, 2, "large", "none"), /TRYAGAIN Another request/);
     memory.endLargeRead(this);
     setLimits({ bytes: MIB });
     await assert.rejects(redis.eval(across, 2, "large", "none"), /it reads more/);
@@ -108,3 +109,26 @@ Deno.test("scripts on a backlog", async (test) => {
     await test.step(name, () => story.call(STORIES, redis));
   }
 });
+
+Deno.test("transactions that together exceed their share of the memory take turns", () =>
+  withSimulatedCluster(async ({ client }) => {
+    await client.admin.createTable("t", { partitionCount: 8, envs: { "redis.types": "all" } });
+    const send = async (...words) =>
+      (await new FrontClient(frontOf(client, "t")).pipeline([words]))[0];
+    for (let i = 0; i < 4; i++) await send("rpush", "large", "v".repeat(MIB / 2));
+    const across = "return #redis.call('lrange', KEYS[1], 0, -1) + redis.call('incr', KEYS[2])";
+    const run = (key) => send("eval", across, "2", key, "count");
+    const [memory, other] = [memoryOf(threadMemory), {}];
+    setLimits();
+    assert.ok(memory.tryLargeRead(other));
+    assert.equal(await run("large"), 5);
+    memory.fetchedBytes += memory.scriptBytesMax;
+    assert.equal(await run("small"), 2);
+    assert.match(String(await run("large")), /TRYAGAIN Another request/);
+    const waiting = run("large");
+    await sleep(10_000);
+    assert.equal(await send("get", "count"), "2");
+    memory.endLargeRead(other);
+    assert.equal(await waiting, 7);
+    assert.equal(memory.fetchedBytes -= memory.scriptBytesMax, 0);
+  }));

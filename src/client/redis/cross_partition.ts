@@ -1,6 +1,7 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
+import { sleep } from "../../base/async.ts";
 import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { threadEvaluations } from "../../runtime/long_evaluations.ts";
@@ -67,6 +68,7 @@ const LONG_READ_BYTES = 2 * 1024 * 1024;
 
 const memory = memoryOf(threadMemory);
 const LARGE_READ_BUSY = "Another request is using the memory for large reads";
+const LARGE_READ_POLL_MS = 50;
 
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
@@ -133,8 +135,8 @@ function partOf(
 
 /** Commands with what they have read so far. */
 interface Try extends Timing {
-  /** Shared by all tries: how far large reads postpone the deadline, and whether one has needed several pages. */
-  readonly extra: { ms: number; isPaged: boolean };
+  /** Shared by all tries: how far large reads postpone the deadline, and whether one has needed several pages or lacked memory. */
+  readonly extra: { ms: number; isPaged: boolean; needsMemory: boolean };
   readonly tables: TableSet;
   readonly calls: readonly TableCall[];
   /** Hash keys that they name. */
@@ -260,7 +262,7 @@ export class ApartCommands {
         startedAt,
         deadline: usualDeadline + extraMs,
         triesOnce,
-        extra: { ms: 0, isPaged: false },
+        extra: { ms: 0, isPaged: false, needsMemory: false },
       };
       const same = {
         tables,
@@ -298,6 +300,7 @@ export class ApartCommands {
     let holdMs: number | undefined;
     for (let tries = 1;; tries++) {
       const rows = new FetchedRows(memory, readAhead.isOn);
+      if (same.extra.needsMemory) await this.#awaitMemory(rows, same.deadline + same.extra.ms);
       // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
       const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX || same.extra.isPaged
         ? 1
@@ -342,6 +345,14 @@ export class ApartCommands {
         same.extra.ms = Math.max(same.extra.ms, PAGED_TIMEOUT_MS);
       }
       await this.#transactor.rest(tries, timingOf(own).deadline);
+    }
+  }
+
+  /** Waits between two attempts, and so holds neither rows nor locks. @throws {StoreError} BUSY at the deadline */
+  async #awaitMemory(rows: FetchedRows, deadline: number): Promise<void> {
+    while (!memory.tryLargeRead(rows)) {
+      if (this.#transactor.now() >= deadline) throw new StoreError(Err.BUSY, LARGE_READ_BUSY);
+      await sleep(LARGE_READ_POLL_MS);
     }
   }
 
@@ -502,7 +513,10 @@ export class ApartCommands {
       onPage: (query, found, versions) => {
         const { key, table } = query;
         if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
-        if (!rows.charge(key, found)) throw new StoreError(Err.BUSY, LARGE_READ_BUSY);
+        if (!rows.charge(key, found)) {
+          extra.needsMemory = extra.isPaged = true;
+          return isSame = false;
+        }
         extra.isPaged ||= rows.bytes > PAGED_BYTES ||
           found.ranges.some(({ length }) => length >= FIRST_ROWS);
         if (rows.isLarge) extra.ms = Math.max(extra.ms, extraTimeoutMs(0, rows.bytes));

@@ -286,21 +286,27 @@ export class FetchedRows {
 
   /** Counts the memory of a page of rows. @returns False if another request has that memory. @throws {BeyondTransaction} */
   charge({ hashKey }: FetchedKey, { single, ranges }: FoundRows): boolean {
-    for (const row of single) this.#bytes += ROW_COST + (row?.value.length ?? 0);
+    // The responses of other partitions may arrive after the attempt has failed.
+    if (this.#isReleased) return false;
+    const { memory } = this;
+    let bytes = 0;
+    for (const row of single) bytes += ROW_COST + (row?.value.length ?? 0);
     const cost = Math.max(ROW_COST, hashKey.length);
     for (const rows of ranges) {
-      for (const { sortKey, value } of rows) this.#bytes += cost + sortKey.length + value.length;
+      for (const { sortKey, value } of rows) bytes += cost + sortKey.length + value.length;
     }
-    if (this.#bytes > this.memory.limits.readBytes) {
-      throw new BeyondTransaction("it reads more", this.memory.limits);
+    this.#bytes += bytes;
+    memory.fetchedBytes += bytes;
+    if (this.#bytes > memory.limits.readBytes) {
+      throw new BeyondTransaction("it reads more", memory.limits);
     }
-    if (this.#bytes <= BASE_LIMITS.readBytes) return true;
-    // The responses of other partitions may arrive after the attempt has failed.
-    return !this.#isReleased && this.memory.tryLargeRead(this);
+    const isLarge = this.#bytes > (memory.isShareUsed ? MIB : BASE_LIMITS.readBytes);
+    return !isLarge || memory.tryLargeRead(this);
   }
 
   /** Ends the attempt. */
   release(): void {
+    if (!this.#isReleased) this.memory.fetchedBytes -= this.#bytes;
     this.#isReleased = true;
     this.memory.endLargeRead(this);
   }

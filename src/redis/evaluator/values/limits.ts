@@ -41,7 +41,7 @@ const ROW_BYTES = 768;
 /** The clock is not read within one range, so a range has no more rows than can be read in the time limit. */
 const ROWS_PER_MS = 1000;
 /** What a script reads, writes or returns exists in about this many copies. */
-const COPIES = 4;
+export const COPIES = 4;
 /** The memory that a step of a script allocates on average, at most. */
 const ALLOCATED_PER_STEP = 16;
 

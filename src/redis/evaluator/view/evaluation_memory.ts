@@ -4,7 +4,7 @@ import type { MemoryBudget } from "../../../base/memory_budget.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { memoize } from "../../../base/memoize.ts";
 import type { LuaFunction } from "../lua/values.ts";
-import { BASE_LIMITS, type Limits, limitsFor } from "../values/limits.ts";
+import { BASE_LIMITS, COPIES, type Limits, limitsFor } from "../values/limits.ts";
 
 /** After this time, a request that may have been dropped without a response no longer keeps others from a large read. */
 const LARGE_READ_MS = 120_000;
@@ -41,7 +41,9 @@ export class EvaluationMemory {
   limits: Limits = BASE_LIMITS;
   /** Monotonic ms. */
   now: () => number = () => 0;
-  /** The request that holds more rows than the base limits allow. */
+  /** The memory of the rows that all running cross-partition transactions have fetched. */
+  fetchedBytes = 0;
+  /** The request that holds more rows than the base limits allow, or than fit beside those of other transactions. */
   #largeReader: { readonly request: object; readonly sinceMs: number } | undefined;
   #eventNumber = 0;
 
@@ -55,6 +57,11 @@ export class EvaluationMemory {
   /** The memory that the tables of a Lua script may hold. */
   get scriptBytesMax(): number {
     return this.budget?.scriptBytesMax ?? 0;
+  }
+
+  /** Whether the fetched rows exceed the part of the budget that transactions share. Each row exists in several copies. */
+  get isShareUsed(): boolean {
+    return this.budget !== undefined && this.fetchedBytes > this.scriptBytesMax / COPIES;
   }
 
   /** Raises the limits to what the budget allows. A server calls it after it has configured the budget. */
