@@ -33,6 +33,12 @@ const STORIES = {
     assert.deepEqual([/aborted after/.test(error.message), stored], [true, "OK"]);
   },
 
+  async "a script gets no more steps than its memory allows"(redis) {
+    assert.equal(await redis.eval(LOOP, 0, 3_000_000), 3_000_000);
+    setLimits({ bytes: 40 * MIB });
+    await assert.rejects(redis.eval(LOOP, 0, 3_000_000), /aborted after 2\d{6} steps/);
+  },
+
   async "the clock and the memory never refuse what is within the base limits"(redis) {
     setLimits({ bytes: MIB, msPerReading: 1e6 });
     assert.equal(await redis.eval(LIST, 1, "wait", 99_999), 100_000);

@@ -595,9 +595,10 @@ export class EvaluationContext implements CommandContext, RawRows {
 /** A request with more rows than its primary can hold, or load in time, becomes a transaction, which reads them page by page. */
 function limitsIn({ memory: { limits }, scope, pacing }: ContextOptions): Limits {
   if (limits === BASE_LIMITS || scope.kind !== "partition" || !scope.mayLeave) return limits;
-  const { readBytes, changedBytes, replyBytes, steps, ms } = limits;
+  const { readBytes, changedBytes, replyBytes, steps, scriptSteps, ms } = limits;
   const rows = Math.min(limits.rows, Math.max(BASE_LIMITS.rows, pacing?.loadableRows ?? Infinity));
-  return { rows, readBytes, changedBytes, replyBytes, steps, ms, beyondRows: leavePartition };
+  const beyondRows = leavePartition;
+  return { rows, readBytes, changedBytes, replyBytes, steps, scriptSteps, ms, beyondRows };
 }
 
 const leavePartition = (): Error => new OtherPartition();

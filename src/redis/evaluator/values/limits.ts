@@ -16,6 +16,8 @@ export interface Limits {
   readonly replyBytes: number;
   /** Work is counted in steps, each of which takes about 100 ns. */
   readonly steps: number;
+  /** The steps to which one script is extended while it has time. They also bound the memory of its temporary strings. */
+  readonly scriptSteps: number;
   /** How long an evaluation beyond the base limits may block its thread. */
   readonly ms: number;
   /** What to throw beyond `rows`, if the request can continue elsewhere. */
@@ -29,6 +31,7 @@ export const BASE_LIMITS: Limits = {
   changedBytes: TRANSACTION_BYTES_MAX,
   replyBytes: TRANSACTION_BYTES_MAX,
   steps: 10_000_000,
+  scriptSteps: 0,
   ms: 0,
 };
 
@@ -60,6 +63,7 @@ export function limitsFor(bytes: number, ms: number, mutationBytes: number): Lim
     changedBytes: atLeast("changedBytes", Math.min(bytes / COPIES, mutationBytes)),
     replyBytes: atLeast("replyBytes", bytes / COPIES),
     steps: atLeast("steps", bytes / ALLOCATED_PER_STEP),
+    scriptSteps: atLeast("scriptSteps", bytes / ALLOCATED_PER_STEP),
     ms,
   };
 }

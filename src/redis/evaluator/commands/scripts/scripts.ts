@@ -187,7 +187,7 @@ export class ScriptRun extends Run {
   }
 
   override extend(steps: number): boolean {
-    const fits = this.stepsMax + this.extraSteps + steps <= this.#context.limits.steps;
+    const fits = this.stepsMax + this.extraSteps + steps <= this.#context.limits.scriptSteps;
     if (!fits || !this.#context.hasTime()) return false;
     this.extraSteps += steps;
     return true;
