@@ -19,7 +19,7 @@ import { isShortOfSpace } from "./full_members.ts";
 import { failQueue, startApply } from "./execution.ts";
 import type { WriteRequest } from "./io.ts";
 import { withoutMember } from "./config_steps.ts";
-import { continueHandOver, outdated, reconfigure } from "./standing.ts";
+import { continueHandOver, leadNoMore, outdated, reconfigure } from "./standing.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
 import { WriteWindow } from "../base/write_window.ts";
 import { ResultRetention } from "./writes/result_retention.ts";
@@ -446,6 +446,9 @@ export function receiverFailed(s: ReplicaState, receiver: Receiver, reason: stri
   }
   if (!reachesMeta(s)) return;
   noteMissed(s, receiver);
+  const { handOverSince, leaves, secondaries } = s.primary!;
+  // Meta may have refused this very removal and asked for the handover instead. Another request would start that exchange again.
+  if (handOverSince !== undefined && !leaves && secondaries.size === 1) return leadNoMore(s);
   note(s, "reconfigure", { remove: receiver.node, reason });
   reconfigure(s, "DOWNGRADE_TO_INACTIVE", receiver.node, withoutMember(s.config, receiver.node));
 }

@@ -38,6 +38,21 @@ Deno.test("ReplicaCore gives the partition away although a member hangs", () => 
   assert.equal(group.reply("w1")?.error, Err.OUTCOME_UNKNOWN);
 });
 
+Deno.test("ReplicaCore completes a handover instead of removing its last secondary", () => {
+  const group = formed();
+  group.crash("B");
+  group.step("A", { kind: "peerDown", node: "B" });
+  group.run();
+  group.member("C").holdLog = true;
+  group.put("A", "w1", "k", "v");
+  group.run();
+  group.propose("A", "DOWNGRADE_TO_SECONDARY", "A");
+  group.step("A", { kind: "peerDown", node: "C" });
+  group.run();
+  assert.deepEqual([group.config.primary, [...group.config.secondaries].sort()], ["", ["A", "C"]]);
+  assert.equal(group.reply("w1")?.error, Err.OUTCOME_UNKNOWN);
+});
+
 Deno.test("ReplicaCore takes no writes while a member's disk is full, and reads go on", () => {
   const group = formed();
   group.put("A", "w1", "k", "v");
