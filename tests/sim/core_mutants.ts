@@ -175,7 +175,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "M187 a load ends when one partition has its rows",
     file: "src/meta/loads/load.ts",
-    together: true,
+    test: "tests/unit/meta/loads/load_test.ts",
     edits: [[
       "if (this.#taken.size === parts && isThrough)",
       "if (this.#taken.size > 0 && isThrough)",

@@ -99,7 +99,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M10 meta acknowledges beacons without proof of its reign",
     file: "src/meta/state/meta_state.ts",
-    often: "sleepingLeaderMs",
+    test: "tests/unit/meta/partitions/config_change_test.ts",
+    filter: "cannot prove its lead",
     edits: [[
       "return s.reign !== undefined && s.now.mono < s.leaderUntil;",
       "return s.reign !== undefined;",
@@ -169,7 +170,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M39 a primary that is cut off takes its members out",
     file: "src/meta/partitions/cut_off.ts",
-    often: "cutOffMs",
+    test: "tests/unit/meta/partitions/cut_off_test.ts",
     edits: [[
       'if (others.length > 1) return "passOn";',
       'if (others.length > 1) return "granted";',
@@ -367,7 +368,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M32 a meta leader that slept trusts its monotonic clock",
     file: "src/base/clock.ts",
-    often: "sleepingLeaderMs",
+    test: "tests/unit/roles/process/suspend_clock_test.ts",
+    filter: "meta leader's lease",
     edits: [["  return ms < SLEEP_MS_MIN ? 0 : ms;", "  return ms < SLEEP_MS_MIN ? 0 : 0 * ms;"]],
   },
   {
