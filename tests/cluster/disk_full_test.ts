@@ -6,11 +6,13 @@ import { inParallel } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
+import { fileBytes } from "../support/file_bytes.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
+const MIB = 1024 * 1024;
 const PRLIMIT = "/usr/bin/prlimit";
 
 Deno.test(
@@ -76,7 +78,10 @@ async function withDisks(
 async function nearlyFull(): Promise<void> {
   await withDisks({ r1: 48 }, "2MiB", async (cluster, writer) => {
     const disk = cluster.smallDisks.get("r1")!;
-    disk.fill(1024 * 1024);
+    // The server creates its ballast when space gets short. During the last fill, that would leave no free byte.
+    disk.fill(16 * MIB);
+    await waitFor("the ballast", () => fileBytes(disk.path, /^ballast$/) === 2 * MIB);
+    disk.fill(MIB);
     await writer.until(isRefused);
     assert.equal(await writer.readOne(), true, "reads go on");
     await using client = openCluster({ meta: cluster.metas });
