@@ -56,6 +56,8 @@ export class ClockVote {
   #isAfterStep = false;
   /** A majority has agreed on the time, under this leader or an earlier one. Otherwise it is at best a guess. */
   #isBacked = false;
+  /** The last backed time that a minority's guess replaced, minus the monotonic clock. */
+  #replacedBase: number | undefined;
   #isDisputed = false;
 
   constructor(
@@ -236,16 +238,24 @@ export class ClockVote {
     const own = machine.wall - machine.mono;
     const clocks = [own, ...votes.map(({ system }) => system)].sort((a, b) => a - b);
     const majority = Math.floor((voters + 1) / 2) + 1;
+    const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
+    if (!isUnanimous && !this.#isBacked && this.#replacedBase !== undefined) {
+      // The guess would not have been made if this clock had been heard earlier.
+      this.#isBacked = true;
+      this.time.set(machine, machine.mono + this.#replacedBase);
+    }
     let base = this.#base(machine);
     // After a power failure, the machine with the wrong clock may be the first one back.
     const mayGuess = !this.#isContested(machine) &&
       (this.time.isKnown || machine.mono - this.#openSince! >= this.#settings.graceMs);
     if (clocks.length < majority) {
       if (this.#state === "agreed") return;
-      const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
       if (!hasListened || !mayGuess || !(isUnanimous || this.time.isKnown)) return;
       this.#state = "tentative";
-      if (isUnanimous && !agree(own, base)) this.#isBacked = false;
+      if (isUnanimous && !agree(own, base) && this.#isBacked) {
+        this.#isBacked = false;
+        this.#replacedBase = base;
+      }
       // After a suspend, the kept time is behind every clock.
       return this.#move(machine, isUnanimous ? own : Math.max(base, clocks[0]!));
     }

@@ -448,6 +448,26 @@ Deno.test("A host whose clock steps while it is alone does not pass that time on
     if (restarts) world.restart(2);
     world.down.delete(2);
     world.pass(20_000, () => assert.equal(world.errors(2).wall, 0));
-    assert.deepEqual(serving(world).map((i) => world.errors(i).wall), restarts ? [] : [0, 0]);
+    assert.deepEqual(serving(world).map((i) => world.errors(i).wall), [0, 0]);
+  }
+});
+
+Deno.test("A leader returns to the agreed time when another clock contradicts a minority's guess", () => {
+  for (const [minority, returning] of [[650, -600], [-2000, 2000], [HOUR, 0]]) {
+    const world = running();
+    world.offsets[0] = world.offsets[1] = minority;
+    world.offsets[2] = returning;
+    world.pass(10_000, world.assertSafe);
+    world.down.add(2).add(3);
+    world.restart(0);
+    world.pass(20_000);
+    assert.equal(world.errors(1).wall, minority);
+    world.down.delete(2);
+    world.restart(2);
+    world.pass(10_000, () => {
+      if (world.time(2).isKnown) assert.equal(world.errors(2).wall, 0);
+    });
+    assert.deepEqual(serving(world), [1, 2]);
+    world.assertSafe();
   }
 });
