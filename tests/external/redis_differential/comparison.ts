@@ -90,9 +90,7 @@ export function differenceOf(
   ];
   if (a === b) return undefined;
   // Redis 7.0 prints coordinates with 17 decimals, and the cluster prints the same doubles in their shortest form.
-  if (name === "geopos" && a === b.replace(/-?\d+\.\d+/g, (text) => String(Number(text)))) {
-    return undefined;
-  }
+  if (name === "geopos" && a.replace(/-?\d+\.\d+(e-\d+)?/g, withDecimals) === b) return undefined;
   // A score of negative zero is reported as 0.
   if (name!.startsWith("z") && a === b.replace(/([$,])-0(?![.\d])/g, (_, type) => `${type}0`)) {
     return undefined;
@@ -102,6 +100,11 @@ export function differenceOf(
   const excerpt = (text: string) =>
     `${at > 60 ? "..." : ""}${text.slice(Math.max(0, at - 60), at + 140)}`;
   return `${show(command)}\n  ours:  ${excerpt(a)}\n  Redis: ${excerpt(b)}`;
+}
+
+/** A number with 17 decimals, less the trailing zeros. Near zero, that is fewer digits than the double has. */
+function withDecimals(text: string): string {
+  return Number(text).toFixed(17).replace(/0+$/, "");
 }
 
 function isSameExpiry(name: string, ours: Reply, redis: Reply, skewMs: number): boolean {
