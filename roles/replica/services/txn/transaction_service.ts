@@ -54,6 +54,11 @@ const OVERHEAD_BYTES = 256;
 /** The longest extension of a lock's timeout, whatever a client asks for, ms. */
 const EXTRA_MS_MAX = 10_000;
 
+/** Decoding and evaluating more changes than this in one turn of the event loop would delay heartbeats for too long. */
+const TURN_CHANGES_MAX = 20_000;
+/** The pause between the two, in which the thread runs its timers and serves its connections, ms. */
+const PAUSE_MS = 20;
+
 const SEVERAL_CLUSTERS =
   "A table that is writable in several clusters does not support transactions across partitions";
 
@@ -166,12 +171,36 @@ interface WriteHead {
 
 type LockRequest = RequestOf<typeof TransactionLock>;
 
-/** Has a step of a client written, or says what is wrong with it. */
+type ClientStep = Extract<TransactionStep, { kind: "lock" | "commit" }>;
+
+/** Admits a client's step, after a pause if it is large. */
 function submit(
+  host: TransactionDeskHost,
+  head: WriteHead,
+  call: WriteCall,
+  step: ClientStep,
+): void {
+  const changes = step.parts.reduce((sum, part) => sum + part.changes.length, 0);
+  if (changes <= TURN_CHANGES_MAX) return admit(host, head, call, step);
+  const resume = (): void => {
+    try {
+      admit(host, head, call, step);
+      host.admission.flush();
+    } catch (error) {
+      reportFailure("transaction_request", error);
+      call.fail(Err.INTERNAL);
+    }
+  };
+  // A timer counts from the start of the current turn, so one that is set after decoding would already be due.
+  setTimeout(() => setTimeout(resume, PAUSE_MS), 0);
+}
+
+/** Validates a step and passes it on as a write, once it has waited for any locks. */
+function admit(
   { admission, clock }: TransactionDeskHost,
   head: WriteHead,
   call: WriteCall,
-  step: Extract<TransactionStep, { kind: "lock" | "commit" }>,
+  step: ClientStep,
 ): void {
   const { parts } = step;
   const problem = parts.map(partProblem).find((one) => one !== undefined);
