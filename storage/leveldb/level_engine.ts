@@ -356,7 +356,7 @@ class LevelEngine implements ClosableDatabase {
     this.#batches++;
     this.#tail = written.catch(() => {});
     return this.#track(written.catch((error) => {
-      throw writeError(this.#dir, error);
+      throw this.#check.failed("Cannot write a batch", writeError(this.#dir, error));
     }));
   }
 
@@ -500,8 +500,9 @@ class LevelEngine implements ClosableDatabase {
   /** Writes keys again as they are, present or absent, between two other writes. */
   #rewrite(keys: Uint8Array[]): Promise<void> {
     const written = this.#tail.then(async () => {
-      // If a block is corrupt, the compaction meets it too, and the next write reports it.
-      const values = await this.#db.getMany(keys).catch(() => undefined);
+      // Corruption is recorded here, because an idle replica has no next write that would report it.
+      const values = await this.#db.getMany(keys)
+        .catch((error) => void this.#check.failed("Cannot compact", error));
       if (values === undefined) return;
       const ops = keys.map((key, i) => {
         const value = values[i];
@@ -548,7 +549,7 @@ class LevelEngine implements ClosableDatabase {
     try {
       return await this.#track(run());
     } catch (error) {
-      throw engineError(what, error);
+      throw this.#check.failed(what, error);
     }
   }
 

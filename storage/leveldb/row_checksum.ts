@@ -66,7 +66,7 @@ export class RowCheck {
     }
   }
 
-  /** What a failed read throws. Damage that LevelDB finds by itself counts like that of a row. */
+  /** The error of a failed operation. Corruption that LevelDB reports is recorded like that of a row. */
   failed(what: string, cause: unknown): EngineError {
     const error = engineError(what, cause);
     if (error.kind === "corruption") this.damage ??= error.message;

@@ -57,6 +57,32 @@ for (const [part, offset] of Object.entries({ key: -1, type: 0, "sequence number
   });
 }
 
+for (const operation of ["flush", "compact"]) {
+  Deno.test(
+    `Corruption that a background compaction finds during "${operation}" is recorded`,
+    BUILT,
+    async () => {
+      await using level = await CorruptibleLevel.create();
+      const { engine } = level;
+      const write = () => engine.write(WriteBatch.from([{ key: keyOf(100) }]));
+      // The first of these files goes to level 1, and the others to level 0, whose fourth file starts a compaction.
+      for (let i = 0; i < 4; i++) {
+        await write();
+        await engine.flush();
+      }
+      flip(engine.tableFiles().sort().at(-1), 4);
+      await write();
+      // The compaction runs on another thread, so a later call may be the one that reports its failure.
+      await assert.rejects(async () => {
+        for (let i = 0; i < 3; i++) {
+          await (operation === "flush" ? engine.flush() : level.compact());
+        }
+      }, CORRUPTION);
+      assert.match(engine.damage ?? "", /checksum mismatch/);
+    },
+  );
+}
+
 Deno.test(
   "A corrupt database serves its intact blocks after a restart, and can be rescued",
   BUILT,
