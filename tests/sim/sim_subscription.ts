@@ -54,10 +54,17 @@ export class SimSubscription {
       return { index, name: NAME, step: "set", after: { decree, timestampUs }, taken };
     });
     this.#all(asked, (told) => {
-      const count = Math.max(...told.map((one) => one.count));
-      const others = indexesOf(count).filter((one) => places.every(({ index }) => index !== one));
-      const halves = others.map((index) => stepOf(index, NAME + NOT_BEGUN, "set"));
-      this.#all(halves, () => done(told.every(({ state }) => state === "here")));
+      const isHere = told.every(({ state }) => state === "here");
+      this.#keepHalves(places, countOf(told), () => done(isHere));
+    });
+  }
+
+  /** Registers in the other partitions. Like the client library, it starts again if one of them has been split meanwhile. */
+  #keepHalves(places: readonly FeedPlace[], count: number, done: () => void): void {
+    const others = indexesOf(count).filter((one) => places.every(({ index }) => index !== one));
+    this.#all(others.map((index) => stepOf(index, NAME + NOT_BEGUN, "set")), (told) => {
+      if (countOf(told) > count) this.#keepHalves(places, countOf(told), done);
+      else done();
     });
   }
 
@@ -114,6 +121,11 @@ export class SimSubscription {
       done(answer!);
     });
   }
+}
+
+/** The highest partition count in some responses. */
+function countOf(told: readonly Told[]): number {
+  return Math.max(...told.map(({ count }) => count));
 }
 
 function indexesOf(count: number): number[] {

@@ -161,6 +161,7 @@ class ChangedAt extends FakeCluster {
     const names = this.names[index]!;
     const isHere = names.has(name);
     if (step === "end") names.delete(name);
+    if (step === "set") names.add(name);
     const state = isHere && step === "look" ? "here" : "unknown";
     const answer = { state, after, count: this.names.length, id: isHere ? 7 : 0 } as A;
     queueMicrotask(() => done(0, answer, ""));
@@ -175,7 +176,8 @@ class ChangedAt extends FakeCluster {
     this.table("t")!.partitions.push(new FakePartition(), new FakePartition());
     // The half of the one that has taken the step already was born after it.
     const isThere = this.names[0]!.has("index");
-    this.names.push(new Set(isThere ? ["index?"] : []), new Set(["index?"]));
+    const inherited = (isKnown: boolean) => new Set(isKnown ? ["index?"] : []);
+    this.names.push(inherited(isThere), inherited(this.names[1]!.size > 0));
   }
 }
 
@@ -194,6 +196,25 @@ for (const step of ["look", "end"]) {
     },
   );
 }
+
+virtualTest("A new subscription reaches the halves that are born while it registers", async () => {
+  const servers = new ChangedAt("set");
+  for (const names of servers.names) names.clear();
+  const cluster = new Cluster(servers, { meta: ["m1:1"] });
+  const end = new AbortController();
+  servers.onFollowed = () => end.abort();
+  const places = [{ index: 0, count: 1, decree: 0, timestampUs: 0, taken: 0 }];
+  const from = encodePosition({ store: 0, tableId: servers.table("t")!.tableId, places });
+  try {
+    for await (const _ of cluster.table("t").changes({ name: "index", from, signal: end.signal }));
+    assert.deepEqual(
+      servers.names.map((names) => [...names]),
+      [["index"], ["index?"], ["index?"], ["index?"]],
+    );
+  } finally {
+    await cluster.close();
+  }
+});
 
 virtualTest("A subscription comes back while its table is split", async () => {
   const servers = new ChangedAt("look");
