@@ -50,7 +50,7 @@ export class WriteBatch {
   readonly #arrays: Uint8Array[] = [];
   readonly #offsets: number[] = [];
   readonly #cursor = new OpCursor(EMPTY, 0);
-  readonly #seed: number;
+  readonly seed: number;
   readonly #buffer: Uint8Array;
   readonly #headroom: number;
   #byKey: HashIndex | undefined;
@@ -74,7 +74,7 @@ export class WriteBatch {
    * @param buffer Takes the operations from offset `headroom` on, as long as they fit. See {@link withHeader}.
    */
   constructor(seed = 0, buffer: Uint8Array = EMPTY, headroom = 0) {
-    this.#seed = seed;
+    this.seed = seed;
     this.#block = this.#buffer = buffer;
     this.#blockUsed = this.#headroom = headroom;
     this.allocatedBytes = buffer.length;
@@ -231,7 +231,7 @@ export class WriteBatch {
   newest(first = 0): WriteBatch {
     this.#assertOwned();
     const index = this.#keyIndex();
-    const newest = new WriteBatch(this.#seed);
+    const newest = new WriteBatch(this.seed);
     for (let i = first; i < this.count; i++) {
       if (index.find(index.hashAt(i)) === i || this.#find(this.at(i).key()) === i) {
         newest.#push(this.#arrays[i]!, this.#offsets[i]!, this.#sizeAt(i));
@@ -314,7 +314,7 @@ export class WriteBatch {
       return i;
     }
     const index = this.#keyIndex();
-    const hash = hashBytes(key, 0, key.length, this.#seed);
+    const hash = hashBytes(key, 0, key.length, this.seed);
     let i = index.find(hash);
     while (i >= 0 && !this.at(i).hasKey(key)) i = index.find(hash, i);
     return i;
@@ -367,7 +367,7 @@ export class WriteBatch {
     const index = this.#byKey ??= new HashIndex();
     while (index.length < this.count) {
       const op = this.at(index.length);
-      index.push(hashBytes(op.bytes, op.keyAt, op.keyLength, this.#seed));
+      index.push(hashBytes(op.bytes, op.keyAt, op.keyLength, this.seed));
     }
     return index;
   }

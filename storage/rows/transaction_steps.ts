@@ -1,8 +1,9 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
 
-import { EMPTY, equalBytes, latin, utf8 } from "../../src/base/bytes.ts";
+import { EMPTY, equalBytes, hashBytes, latin, utf8 } from "../../src/base/bytes.ts";
 import { Err, type ErrorCode } from "../../src/base/errors.ts";
+import { HashIndex } from "../../src/base/hash_index.ts";
 import type { GroupView, Translation } from "../../src/replication/io.ts";
 import type { TransactionStep } from "./write_op.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
@@ -289,26 +290,44 @@ function planOf(
     const found = checkCondition(check, comparesValue(check) ? rows.value(key) : own, operand);
     if (found !== "passed") return { state: found, index };
   }
-  const after = new Map<string, LockedRow>();
-  for (const [index, { kind, sortKey, value, expireTs, increment }] of changes.entries()) {
-    const name = latin(sortKey);
-    if (kind !== "incr") {
-      after.set(name, { isRemoved: kind === "remove" ? 1 : 0, sortKey, value, expireTs });
-      continue;
-    }
-    const earlier = after.get(name);
-    const row = earlier === undefined
-      ? rows.live(encodeKey(hashKey, sortKey))
-      : earlier.isRemoved === 1
-      ? undefined
-      : { userData: earlier.value, expireTs: earlier.expireTs };
-    const old = row === undefined || row.userData.length === 0 ? 0n : parseInt64(row.userData);
-    if (old === undefined || !isInt64(old + increment)) return { state: "invalid", index };
-    const end = expireTs === 0 ? row?.expireTs ?? 0 : Math.max(0, expireTs);
-    const sum = utf8(String(old + increment));
-    after.set(name, { isRemoved: 0, sortKey, value: sum, expireTs: end });
+  const after: LockedRow[] = [];
+  const positions = new HashIndex();
+  for (let index = 0; index < changes.length; index++) {
+    const change = changes[index]!;
+    const { kind, sortKey, value, expireTs } = change;
+    const hash = hashBytes(sortKey, 0, sortKey.length, rows.batch.seed);
+    let at = positions.find(hash);
+    while (at >= 0 && !equalBytes(after[at]!.sortKey, sortKey)) at = positions.find(hash, at);
+    const row = kind === "incr"
+      ? incremented(hashKey, change, at < 0 ? undefined : after[at], rows)
+      : { isRemoved: kind === "remove" ? 1 : 0, sortKey, value, expireTs };
+    if (row === undefined) return { state: "invalid", index };
+    if (at < 0) positions.push(hash);
+    after[at < 0 ? after.length : at] = row;
   }
-  return { hashKey, rows: [...after.values()] };
+  return { hashKey, rows: after };
+}
+
+/**
+ * The row after an increment, or `undefined` if its value or the sum is not a 64-bit integer.
+ *
+ * @param earlier The result of the transaction's previous change of this row
+ */
+function incremented(
+  hashKey: Uint8Array,
+  { sortKey, expireTs, increment }: TransactionPart["changes"][number],
+  earlier: LockedRow | undefined,
+  rows: WriteContext,
+): LockedRow | undefined {
+  const row = earlier === undefined
+    ? rows.live(encodeKey(hashKey, sortKey))
+    : earlier.isRemoved === 1
+    ? undefined
+    : { userData: earlier.value, expireTs: earlier.expireTs };
+  const old = row === undefined || row.userData.length === 0 ? 0n : parseInt64(row.userData);
+  if (old === undefined || !isInt64(old + increment)) return undefined;
+  const expiry = expireTs === 0 ? row?.expireTs ?? 0 : Math.max(0, expireTs);
+  return { isRemoved: 0, sortKey, value: utf8(String(old + increment)), expireTs: expiry };
 }
 
 function change(plan: KeyChanges, rows: WriteContext): void {

@@ -71,6 +71,7 @@ export const i53 = integer("an integer", Number.MIN_SAFE_INTEGER, Number.MAX_SAF
 
 /** Signed 64-bit integer as BigInt (the argument of `incr`). */
 export const i64: Field<bigint> = {
+  code: primitive("int64", "int64()"),
   examples: () => [1n],
   write: (value) => value,
   read(plain, path) {

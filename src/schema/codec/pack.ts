@@ -66,6 +66,14 @@ export class Packer {
     else this.#putFloat(value);
   }
 
+  /** A signed 64-bit integer, which always takes nine bytes. */
+  int64(value: bigint): void {
+    this.#reserve(9);
+    this.#bytes[this.#at] = 0xd3;
+    this.#view.setBigInt64(this.#at + 1, value);
+    this.#at += 9;
+  }
+
   bool(value: boolean): void {
     this.#reserve(1);
     this.#bytes[this.#at++] = value ? 0xc3 : 0xc2;
@@ -221,6 +229,14 @@ export class Unpacker {
     return value >= 0 && value <= max && Number.isInteger(value) ? value : this.fail();
   }
 
+  /** A signed 64-bit integer in its nine-byte form. Zero, the usual value, allocates nothing. */
+  int64(): bigint {
+    if (this.#bytes[this.#at++] !== 0xd3) return this.fail();
+    const high = this.#take32() | 0;
+    const low = this.#take32();
+    return high === 0 && low === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low);
+  }
+
   bool(): boolean {
     const head = this.#bytes[this.#at++];
     if (head !== 0xc2 && head !== 0xc3) this.fail();
@@ -309,6 +325,7 @@ export class Unpacker {
   /** Length -1: a 32-bit length follows, if the head says so. */
   #cut(length: number, head: number | undefined): Uint8Array {
     const bytes = length >= 0 ? length : head === 0xc6 ? this.#take32() : this.fail();
+    if (bytes === 0) return EMPTY;
     const end = this.#at + bytes;
     if (end > this.#bytes.length) this.fail();
     const part = this.#bytes.subarray(this.#at, end);

@@ -17,6 +17,7 @@ import {
   u8,
   withDefault,
 } from "../codec/field.ts";
+import { messageField } from "./rpc.ts";
 
 /** Hash keys of one transaction. */
 export const TRANSACTION_KEYS_MAX = 100_000;
@@ -25,7 +26,7 @@ export const SMALL_TRANSACTION_KEYS_MAX = 100;
 
 /** The changes of one hash key that servers before `Version.LARGE_SCRIPTS` can decode. */
 export const PART_CHANGES_MAX = 100_000;
-/** The changes in one partition of a larger transaction. A primary decodes and locks them without a pause, at up to 7 µs each. */
+/** The changes in one partition of a larger transaction. Locking, settling and applying them each block a thread for up to 6 µs per change. */
 export const LARGE_CHANGES_MAX = 200_000;
 
 /** Names a transaction for ever: its commit has this session and sequence in the partition of the hash key. */
@@ -130,7 +131,7 @@ const lockedRow = struct({ isRemoved: u8, sortKey: bytes, value: bytes, expireTs
 export type LockedRow = Of<typeof lockedRow>;
 
 /** The row of a lock, stored under its first hash key: what the rows become if the transaction is committed. */
-export const lockedRows = struct({
+export const lockedRows = messageField({
   rows: list(lockedRow, LARGE_CHANGES_MAX),
   /** The lock's further hash keys. */
   others: withDefault(
@@ -140,7 +141,7 @@ export const lockedRows = struct({
     ),
     [],
   ),
-});
+}, "generated");
 
 /** A lock in {@link openTransactions}. */
 export const openLock = struct({

@@ -39,6 +39,7 @@ export const TransactionPrepare = defineRpc({
   also: BLIND,
   request: { ...writeHead, part: transactionPart, name: transactionName, ...writeTail },
   response: writeResponse,
+  direct: { request: "generated" },
 });
 
 /**
@@ -61,6 +62,7 @@ export const TransactionCommit = defineRpc({
     wait: optional(lockWait),
   },
   response: writeResponse,
+  direct: { request: "generated" },
 });
 
 /**
@@ -84,6 +86,7 @@ export const TransactionLock = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
+  direct: { request: "generated" },
 });
 
 /** Gives up a lock of the same user, whose client has not sent the commit and never will. */
@@ -137,6 +140,7 @@ export const TransactionStage = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
+  direct: { request: "generated" },
 });
 
 /** The client tells the home that all parties of a staged transaction have locked their hash keys. */

@@ -18,6 +18,13 @@ import { bytes, type Field, list, struct, u53 } from "../../../../src/schema/cod
 import { ReplicaLoad } from "../../../../src/schema/messages/load_rpc.ts";
 import { ConfigSync } from "../../../../src/schema/messages/meta_rpc.ts";
 import { LearnFetch, Prepare, PrepareAck } from "../../../../src/schema/messages/replica_rpc.ts";
+import { lockedRows } from "../../../../src/schema/messages/transaction_records.ts";
+import {
+  TransactionCommit,
+  TransactionLock,
+  TransactionPrepare,
+  TransactionStage,
+} from "../../../../src/schema/messages/transaction_rpc.ts";
 import { tableInfo } from "../../../support/table_info.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 
@@ -314,6 +321,64 @@ const REPORTS: Message[] = [
   },
 ];
 
+const few = (arbitrary) => fc.array(arbitrary, { maxLength: 4 });
+const maybe = (arbitrary) => fc.option(arbitrary, { nil: undefined });
+const part = fc.record({
+  hashKey: anyBytes,
+  checks: few(fc.record({ sortKey: anyBytes, type: fc.nat(255), operand: anyBytes })),
+  changes: few(fc.record({
+    kind: fc.constantFrom("put", "remove", "incr"),
+    sortKey: anyBytes,
+    value: anyBytes,
+    expireTs: fc.oneof(u32, fc.constant(-1)),
+    increment: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })),
+  })),
+  reads: few(anyBytes),
+});
+const party = { table: u32, hashKey: anyBytes };
+const place = { session: anyNumber, sequence: anyNumber };
+const step = { ...writeHead, name: fc.record({ ...party, ...place, mark: u32 }) };
+const voters = few(fc.record({ ...party, ...place }));
+const wait = maybe(fc.record({ since: anyNumber, waitMs: u32 }));
+const rows = few(
+  fc.record({ isRemoved: fc.nat(1), sortKey: anyBytes, value: anyBytes, expireTs: u32 }),
+);
+
+const TRANSACTIONS: Message[] = [
+  {
+    name: "transaction_prepare request",
+    field: TransactionPrepare.request,
+    any: fc.record({ ...step, part }),
+  },
+  {
+    name: "transaction_stage request",
+    field: TransactionStage.request,
+    any: fc.record({ ...step, part, place: fc.record(place), voters }),
+  },
+  {
+    name: "transaction_commit request",
+    field: TransactionCommit.request,
+    any: fc.record({ ...step, parts: few(part), parties: few(fc.record(party)), wait }),
+  },
+  {
+    name: "transaction_lock request",
+    field: TransactionLock.request,
+    any: fc.record({
+      ...step,
+      parts: few(part),
+      place: maybe(fc.record(place)),
+      voters,
+      wait,
+      extraMs: u32,
+    }),
+  },
+  {
+    name: "lock row",
+    field: lockedRows,
+    any: fc.record({ rows, others: few(fc.record({ hashKey: anyBytes, rows })) }),
+  },
+];
+
 /** The same field without its codec by hand. */
 function general<T>({ write, read }: Field<T>): Field<T> {
   return { write, read };
@@ -323,6 +388,7 @@ function general<T>({ write, read }: Field<T>): Field<T> {
 function shown(value: object): string {
   const show = (_: string, part: unknown) => {
     if (part instanceof RowBlock) return part.toArray();
+    if (typeof part === "bigint") return `${part}n`;
     if (part instanceof Map) return [...part];
     return part instanceof Uint8Array ? toHex(part) : part;
   };
@@ -338,7 +404,7 @@ function verdict<T>(field: Field<T>, input: Uint8Array): string {
   }
 }
 
-for (const { name, field, any } of [...MESSAGES, ...REPORTS]) {
+for (const { name, field, any } of [...MESSAGES, ...REPORTS, ...TRANSACTIONS]) {
   Deno.test(`hot codec: a ${name} has the bytes and values of the general way`, () => {
     assert.ok(field.direct !== undefined);
     fc.assert(fc.property(any, (value) => {
