@@ -104,13 +104,23 @@ export function holdsOfChild(
 
 /** No mutation has this timestamp. */
 const FORMER_US = 1;
+/** The generation that clients see for a {@link formerHold}. */
+export const FORMER_ID = 1;
 
 /**
  * Stands for a subscription of the table that had the name of this one before, or took its writes in another cluster: its
  * place is in another log, and its follower must hear of that.
+ *
+ * @param ledUs When the partition last took the writes over from another cluster; 0 = never. It is kept in the `id`.
  */
-export function formerHold(name: string): LogHold {
-  return { name: SUBSCRIPTION + name, from: 0, bytesMax: 0, timestampUs: FORMER_US, id: 1 };
+export function formerHold(name: string, ledUs = 0): LogHold {
+  const id = FORMER_ID + ledUs;
+  return { name: SUBSCRIPTION + name, from: 0, bytesMax: 0, timestampUs: FORMER_US, id };
+}
+
+/** Whether the partition has taken the writes over since it stored a {@link formerHold}. */
+export function hasLedSince({ id = FORMER_ID }: LogHold, ledUs: number): boolean {
+  return ledUs > id - FORMER_ID;
 }
 
 /** Whether a hold is a {@link formerHold}. */

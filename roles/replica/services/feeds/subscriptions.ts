@@ -9,7 +9,9 @@ import { indexOf, type PartitionId } from "../../../../src/base/ids.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { mayContinue, type Principal, Right } from "../../../../src/schema/access.ts";
 import {
+  FORMER_ID,
   formerHold,
+  hasLedSince,
   isFormer,
   type LogHold,
   NOT_BEGUN,
@@ -142,14 +144,15 @@ export class Subscriptions {
   async #look(driver: Replica, { name, after }: Request): Promise<Answer> {
     const { count } = driver.guard;
     const known = heldAs(driver, SUBSCRIPTION + name);
-    // Where another cluster takes the writes, followers of that one do not come.
-    const isNone = known === undefined || (isFormer(known) && driver.guard.isOneOfSeveral);
+    // The master's consumers have no reason to come here, unless this cluster has been the master since it stored their names.
+    const isNone = known === undefined ||
+      (isFormer(known) && driver.guard.isOneOfSeveral && !hasLedSince(known, ledSince(driver)));
     if (isNone) return { state: "unknown", after, count, id: 0 };
     const place = { decree: known.from, timestampUs: known.timestampUs ?? 0 };
     // Its program may have followed another cluster since, and have begun anew there.
     const isLost = isFormer(known) || place.timestampUs < ledSince(driver);
     const state = isLost ? "changed" : await stateAt(driver, place);
-    return { state, after: place, count, id: known.id ?? 0 };
+    return { state, after: place, count, id: isFormer(known) ? FORMER_ID : known.id ?? 0 };
   }
 
   /** @returns `undefined` if this server does not lead any more @throws {string} TOO_MANY */
@@ -198,7 +201,7 @@ export class Subscriptions {
       if (driver === undefined || !this.#leads(driver)) return;
       for (const name of namesIn(driver)) names.add(name);
       const strange = former.filter((name) => beginningOf(driver, name) === undefined);
-      for (const name of strange) holdLog(driver, formerHold(name));
+      for (const name of strange) holdLog(driver, formerHold(name, ledSince(driver)));
       // A retry finds the names in memory, although the other members may not have stored them yet.
       if (former.length === 0 || await this.#untilKept(driver, until)) known.push(partition);
     }));

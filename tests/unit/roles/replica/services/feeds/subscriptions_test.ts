@@ -202,14 +202,37 @@ Deno.test("Who comes back for a subscription of the table that had the name befo
     assert.equal((await desk.subscription("look", "")).state, "unknown");
   }, 2));
 
+/** Tells the partition of cluster 1 which clusters take the writes. */
+async function takeRole(cluster: Cluster, term: number, masters: number[]): Promise<void> {
+  const role = JSON.stringify({ term, self: 1, masters });
+  const request = { partitions: [P], role, waitMs: 60_000 };
+  const { taken } = await cluster.client.call(cluster.addresses[0]!, TakeRole, request, 60_000);
+  assert.equal(taken[0]!.problem, "");
+}
+
+Deno.test("A consumer that follows a switch gets a lost position even after the next switch", () =>
+  withDesk(async (desk, cluster) => {
+    const tell = () => desk.ask(FormerSubscriptions, { partitions: [P], former: ["index"] }, "");
+    const look = async () => {
+      const { state, id } = await desk.subscription("look", "");
+      return { state, id };
+    };
+    await takeRole(cluster, 1, [2]);
+    // In the second round, this cluster was the master before it stores the name.
+    for (const term of [2, 4]) {
+      await tell();
+      assert.deepEqual(await look(), { state: "unknown", id: 0 });
+      await takeRole(cluster, term, [1]);
+      await takeRole(cluster, term + 1, [3]);
+      await tell();
+      assert.deepEqual(await look(), { state: "changed", id: 1 });
+      await desk.subscription("end", "");
+    }
+  }));
+
 Deno.test("A subscription from before another cluster had the writes has lost its place: its program may have begun anew there", () =>
   withDesk(async (desk, cluster) => {
-    const lead = async (term: number, masters: number[]) => {
-      const role = JSON.stringify({ term, self: 1, masters });
-      const request = { partitions: [P], role, waitMs: 60_000 };
-      const { taken } = await cluster.client.call(cluster.addresses[0]!, TakeRole, request, 60_000);
-      assert.equal(taken[0]!.problem, "");
-    };
+    const lead = (term: number, masters: number[]) => takeRole(cluster, term, masters);
     const none = { decree: 0, timestampUs: 0 };
     const stateNow = async (term = 0) => {
       return (await desk.subscription("look", "", none, 0, term)).state;
