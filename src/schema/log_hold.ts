@@ -113,7 +113,7 @@ export const FORMER_ID = 1;
  *
  * @param ledUs When the partition last took the writes over from another cluster; 0 = never. It is kept in the `id`.
  */
-export function formerHold(name: string, ledUs = 0): LogHold {
+export function formerHold(name: string, ledUs: number): LogHold {
   const id = FORMER_ID + ledUs;
   return { name: SUBSCRIPTION + name, from: 0, bytesMax: 0, timestampUs: FORMER_US, id };
 }
