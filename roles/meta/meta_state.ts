@@ -10,6 +10,7 @@ import { decodeState, encodeState } from "./state_file.ts";
 import { readStableTree, writeTree } from "./state_tree.ts";
 import { processEnvironment } from "../process/environment.ts";
 import { readText } from "../process/saved_text.ts";
+import { createPrivateFile } from "../../storage/fs/durable_file.ts";
 
 /** What is asked for. */
 export interface StateAction {
@@ -64,7 +65,7 @@ async function exportTo(settings: Settings, file: string): Promise<string> {
     const exportedAt = new Date().toISOString();
     const pieces = await encodeState({ cluster: settings.process.cluster, exportedAt, nodes });
     // It holds the verifiers of users' passwords.
-    Deno.writeTextFileSync(file, pieces.join(""), { mode: 0o600, createNew: true });
+    createPrivateFile(file, pieces.join(""));
     return `Wrote ${nodes.length} nodes of ${coordinator.description} to "${file}"`;
   } finally {
     await coordinator.close();

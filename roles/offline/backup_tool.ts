@@ -23,6 +23,7 @@ import { writeRow } from "../rows/write_rows.ts";
 import { manifestsOf, pick, type Shelf } from "./backup_shelf.ts";
 import { hashKeysNamed } from "../../src/redis/evaluator/key_rows/names.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
+import { createDirectory, publishFile } from "../../storage/fs/durable_file.ts";
 
 /** The flags of `pegasus backup`. */
 export const FLAGS = {
@@ -254,7 +255,7 @@ class BackupReader {
         }
         await folder.complete();
       } else {
-        await Deno.mkdir(dir, { recursive: true });
+        createDirectory(dir);
         rows = await this.#exportLines(`${dir}/${table.name}.jsonl`, table);
       }
       console.log(`Table "${table.name}": ${rows} rows written to ${dir}`);
@@ -274,9 +275,8 @@ class BackupReader {
           rows += block.length;
         }
       }
-      await file.sync();
     }
-    await Deno.rename(`${path}.part`, path);
+    publishFile(`${path}.part`, path);
     return rows;
   }
 

@@ -7,6 +7,12 @@
 
 import { writingFile } from "../process/file_problem.ts";
 import type { ParquetOptions, ParquetRow } from "./parquet_write.ts";
+import {
+  createDirectory,
+  publishFile,
+  removePath,
+  replaceFile,
+} from "../../storage/fs/durable_file.ts";
 
 const FILE = "part-00000.parquet";
 /** Readers of folders leave out what begins so. */
@@ -31,8 +37,8 @@ export class ParquetFolder {
   static async open(dir: string, table: string): Promise<ParquetFolder> {
     const path = `${dir.replace(/\/+$/, "")}/${table}`;
     return await writingFile(path, async () => {
-      await Deno.mkdir(path, { recursive: true });
-      await removeIfThere(`${path}/${DONE}`);
+      createDirectory(path);
+      removePath(`${path}/${DONE}`);
       return new ParquetFolder(path);
     });
   }
@@ -47,7 +53,7 @@ export class ParquetFolder {
     const name = `partition=${partition}`;
     const dir = `${this.path}/${name}`;
     const file = await writingFile(dir, async () => {
-      await Deno.mkdir(dir, { recursive: true });
+      createDirectory(dir);
       return await Deno.open(`${dir}/${PART}`, { write: true, create: true, truncate: true });
     });
     const parquet = new ParquetFile(async (bytes) => {
@@ -60,12 +66,12 @@ export class ParquetFolder {
       await parquet.finish();
       await writingFile(dir, () => file.sync());
     } catch (error) {
-      await removeIfThere(`${dir}/${PART}`).catch(() => {});
+      await Deno.remove(`${dir}/${PART}`).catch(() => {});
       throw error;
     } finally {
       file.close();
     }
-    await writingFile(dir, () => Deno.rename(`${dir}/${PART}`, `${dir}/${FILE}`));
+    await writingFile(dir, async () => publishFile(`${dir}/${PART}`, `${dir}/${FILE}`));
     this.#written.add(name);
     return parquet.rows;
   }
@@ -75,17 +81,9 @@ export class ParquetFolder {
     await writingFile(this.path, async () => {
       for await (const { name } of Deno.readDir(this.path)) {
         if (!/^partition=\d+$/.test(name) || this.#written.has(name)) continue;
-        await removeIfThere(`${this.path}/${name}/${FILE}`);
+        removePath(`${this.path}/${name}/${FILE}`);
       }
-      await Deno.writeFile(`${this.path}/${DONE}`, new Uint8Array());
+      replaceFile(`${this.path}/${DONE}`, "");
     });
-  }
-}
-
-async function removeIfThere(path: string): Promise<void> {
-  try {
-    await Deno.remove(path);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
   }
 }

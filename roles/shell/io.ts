@@ -10,6 +10,7 @@ import { fileProblem, writingFile } from "../process/file_problem.ts";
 import { withoutEcho } from "../process/signals.ts";
 import type { PlacedFile } from "../rows/fields.ts";
 import { type FoundFile, inputFiles, placedFile } from "../rows/input_files.ts";
+import { publishFile } from "../../storage/fs/durable_file.ts";
 
 /** What is written: text in UTF-8, or bytes as they are. */
 export type Written = string | Uint8Array;
@@ -200,7 +201,7 @@ class FileSink extends PipeSink {
       // A disk may be full only now.
       await this.file.sync();
       this.#close();
-      await Deno.rename(this.#part, this.#target);
+      publishFile(this.#part, this.#target);
     });
   }
 

@@ -17,6 +17,7 @@ import { boundedInt } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { readText } from "../../process/saved_text.ts";
 import { actionOf, OPTIONAL_NODE } from "./common.ts";
+import { createPrivateFile } from "../../../storage/fs/durable_file.ts";
 
 /** Servers named by -s or -f. */
 function namedNodes(list: string | undefined, file: string | undefined): string[] {
@@ -297,7 +298,7 @@ const metaExport: Command = {
     }
     // It holds the verifiers of users' passwords.
     try {
-      Deno.writeTextFileSync(file, text, { mode: 0o600, createNew: true });
+      createPrivateFile(file, text);
     } catch (error) {
       throw fileProblem("write", `"${file}"`, error);
     }

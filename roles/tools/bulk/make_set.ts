@@ -27,6 +27,8 @@ import {
 } from "./places.ts";
 import { type Share, sharesOf } from "./shares.ts";
 import type { SpillPart } from "./spill.ts";
+import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
+import { writingFile } from "../../process/file_problem.ts";
 
 /** What is to be made. */
 export interface SetPlan {
@@ -73,7 +75,7 @@ export async function makeSet(plan: SetPlan, watch: SetWatch): Promise<BulkSet> 
   if (to === undefined) mustBeFree(output);
   else await mustBeFreeIn(to);
   const work = await workFolder(plan);
-  diskFiles.makeDir(work);
+  await writingFile(work, async () => createDirectory(work, 0o700));
   const lock = lockOf(work, output);
   const stop = new SharedArrayBuffer(4);
   const onAbort = () => Atomics.store(new Int32Array(stop), 0, 1);
@@ -90,7 +92,7 @@ export async function makeSet(plan: SetPlan, watch: SetWatch): Promise<BulkSet> 
     const shares = await sharesOf(plan.files, plan.threads, format === "jsonl");
     const set = await new SetMaker(plan, watch, work, threads, stop, shares).run();
     watch.signal.throwIfAborted();
-    if (to === undefined) diskFiles.rename(`${work}/set`, output);
+    if (to === undefined) publishFile(`${work}/set`, output);
     else await sendFiles(`${work}/set`, [SET_FILE], to);
     return set;
   } catch (error) {

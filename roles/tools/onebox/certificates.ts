@@ -2,6 +2,7 @@
 // one for each user. `pegasus init` and `pegasus cert` issue the certificates of real clusters.
 
 import type { KeyPair, Subject } from "../../process/x509.ts";
+import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 /** The paths of one certificate and its key. */
 export interface CertificateFiles {
@@ -20,14 +21,14 @@ async function issueTo(
   // Most onebox commands need no certificate, and the library is slow to load.
   const { issue } = await import("../../process/x509.ts");
   const { cert, key } = await issue(subject, issuer);
-  Deno.writeTextFileSync(`${path}.key`, key, { mode: 0o600 });
-  Deno.writeTextFileSync(`${path}.pem`, cert);
+  replaceFile(`${path}.key`, key, 0o600);
+  replaceFile(`${path}.pem`, cert);
   return { cert: `${path}.pem`, key: `${path}.key` };
 }
 
 /** Creates a CA in `dir` and returns the path of its certificate, which is the `--tls-ca` of servers and clients. */
 export async function makeAuthority(dir: string): Promise<string> {
-  Deno.mkdirSync(dir, { recursive: true, mode: 0o700 });
+  createDirectory(dir, 0o700);
   const subject = { commonName: "pegasus test authority", kind: "ca", days: VALID_DAYS } as const;
   return (await issueTo(`${dir}/ca`, subject)).cert;
 }

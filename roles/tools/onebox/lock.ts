@@ -3,6 +3,8 @@
 // of them. The system takes the lock back when its holder ends, however that happens. Invariant: the file that is
 // locked is the one that has the name, so that its holder may remove it.
 
+import { createDirectory } from "../../../storage/fs/durable_file.ts";
+
 const FILE = "onebox.lock";
 /** A command that waits longer than this says for which other one, ms. */
 const QUIET_MS = 250;
@@ -25,7 +27,7 @@ export async function lockDirectory(
   let file: Deno.FsFile;
   try {
     for (;;) {
-      Deno.mkdirSync(dir, { recursive: true });
+      createDirectory(dir);
       file = Deno.openSync(path, { read: true, write: true, create: true });
       await file.lock(true);
       if (isAt(file, path)) break;

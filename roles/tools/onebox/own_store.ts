@@ -6,6 +6,12 @@ import { MARK } from "../../../storage/objects/directory_store.ts";
 import { OWNER } from "../../../storage/objects/store_owner.ts";
 import { readText } from "../../process/saved_text.ts";
 import type { Probe } from "./probe.ts";
+import {
+  createDirectory,
+  removePath,
+  replaceFile,
+  syncPath,
+} from "../../../storage/fs/durable_file.ts";
 
 const HEAD =
   `# Written at every start, for "pegasus backup --stores". To add a repository to the cluster, use
@@ -23,13 +29,10 @@ export function storeFlags(dir: string, config: string): string[] {
   if (hasSetting(config, "backup-stores")) return [];
   const file = `${dir}/stores.toml`;
   const folder = `${dir}/backup`;
-  Deno.mkdirSync(folder, { recursive: true });
+  createDirectory(folder);
   Deno.openSync(`${folder}/${MARK}`, { write: true, create: true }).close();
-  Deno.writeTextFileSync(
-    `${file}.new`,
-    `${HEAD}[local]\nurl = ${JSON.stringify(`file://${folder}`)}\n`,
-  );
-  Deno.renameSync(`${file}.new`, file);
+  syncPath(folder);
+  replaceFile(file, `${HEAD}[local]\nurl = ${JSON.stringify(`file://${folder}`)}\n`);
   // Another backup-root would not permit the directory as a stored repository.
   return [
     hasSetting(config, "backup-root") ? `--backup-stores=${file}` : `--backup-root=${folder}`,
@@ -44,11 +47,7 @@ export async function addOwnStore(dir: string, config: string, probe: Probe): Pr
 
 /** Lets the cluster that is about to be made go on with the backups of the one that was here. */
 export function takeOverStore(dir: string, cluster: string): void {
-  try {
-    Deno.removeSync(`${dir}/backup/${cluster}/${OWNER}`);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
+  removePath(`${dir}/backup/${cluster}/${OWNER}`);
 }
 
 /** Removes the store unless it holds something. @returns Its folder if it does, else "". */

@@ -10,6 +10,7 @@ import { pathsOf } from "./processes.ts";
 import { withFront } from "./redis_front.ts";
 import { removeSecurity } from "./secured.ts";
 import { planServers, readState, type ServerEntry, writeState } from "./state.ts";
+import { removePath } from "../../../storage/fs/durable_file.ts";
 
 /** Plans the servers: new ones, or those of the directory and as many more as asked for. @throws {Error} If it cannot be. */
 export function writePlan(cluster: LocalCluster, options: Options): void {
@@ -103,7 +104,7 @@ export function removeServers(dir: string, servers: readonly ServerEntry[]): str
   }
   removeSecurity(dir);
   const backups = removeEmptyStore(dir);
-  Deno.removeSync(`${dir}/onebox.json`);
+  removePath(`${dir}/onebox.json`);
   return backups;
 }
 

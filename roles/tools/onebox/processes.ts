@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import { variableOf } from "../../../src/config/environment.ts";
 import { listedPath } from "../../../src/config/field.ts";
 import { runtimeEnvironment } from "../../process/runtime_flags.ts";
+import { createDirectory } from "../../../storage/fs/durable_file.ts";
 
 /** Where a server keeps its things, below the directory of the onebox. */
 export interface ServerPaths {
@@ -90,7 +91,7 @@ export async function launch(
   },
   record: (pid: number) => void,
 ): Promise<{ pid: number; outputStart: number; hasExited: () => boolean }> {
-  Deno.mkdirSync(paths.dataDir, { recursive: true });
+  createDirectory(paths.dataDir);
   Deno.mkdirSync(paths.outputFile.replace(/\/[^/]*$/, ""), { recursive: true });
   const output = Deno.openSync(paths.outputFile, { append: true, create: true });
   const outputStart = output.statSync().size;

@@ -10,6 +10,7 @@ import { pathsOf } from "./processes.ts";
 import { securedAs } from "./secured.ts";
 import type { ServerEntry } from "./state.ts";
 import { COLOCATE_ENV, QUEUE_PATTERNS } from "../../../src/schema/redis_colocation.ts";
+import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 /** The front among the servers. */
 const NAME = "f1";
@@ -51,8 +52,8 @@ export function writeFrontSettings(servers: readonly ServerEntry[], options: Fro
     ? ""
     : `servers = ${JSON.stringify(replicas)}\n`;
   const { dataDir } = pathsOf(options.dir, NAME);
-  Deno.mkdirSync(dataDir, { recursive: true });
-  Deno.writeTextFileSync(`${dataDir}/${FRONT_SETTINGS}`, table + known + given);
+  createDirectory(dataDir);
+  replaceFile(`${dataDir}/${FRONT_SETTINGS}`, table + known + given);
 }
 
 /** The tables of a front, and the variables that they are made with: where servers take cluster clients, keys have slots. */

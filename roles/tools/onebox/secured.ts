@@ -7,6 +7,7 @@ import { CLUSTER_USER } from "../../../src/schema/access.ts";
 import { clientDialSecurity, type DialSecurity } from "../../../src/rpc/identity/security.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { makeAuthority, makeCertificate } from "./certificates.ts";
+import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 const SERVER_NAME = "pegasus-server";
 const ADMIN = "admin";
@@ -49,7 +50,7 @@ export async function secure(dir: string, wanted: Secured): Promise<void> {
   const paths = pathsIn(dir);
   const has = securedAs(dir);
   if (wanted.auth && !has.auth) {
-    Deno.mkdirSync(paths.at, { recursive: true, mode: 0o700 });
+    createDirectory(paths.at, 0o700);
     writeSecret(paths.password);
     writeSecret(paths.secret);
   }
@@ -62,7 +63,7 @@ export async function secure(dir: string, wanted: Secured): Promise<void> {
 function writeSecret(path: string): void {
   const random = crypto.getRandomValues(new Uint8Array(24));
   const text = [...random].map((byte) => byte.toString(16).padStart(2, "0")).join("");
-  Deno.writeTextFileSync(path, `${text}\n`, { mode: 0o600 });
+  replaceFile(path, `${text}\n`, 0o600);
 }
 
 /** Flags of a server. */

@@ -2,7 +2,7 @@
 // addresses and processes. Written beside and renamed over, so that a reader never sees half of it. The
 // process id alone proves nothing, the system may have given it to another program: see isRunning() in processes.ts.
 
-import { rmSync } from "node:fs";
+import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 /** One server of a onebox. */
 export interface ServerEntry {
@@ -46,7 +46,8 @@ export function readState(dir: string): OneboxState | undefined {
   const state = parseState(text);
   if (state !== undefined) return state;
   throw new Error(
-    `Cannot read "${path}": expected the state of a onebox; remove the directory to start over`,
+    `Cannot read "${path}": expected the state of a onebox. To keep the data, delete only this ` +
+      "file and start the onebox with its original flags",
   );
 }
 
@@ -87,16 +88,8 @@ function isEntry(value: unknown): value is ServerEntry {
 
 /** Replaces the state of `dir`. */
 export function writeState(dir: string, state: OneboxState): void {
-  Deno.mkdirSync(dir, { recursive: true });
-  const temporary = `${dir}/${FILE}.${Deno.pid}`;
-  try {
-    Deno.writeTextFileSync(temporary, JSON.stringify(state, undefined, 2) + "\n");
-    Deno.renameSync(temporary, `${dir}/${FILE}`);
-  } catch (error) {
-    // A full disk takes half a file.
-    rmSync(temporary, { force: true });
-    throw error;
-  }
+  createDirectory(dir);
+  replaceFile(`${dir}/${FILE}`, JSON.stringify(state, undefined, 2) + "\n");
 }
 
 /** The servers of a new onebox. `portBase` 0 lets the kernel choose the ports. */

@@ -2,13 +2,14 @@
 // one bundle for each host. Invariant: a CA's key or a secret that exists is replaced only by a rotation, so every command can be repeated.
 
 import { randomBytes, X509Certificate } from "node:crypto";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { path } from "../../../src/config/field.ts";
 import { canRenewCertificates } from "../../../src/rpc/tcp_transport.ts";
 import { UsageError } from "../../process/command_line.ts";
 import { readText } from "../../process/saved_text.ts";
 import { issue, type KeyPair, reissue, revocationList, type Subject } from "../../process/x509.ts";
+import { createDirectory, removePath, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 /** The flag that names the directory. */
 export const DIR_FLAG = path({
@@ -112,9 +113,8 @@ export class ClusterDirectory {
   /** Replaces the file atomically. Only the owner can read it, unless `mode` says otherwise. */
   write(name: string, text: string, mode = 0o600): void {
     const target = this.path(name);
-    Deno.mkdirSync(dirname(target), { recursive: true, mode: 0o700 });
-    Deno.writeTextFileSync(`${target}.part`, text, { mode });
-    Deno.renameSync(`${target}.part`, target);
+    createDirectory(dirname(target), 0o700);
+    replaceFile(target, text, mode);
   }
 
   /** `undefined` before the first `pegasus init`. */
@@ -133,7 +133,7 @@ export class ClusterDirectory {
 
   /** Deletes a file or a directory, if it exists. */
   remove(name: string): void {
-    rmSync(this.path(name), { recursive: true, force: true });
+    removePath(this.path(name));
   }
 
   /** The line of the hosts' settings that sets a key. */

@@ -26,6 +26,7 @@ import {
 import { runCommand, UsageError } from "../../process/command_line.ts";
 import { hostFiles, META_PORT, settingsFile, storesFile } from "./host_bundle.ts";
 import { COLOCATE_ENV, QUEUE_PATTERNS } from "../../../src/schema/redis_colocation.ts";
+import { publishFile, syncPath } from "../../../storage/fs/durable_file.ts";
 
 const COORDINATORS = 3;
 const BACKUP_DIRECTORY = "/mnt/pegasus-backup";
@@ -225,7 +226,7 @@ async function writeExecutable(target: string, given: string): Promise<void> {
   }
   Deno.copyFileSync(source, `${target}.part`);
   Deno.chmodSync(`${target}.part`, 0o755);
-  Deno.renameSync(`${target}.part`, target);
+  publishFile(`${target}.part`, target);
 }
 
 function checkSettings(dir: ClusterDirectory): void {
@@ -244,7 +245,7 @@ async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Pro
   const bundle = `hosts/${host}`;
   // These come and go: the meta server can move, and the alternate secret exists only during a rotation.
   for (const name of ["systemd/pegasus-meta.service", "etc/alternate.secret"]) {
-    if (dir.has(`${bundle}/${name}`)) Deno.removeSync(dir.path(`${bundle}/${name}`));
+    dir.remove(`${bundle}/${name}`);
   }
   for (const [name, content] of Object.entries(hostFiles(plan, host))) {
     dir.write(`${bundle}/${name}`, content, name.endsWith(".sh") ? 0o700 : 0o600);
@@ -263,6 +264,7 @@ async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Pro
   if (!dir.has(`${bundle}/${last}`)) await dir.issueForHost(plan, host, CERTIFICATE_DAYS);
   if (dir.has(`${bundle}/pegasus`)) Deno.removeSync(dir.path(`${bundle}/pegasus`));
   Deno.linkSync(dir.path("pegasus"), dir.path(`${bundle}/pegasus`));
+  syncPath(dir.path(bundle));
 }
 
 function nextSteps(dir: string, { cluster, hosts, backupDirectory }: Plan): string {

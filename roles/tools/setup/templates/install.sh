@@ -9,10 +9,23 @@ if [ "$(id -u)" != 0 ]; then
 fi
 # During a rotation, the installed secret is the bundle's alternate one.
 secret=/etc/pegasus/cluster.secret
-if [ -f $secret ] && ! cmp -s etc/cluster.secret $secret && ! cmp -s etc/alternate.secret $secret; then
+if [ -s $secret ] && ! cmp -s etc/cluster.secret $secret && ! cmp -s etc/alternate.secret $secret; then
   echo "This machine belongs to another cluster, or has missed a step of a secret rotation: $secret differs" >&2
   exit 1
 fi
+
+# Usage: replace_file OWNER MODE DIRECTORY FILE... After a power loss, each file has its complete old or new content.
+replace_file() {
+  owner=$1 mode=$2 directory=$3
+  shift 3
+  for source in "$@"; do
+    part=$directory/.${source##*/}.part
+    install -o "$owner" -m "$mode" "$source" "$part"
+    sync "$part"
+    mv -fT "$part" "$directory/${source##*/}"
+  done
+  sync "$directory"
+}
 
 add_user() {
   name=$1
@@ -47,19 +60,19 @@ if [ -d zookeeper ]; then
   fi
   add_user pegasus-zookeeper
   install -d -o pegasus-zookeeper -m 700 /etc/pegasus-zookeeper /var/lib/pegasus-zookeeper
-  install -o pegasus-zookeeper -m 600 zookeeper/zoo.cfg zookeeper/*.pem /etc/pegasus-zookeeper/
-  install -o pegasus-zookeeper -m 600 zookeeper/myid /var/lib/pegasus-zookeeper/
+  replace_file pegasus-zookeeper 600 /etc/pegasus-zookeeper zookeeper/zoo.cfg zookeeper/*.pem
+  replace_file pegasus-zookeeper 600 /var/lib/pegasus-zookeeper zookeeper/myid
 fi
 
 add_user pegasus --uid $uid -K SYS_UID_MAX=$uid
-install -m 755 pegasus /usr/local/bin/pegasus
+replace_file root 755 /usr/local/bin pegasus
 install -d -m 755 /etc/pegasus
 for file in etc/*; do
   case $file in
     # The operator may have added PEGASUS_DATA_DIR and other settings of this machine.
-    etc/machine) [ -f /etc/pegasus/machine ] || install -m 644 "$file" /etc/pegasus/ ;;
-    *.pem | *.toml | *.sh) install -m 644 "$file" /etc/pegasus/ ;;
-    *) install -o pegasus -m 600 "$file" /etc/pegasus/ ;;
+    etc/machine) [ -s /etc/pegasus/machine ] || replace_file root 644 /etc/pegasus "$file" ;;
+    *.pem | *.toml | *.sh) replace_file root 644 /etc/pegasus "$file" ;;
+    *) replace_file pegasus 600 /etc/pegasus "$file" ;;
   esac
 done
 [ -f etc/alternate.secret ] || rm -f /etc/pegasus/alternate.secret
@@ -71,7 +84,8 @@ elif [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
   echo "Warning: backups are off until a shared file system is mounted at $backups and this script is run again." >&2
 else
   # Servers take a directory without this marker for one that is not mounted.
-  runuser -u pegasus -- touch "$backups/pegasus-store" || echo "Warning: the user pegasus cannot write to $backups." >&2
+  runuser -u pegasus -- sh -c 'touch "$0" && sync -f "$0"' "$backups/pegasus-store" ||
+    echo "Warning: the user pegasus cannot write to $backups." >&2
   if [ -f "$backups/pegasus-store" ] && [ "$(stat -c %u "$backups/pegasus-store")" != "$(id -u pegasus)" ]; then
     echo "Warning: $backups/pegasus-store belongs to another user ID. The user pegasus needs the same ID on all hosts." >&2
   fi
@@ -91,7 +105,9 @@ if [ ! -f systemd/pegasus-meta.service ] && grep -qs '^# Written by "pegasus ini
   echo "Stopped and removed the meta server of this host."
 fi
 
-install -m 644 systemd/* /etc/systemd/system/
+replace_file root 644 /etc/systemd/system systemd/*
 systemctl daemon-reload
 for unit in systemd/*; do systemctl enable --now "${unit#systemd/}"; done
+# This covers the new users and directories, the deleted files and the links that enable the units.
+sync -f /etc /etc/pegasus /etc/systemd/system /var/lib
 echo "Installed and enabled:" $(ls systemd)

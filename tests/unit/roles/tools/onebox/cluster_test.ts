@@ -67,7 +67,7 @@ const isDefunct = (pid: number) => stateOf(pid) === "Z";
 
 /** From now on the state cannot be written: where it is written first, a directory is in the way. */
 function breakState(cluster: LocalCluster): void {
-  Deno.mkdirSync(`${cluster.dir}/onebox.json.${Deno.pid}`);
+  Deno.mkdirSync(`${cluster.dir}/onebox.json.${Deno.pid}.part`);
   assert.throws(() => cluster.plan(cluster.state.servers));
 }
 
