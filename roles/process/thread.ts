@@ -27,7 +27,7 @@ export interface CallContext<Progress> {
 
 /** How a thread is started. */
 export interface ThreadOptions {
-  /** The compiled program has the file because tests/tools/build/compile.ts names it. */
+  /** The compiled program has the file because roles/tools/package/compile.ts names it. */
   readonly open: () => Worker;
   /** What the thread does, for people. */
   readonly name: string;

@@ -1,7 +1,7 @@
 // The npm package of this checkout, built once for all tests of a run.
 
 import { fileURLToPath } from "node:url";
-import { buildPackage } from "../tools/build/npm.ts";
+import { buildPackage } from "../../roles/tools/package/npm.ts";
 import { cached } from "./run_cache.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");

@@ -3,7 +3,7 @@
 // Page: docs/CONTRIBUTING.md.
 
 const ALL = ["tests/unit", "tests/conformance", "tests/scenario"];
-const TYPED = ["src", "roles", "storage", "docs/examples", "tests/tools/build", "tests/tools/docs"];
+const TYPED = ["src", "roles", "storage", "docs/examples", "tests/tools/docs"];
 /** Tests of others that judge a folder, too. */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
   "src/replication/": ["tests/scenario", "tests/unit/sim/sim_test.ts"],

@@ -9,6 +9,7 @@ import { ADDON_DIRECTORY } from "../../../storage/leveldb/addon/built_addon.ts";
 import { buildAddonIfPossible } from "../engine/build.ts";
 import { unusedIn } from "./targets.ts";
 import { markCommit, run, sha256 } from "./steps.ts";
+import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
 
 /** Parts of the project that the program consists of. */
 const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
@@ -19,24 +20,9 @@ export function launcher(key: string): string {
     "#!/bin/sh",
     "set -eu",
     'self=$(readlink -f "$0")',
-    "base=${PEGASUS_HOME:-${XDG_CACHE_HOME:-${HOME:+$HOME/.cache}}}",
-    'if [ -z "${PEGASUS_HOME:-}" ] && [ -n "$base" ]; then base=$base/pegasus; fi',
-    'if [ -z "$base" ]; then',
-    "  # A service without a home. Everybody may make names there: it must be ours, and no link.",
-    "  base=${TMPDIR:-/tmp}/pegasus-$(id -u)",
-    '  mkdir -m 700 "$base" 2>/dev/null || true',
-    '  if [ -L "$base" ] || [ ! -d "$base" ] || [ ! -O "$base" ]; then',
-    '    echo "Cannot unpack to $base: it belongs to another user. Set PEGASUS_HOME" >&2',
-    "    exit 1",
-    "  fi",
-    "fi",
-    `dir=$base/${key}`,
-    'if [ ! -x "$dir/deno" ]; then',
-    '  part=$dir.$$; mkdir -p "$part"',
-    '  tail -n +@FIRST@ "$self" | tar xzf - -C "$part"',
-    "  # The second one throws its copy away.",
-    '  mv -T "$part" "$dir" 2>/dev/null || rm -rf "$part"',
-    "fi",
+    ...Deno.readTextFileSync(new URL("cache.sh", import.meta.url)).split("\n"),
+    'unpack() { tail -n +@FIRST@ "$self" | tar xzf - -C "$part"; }',
+    `prepare_cache ${key} unpack`,
     'export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache" DENO_NO_UPDATE_CHECK=1',
     'exec "$dir/deno" run --quiet --no-prompt --cached-only --allow-all "$dir/app/roles/main.ts" "$@"',
   ];
@@ -50,7 +36,7 @@ export function launcher(key: string): string {
  * @throws {Error} If a part is missing, or if the file does not start.
  */
 export async function pack(root: string, output: string): Promise<void> {
-  Deno.mkdirSync(dirname(output), { recursive: true });
+  createDirectory(dirname(output));
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-package-" });
   try {
     const app = `${dir}/content/app`;
@@ -75,7 +61,7 @@ export async function pack(root: string, output: string): Promise<void> {
     Deno.writeFileSync(part, archive, { append: true });
     Deno.chmodSync(part, 0o755);
     await run(["env", `PEGASUS_HOME=${dir}/try`, part, "--version"]);
-    Deno.renameSync(part, output);
+    publishFile(part, output);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

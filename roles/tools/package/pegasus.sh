@@ -6,14 +6,12 @@ set -eu
 self=$(readlink -f "$0")
 dist=${self%/*/*/*/*}/dist
 read -r key deno_version < "$dist/server.txt"
-dir=${PEGASUS_HOME:-${XDG_CACHE_HOME:-${HOME:?set HOME or PEGASUS_HOME}/.cache}/pegasus}/$key
+. "${self%/*}/cache.sh"
 export DENO_NO_UPDATE_CHECK=1
-if [ ! -x "$dir/deno" ]; then
+install_server() {
   echo "pegasus: installing Deno $deno_version and the server's dependencies in $dir (first run only)" >&2
-  part=$dir.$$
-  trap 'rm -rf "$part"' EXIT
-  trap 'exit 130' INT TERM
   mkdir -p "$part/app" "$part/runtime"
+  [ -w "${HOME:-}" ] || export npm_config_cache="$part/runtime/cache"
   tar xzf "$dist/server.tar.gz" -C "$part/app"
   npm install --prefix "$part/runtime" --global=false --ignore-scripts --no-audit --no-fund \
     --loglevel=error "deno@$deno_version" > /dev/null
@@ -25,10 +23,8 @@ if [ ! -x "$dir/deno" ]; then
   registry=${NPM_CONFIG_REGISTRY:-$(npm config get registry)}
   (cd "$part/app" && NPM_CONFIG_REGISTRY=$registry DENO_DIR=$part/cache "$part/deno" install --quiet --frozen) >&2
   rm -rf "$part/runtime" "$part/cache/npm"
-  # If another first run has finished meanwhile, its directory stays.
-  mv -T "$part" "$dir" 2> /dev/null || [ -x "$dir/deno" ] || mv "$part" "$dir"
-  rm -rf "$part"
-fi
+}
+prepare_cache "$key" install_server
 export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache"
 # The storage engine is built by the first run that finds a compiler. A failed build is repeated only by "pegasus engine".
 if [ ! -e "$dir/engine.tried" ] && [ -w "$dir" ] && [ "${1:-}" != engine ]; then

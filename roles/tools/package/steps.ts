@@ -9,7 +9,7 @@ import { COMMIT } from "../../process/commit.ts";
 export const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
 
 /** The file in which a copy of the sources records its commit. */
-export const MARK = "roles/process/commit.txt";
+const MARK = "roles/process/commit.txt";
 
 /**
  * Runs a program.
@@ -37,4 +37,19 @@ export function sha256(bytes: Uint8Array): string {
 /** Writes the commit of this program into a copy of its sources. */
 export function markCommit(copy: string): void {
   if (COMMIT !== "") Deno.writeTextFileSync(`${copy}/${MARK}`, `${COMMIT}\n`);
+}
+
+/** The size of a file, as in "120 MiB". */
+export function sizeOf(path: string): string {
+  return `${(Deno.statSync(path).size / 2 ** 20).toFixed(0)} MiB`;
+}
+
+/** Runs `build` while the sources in `root` carry the commit of this checkout. */
+export async function withCommit(root: string, build: () => Promise<unknown>): Promise<void> {
+  markCommit(root);
+  try {
+    await build();
+  } finally {
+    if (COMMIT !== "") Deno.removeSync(`${root}/${MARK}`);
+  }
 }

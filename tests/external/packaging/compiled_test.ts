@@ -44,7 +44,7 @@ async function build(
   env: Record<string, string>,
 ): Promise<Said> {
   const parts = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage"];
-  const copied = await run(["cp", "-r", "--parents", ...parts, "tests/tools/build", dir], {
+  const copied = await run(["cp", "-r", "--parents", ...parts, dir], {
     cwd: ROOT,
   });
   assert.equal(copied.code, 0, copied.err);

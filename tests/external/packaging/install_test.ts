@@ -110,7 +110,6 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
     "src",
     "storage",
     "roles",
-    "tests/tools/build",
     repository,
   );
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"];
@@ -149,7 +148,7 @@ Deno.test("a failed step of the npm build prints its cause", async () => {
     `${dir}/package.json`,
     '{ "dependencies": { "a": "file:/missing/a.tgz" } }',
   );
-  const args = [`${ROOT}/tests/tools/build/npm_prepare.js`];
+  const args = [`${ROOT}/roles/tools/package/npm_prepare.js`];
   const { code, stderr } = await new Deno.Command("node", { args, cwd: dir }).output();
   Deno.removeSync(dir, { recursive: true });
   assert.equal(code, 1);

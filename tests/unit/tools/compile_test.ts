@@ -13,7 +13,7 @@ function* sourcesIn(dir: string): Generator<string, void> {
 }
 
 Deno.test("programs of threads are packed into the executable", () => {
-  const packed = Deno.readTextFileSync(`${ROOT}/tests/tools/build/compile.ts`);
+  const packed = Deno.readTextFileSync(`${ROOT}/roles/tools/package/compile.ts`);
   const programs = [...sourcesIn("roles")].flatMap((path) => {
     const started = Deno.readTextFileSync(`${ROOT}/${path}`).matchAll(
       /new Worker\(\s*new URL\("([^"]+)"/g,

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { launcher } from "../../../../../roles/tools/package/pack.ts";
 
 const KEY = "0123456789abcdef";
+const SOURCE = "// The program.";
 
 /** A self-extracting file whose Deno only tells where it is. */
 class Package {
@@ -14,6 +15,7 @@ class Package {
     const content = `${this.dir}/content`;
     Deno.mkdirSync(`${content}/app`, { recursive: true });
     writeProgram(`${content}/deno`, 'echo "$0"');
+    Deno.writeTextFileSync(`${content}/app/main.ts`, SOURCE);
     const archive = `${this.dir}/content.tar.gz`;
     const args = ["czf", archive, "-C", content, "deno", "app"];
     assert.ok(new Deno.Command("tar", { args }).outputSync().success);
@@ -92,5 +94,39 @@ Deno.test("the self-extracting file runs nothing that another user may have made
     writeProgram(`${own}/${KEY}/deno`, "echo foreign");
     Deno.chownSync(own, 12_345, 12_345);
     refused();
+  });
+});
+
+Deno.test("the self-extracting file replaces a cache with a missing or truncated file", () => {
+  withPackage((made) => {
+    const env = { PEGASUS_HOME: `${made.dir}/a home` };
+    const cache = `${env.PEGASUS_HOME}/${KEY}`;
+    const intact = made.start(env);
+    const faults = [
+      Deno.removeSync,
+      Deno.truncateSync,
+      (path: string) => Deno.truncateSync(path, 3),
+    ];
+    for (const name of ["deno", "app/main.ts", "files", "sizes"]) {
+      for (const fault of faults) {
+        fault(`${cache}/${name}`);
+        const { code, ran, said } = made.start(env);
+        assert.deepEqual([code, ran], [0, intact.ran]);
+        assert.match(said, /^pegasus: replacing /);
+        assert.equal(Deno.readTextFileSync(`${cache}/app/main.ts`), SOURCE);
+      }
+    }
+    assert.deepEqual(made.start(env), intact);
+    assert.deepEqual([...Deno.readDirSync(env.PEGASUS_HOME)].map(({ name }) => name), [KEY]);
+  });
+});
+
+Deno.test("the self-extracting file runs without a usable home, but reports an unusable PEGASUS_HOME", () => {
+  withPackage((made) => {
+    const unusable = `${made.dir}/pegasus/below-a-file`;
+    const ran = `${made.dir}/pegasus-${Deno.uid()}/${KEY}/deno`;
+    assert.deepEqual(made.start({ HOME: unusable }), { code: 0, ran, said: "" });
+    const said = `Cannot unpack to ${unusable}: it is not a writable directory. Set PEGASUS_HOME`;
+    assert.deepEqual(made.start({ PEGASUS_HOME: unusable }), { code: 1, ran: "", said });
   });
 });

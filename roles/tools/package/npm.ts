@@ -3,8 +3,8 @@
 // the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
 import { resolve } from "node:path";
-import { runCommand } from "../../../roles/process/command_line.ts";
-import { markCommit, ROOT, run } from "../../../roles/tools/package/steps.ts";
+import { runCommand } from "../../process/command_line.ts";
+import { markCommit, ROOT, run } from "./steps.ts";
 
 /** What npm needs of the project. */
 const PARTS = [
@@ -15,7 +15,6 @@ const PARTS = [
   "src",
   "storage",
   "roles",
-  "tests/tools/build",
 ];
 
 /**

@@ -3,12 +3,12 @@
 // words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/start/install.md, "Install".
 
 import { resolve } from "node:path";
-import { runCommand, UsageError } from "../../../roles/process/command_line.ts";
-import { VERSION } from "../../../roles/process/version.ts";
+import { runCommand, UsageError } from "../../process/command_line.ts";
+import { VERSION } from "../../process/version.ts";
 import { compile, isTarget } from "./compile.ts";
 import { buildPackage } from "./npm.ts";
-import { ROOT, run, sha256 } from "../../../roles/tools/package/steps.ts";
-import { withCommit } from "./steps.ts";
+import { ROOT, run, sha256, withCommit } from "./steps.ts";
+import { createDirectory, replaceFile, syncPath } from "../../../storage/fs/durable_file.ts";
 
 /** What the Dockerfile copies, and the file itself. */
 const IMAGE_PARTS = [
@@ -24,8 +24,8 @@ async function packImage(root: string, dir: string): Promise<string> {
 }
 
 /** Makes everything in `dir`, then writes the sums. @throws {Error} At the first that fails. */
-export async function release(root: string, targets: readonly string[], dir: string) {
-  Deno.mkdirSync(dir, { recursive: true });
+async function release(root: string, targets: readonly string[], dir: string): Promise<string[]> {
+  createDirectory(dir);
   const names: string[] = [];
   for (const target of targets) {
     const name = `pegasus-${VERSION}-${target}`;
@@ -34,7 +34,8 @@ export async function release(root: string, targets: readonly string[], dir: str
   }
   names.push((await buildPackage(root, dir)).slice(dir.length + 1), await packImage(root, dir));
   const sums = names.map((name) => `${sha256(Deno.readFileSync(`${dir}/${name}`))}  ${name}\n`);
-  Deno.writeTextFileSync(`${dir}/SHA256SUMS`, sums.join(""));
+  for (const name of names) syncPath(`${dir}/${name}`);
+  replaceFile(`${dir}/SHA256SUMS`, sums.join(""));
   return sums;
 }
 

@@ -102,6 +102,14 @@ function compile(root, staging) {
   addCommonJs(staging);
   fs.rmSync(path.join(root, "dist/node"), { recursive: true, force: true });
   fs.cpSync(path.join(staging, "out"), path.join(root, "dist/node"), { recursive: true });
+  if (process.env.npm_config_global !== "true" && process.env.npm_config_location !== "global") {
+    return;
+  }
+  // The link that unlinkClone() removes has displaced the dependencies that npm had already installed.
+  for (const name of Object.keys(dependencies)) {
+    const target = path.join(root, "dist/node/node_modules", name);
+    fs.cpSync(path.join(staging, "node_modules", name), target, { recursive: true });
+  }
 }
 
 /** Packs the server's sources for the `pegasus` command (pegasus.sh), which installs the runtime on its first run. */

@@ -1,10 +1,9 @@
 // `deno task package`: writes the program as one self-extracting file, dist/pegasus.
 
 import { resolve } from "node:path";
-import { runCommand } from "../../../roles/process/command_line.ts";
-import { pack } from "../../../roles/tools/package/pack.ts";
-import { ROOT } from "../../../roles/tools/package/steps.ts";
-import { sizeOf } from "./steps.ts";
+import { runCommand } from "../../process/command_line.ts";
+import { pack } from "./pack.ts";
+import { ROOT, sizeOf } from "./steps.ts";
 
 async function main(): Promise<void> {
   const output = resolve("dist/pegasus");

@@ -4,12 +4,12 @@
 
 import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
-import { refuseWords, runCommand } from "../../../roles/process/command_line.ts";
-import { V8_FLAGS } from "../../../roles/process/runtime_flags.ts";
-import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
-import { ROOT, run } from "../../../roles/tools/package/steps.ts";
-import { sizeOf, withCommit } from "./steps.ts";
-import { TARGETS, unusedIn } from "../../../roles/tools/package/targets.ts";
+import { refuseWords, runCommand } from "../../process/command_line.ts";
+import { V8_FLAGS } from "../../process/runtime_flags.ts";
+import { buildAddonIfPossible } from "../engine/build.ts";
+import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
+import { TARGETS, unusedIn } from "./targets.ts";
+import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */
 const STACK_BYTES = 64 * 1024 * 1024;
@@ -90,7 +90,7 @@ function compilerArgs(root: string, target: string, output: string, addon?: stri
 export async function compile(root: string, target: string, output: string): Promise<void> {
   const stub = Deno.env.get("DENORT_BIN");
   if (stub !== undefined) checkStub(stub, target);
-  Deno.mkdirSync(dirname(output), { recursive: true });
+  createDirectory(dirname(output));
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
   const addon = await buildAddonIfPossible(target);
@@ -99,7 +99,7 @@ export async function compile(root: string, target: string, output: string): Pro
   if (target === Deno.build.target) {
     await run([part, "--version"], {}, () => "The executable does not start:");
   }
-  Deno.renameSync(part, output);
+  publishFile(part, output);
 }
 
 function explain(said: string, target: string): string {
