@@ -61,23 +61,75 @@ export function chooseCluster(
     "Choose the lost cluster's data with --lost_cluster, or one backup with -t ID";
 }
 
-/** The backups of each cluster, oldest first. */
+/**
+ * The backups of each cluster, oldest first. An identity alone does not tell clusters apart, because builds up to 6052a369 wrote
+ * none, and a cluster gets a new one when it rebuilds its metadata store.
+ */
 function groupByCluster(
   shelf: readonly ShelfEntry[],
   { identities, tables }: RestoringCluster,
 ): { own: ShelfEntry[]; earlier: ShelfEntry[][] } {
-  const groups = Map.groupBy(shelf.toSorted((a, b) => a.backup - b.backup), (one) => one.identity);
-  // Builds up to 6052a369 wrote no identity, so their backups are recognized by their tables.
-  const unsigned = groups.get(undefined) ?? [];
-  const isUnsignedOwn = unsigned.some((entry) =>
-    entry.tables.some((table) => tables.some((own) => isSame(own, table)))
+  const isOwn = ({ identity }: ShelfEntry): boolean => identities.includes(identity!);
+  const ownTables = [...tables, ...tablesIn(shelf.filter(isOwn))];
+  const own: ShelfEntry[] = [];
+  const earlier: ShelfEntry[][] = [];
+  for (const run of runsOfIdentity(shelf)) {
+    const { identity } = run[0]!;
+    if (identity === undefined ? overlaps(tablesIn(run), ownTables) : isOwn(run[0]!)) {
+      own.push(...run);
+      continue;
+    }
+    const last = earlier.at(-1);
+    const cluster = earlier.findLast((backups) => isSameCluster(backups, run)) ??
+      (last !== undefined && mayContinue(last, run) ? last : undefined);
+    if (cluster === undefined) earlier.push(run);
+    else cluster.push(...run);
+  }
+  return { own, earlier };
+}
+
+/** Sorts backups by age, and splits them wherever the identity changes. */
+function runsOfIdentity(shelf: readonly ShelfEntry[]): ShelfEntry[][] {
+  const runs: ShelfEntry[][] = [];
+  for (const entry of shelf.toSorted((a, b) => a.backup - b.backup)) {
+    const run = runs.at(-1);
+    if (run !== undefined && run[0]!.identity === entry.identity) run.push(entry);
+    else runs.push([entry]);
+  }
+  return runs;
+}
+
+/** Each table of some backups once, as it is in the last of them. */
+function tablesIn(backups: readonly ShelfEntry[]): BackedUpTable[] {
+  const tables = backups.flatMap((entry) => entry.tables);
+  return [...new Map(tables.map((table) => [`${table.id} ${table.createdAt}`, table])).values()];
+}
+
+function overlaps(some: readonly Known[], others: readonly Known[]): boolean {
+  return some.some((table) => others.some((other) => isSame(table, other)));
+}
+
+/** Whether an identity or a table proves that one cluster made both series of backups. */
+function isSameCluster(before: readonly ShelfEntry[], run: readonly ShelfEntry[]): boolean {
+  const { identity } = run[0]!;
+  return (identity !== undefined && before.some((entry) => entry.identity === identity)) ||
+    overlaps(tablesIn(before).filter(({ createdAt }) => createdAt), tablesIn(run));
+}
+
+/**
+ * Whether an upgrade or a rollback may lie between backups that have no table in common. They count as one cluster's unless
+ * something contradicts that, because a restore would otherwise omit the tables of the older ones.
+ */
+function mayContinue(before: readonly ShelfEntry[], run: readonly ShelfEntry[]): boolean {
+  const { identity, isRecovering } = run[0]!;
+  if (isRecovering || (identity !== undefined && before.at(-1)!.identity !== undefined)) {
+    return false;
+  }
+  const older = tablesIn(before);
+  // A cluster assigns table IDs in ascending order, and its replacement starts again at 1.
+  return !tablesIn(run).some(({ id, createdAt = 0 }) =>
+    older.some((old) => id <= old.id && createdAt > (old.createdAt || Infinity))
   );
-  const isOwn = (identity: string | undefined): boolean =>
-    identity === undefined ? isUnsignedOwn : identities.includes(identity);
-  return {
-    own: [...groups].flatMap(([identity, backups]) => isOwn(identity) ? backups : []),
-    earlier: [...groups].filter(([identity]) => !isOwn(identity)).map(([, backups]) => backups),
-  };
 }
 
 /**
@@ -130,6 +182,36 @@ export function lastTables(backups: readonly ShelfEntry[], untilMs: number): str
     for (const { id, name } of entry.tables) names.set(id, name);
   }
   return [...new Set(names.values())];
+}
+
+/** The names of a lost cluster's tables. */
+export interface LostTables {
+  readonly restorable: readonly string[];
+  /** These have a log archive, but the cluster was lost before their first backup. */
+  readonly missing: readonly string[];
+}
+
+/** {@link lastTables}, completed by the tables of the last restore point before `untilMs`. */
+export function lostTablesOf(
+  backups: readonly ShelfEntry[],
+  untilMs: number,
+  point:
+    | { readonly at: number; readonly tables: readonly (Known & { readonly name: string })[] }
+    | undefined,
+): LostTables {
+  const restorable = new Set(lastTables(backups, untilMs));
+  const missing: string[] = [];
+  const usable = backups.filter(({ cutAt }) => untilMs === 0 || cutAt <= untilMs);
+  const backedUp = tablesIn(usable);
+  // A policy's later backup knows better which tables have been dropped, and a point without a known table is another cluster's.
+  const isCurrent = point !== undefined && overlaps(point.tables, backedUp) &&
+    usable.every(({ policy, cutAt }) => !policy || cutAt <= point.at);
+  for (const table of isCurrent ? point.tables : []) {
+    const known = backedUp.find((one) => isSame(one, table));
+    if (known === undefined) missing.push(table.name);
+    else restorable.add(known.name);
+  }
+  return { restorable: [...restorable], missing };
 }
 
 /**

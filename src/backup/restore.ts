@@ -528,6 +528,7 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     group: record.group ?? 0,
     cluster: record.cluster,
     inconsistentBackup: cut === "partition" && record.untilUs === 0,
+    missingTables: [],
     lostCluster: record.isOfLostCluster ?? false,
   };
 }

@@ -4,7 +4,12 @@
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";
-import { chooseCluster, lastTables, type LostCluster } from "../../../src/backup/lost_cluster.ts";
+import {
+  chooseCluster,
+  type LostCluster,
+  type LostTables,
+  lostTablesOf,
+} from "../../../src/backup/lost_cluster.ts";
 import {
   historyOf,
   holderOf,
@@ -49,7 +54,7 @@ export interface FoundSource extends Source {
   /** The new table gets a higher ID. */
   readonly idAbove: number;
   /** If the source is a lost cluster, the names of all tables that it had. */
-  readonly lostTables?: readonly string[];
+  readonly lostTables?: LostTables;
 }
 
 interface Source {
@@ -91,7 +96,10 @@ export class RestoreSources {
     const lost = this.#lostCluster(asked, cluster, shelf);
     if (lost === undefined) return { ...await this.#findIn(shelf, asked, cluster), idAbove };
     const found = await this.#findLost(lost, asked, cluster);
-    return { ...found, idAbove, lostTables: lastTables(lost.backups, asked.untilMs) };
+    const points = asked.table === "" ? await this.#options.shelf.points(asked.store, cluster) : [];
+    const last = points.find(({ at }) => at < lost.replacedAt && at <= (asked.untilMs || Infinity));
+    const point = last && await this.#options.shelf.point(asked.store, cluster, last.object);
+    return { ...found, idAbove, lostTables: lostTablesOf(lost.backups, asked.untilMs, point) };
   }
 
   /** The earlier cluster whose data the request is for, if it is not for this cluster's. */

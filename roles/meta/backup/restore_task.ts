@@ -399,7 +399,9 @@ export class RestoreTask implements LeaderTask {
     if (asked.dryRun) {
       const info = infoOf(first, clock.now().mono);
       const all = asked.table === "" ? sources[0]!.lostTables : undefined;
-      return all === undefined ? info : { ...info, tables: [...all] };
+      return all === undefined
+        ? info
+        : { ...info, tables: [...all.restorable], missingTables: [...all.missing] };
     }
     if (asked.work === "restore") await this.#register(runs, own);
     if (this.#reign !== own) throw new StoreError(Err.OUTCOME_UNKNOWN, BEGUN_ANEW);
@@ -440,7 +442,7 @@ export class RestoreTask implements LeaderTask {
       lostCluster: lostTables !== undefined,
     });
     const found: FoundSource[] = [];
-    for (const table of lostTables ?? tablesOf(source, []).map(({ name }) => name)) {
+    for (const table of lostTables?.restorable ?? tablesOf(source, []).map(({ name }) => name)) {
       found.push(await this.#sources.find({ ...asked, ...choice, table }, cluster));
     }
     return found;

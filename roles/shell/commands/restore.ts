@@ -147,8 +147,18 @@ const restoreApp: Command = {
       infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
     }
     answerInfos(context, infos);
+    reportMissing(context, plan);
   },
 };
+
+/** Fails the command if the lost cluster had tables that are in no backup. */
+function reportMissing(context: Context, { missingTables }: RestoreInfo): void {
+  if (missingTables.length === 0) return;
+  context.isNegative = true;
+  context.warn(
+    `Cannot restore ${missingTables.join(", ")}: the lost cluster had made no backup yet`,
+  );
+}
 
 /** What the meta leader would restore. */
 async function planOf(context: Context, options: RestoreOptions): Promise<RestoreInfo> {
@@ -203,6 +213,7 @@ async function dryRun(context: Context, options: RestoreOptions): Promise<void> 
     : `The restore would fail: ${info.detail}`;
   context.isNegative = info.state !== "done";
   context.answer(info as unknown as Json, text);
+  reportMissing(context, plan);
 }
 
 /** Shows how far one is until it ends. */

@@ -65,6 +65,8 @@ export const restoreInfo = struct({
   lostCluster: withDefault(bool, false),
   /** The rows are those of a backup in which each partition has its own snapshot time. */
   inconsistentBackup: withDefault(bool, false),
+  /** In a dry run for all tables of a lost cluster, those that cannot be restored because they have no backup. */
+  missingTables: withDefault(list(str), []),
 });
 export type RestoreInfo = Of<typeof restoreInfo>;
 

@@ -1,7 +1,12 @@
 // Whose backups a restore uses when a repository has those of a lost cluster and of its replacement.
 
 import assert from "node:assert/strict";
-import { chooseCluster, lastTables, sharedChoice } from "../../../src/backup/lost_cluster.ts";
+import {
+  chooseCluster,
+  lastTables,
+  lostTablesOf,
+  sharedChoice,
+} from "../../../src/backup/lost_cluster.ts";
 import type { ShelfEntry } from "../../../src/backup/restore_plan.ts";
 
 /** @param tables Such as "orders:1", with a trailing "-" if the table is empty */
@@ -19,7 +24,7 @@ function backup(
     policy: "nightly",
     tables: tables.split(" ").map((text) => {
       const [name, id] = text.split(":") as [string, string];
-      const createdAt = identity === "new" ? 2 : 1;
+      const createdAt = ["new", "abandoned", "second"].indexOf(identity) + 2;
       return { name, id: parseInt(id), createdAt, lastUs: 0, isEmpty: id.endsWith("-") };
     }),
     ...more,
@@ -95,4 +100,41 @@ Deno.test("a restore of all tables to a time does not ignore the restore points"
   const found = { backup: 7, at: 7, lostCluster: false };
   assert.deepEqual(sharedChoice({}, found), { backup: 7 });
   assert.deepEqual(sharedChoice({ untilMs: 9 }, found), { backup: 0 });
+});
+
+Deno.test("an upgrade, a rollback or a rebuilt metadata store does not divide a lost cluster", () => {
+  const manual = { policy: "" };
+  const before = backup(10, undefined, "orders:1 users:2");
+  for (const table of ["", "orders", "users"]) {
+    for (const tables of ["users:2", "added:3"]) {
+      const upgraded = [before, backup(20, "old", tables, manual)];
+      assert.deepEqual(choose(upgraded, { table }), [10, 20]);
+      assert.deepEqual(choose([...upgraded, backup(30, undefined, "late:4")], { table }), [
+        10,
+        20,
+        30,
+      ]);
+    }
+    assert.deepEqual(choose([LOST, backup(20, "rebuilt", "users:2", manual)], { table }), [10, 20]);
+  }
+});
+
+Deno.test("a replacement does not continue the backups of an earlier build", () => {
+  const before = backup(10, undefined, "orders:1 users:2");
+  assert.deepEqual(choose([before, backup(20, "abandoned", "orders:1-")]), [10]);
+  assert.deepEqual(choose([before, backup(20, "abandoned", "orders:3", RECOVERING)]), [10]);
+  assert.deepEqual(choose([before, backup(20, "new", "orders:3-")]), [10]);
+});
+
+Deno.test("the last restore point reveals tables that a policy's last backup lacks", () => {
+  const backups = [LOST, backup(20, "old", "orders:1")];
+  const { tables } = backup(30, "old", "orders:1 users:2 fresh:3");
+  assert.deepEqual(lostTablesOf(backups, 0, { at: 30, tables }), {
+    restorable: ["orders", "users"],
+    missing: ["fresh"],
+  });
+  const foreign = { at: 30, tables: backup(30, "new", "other:1").tables };
+  for (const point of [undefined, { at: 15, tables }, foreign]) {
+    assert.deepEqual(lostTablesOf(backups, 0, point), { restorable: ["orders"], missing: [] });
+  }
 });

@@ -110,7 +110,7 @@ virtualTest("commands that wait say for what", async () => {
     ...{ partsDone: 0, rows: 0, bytesAll: 0, bytesDone: 0, startedAt: 1, endedAt: 0, former: "" },
     ...{ skipped: [], access: "", lacksSince: 0, partialTransactions: false },
     ...{ replicaCount: 3, reducedFrom: 0, group: 0 },
-    ...{ cluster: "test", lostCluster: false, inconsistentBackup: false },
+    ...{ cluster: "test", lostCluster: false, inconsistentBackup: false, missingTables: [] },
   };
   const split = { partitionCount: 4, splitTo: 8, done: 0, next: "1.0", waitsMs: 1, paused: true };
   const answers: Record<string, unknown> = {
