@@ -57,10 +57,13 @@ function isMatch(
     if (expireTs === 0) return rule.min === 0 && rule.max === 0;
     return now + rule.min <= expireTs && expireTs <= now + rule.max;
   }
-  // In another database, a pattern sees the stored hash key, so that a prefix does not delete the keys of another application.
-  const isNamed = rule.on === "hashKey" && name !== undefined &&
-    (name.database === 0 || rule.allDatabases);
-  const key = isNamed ? name.key : row[rule.on];
+  if (rule.on === "sortKey" || name === undefined) return hasPattern(row[rule.on], rule);
+  // In another database, the stored hash key must match too, so that a prefix does not delete the keys of another application.
+  return hasPattern(name.key, rule) &&
+    (name.database === 0 || rule.allDatabases || hasPattern(row.hashKey, rule));
+}
+
+function hasPattern(key: Uint8Array, rule: Exclude<RowRule, { on: "life" }>): boolean {
   switch (rule.match) {
     case "anywhere":
       return containsBytes(key, rule.pattern);

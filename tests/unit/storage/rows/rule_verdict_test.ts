@@ -11,6 +11,7 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
 import { memberKey } from "../../../../src/redis/evaluator/formats/heads.ts";
+import { hashKeyIn } from "../../../../src/redis/evaluator/key_rows/names.ts";
 
 /** Seconds since 2016. */
 const NOW = 5000;
@@ -110,4 +111,29 @@ Deno.test("A sort key pattern matches no row of a Redis key", () => {
     [EMPTY, field, utf8("sortkey")].map((sort) => on(sort, { hasCollections: true })),
     [undefined, undefined, "remove"],
   );
+});
+
+Deno.test("A hash key pattern never matches the bytes that are stored around a Redis key's name", () => {
+  for (const isSlotted of [false, true]) {
+    const layout = { hasCollections: true, isSlotted };
+    const databases = (rule) =>
+      [0, 3].filter((database) => {
+        const key = encodeKey(hashKeyIn(layout, { database, key: utf8("user:1") }), EMPTY);
+        const wallMs = (EPOCH_2016_SECONDS + NOW) * 1000;
+        return verdictOn([remove(rule)], key, encodeValue(EMPTY, 0, 1), wallMs, layout);
+      });
+    for (
+      const rule of [
+        hashKey("db"),
+        hashKey("{user"),
+        hashKey("}", "postfix"),
+        hashKey("\u00ff", "prefix"),
+      ]
+    ) {
+      assert.deepEqual(databases(rule), []);
+    }
+    assert.deepEqual(databases(hashKey("ser")), [0, 3]);
+    assert.deepEqual(databases(hashKey("user", "prefix")), [0]);
+    assert.deepEqual(databases({ ...hashKey("user", "prefix"), allDatabases: true }), [0, 3]);
+  }
 });
