@@ -66,6 +66,52 @@ const STORIES = {
     );
   },
 
+  async "a string that is too long for a row does not stop a scan of the table"(world) {
+    const { tags, client, shell } = world;
+    const table = client.table("tags");
+    await tags.call("setrange", "{t}log", 0, VALUE);
+    for (const bit of [2 ** 28, 2 ** 20, 1]) await tags.call("setbit", "{t}bits", bit, 1);
+    await tags.call("set", "{t}behind", "v");
+    const hashKeyFilter = { type: "anywhere", pattern: "{t}" };
+    const scan = (more) =>
+      Array.fromAsync(table.fullScan({ hashKeyFilter, batchSize: 1, ...more }));
+    const rows = await scan();
+    const stored = (await scan({ stored: true })).filter((row) =>
+      text(row.hashKey).endsWith("bits")
+    );
+    assert.equal(stored.length, 4);
+    assert.deepEqual(valuesOf(rows), [VALUE, ...valuesOf(stored), "v"]);
+    const { partitionCount } = await client.admin.tableConfig("tags");
+    for (const [i, { hashKey, sortKey }] of rows.entries()) {
+      const rest = Array.from(
+        { length: partitionCount },
+        (_, index) => scan({ partitions: [index], after: { hashKey, sortKey } }),
+      );
+      assert.deepEqual(valuesOf((await Promise.all(rest)).flat()), valuesOf(rows.slice(i + 1)));
+    }
+    await tags.call("setbit", "active", 2 ** 28, 1);
+    for (const command of ["redis_keys", "redis_keys --match active", "redis_value active"]) {
+      assert.match(
+        JSON.stringify((await shell("tags", command)).result),
+        /"size":33554433/,
+        command,
+      );
+    }
+    await shell("tags", "full_scan; rows; rows active; count_data -v prefix -z v");
+  },
+
+  async "native rows of a table with slots can be read together with the empty sort key"(
+    { client },
+  ) {
+    const table = client.table("slots");
+    await table.set("native", "a", "v");
+    const keys = ["", "a"].map((sortKey) => ({ hashKey: "native", sortKey }));
+    assert.deepEqual(valuesOf((await table.multiGet("native", ["", "a"])).rows), ["v"]);
+    assert.deepEqual(valuesOf(await table.batchGet(keys)), ["v"]);
+    await assert.rejects(table.multiGet("native", [""]), /another hash key/);
+    await table.del("native", "a");
+  },
+
   async "conditions compare the value, and a TTL can be set"(world) {
     const { tags, client } = world;
     const table = client.table("tags");

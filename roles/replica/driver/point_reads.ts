@@ -2,6 +2,8 @@
 // others are served, from a snapshot, so that the answer is of one moment all the same. Invariant: no bound of the
 // answer is exceeded, and what is missing in it lies behind its last row. docs/reference/data-operations.md, "Reads".
 
+import { latin } from "../../../src/base/bytes.ts";
+import { hashKeyOf, isHeadKey } from "../../../src/schema/key_format.ts";
 import { expireTsOf, isExpired } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
 import { checkMiss, wholeValue } from "../../../storage/rows/redis/native_reads.ts";
@@ -74,6 +76,7 @@ class Walk {
   #at = 0;
   #rows = 0;
   #bytes = 0;
+  #withSortKeys: ReadonlySet<string> | undefined;
 
   constructor(request: PointsRequest, source: Pick<Engine, "get">) {
     this.#request = request;
@@ -92,9 +95,19 @@ class Walk {
         if (!this.complete) return true;
         this.#bytes += add(i, wholeValue(redis, this.#source, key, stored), expireTsOf(stored));
         this.#rows++;
-      } else checkMiss(redis, key);
+      } else checkMiss(redis, key, (head) => this.#namesSortKeys(head));
       if (end !== Infinity && now() > end) return this.#at >= count;
     }
     return true;
+  }
+
+  /** Whether the request names a nonempty sort key under the hash key of `head`. */
+  #namesSortKeys(head: Uint8Array): boolean {
+    const { count, keyAt } = this.#request;
+    this.#withSortKeys ??= new Set(
+      Array.from({ length: count }, (_, i) => keyAt(i))
+        .filter((key) => !isHeadKey(key)).map((key) => latin(hashKeyOf(key)!)),
+    );
+    return this.#withSortKeys.has(latin(hashKeyOf(head)!));
   }
 }

@@ -35,7 +35,9 @@ import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
 import {
   checkMiss,
+  formOf,
   isInternalRow,
+  type RangeForm,
   RangeValues,
   wholeValue,
 } from "../../../storage/rows/redis/native_reads.ts";
@@ -200,11 +202,12 @@ export async function readMultiGetRange(
   let last: Uint8Array | undefined;
   let stopped = false;
   let complete = false;
-  const shows = shownRows(scope, request);
+  const form = formOf(scope.redis, request);
+  const shows = shownRows(scope, form);
   const iterator = scope.engine.range({ ...range, reverse, live: scope });
   const reader = new RangeReader(iterator, { ...scope, shows });
   const hasHead = request.startSortKey.length === 0 && request.startInclusive;
-  const values = hasHead ? rangeValues(scope, request) : undefined;
+  const values = hasHead && !noValue ? rangeValues(scope, form) : undefined;
   try {
     // One row more than wanted: only a row behind the limit makes the answer incomplete. And as many as were looked at so
     // far: 3000 expired rows in front of 10 wanted ones are fetched in 17 blocks instead of 273.
@@ -231,21 +234,14 @@ export async function readMultiGetRange(
   return { rows, complete, stoppedAt: complete || rows.count > 0 ? undefined : last };
 }
 
-/** Which rows a range has: those of its scope, without the chunks of Redis strings unless it asks for stored rows. */
-export function shownRows(
-  { redis, shows }: ReadScope,
-  { stored }: { readonly stored: boolean },
-): ReadScope["shows"] {
-  if (stored || redis?.hasCollections !== true) return shows;
-  return (key) => !isInternalRow(key) && shows?.(key) !== false;
+/** Which rows a range has: those of its scope that belong to its form. */
+export function shownRows({ shows }: ReadScope, form: RangeForm): ReadScope["shows"] {
+  return form === "stored" ? shows : (key) => !isInternalRow(key, form) && shows?.(key) !== false;
 }
 
-/** What assembles the chunked strings of a range; `undefined` if its values are returned as they are stored. */
-export function rangeValues(
-  { redis, engine }: ReadScope,
-  { stored, noValue }: { readonly stored: boolean; readonly noValue: boolean },
-): RangeValues | undefined {
-  return stored || noValue || redis?.hasCollections !== true ? undefined : new RangeValues(engine);
+/** What converts the values of a range; `undefined` if they are returned as they are stored. */
+export function rangeValues({ engine }: ReadScope, form: RangeForm): RangeValues | undefined {
+  return form === "stored" ? undefined : new RangeValues(engine, form);
 }
 
 /** Whether a read has to end where it is: its time is over, or its caller has left. @param deadline Monotonic ms */
@@ -273,7 +269,7 @@ export async function readSortKeyCount(
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
   const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
   const reader = new RangeReader(engine.range({ ...range, live: scope }), {
-    shows: shownRows(scope, { stored: false }),
+    shows: shownRows(scope, formOf(scope.redis, { stored: false })),
     readsAhead: true,
     atOnce: () => COUNTED_AT_ONCE,
   });

@@ -43,7 +43,11 @@ import {
   type ReadScope,
   shownRows,
 } from "./reads.ts";
-import type { RangeValues } from "../../../storage/rows/redis/native_reads.ts";
+import {
+  formOf,
+  type RangeForm,
+  type RangeValues,
+} from "../../../storage/rows/redis/native_reads.ts";
 
 /** Whose scan it is, as far as it ends with a connection. */
 export interface ScanClient {
@@ -138,7 +142,9 @@ export class ScanContexts {
     const bounds = scanRange(request);
     if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
     const { engine, nowSeconds, skipped, endOfTurn, isShared } = scope;
-    const shows = shownRows(scope, request);
+    const form = scanForm(scope, request);
+    const head = form === "fitting" ? headAt(scope, request.startKey) : undefined;
+    const shows = shownRows(scope, form);
     const range = { ...bounds, live: { nowSeconds, skipped } };
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;
@@ -149,7 +155,8 @@ export class ScanContexts {
     const options = { readsAhead: true, skipTo, atOnce, endOfTurn, shows, nowSeconds };
     const reader = new RangeReader(engine.range(range), options);
     const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
-    const values = request.countOnly ? undefined : rangeValues(scope, request);
+    const values = request.countOnly || request.noValue ? undefined : rangeValues(scope, form);
+    if (head !== undefined) values?.shows(...head, nowSeconds);
     const scan: OpenScan = { owner, client, reader, values, request, nowSeconds, ...idle };
     return await this.#run(scope, scan);
   }
@@ -259,6 +266,24 @@ export function spansHashKeys(startKey: Uint8Array, stopKey: Uint8Array): boolea
   return hashKey === undefined || compareBytes(stopKey, nextHashKey(hashKey)) > 0;
 }
 
+/** A string that is too long for a row fails only a scan that starts at it and is limited to its hash key. */
+function scanForm({ redis }: ReadScope, request: GetScannerRequest): RangeForm {
+  const { startKey, startInclusive, stopKey, hashKeyFilter, noValue, countOnly } = request;
+  const form = formOf(redis, request);
+  if (form !== "values" || noValue || countOnly || hashKeyFilter.type === "exact") return form;
+  const startsAtHead = startInclusive && decodeKey(startKey)?.sortKey.length === 0;
+  return startsAtHead && !spansHashKeys(startKey, stopKey) ? form : "fitting";
+}
+
+/** The head of the hash key in which a scan starts, because it may resume between the chunks of a string. */
+function headAt({ engine }: ReadScope, startKey: Uint8Array): Entry | undefined {
+  const hashKey = decodeKey(startKey)?.hashKey ?? EMPTY;
+  if (hashKey.length === 0 || hashKey.length > HASH_KEY_BYTES_MAX) return undefined;
+  const key = encodeKey(hashKey, EMPTY);
+  const stored = engine.get(key);
+  return stored && [key, stored];
+}
+
 async function readBatch(
   scope: ReadScope,
   scan: OpenScan,
@@ -280,7 +305,7 @@ async function readBatch(
     for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
       examined++;
       last = entry[0];
-      if (matches(entry, request, nowSeconds)) {
+      if (values?.shows(...entry, nowSeconds) !== false && matches(entry, request, nowSeconds)) {
         matched++;
         const value = values?.of(...entry);
         if (!request.countOnly) {

@@ -11,6 +11,7 @@ import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
 import { lifeLeft } from "../life.ts";
+import { hashKeyBatches } from "../redis/key_reader.ts";
 import { type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { HASH_KEY } from "./data.ts";
@@ -75,8 +76,12 @@ async function* hashKeyRows(
   const stop = args.bytes("stop") ?? EMPTY;
   const range = { start, startInclusive: mark === undefined, stop };
   const size = batchSize === undefined ? {} : { batchSize };
-  for await (const row of table.scan(hashKey, { ...range, ...size, returnExpireTs: true })) {
-    yield { row, mark: { count: 0, index: 0, hashKey, sortKey: row.sortKey } };
+  for await (
+    const rows of hashKeyBatches(table, hashKey, { ...range, ...size, returnExpireTs: true })
+  ) {
+    for (const row of rows) {
+      yield { row, mark: { count: 0, index: 0, hashKey, sortKey: row.sortKey } };
+    }
   }
 }
 

@@ -11,6 +11,7 @@ import { DEFAULT_LAYOUT, redisLayoutOf } from "../../../src/schema/redis_layout.
 import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
+import { hashKeyBatches } from "../redis/key_reader.ts";
 import type { Json } from "../render.ts";
 import { envsOf } from "./envs.ts";
 import { beginningOf, readMark, tableRows, writeMark } from "./page.ts";
@@ -21,6 +22,8 @@ const PAGE = { usual: 50, max: 1000 };
 const EXAMINED = { keys: 10_000, bytes: 32 * 1024 * 1024 };
 const BATCH = 200;
 const PREVIEW_BYTES = 200;
+/** The range that holds only the empty sort key. */
+const HEAD = { stop: Uint8Array.of(0), returnExpireTs: true };
 
 export const KEY_FACTS = {
   database: "int",
@@ -54,12 +57,10 @@ export async function keysNamed(
   const layout = redisLayoutOf(await envsOf(context)) ?? DEFAULT_LAYOUT;
   const rows = await Promise.all(
     databases.map((database) =>
-      context.table.batchGet([{ hashKey: hashKeyIn(layout, { database, key }), sortKey: EMPTY }], {
-        returnExpireTs: true,
-      })
+      Array.fromAsync(hashKeyBatches(context.table, hashKeyIn(layout, { database, key }), HEAD))
     ),
   );
-  return rows.flat().flatMap((row) => keyOf(context, row) ?? []);
+  return rows.flat(2).flatMap((row) => keyOf(context, row) ?? []);
 }
 
 /** A key for programs and for people. */

@@ -145,3 +145,24 @@ export async function* groupUnits(
   grouper.end();
   yield* take();
 }
+
+/** Scans a hash key as a scan of the table would: a Redis string that is too long for a row is returned as its stored rows. */
+export async function* hashKeyBatches(
+  table: Table,
+  hashKey: Uint8Array,
+  options: NonNullable<Parameters<Table["scan"]>[1]>,
+): AsyncGenerator<TableRow[], void> {
+  let hasRows = false;
+  try {
+    for await (const rows of table.scan(hashKey, options).batches()) {
+      hasRows ||= rows.length > 0;
+      yield rows;
+    }
+  } catch (error) {
+    // Such a string is the first row. Any other invalid request fails again.
+    if (hasRows || !(error instanceof StoreError) || error.code !== Err.INVALID_ARGUMENT) {
+      throw error;
+    }
+    yield* table.scan(hashKey, { ...options, stored: true }).batches();
+  }
+}

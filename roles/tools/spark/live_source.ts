@@ -6,7 +6,7 @@ import type { Scan, Table, TableRow } from "../../../src/client/mod.ts";
 import { containingName } from "../../../src/redis/evaluator/key_rows/names.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import type { ParquetRow } from "../../rows/parquet_write.ts";
-import { readKey } from "../../shell/redis/key_reader.ts";
+import { hashKeyBatches, readKey } from "../../shell/redis/key_reader.ts";
 import { connect } from "./connection.ts";
 import { keysByPartition, selectedKeys } from "./key_filter.ts";
 import { type Mapping, redisKeysOf } from "./mapping.ts";
@@ -91,7 +91,7 @@ async function* scanSlice(
     }
   }
   for (const key of hashKeys ?? []) {
-    if (key !== "") yield* table.scan(fromHex(key)!, how).batches();
+    if (key !== "") yield* hashKeyBatches(table, fromHex(key)!, how);
   }
 }
 

@@ -404,7 +404,14 @@ def _plain_options(given: Mapping[str, object]) -> dict[str, str]:
             continue
         if plain == "hashkey" and "hash_keys" in options:
             continue  # The executable refuses the combination.
+        if plain == "hashkey" and ast.unparse(ast.parse(text)) != text and text[0] != "b":
+            continue  # Python would print a collection differently, so this is one key.
         if plain == "hashkey" and "key" not in options:
+            if text[0] != "b":
+                raise ValueError(
+                    f'"{name}" is ambiguous: use hash_keys={text} for several keys, '
+                    f"or hash_keys={[text]} for the key with that text"
+                )
             items.append(text)  # Stored bytes may look like a literal.
         options["hash_keys"] = json.dumps(
             [{"base64": base64.b64encode(k).decode()} if isinstance(k, bytes) else k for k in items]

@@ -268,8 +268,8 @@ export const MultiGet = defineRpc({
     sortKeyFilter: filter,
     reverse: bool,
     ...readTail,
-    /** A range has the rows of Redis keys as they are stored, as it always has on older servers. */
-    stored: withDefault(bool, false),
+    /** A range has the rows of Redis keys as they are stored, as it always has on older servers. Clients up to 6052a369 omit it. */
+    stored: optional(bool),
   },
   response: {
     /** `key` is the sort key. Ascending, also when reading in reverse. Rows with a TTL have `expireTs`, except from older servers. */
@@ -349,7 +349,7 @@ export const GetScanner = defineRpc({
     /** When counting only: each batch has the last row that was looked at, without its value; older servers have none. */
     returnPlace: withDefault(bool, false),
     /** As in {@link MultiGet}. */
-    stored: withDefault(bool, false),
+    stored: optional(bool),
   },
   response: {
     /** 0: the scan is finished. Otherwise the single-use name of the next batch. */

@@ -3,7 +3,7 @@
 
 import { Err } from "../../../src/base/errors.ts";
 import { ExplainedRefusal } from "../../../src/replication/io.ts";
-import { compareBytes, EMPTY, fromUtf8 } from "../../../src/base/bytes.ts";
+import { compareBytes, EMPTY, fromUtf8, startsWithBytes } from "../../../src/base/bytes.ts";
 import {
   CHUNK_BYTES,
   chunkName,
@@ -24,7 +24,7 @@ import {
 import { decodeKey, encodeKey, hashKeyOf, isHeadKey } from "../../../src/schema/key_format.ts";
 import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
-import { expireTsOf, userDataOf } from "../../../src/schema/value_format.ts";
+import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import {
   type Engine,
   type EngineIterator,
@@ -36,22 +36,58 @@ import { isMisplaced } from "./placement.ts";
 /** A read has no correct result. A retry would not help. */
 export class UnreadableKey extends ExplainedRefusal {}
 
-/** Call it for a row that does not exist. @throws {UnreadableKey} If a Redis key of that name would have another hash key */
-export function checkMiss(layout: RedisLayout | undefined, key: Uint8Array): void {
-  if (
-    layout === undefined || !(layout.isSlotted || layout.colocation) || !isMisplaced(key, layout)
-  ) return;
+/**
+ * Call it for a row that does not exist.
+ *
+ * @param isNative Whether the request names other sort keys of the row's hash key, and is therefore not for a Redis key
+ * @throws {UnreadableKey} If a Redis key of that name would have another hash key
+ */
+export function checkMiss(
+  layout: RedisLayout | undefined,
+  key: Uint8Array,
+  isNative?: (key: Uint8Array) => boolean,
+): void {
+  if (layout === undefined || !(layout.isSlotted || layout.colocation)) return;
+  if (!isMisplaced(key, layout) || isNative?.(key)) return;
   throw new UnreadableKey(
     Err.INVALID_ARGUMENT,
     "The table places Redis keys by slot or prefix, so this key is stored under another hash key. Read it with a Redis client",
   );
 }
 
-/** Whether a row of a table with collections is left out of ranges, because the head that a read returns does not refer to it. */
-export function isInternalRow(key: Uint8Array): boolean {
+/**
+ * How a range presents Redis keys:
+ * - `stored`: as they are stored, which is also the form of change feeds;
+ * - `unindexed`: the same without the rank indexes of sets and hashes;
+ * - `values`: as `unindexed`, but a chunked string is one row, and one that is too long for a row is an error;
+ * - `fitting`: as `values`, but a string that is too long keeps its stored rows.
+ */
+export type RangeForm = "stored" | "unindexed" | "values" | "fitting";
+
+/**
+ * The form that a request asks for. Clients up to 6052a369 omit `stored`, and expect stored rows. Their row tools know no index of
+ * sets and hashes, but their change feeds, which ask for versions, go on to deliver the changes of that index.
+ */
+export function formOf(
+  layout: RedisLayout | undefined,
+  { stored, returnVersion }: {
+    readonly stored: boolean | undefined;
+    readonly returnVersion?: boolean;
+  },
+): RangeForm {
+  if (layout?.hasCollections !== true || (stored ?? returnVersion)) return "stored";
+  return stored === undefined ? "unindexed" : "values";
+}
+
+/** Whether a form other than `stored` leaves a row out whatever its head is. See also {@link RangeValues.shows}. */
+export function isInternalRow(key: Uint8Array, form: RangeForm): boolean {
+  const kind = memberKindOf(key);
+  return kind === "nameRank" || (kind === "chunk" && form === "values");
+}
+
+function memberKindOf(key: Uint8Array): ReturnType<typeof kindOf> | undefined {
   const { hashKey, sortKey } = decodeKey(key) ?? { hashKey: EMPTY, sortKey: EMPTY };
-  const kind = hashKey.length > 0 && generationOf(sortKey) !== undefined && kindOf(sortKey);
-  return kind === "chunk" || kind === "nameRank";
+  return hashKey.length > 0 && generationOf(sortKey) !== undefined ? kindOf(sortKey) : undefined;
 }
 
 /** Returns the value of an unexpired row. A chunked string is assembled from `rows`. @throws {UnreadableKey} If it is too long */
@@ -64,6 +100,7 @@ export function wholeValue(
   if (layout?.hasCollections !== true) return userDataOf(stored);
   const head = chunkedHead(key, stored);
   if (head === undefined) return rowValue(key, stored);
+  checkLength(key, head);
   const value = new Uint8Array(head.length);
   for (let chunk = 0; chunk * CHUNK_BYTES < head.length; chunk++) {
     const row = rows.get(chunkKey(key, head, chunk));
@@ -76,16 +113,35 @@ export function wholeValue(
 export class RangeValues {
   /** The chunks of a string may be outside the range, so they are read by a second iterator over the same snapshot. */
   readonly #chunks: EngineIterator;
+  readonly #form: RangeForm;
+  /** The common prefix of the chunks of the last string that was too long for a row. */
+  #shownChunks: Uint8Array | undefined;
 
   /** @throws {EngineError} */
-  constructor(engine: Pick<Engine, "range">) {
+  constructor(engine: Pick<Engine, "range">, form: RangeForm) {
     this.#chunks = engine.range({ lt: META_KEY_PREFIX });
+    this.#form = form;
+  }
+
+  /** Whether a row is part of the range. Call it for every row in ascending order, starting with the head of the first one. */
+  shows(key: Uint8Array, stored: Uint8Array, nowSeconds: number): boolean {
+    if (this.#form !== "fitting") return true;
+    const head = chunkedHead(key, stored);
+    if (head !== undefined && isTooLong(head) && !isExpired(stored, nowSeconds)) {
+      this.#shownChunks = encodeKey(hashKeyOf(key)!, memberKey(head.generation, "chunk", EMPTY));
+    }
+    return memberKindOf(key) !== "chunk" ||
+      (this.#shownChunks !== undefined && startsWithBytes(key, this.#shownChunks));
   }
 
   /** As {@link wholeValue}. The result is a promise only for a chunked string. @throws {UnreadableKey | EngineError} */
   of(key: Uint8Array, stored: Uint8Array): Uint8Array | Promise<Uint8Array> {
-    const head = chunkedHead(key, stored);
-    return head === undefined ? rowValue(key, stored) : this.#assemble(key, head);
+    const head = this.#form === "unindexed" ? undefined : chunkedHead(key, stored);
+    if (head === undefined || (this.#form === "fitting" && isTooLong(head))) {
+      return rowValue(key, stored);
+    }
+    checkLength(key, head);
+    return this.#assemble(key, head);
   }
 
   async #assemble(key: Uint8Array, head: ChunkedHead): Promise<Uint8Array> {
@@ -120,14 +176,22 @@ function rowValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
   return isHeadKey(key) ? withoutNameIndex(userDataOf(stored)) : userDataOf(stored);
 }
 
-/** @returns `undefined` unless the row is the head of a chunked string. @throws {UnreadableKey} If that is too long for a row */
+/** @returns `undefined` unless the row is the head of a chunked string. */
 function chunkedHead(key: Uint8Array, stored: Uint8Array): ChunkedHead | undefined {
   if (!isHeadKey(key)) return undefined;
   const head = decodeHead(userDataOf(stored), expireTsOf(stored));
   if (typeof head === "string" || head.type !== "string" || isPlainString(head)) return undefined;
   // The row tools read the head of a key that they are staging.
-  if (head.expireMs === STAGING_EXPIRE_MS) return undefined;
-  if (head.length <= REDIS_VALUE_BYTES_MAX) return head;
+  return head.expireMs === STAGING_EXPIRE_MS ? undefined : head;
+}
+
+function isTooLong({ length }: ChunkedHead): boolean {
+  return length > REDIS_VALUE_BYTES_MAX;
+}
+
+/** @throws {UnreadableKey} If the string is too long for a row */
+function checkLength(key: Uint8Array, head: ChunkedHead): void {
+  if (!isTooLong(head)) return;
   const name = JSON.stringify(fromUtf8(keyFrom(hashKeyOf(key)!).subarray(0, SHOWN_NAME_BYTES)));
   throw new UnreadableKey(
     Err.INVALID_ARGUMENT,

@@ -123,6 +123,9 @@ def the_examples_of_the_manual_work() -> None:
     equal(run(compare, some, sql, redis), [4, 2, "Ada", "user7"])
     equal([scope[name].rdd.getNumPartitions() for name in ("live", "some")], [2, 2])
     equal(read("users", hash_key=7).rdd.getNumPartitions(), 1)
+    equal(read("users", hash_key="[7,8]").count(), 0)
+    with raises(Exception, "is ambiguous: use hash_keys"):
+        read("users", hash_key="[7, 8]").count()
     with raises(Exception, "The write has no options.*TEMPORARY VIEW"):
         spark.sql("CREATE TABLE copy USING pegasus AS SELECT * FROM names")
     run(write)

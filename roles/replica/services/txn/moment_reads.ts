@@ -115,10 +115,11 @@ function rowsOf(
   redis: RedisLayout | undefined,
 ): Pick<Result, "values" | "headers"> {
   const keys = sortKeys.map((sortKey) => encodeKey(hashKey, sortKey));
+  const isNative = sortKeys.some(({ length }) => length > 0);
   const rows = keys.map((key) => {
     const stored = engine.get(key);
     if (stored !== undefined && !isExpired(stored, nowSeconds)) return stored;
-    return void checkMiss(redis, key);
+    return void checkMiss(redis, key, () => isNative);
   });
   return {
     values: rows.map((row, i) => row && wholeValue(redis, engine, keys[i]!, row)),
