@@ -156,6 +156,10 @@ groups:
         expr: increase(pegasus_replica_events_total{event="condemned"}[15m]) > 0
         labels: { severity: ticket }
         annotations: { summary: "{{ $labels.instance }} quarantined {{ $value }} corrupt replicas" }
+      - alert: PegasusReplicaCopyRestarted
+        expr: increase(pegasus_replica_events_total{event="copyRestarted"}[15m]) > 0
+        labels: { severity: ticket }
+        annotations: { summary: "{{ $labels.instance }} restarted {{ $value }} replica copies" }
       - alert: PegasusLastCopyDamaged
         expr: pegasus_engine_damaged > 0
         labels: { severity: page }

@@ -103,6 +103,7 @@ const REPLICATION = {
     name: "pegasus_replica_events_total",
     labels: ["event"],
     doc: "Replica events, by name, including ballot, reconcile, learn (catch-up started), " +
+      "copyRestarted (a snapshot is copied again), " +
       "learned, gap, reconfigure (a member was removed) and condemned (the replica is " +
       "corrupt)",
   }),

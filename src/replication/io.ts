@@ -138,6 +138,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
     readonly kind: "fetchFailed";
     readonly signature: number;
     readonly local: boolean;
+    /** The connection failed, which says nothing about the primary's log or files. @default false */
+    readonly isInterrupted?: boolean;
     readonly reason: string;
   }
   /** What meta says now (config sync). The newest persisted configuration; self may be no member. */
@@ -349,6 +351,8 @@ export type NoteName =
   | "learn"
   | "learned"
   | "learnerForgotten"
+  /** A learner has discarded a snapshot, or a part of one, and copies another. */
+  | "copyRestarted"
   | "reconfigure"
   | "rejoin"
   | "tail"
@@ -634,6 +638,8 @@ export type ReplicaMachine =
     readonly takesIn?: boolean;
     /** It is the primary, and another replica is catching up from it. @default false */
     readonly hasLearners?: boolean;
+    /** The first mutation that one of its learners may still fetch. @default Infinity */
+    readonly learnersNeedFrom?: Decree;
     /** Signature of a learner, or 0: images and logs are for learners only. */
     learnerSignature(node: NodeId): number;
   };

@@ -288,6 +288,7 @@ export function onImageInstalled(
   const learner = s.learner;
   if (learner !== undefined && s.status === "learner") {
     learner.isCompared = true;
+    learner.avoidsLog = false;
     retryNow(s, learner);
     tickLearner(s);
   }
@@ -325,11 +326,11 @@ export function onLogFetched(
  */
 export function onFetchFailed(
   s: ReplicaState,
-  { signature }: Extract<ReplicaEvent, { kind: "fetchFailed" }>,
+  { signature, isInterrupted }: Extract<ReplicaEvent, { kind: "fetchFailed" }>,
 ): void {
   const learner = s.learner;
   if (learner?.signature !== signature || learner.phase !== "fetching") return;
   learner.phase = "asking";
-  learner.avoidsLog = !learner.avoidsLog;
+  if (isInterrupted !== true) learner.avoidsLog = !learner.avoidsLog;
   learner.retryAt = s.now + s.settings.learnRetryMs;
 }

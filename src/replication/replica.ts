@@ -200,6 +200,9 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     return this.#s.status === "primary" &&
       this.#s.learners.values().some(({ trail }) => trail?.needsImage !== false);
   }
+  get learnersNeedFrom(): Decree {
+    return Math.min(...this.#s.learners.values().map(({ needsFrom }) => needsFrom));
+  }
   get others(): readonly NodeId[] {
     const { status, config: { primary, secondaries }, primaryNode, self } = this.#s;
     const leaders = status === "primary" ? [] : [primary, primaryNode];
@@ -316,7 +319,10 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
 
   /** Signature of a learner, or 0: serving an image or log to anybody else is refused. */
   learnerSignature(node: NodeId): number {
-    return this.#s.status === "primary" ? this.#s.learners.get(node)?.signature ?? 0 : 0;
+    const { status, transient, reigning, learners } = this.#s;
+    // A copy consists of committed data, so it continues while the primary changes the configuration.
+    const isServed = status === "primary" || (transient && reigning);
+    return isServed ? learners.get(node)?.signature ?? 0 : 0;
   }
 
   report(): Omit<ReplicaReport, "bytes" | "disk" | "foreignRows"> {

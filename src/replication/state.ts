@@ -60,6 +60,8 @@ export interface Learner extends Receiver {
   prepareStart: Decree;
   /** Answers in a row that did not bring it to the end of what is committed. */
   rounds: number;
+  /** The first mutation that it may still fetch from the log (§11.11). */
+  needsFrom: Decree;
   /** The learner says it holds everything. */
   completed: boolean;
   /** When it was first asked to respond because another server wants its place, monotonic ms. */
@@ -210,7 +212,7 @@ export interface LearnerState {
   readonly signature: number;
   phase: LearnPhase;
   prepareStart: Decree;
-  /** Copies an image where the primary offers its log. Changes with every copy that fails. */
+  /** Copies an image where the primary offers its log. Changes with every copy that the primary cannot serve. */
   avoidsLog: boolean;
   /** When to ask again, monotonic ms. */
   retryAt: number;

@@ -107,6 +107,7 @@ function newLearner(s: ReplicaState, node: NodeId): Learner {
     signature: s.signatureCounter,
     prepareStart: 0,
     rounds: 0,
+    needsFrom: 1,
     completed: false,
     probedAt: -Infinity,
     trail: undefined,
@@ -199,6 +200,7 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
     if (message.applied === list.committed) return void (trail.request = message);
   }
   const start = message.applied + 1;
+  learner.needsFrom = start;
   const isBehindIngest = start > s.sessions.ingested.decree;
   // Earlier mutations have rows of the other half, also where they have been removed (§18.5).
   const isOwn = start > s.splitDecree;
@@ -210,6 +212,7 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
   const logged = isBehindIngest && isLogged && first > s.splitDecree;
   learner.rounds = logged ? learner.rounds + 1 : 0;
   if (trail !== undefined) trail.needsImage = !logged;
+  if (!logged) learner.needsFrom = s.applied + 1;
   tryCommit(s);
   reply(s, message, { source: logged ? "log" : "image" });
 }

@@ -10,6 +10,14 @@ export const LOG_SHARE = 1 / 8;
 /** A server with less data than this may still keep this much log, so that a short outage needs no snapshots. */
 export const SMALL_SERVER_BYTES = 256 * 1024 * 1024;
 
+/**
+ * The most log that a primary retains for its learners. While a snapshot is copied faster than the log grows, less than its
+ * size is logged, so a learner that is further behind than this is stuck.
+ */
+export function learnerLogBytes(replicaBytes: number): number {
+  return Math.max(1024 * 1024 * 1024, 2 * replicaBytes);
+}
+
 /** Ages are known to within this fraction of the retention time. */
 const MARKS = 32;
 

@@ -11,6 +11,7 @@ import type { LogHold } from "../../src/schema/log_hold.ts";
 import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
+import { learnerLogBytes } from "../../src/space/log_reserve.ts";
 import type { ReplicaEngine } from "../engine/engine.ts";
 import type { LogRecord } from "../wal/log.ts";
 import type { OlderLog } from "../wal/older_log.ts";
@@ -31,6 +32,15 @@ export interface ReserveLimits extends LogWindow {
 /** Makes a store retain as much log as the table setting `changes.keep` specifies. */
 export function keepChanges(store: Pick<ReplicaStore, "keepLog">, { changes }: TableEnvs): void {
   store.keepLog("changes", changes.bytes === 0 ? Infinity : 1, changes.bytes);
+}
+
+/** Makes a store retain the log that the learners of its replica still need, and releases it when there are none. */
+export function keepLearnerLog({ store, core, bytes }: {
+  readonly store: Pick<ReplicaStore, "keepLog">;
+  readonly core: { readonly learnersNeedFrom?: Decree };
+  readonly bytes: number;
+}): void {
+  store.keepLog("learners", core.learnersNeedFrom ?? Infinity, learnerLogBytes(bytes));
 }
 
 /** What a checkpoint makes durable. */

@@ -140,6 +140,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get hasLearners() {
     return this.core.hasLearners;
   }
+  get learnersNeedFrom() {
+    return this.core.learnersNeedFrom;
+  }
   get areHoldsKept() {
     return this.core.areHoldsKept;
   }

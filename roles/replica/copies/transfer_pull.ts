@@ -2,7 +2,7 @@
 // again for what got lost. Invariant: nothing is used before its checksum and its place in the order are
 // right. The serving side is transfer_source.ts; rules: docs/internals/replication.md, "Learning" (§11).
 
-import { Err, StoreError } from "../../../src/base/errors.ts";
+import { Err } from "../../../src/base/errors.ts";
 import type { Decree, NodeId } from "../../../src/base/ids.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { decodeMutation, type Mutation } from "../../../src/schema/mutation.ts";
@@ -10,7 +10,7 @@ import { LearnFetch } from "../../../src/schema/messages/replica_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { ImageImport, type InstalledImage } from "../../../storage/rows/image.ts";
-import type { Pull } from "../driver/replica_driver.ts";
+import { isInterruption, type Pull } from "../driver/replica_driver.ts";
 import type { FetchQueue } from "./fetch_queue.ts";
 
 /** Where to pull from and in whose name. */
@@ -33,6 +33,7 @@ const FETCH_TIMEOUT_MS = 10_000;
 /** After a timeout: one large row can take longer on a slow link, and would otherwise never arrive in time. */
 const LARGE_FETCH_TIMEOUT_MS = 60_000;
 const RETRY_PAUSE_MS = 200;
+const BACKLOG_PAUSE_MS = 10;
 /**
  * Between two looks whether the source has time for another image. No learner is woken for it: a copy that is cancelled must
  * end soon, though the image before it may take hours.
@@ -40,14 +41,6 @@ const RETRY_PAUSE_MS = 200;
 const IMAGE_PAUSE_MS = 50;
 /** Failed attempts in a row after which the copy is given up; the core starts another round later. */
 const FAILURES_MAX = 10;
-
-/** Errors after which the same request may succeed. */
-const TRANSIENT: ReadonlySet<number> = new Set([
-  Err.BUSY,
-  Err.TIMEOUT,
-  Err.CONNECTION_LOST,
-  Err.CONNECT_FAILED,
-]);
 
 const CANCELLED = "The transfer was cancelled";
 
@@ -95,6 +88,8 @@ async function copyImage(options: PullOptions, engine: Engine): Promise<Installe
       if (failures >= FAILURES_MAX) throw new Error(problem);
       continue;
     }
+    if (position === 0) options.pull.progress.begin();
+    options.pull.progress.add(bytesOf(chunk.rows));
     if (chunk.done) return await image.finish(decree, chunk.timestampUs);
     position++;
   }
@@ -113,6 +108,9 @@ export async function pullLog(
 ): Promise<void> {
   let position = range.first;
   while (position <= range.last) {
+    while (options.pull.isBacklogged() && !options.pull.cancelled) {
+      await options.pause(BACKLOG_PAUSE_MS);
+    }
     const chunk = await fetchChunk(options, { source: "log", position, image: 0 });
     const mutations: Mutation[] = [];
     for (const bytes of chunk.mutations) {
@@ -152,7 +150,7 @@ async function fetchChunk(
       received?.(bytesOf(chunk.rows) + bytesOf(chunk.mutations));
       return chunk;
     } catch (error) {
-      if (!(error instanceof StoreError) || !TRANSIENT.has(error.code)) throw error;
+      if (!isInterruption(error)) throw error;
       if (error.code === Err.TIMEOUT) timeoutMs = LARGE_FETCH_TIMEOUT_MS;
       failures++;
       if (failures >= FAILURES_MAX) throw error;

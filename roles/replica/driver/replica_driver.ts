@@ -31,9 +31,11 @@ import {
 } from "../../../storage/engine/engine.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
+import { CopyProgress } from "./copy_progress.ts";
 import { PartitionGuard } from "./partition_guard.ts";
 import {
   keepChanges,
+  keepLearnerLog,
   type ReplicaStore,
   type StagedGeneration,
 } from "../../../storage/replicas/replica_store.ts";
@@ -126,8 +128,20 @@ export interface Pull {
   readonly partition: PartitionId;
   readonly from: NodeId;
   readonly signature: number;
+  readonly progress: CopyProgress;
+  /** Whether so much of the fetched log is not applied yet that the next chunk should wait. */
+  readonly isBacklogged: () => boolean;
   cancelled: boolean;
 }
+
+/** Whether a request of a copy failed for a reason that a retry may overcome. */
+export function isInterruption(error: unknown): error is StoreError {
+  const codes: number[] = [Err.BUSY, Err.TIMEOUT, Err.CONNECTION_LOST, Err.CONNECT_FAILED];
+  return error instanceof StoreError && codes.includes(error.code);
+}
+
+/** A learner may have gigabytes of log to fetch, and holds about this much of it in memory. */
+const BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 type DriverEvent = ReplicaEvent<WriteOp>;
 
@@ -165,6 +179,7 @@ export class ReplicaDriver implements Replica {
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
   readonly skipped: SkippedRows[] = [];
+  readonly progress = new CopyProgress((bytes) => this.#onCopyRestarted(bytes));
   readonly #listeners = new Set<() => void>();
   readonly #batchListeners = new Set<(ops: WriteBatch, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
@@ -454,6 +469,7 @@ export class ReplicaDriver implements Replica {
       case "append":
         return this.#host.append(this, effect.token, this.store.append(effect.record));
       case "send":
+        if (effect.message.kind === "learnReply") keepLearnerLog(this);
         return this.#host.send(effect.to, effect.message);
       case "apply":
         return this.#apply(effect);
@@ -491,6 +507,7 @@ export class ReplicaDriver implements Replica {
       case "close":
         return this.#end(effect.reason, effect.ahead ? "ahead" : "damaged");
       case "note":
+        if (effect.event === "learned") this.progress.end();
         this.#host.noted(effect.event);
         return logNote(this.#host.logger, this.partition, effect);
     }
@@ -633,6 +650,7 @@ export class ReplicaDriver implements Replica {
     // A database whose flush fails refuses everything from then on.
     if (this.#flushRefused || !this.#hasSpaceForCheckpoint()) return this.deliver(event);
     const savedBytes = this.replayBytes;
+    keepLearnerLog(this);
     try {
       const at = { ...effect, timestampUs: this.core.timestampOf?.(effect.decree) };
       const written = await this.store.checkpoint(at, () => this.core.holds ?? []);
@@ -673,7 +691,16 @@ export class ReplicaDriver implements Replica {
 
   #startPull(from: NodeId, signature: number): Pull {
     if (this.#pull !== undefined) this.#pull.cancelled = true;
-    return this.#pull = { partition: this.partition, from, signature, cancelled: false };
+    const { partition, progress, core } = this;
+    const isBacklogged = (): boolean =>
+      (core.heldBytes ?? 0) > BACKLOG_BYTES_MAX && core.applied < core.report().maxPrepared;
+    return this.#pull = { partition, from, signature, progress, isBacklogged, cancelled: false };
+  }
+
+  #onCopyRestarted(discardedBytes: number): void {
+    this.#host.noted("copyRestarted");
+    const details = { partition: formatPartition(this.partition), discardedBytes };
+    this.#host.logger.warn("The copy of a replica starts over", details);
   }
 
   async #fetchLog(effect: Extract<ReplicaEffect, { kind: "fetchLog" }>): Promise<void> {
@@ -738,7 +765,10 @@ export class ReplicaDriver implements Replica {
     const local = !this.#waitsForRoom(error) &&
       (error instanceof EngineError || error instanceof FilesError);
     const reason = error instanceof Error ? error.message : String(error);
-    this.deliver({ kind: "fetchFailed", signature, local, reason });
+    const details = { partition: formatPartition(this.partition), from: pull.from, reason };
+    this.#host.logger.info("A transfer from the primary failed", details);
+    const interrupted = isInterruption(error) ? { isInterrupted: true } : {};
+    this.deliver({ kind: "fetchFailed", signature, local, reason, ...interrupted });
   }
 
   /** A bug in the core or here: this replica stops, the others go on. */

@@ -144,4 +144,11 @@ export class ReplicaMetrics implements GroupObserver {
 }
 
 /** Alerts are built on these: they are there with 0 before the first one. */
-const COUNTED: readonly NoteName[] = ["condemned", "learn", "learned", "reconfigure", "gap"];
+const COUNTED: readonly NoteName[] = [
+  "condemned",
+  "learn",
+  "learned",
+  "reconfigure",
+  "gap",
+  "copyRestarted",
+];

@@ -157,3 +157,43 @@ Deno.test("ReplicaCore makes no member of a learner that late questions have lef
   group.pass(1000);
   assert.deepEqual([group.config.secondaries, group.row("B", "k204")], [["C", "B"], "v"]);
 });
+
+/** B returns after more writes than the cache holds. Its transfers from A neither end nor fail by themselves. */
+function fetching(): { group: Group; sources: () => string[]; signature: number } {
+  const group = formed();
+  group.crash("B");
+  group.step("A", { kind: "peerDown", node: "B" });
+  for (let i = 0; i < 100; i++, group.run()) group.put("A", `w${i}`, `k${i}`, "v");
+  group.restart("B");
+  group.member("B").notes.length = 0;
+  group.failsCopy = () => true;
+  group.propose("A", "ADD_SECONDARY", "B");
+  group.pass(100);
+  const sources = () =>
+    group.member("B").notes.flatMap((n) => /"source":"(\w+)/.exec(n)?.[1] ?? []);
+  return { group, sources, signature: group.core("A").learnerSignature("B") };
+}
+
+Deno.test("ReplicaCore retains log for a learner and serves it during a reconfiguration", () => {
+  const { group, signature } = fetching();
+  const primary = group.core("A");
+  group.step("A", { kind: "proposal", change: "REMOVE", node: "C", config: group.config });
+  assert.equal(primary.status, "inactive");
+  assert.equal(primary.learnerSignature("B"), signature);
+  assert.equal(primary.learnersNeedFrom, group.core("B").applied + 1);
+  group.run();
+  group.step("A", { kind: "peerDown", node: "B" });
+  assert.equal(primary.learnersNeedFrom, Infinity);
+});
+
+Deno.test("ReplicaCore copies no snapshot because a connection broke, and uses the log after one", () => {
+  const { group, sources, signature } = fetching();
+  for (const isInterrupted of [true, false]) {
+    group.step("B", { kind: "fetchFailed", signature, local: false, reason: "", isInterrupted });
+    group.pass(2000);
+  }
+  const image = { decree: 10, sessions: new Uint8Array(0), timestampUs: 0 };
+  group.step("B", { kind: "imageInstalled", signature, ...image });
+  group.run();
+  assert.deepEqual(sources(), ["log", "log", "image", "log"]);
+});

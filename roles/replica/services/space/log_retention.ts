@@ -10,7 +10,7 @@ import {
   LOG_SHARE,
   SMALL_SERVER_BYTES,
 } from "../../../../src/space/log_reserve.ts";
-import type { ReserveLimits } from "../../../../storage/replicas/replica_store.ts";
+import { keepLearnerLog, type ReserveLimits } from "../../../../storage/replicas/replica_store.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
@@ -65,6 +65,7 @@ export function startLogRetention(host: Host): ShardService {
         const one = tracked.get(driver) ?? track(committed, now);
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
+        keepLearnerLog(driver);
         const excess = driver.store.limitReserve(limitsOf(host, driver, one, bytesMax, now));
         if (excess < excessMin) continue;
         const { isScarce } = driver.store;
@@ -113,8 +114,11 @@ function limitsOf(
     from: ages.firstRecent(core.committed, now, host.settings.retention.retentionMs),
     bytesMax: Math.min(bytesMax, bytes),
   };
-  // A learner that finds the log gone after its snapshot has to start over.
-  if (core.hasLearners) return NO_LIMITS;
+  // A nearly full disk drops the log that is held for learners, but its replicas must still be able to move away.
+  if (core.hasLearners) {
+    const { privateLogReserveBytes } = host.settings.logs;
+    return store.isScarce ? { from: 0, bytesMax: privateLogReserveBytes } : NO_LIMITS;
+  }
   return store.isScarce ? NO_RESERVE : { from, bytesMax, older };
 }
 

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Pull } from "../../../../../roles/replica/driver/replica_driver.ts";
+import { CopyProgress } from "../../../../../roles/replica/driver/copy_progress.ts";
 import { FetchQueue } from "../../../../../roles/replica/copies/fetch_queue.ts";
 import { pullImage } from "../../../../../roles/replica/copies/transfer_pull.ts";
 import { utf8 } from "../../../../../src/base/bytes.ts";
@@ -27,7 +28,13 @@ class Story {
     address: string,
     partition: number,
   ): { readonly pull: Pull; readonly done: Promise<number> } {
-    const pull: Pull = { partition, from: "n1", signature: 1, cancelled: false };
+    const pull: Pull = {
+      partition,
+      from: "n1",
+      signature: 1,
+      cancelled: false,
+      progress: new CopyProgress(() => {}),
+    };
     const client = {
       call: (at: string, _: unknown, request: RequestOf<typeof LearnFetch>) => {
         this.asked.push(`${at} ${request.partition}:${request.position}`);

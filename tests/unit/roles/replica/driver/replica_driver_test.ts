@@ -253,3 +253,18 @@ Deno.test("ReplicaDriver answers callers that wait for a write when it is ended 
     assert.deepEqual(world.finished.map(({ fate }) => fate), ["stays"]);
   }
 });
+
+Deno.test("ReplicaDriver reports a second snapshot for one catch-up as a restart", () => {
+  const world = new World();
+  const noted: string[] = [];
+  world.noted = (event) => void noted.push(event);
+  const copy = () => {
+    world.driver.progress.begin(100, 0);
+    world.driver.progress.add(100);
+  };
+  copy();
+  copy();
+  world.do({ kind: "note", event: "learned", details: {} });
+  copy();
+  assert.deepEqual(noted, ["copyRestarted", "learned"]);
+});

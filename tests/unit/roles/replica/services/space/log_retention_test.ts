@@ -18,6 +18,8 @@ function shard(dataMib: number) {
         const windows = [limits, limits.older].filter((one) => one?.from <= 100);
         return store.logBytes - Math.max(0, ...windows.map(({ bytesMax }) => bytesMax));
       },
+      kept: new Map(),
+      keepLog: (who, from, bytesMax) => store.kept.set(who, from === Infinity ? 0 : bytesMax / MIB),
       trimLog: async () => void calls.push("trim"),
     };
     const core = { committed: 100, durable: 100 };
@@ -55,4 +57,14 @@ Deno.test("A nearly full disk keeps no log reserve, and takes checkpoints early"
   drivers[1].core.committed++;
   assert.equal(after(2), 0);
   assert.deepEqual(calls, ["trim", "checkpointDue"]);
+});
+
+Deno.test("The log for a learner is bounded by the replica's size, and released when it leaves", () => {
+  const { drivers: [{ core, store }], after } = shard(8000);
+  core.learnersNeedFrom = 5;
+  after(0);
+  assert.equal(store.kept.get("learners"), 16_000);
+  core.learnersNeedFrom = Infinity;
+  after(2);
+  assert.equal(store.kept.get("learners"), 0);
 });
