@@ -11,6 +11,7 @@ import { COMMIT } from "./process/commit.ts";
 import { probeMemoryLimit } from "./server/memory_limit.ts";
 import { isServerRole } from "./process/runtime_flags.ts";
 import { VERSION } from "./process/version.ts";
+import { taskDirectoryWarning } from "./process/task_directory.ts";
 
 /** A role of the executable. */
 interface Role {
@@ -182,6 +183,10 @@ if (import.meta.main) {
     relaunchAs(role);
     if (isServerRole(role)) probeMemoryLimit();
     if (role === "migrate") ignoreTerminalStops();
+    const warning = ["backup", "bulk", "cluster"].includes(role)
+      ? taskDirectoryWarning()
+      : undefined;
+    if (warning !== undefined) console.error(`Warning: ${warning}`);
     narrowPermissions(role);
   });
   if (code !== undefined) Deno.exit(code);

@@ -35,8 +35,11 @@ export function complete(
     word,
   });
   const names = commands.flatMap((command) => [command.name, ...(command.aliases ?? [])]);
-  if (words.length <= 1) return matching(names);
-  const command = commands.find((c) => c.name === words[0] || c.aliases?.includes(words[0]!));
+  const name = words[0]!.toLowerCase();
+  if (words.length <= 1) {
+    return matching(name === word ? names : names.map((one) => one.toUpperCase()));
+  }
+  const command = commands.find((c) => c.name === name || c.aliases?.includes(name));
   if (command === undefined) return { candidates: [], word };
   const flags = flagsOf(command);
   if (word.startsWith("-")) return matching(flags.map((flag) => `--${flag.name}`));

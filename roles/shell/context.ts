@@ -4,7 +4,7 @@ import { retry, sleep } from "../../src/base/async.ts";
 import { backoffMs } from "../../src/base/clock.ts";
 import { type Admin, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import type { Connections } from "./connections.ts";
-import { escapeBytes, quote, UsageProblem } from "./words.ts";
+import { escapeBytes, quote, UsageProblem, type Word } from "./words.ts";
 import type { OpenTransaction } from "./open_transaction.ts";
 import type { CommandFiles } from "./io.ts";
 import {
@@ -49,6 +49,7 @@ export interface Output {
   item(value: Json, text: string, index: number): Promise<void> | void;
   endItems(count: number): Promise<void> | void;
   note(text: string): void;
+  clearScreen?(): void;
   /** The receiver of progress lines ("" clears), if any are shown while the command writes `file`. */
   progress(file?: string): ((line: string) => void) | undefined;
 }
@@ -81,6 +82,8 @@ export class Context {
   isMissing = false;
   /** A JSON value was written. */
   hasAnswered = false;
+  /** The commands that the runner executes next. */
+  script: readonly (readonly Word[])[] = [];
   tableOverride: string | undefined;
   /** How the values of the table are stored. */
   compression: "none" | "zstd" = "none";

@@ -192,6 +192,15 @@ export class Args {
     else held.push(word);
   }
 
+  /** Replaces the text of each value of a name. */
+  map(name: string, change: (text: string) => string): void {
+    const words = this.#values.get(name) ?? [];
+    for (const [i, word] of words.entries()) {
+      const text = change(word.text);
+      words[i] = { ...word, text, bytes: utf8(text) };
+    }
+  }
+
   /** Sets a flag without a value. */
   set(name: string): void {
     this.add(name, { bytes: new Uint8Array(0), text: "true", quoted: false });

@@ -8,11 +8,14 @@ import {
   SECURITY_FLAGS,
   type SecurityFlags,
 } from "../process/client_security.ts";
+import { utf8 } from "../../src/base/bytes.ts";
+import { findCommand } from "./commands/all.ts";
+import { quote } from "./words.ts";
 
 const DEFAULT_META = "127.0.0.1:34601";
 
 /** Text of --help. */
-export const USAGE = `Usage: pegasus shell [options]
+export const USAGE = `Usage: pegasus shell [options] [COMMAND [ARGUMENT...]]
 
   --meta <host:port,...>  Meta servers, or a name from the clusters file (default: ${DEFAULT_META})
   --cluster <name>        Expected cluster name; servers of other clusters are rejected
@@ -38,7 +41,8 @@ export const USAGE = `Usage: pegasus shell [options]
   -h, --help              Print this help
 
 Each connection option has an environment variable, such as PEGASUS_META or PEGASUS_TLS_CA.
-Without -e, commands are read from standard input: interactively on a terminal, or as a UTF-8 script.
+A command takes its arguments literally, as in: pegasus shell --table users get user:1 name
+Without a command or -e, the shell reads standard input: a terminal, or a UTF-8 script.
 The help command lists all commands, and "help WORD" searches them, as in -e "help disk".`;
 
 /** What was asked for. */
@@ -106,7 +110,12 @@ export function parseFlags(args: readonly string[], environment: Environment = {
       : takeValue(flags, `--${key}`, value);
     if (problem !== undefined) return `${variableOf(key)}: ${problem}`;
   }
+  const words: string[] = [];
   for (let i = 0; i < args.length; i++) {
+    if (belongsToCommand(args[i]!, words)) {
+      words.push(args[i]!);
+      continue;
+    }
     const [given, inline] = splitFlag(args[i]!);
     const name = SHORT[given] ?? given;
     const field = SWITCHES.get(name);
@@ -126,7 +135,26 @@ export function parseFlags(args: readonly string[], environment: Environment = {
     const problem = takeValue(flags, name, value);
     if (problem !== undefined) return problem;
   }
-  return flags;
+  if (words.length === 0) return flags;
+  if (flags.execute.length > 0) return `Unexpected "${words[0]}": put the commands of -e in quotes`;
+  return { ...flags, execute: [words.map(literalWord).join(" ")] };
+}
+
+/** After the name of a command, the shell takes only those of its long options that the command does not declare itself. */
+function belongsToCommand(word: string, before: readonly string[]): boolean {
+  if (before.length === 0) return !word.startsWith("-");
+  const [name] = splitFlag(word);
+  if (before.includes("--") || name === "--help") return true;
+  if (!VALUE_FLAGS.includes(name) && !SWITCHES.has(name)) return true;
+  const declared = findCommand(before[0]!)?.flags ?? [];
+  return declared.some((flag) => name === `--${flag.name.replaceAll("_", "-")}`);
+}
+
+/** Quotes an argument so that the parser reads it back unchanged, and still recognizes an option. */
+function literalWord(word: string): string {
+  if (/^[\w-]+$/.test(word)) return word;
+  const [option = ""] = /^-[\w-]+=/.exec(word) ?? [];
+  return option + quote(utf8(word.slice(option.length)), false);
 }
 
 function splitFlag(word: string): [name: string, inline: string | undefined] {

@@ -107,7 +107,21 @@ export function commandList(commands: readonly Command[], line: string | undefin
   ].join("\n");
 }
 
-/** One line per command, by group. */
+const EVERYDAY: readonly Described[] = [
+  ["ls", "List the tables"],
+  ["create users", "Create a table"],
+  ["use users", "Select a table"],
+  ["set user:1 name Ada", "Write a row: hash key, sort key and value"],
+  ["get user:1 name", "Read a row"],
+  ["del user:1 name", "Delete a row"],
+  ["multi_get user:1", "Read the rows of a hash key"],
+  ["rows", "Browse the table; for a Redis table, use redis_keys"],
+  ["import rows.csv", "Load a file; export writes one"],
+  ["nodes -d", "Show the servers"],
+  ["help set", "Describe a command, or search by topic"],
+];
+
+/** The everyday commands as examples, and then one line per command, by group. */
 export function overview(commands: readonly Command[]): string {
   const width = Math.max(...commands.map((command) => command.name.length));
   const sections = GROUPS.map((group) =>
@@ -121,5 +135,6 @@ export function overview(commands: readonly Command[]): string {
     'Enter bytes as text or as "\\x00\\xff", in quotes if they contain spaces; ";" separates commands.',
     'Type "help COMMAND" for arguments and options, or "help WORD" to search by topic, as in help disk.',
   ];
-  return [...sections, hints.join("\n")].join("\n\n");
+  const everyday = ["Everyday commands:", ...columns(EVERYDAY, EVERYDAY)].join("\n");
+  return [everyday, ...sections, hints.join("\n")].join("\n\n");
 }

@@ -3,7 +3,7 @@
 // line_editor.ts and offline.ts.
 
 import dns from "node:dns/promises";
-import { fstatSync } from "node:fs";
+import { existsSync, fstatSync } from "node:fs";
 import { isIP } from "node:net";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { fileProblem, writingFile } from "../process/file_problem.ts";
@@ -118,6 +118,12 @@ export function terminalIo(): ShellIo {
     },
     createFile,
   };
+}
+
+/** Replaces a leading ~ with the home directory, unless the working directory has a file of that name. */
+export function expandHome(path: string): string {
+  const home = /^~(\/|$)/.test(path) && !existsSync("~") ? environment("HOME") : undefined;
+  return home ? home + path.slice(1) : path;
 }
 
 /** Whether a path leads to a folder. */

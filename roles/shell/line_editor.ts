@@ -3,14 +3,20 @@
 
 import { createInterface, type Interface } from "node:readline";
 import process from "node:process";
-import { environment, isFolder } from "./io.ts";
+import { environment, expandHome, isFolder } from "./io.ts";
 import { complete, type KnownNames } from "./complete.ts";
 import { clearLine, searchHistory } from "./history_search.ts";
 import type { Screen } from "./pager.ts";
 import { COMMANDS } from "./commands/all.ts";
 import type { Runner } from "./runner.ts";
+import { completePart } from "./words.ts";
+import { sleep } from "../../src/base/async.ts";
+import { counted } from "../../src/base/format.ts";
+import { suspendJob } from "../process/job_control.ts";
 
 const HISTORY_LINES_MAX = 1000;
+/** A paste has ended when no input has arrived for this long. */
+const PASTE_GAP_MS = 200;
 
 /** Where the prompt stands: standard output may be a file. */
 const screen = process.stdout.isTTY ? process.stdout : process.stderr;
@@ -42,13 +48,17 @@ export async function runPrompt(runner: Runner): Promise<void> {
   runner.ask = (question) => typed.next(question);
   runner.askSecret = (question) => typed.secret(question);
   searchHistory(process.stdin, editor, history);
+  runner.isInteractive = true;
   runner.screen = readerScreen();
   runner.state.usesPager ??= wantsPager();
   editor.on("SIGINT", () => {
+    if (typed.statement !== "") runner.failTransaction();
     typed.forget();
+    editor.setPrompt(promptText(runner));
     if (runner.isRunning) runner.interrupt();
     else dropLine(editor);
   });
+  editor.on("SIGTSTP", () => suspend(editor, typed));
   editor.on("history", (lines: string[]) => {
     // Taken out of the list that the editor keeps.
     if (typed.isSecret) lines.shift();
@@ -56,21 +66,50 @@ export async function runPrompt(runner: Runner): Promise<void> {
   });
   try {
     for (;;) {
-      const line = await typed.next(promptText(runner));
+      const line = await nextStatement(runner, typed);
       if (line === undefined) break;
       await runner.run(line, false);
       if (runner.state.isLeaving) break;
-      if (/^\s*(cc|create|drop|recall|rename)\b/.test(line)) learnNames();
+      if (runner.hasStopped) await typed.dropPasted();
+      if (/^\s*(cc|create|drop|recall|rename|source)\b/i.test(line)) learnNames();
     }
   } finally {
     editor.close();
   }
 }
 
+/** Reads lines until no quote or JSON value is open. @returns `undefined` after Ctrl-D. */
+async function nextStatement(runner: Runner, typed: TypedLines): Promise<string | undefined> {
+  for (;;) {
+    const prompt = promptText(runner);
+    const line = await typed.next(
+      typed.statement === "" ? prompt : "...> ".padStart(prompt.length),
+    );
+    if (line === undefined) {
+      if (typed.statement !== "") screen.write("\nThe unfinished command was not run\n");
+      return undefined;
+    }
+    const text = `${typed.statement}${line}\n`;
+    const { length, error } = completePart(text, false);
+    const isComplete = error !== undefined || length === text.length;
+    typed.statement = isComplete ? "" : text;
+    if (isComplete) return text;
+  }
+}
+
+/** Handles Ctrl-Z, which raw mode delivers as a key. */
+function suspend(editor: Interface, typed: TypedLines): void {
+  process.stdin.setRawMode(false);
+  suspendJob();
+  process.stdin.setRawMode(true);
+  if (typed.isAsking) editor.prompt(true);
+}
+
 function promptText(runner: Runner): string {
   const { tableName, transaction } = runner.state;
   const table = tableName === undefined ? "" : ` ${tableName}`;
-  return `pegasus${table}${transaction === undefined ? "" : " (transaction)"}> `;
+  if (transaction === undefined) return `pegasus${table}> `;
+  return `pegasus${table} (${transaction.hasFailed ? "failed " : ""}transaction)> `;
 }
 
 /** The terminal, if escape sequences and a reader are there. */
@@ -111,11 +150,11 @@ function filesFrom(start: string): string[] {
   const folder = start.slice(0, start.lastIndexOf("/") + 1);
   const name = start.slice(folder.length);
   try {
-    return [...Deno.readDirSync(folder === "" ? "." : folder)]
+    return [...Deno.readDirSync(folder === "" ? "." : expandHome(folder))]
       .filter((entry) => entry.name.startsWith(name) && (name !== "" || entry.name[0] !== "."))
       .map(({ name, isDirectory, isSymlink }) => {
         const path = folder + name;
-        return isDirectory || (isSymlink && isFolder(path)) ? `${path}/` : path;
+        return isDirectory || (isSymlink && isFolder(expandHome(path))) ? `${path}/` : path;
       });
   } catch {
     // No such folder, or it may not be read.
@@ -129,6 +168,10 @@ class TypedLines {
   #waiting: string[] = [];
   /** What is typed now is a secret. */
   isSecret = false;
+  /** A prompt is on the screen. */
+  isAsking = false;
+  /** The lines of an unfinished statement. */
+  statement = "";
   #isClosed = false;
   #wake: () => void = () => {};
 
@@ -157,9 +200,27 @@ class TypedLines {
       this.#editor.prompt();
     }
     while (this.#waiting.length === 0 && !this.#isClosed) {
+      this.isAsking = true;
       await new Promise<void>((resolve) => this.#wake = resolve);
+      this.isAsking = false;
     }
     return this.#waiting.shift();
+  }
+
+  /** Discards the input that followed a failed command, including the part of a paste that is still arriving. */
+  async dropPasted(): Promise<void> {
+    const pending = (): string => [...this.#waiting, this.#editor.line].join("\n");
+    let text: string;
+    do {
+      text = pending();
+      await sleep(PASTE_GAP_MS);
+    } while (text !== pending());
+    this.#waiting = [];
+    if (!this.#isClosed && this.#editor.line !== "") clearLine(this.#editor);
+    const count = text.split("\n").filter((line) => line.trim() !== "").length;
+    if (count > 0) {
+      screen.write(`\rSkipped ${counted(count, "line")} of input after the failed command\n`);
+    }
   }
 
   /** A line that is neither shown nor remembered. @throws {Error} If none is given */
@@ -182,6 +243,7 @@ class TypedLines {
 
   /** Ctrl-C means everything that was typed ahead, and the secret that is being typed. */
   forget(): void {
+    this.statement = "";
     this.#waiting = [];
     if (!this.isSecret) return;
     // It must not stand at the next prompt.

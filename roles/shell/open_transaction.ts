@@ -7,6 +7,8 @@ import type { TransactionWrite } from "../../src/client/mod.ts";
 export interface OpenTransaction {
   readonly reads: RowRead[];
   readonly changes: RowChange[];
+  /** One of its commands failed, so it can only be rolled back. */
+  hasFailed?: true;
 }
 
 /** A place in a table. */

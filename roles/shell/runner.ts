@@ -13,7 +13,6 @@ import { Err, StoreError } from "../../src/client/mod.ts";
 import { lookalikeHint } from "../../src/config/lookalikes.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { needCommand } from "./commands/all.ts";
-import { meantLine, typedOptions } from "./commands/habits.ts";
 import { runOf } from "./commands/begin.ts";
 import type { Connections } from "./connections.ts";
 import { Context, type ShellState } from "./context.ts";
@@ -21,13 +20,17 @@ import { type Args, type Command, flagsOf, parseArgs } from "./declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "./words.ts";
 import { usageLine } from "./help.ts";
 import { Pager, type Screen } from "./pager.ts";
-import type { ShellIo, Written } from "./io.ts";
+import { expandHome, type ShellIo, type Written } from "./io.ts";
 import { jsonText } from "../rows/json_values.ts";
 import { visible } from "./render.ts";
+import { argsOf, refuseCutJson, warningsOf, withRedisAdvice } from "./hints.ts";
+import { taskDirectoryWarning } from "../process/task_directory.ts";
 
 /** How long a command is waited for after Ctrl-C, ms: one that looks at it ends what it has begun. */
 const GRACE_MS = 300;
 const LONG_GRACE_MS = 5000;
+
+const SOURCE_DEPTH_MAX = 16;
 
 /** Exit statuses. */
 export const STATUS_OK = 0;
@@ -59,6 +62,11 @@ export class Runner {
   screen: Screen | undefined;
   /** The last call of {@link run} ended the script: a command failed, was interrupted, or was `exit`. */
   hasStopped = false;
+  /** The commands are typed or pasted at the prompt. */
+  isInteractive = false;
+  readonly #warnings = new Set<string>();
+  /** The commands that the last command, `source`, has read. */
+  #script: Context["script"] = [];
   readonly #io: ShellIo;
   readonly #connections: Connections;
   #abort: AbortController | undefined;
@@ -113,33 +121,75 @@ export class Runner {
    */
   async run(text: string, keepGoing: boolean): Promise<number> {
     let commands: Word[][];
-    this.hasStopped = true;
+    if (this.isInteractive) this.#warnings.clear();
     try {
       commands = parseLine(text);
     } catch (error) {
       return this.reportInvalidScript(error);
     }
+    return await this.#runAll(commands, keepGoing, 0);
+  }
+
+  /** @param depth The number of `source` commands that are running. */
+  async #runAll(commands: Context["script"], keepGoing: boolean, depth: number): Promise<number> {
+    if (depth > SOURCE_DEPTH_MAX) {
+      return this.reportInvalidScript(
+        new UsageProblem(`source is nested more than ${SOURCE_DEPTH_MAX} levels deep`),
+      );
+    }
     let first = STATUS_OK;
+    this.hasStopped = false;
     for (const [index, words] of commands.entries()) {
       this.#isMissing = false;
+      this.#script = [];
       const { signal } = this.#abort = new AbortController();
-      const status = await this.#call(words, signal).finally(() => this.#abort = undefined);
-      if (first === STATUS_OK) first = status;
+      let status = await this.#call(words, commands[index + 1], depth, signal)
+        .finally(() => this.#abort = undefined);
+      const hasFailed = status !== STATUS_OK && (!this.#isMissing || this.state.stopAtMissing);
+      if (hasFailed || signal.aborted) this.failTransaction();
       // A transaction without one of its changes is not what was meant.
-      const isWhole = !CHOOSING.has(words[0]!.text) && this.state.transaction === undefined;
-      const mayGoOn = status === STATUS_OK || (keepGoing && isWhole) ||
-        (this.#isMissing && !this.state.stopAtMissing);
-      if (mayGoOn && !this.state.isLeaving && !signal.aborted) continue;
+      const isWhole = !CHOOSING.has(words[0]!.text.toLowerCase()) &&
+        this.state.transaction === undefined;
+      this.hasStopped = (hasFailed && !(keepGoing && isWhole)) || this.state.isLeaving ||
+        signal.aborted;
+      if (!this.hasStopped && this.#script.length > 0) {
+        status = await this.#runAll(this.#script, keepGoing, depth + 1);
+      }
+      if (first === STATUS_OK) first = status;
+      if (!this.hasStopped) continue;
       if (!this.state.isLeaving) this.#tellRest(words, commands.length - index - 1);
-      return first;
+      break;
     }
-    this.hasStopped = false;
     return first;
   }
 
   /** Prints an error that belongs to no command. @returns The exit status. */
   reportInvalidScript(error: unknown): number {
+    this.hasStopped = true;
+    this.failTransaction();
     return this.#report(error, undefined, { json: this.state.json, hasAnswered: false });
+  }
+
+  /** Prevents the commit of the open transaction, because one of its commands did not run. */
+  failTransaction(): void {
+    if (this.state.transaction !== undefined) this.state.transaction.hasFailed = true;
+  }
+
+  /** A script prints each warning once. */
+  #warn(text: string | undefined): void {
+    if (text === undefined || this.#warnings.has(text)) return;
+    this.#warnings.add(text);
+    this.#io.err(`Warning: ${text}\n`);
+  }
+
+  #resolvePaths({ command, args }: Call): void {
+    for (const { name, type } of [...command.positionals ?? [], ...flagsOf(command)]) {
+      if (type !== "file") continue;
+      args.map(name, expandHome);
+      if (args.texts(name).some((path) => !/^(\/|-$)/.test(path))) {
+        this.#warn(taskDirectoryWarning());
+      }
+    }
   }
 
   /** What is left out must not look as if it was done. */
@@ -149,22 +199,34 @@ export class Runner {
     this.#io.err(`${counted(count, "command")} after "${words[0]!.text}" ${verb} not run\n`);
   }
 
-  async #call(words: readonly Word[], signal: AbortSignal): Promise<number> {
+  async #call(
+    words: readonly Word[],
+    next: readonly Word[] | undefined,
+    depth: number,
+    signal: AbortSignal,
+  ): Promise<number> {
     // Before the words are understood it is known whether a program reads the answer.
     const isJsonAsked = words.some(({ text, quoted }) =>
       !quoted && (text === "--json" || text === "-j")
     );
     const json = this.state.json || isJsonAsked;
     let command: Command | undefined;
+    let call: Call | undefined;
     try {
+      refuseCutJson(words, next, this.isInteractive && depth === 0);
       command = needCommand(words[0]!.text, words);
-      const call = wantsHelp(words) ? helpOn(command) : { command, args: argsOf(command, words) };
+      call = wantsHelp(words) ? helpOn(command) : { command, args: argsOf(command, words) };
+      for (const warning of warningsOf(words)) this.#warn(warning);
+      this.#resolvePaths(call);
       const everyMs = watchMsOf(call.args);
       await this.#confirm(call, signal);
       if (everyMs === 0) return await this.#paged(call, signal);
       return await this.#watch(call, everyMs, signal);
     } catch (error) {
-      return this.#report(error, command, { json, hasAnswered: false });
+      const explained = call === undefined
+        ? await withRedisAdvice(error, words, this.state.tableName, this.#connections)
+        : error;
+      return this.#report(explained, command, { json, hasAnswered: false });
     }
   }
 
@@ -225,6 +287,7 @@ export class Runner {
       await unlessAborted(Promise.race([running, left]), signal, graceMs, () => new Interrupted());
       if (!context.hasAnswered) context.answer(null, "");
       await output.finish();
+      this.#script = context.script;
       if (file !== undefined) this.#tellFile(context, file);
       return context.isNegative || context.isMissing ? STATUS_FAILED : STATUS_OK;
     } catch (error) {
@@ -357,29 +420,6 @@ function wantsHelp(words: readonly Word[]): boolean {
 function helpOn({ name }: Command): Call {
   const help = needCommand("help");
   return { command: help, args: parseArgs(help, parseLine(`help ${name}`)[0]!.slice(1)) };
-}
-
-/** The values of a call. @throws {UsageProblem} With the line that users of other shells mean by these words */
-function argsOf(command: Command, words: readonly Word[]): Args {
-  try {
-    return parseArgs(command, words.slice(1));
-  } catch (error) {
-    const meant = words.length > 1 ? meantLine(words) : undefined;
-    if (!(error instanceof UsageProblem) || meant === undefined) throw error;
-    // Without its options, such as --table, the line would do something else.
-    const line = meant + typedOptions(words);
-    throw isValid(line) ? new UsageProblem(`${error.message}; perhaps you mean: ${line}`) : error;
-  }
-}
-
-function isValid(line: string): boolean {
-  try {
-    const [name, ...rest] = parseLine(line)[0]!;
-    parseArgs(needCommand(name!.text), rest);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Milliseconds of --watch, 0 without it. @throws {UsageProblem} */

@@ -50,6 +50,10 @@ export class TerminalOutput implements Output {
     if (!this.#isAbandoned) this.#io.err(`${text}\n`);
   }
 
+  clearScreen(): void {
+    if (this.#io.outIsTerminal === true) this.#io.out("\x1b[H\x1b[2J");
+  }
+
   progress(file = ""): ((line: string) => void) | undefined {
     if (!this.#io.errIsTerminal || (file === "-" && this.#io.outIsTerminal)) return undefined;
     return (line) => this.#drawProgress(line);

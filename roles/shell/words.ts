@@ -18,6 +18,8 @@ export interface Word {
   readonly text: string;
   /** Quoted or escaped before its first "=", at least in part: never an option. --name="value" is one. */
   readonly quoted: boolean;
+  /** Why it may not be what was meant: an escape in single quotes was decoded, or it starts invalid JSON of several lines. */
+  readonly doubt?: "escape" | "json";
 }
 
 /** A line that is not a list of commands. Message for people. */
@@ -104,6 +106,7 @@ class LineScanner {
   #bytes: number[] = [];
   #inWord = false;
   #quoted = false;
+  #doubt: Word["doubt"];
   /** Brackets that are open in this word. */
   #depth = 0;
   /** What begins in front of this place is no JSON. */
@@ -121,6 +124,7 @@ class LineScanner {
       this.errorOffset = this.#at;
       const char = this.#take();
       if (char === "\\") {
+        if (quote === "'" && !/[x']/.test(this.#line.charAt(this.#at))) this.#doubt ??= "escape";
         this.#escape();
       } else if (quote !== "") {
         if (char === quote) quote = "";
@@ -163,6 +167,7 @@ class LineScanner {
     const text = this.#line.slice(this.#at, end);
     if (!isClosed || !/^[\s;]?$/.test(this.#line.charAt(end)) || !isJson(text)) {
       this.#plainUntil = end;
+      if (countLineEnds(text) > 0) this.#doubt = "json";
       if (!isClosed && end === this.#line.length) this.openOffset ??= this.commandOffset;
       return false;
     }
@@ -203,7 +208,7 @@ class LineScanner {
       throw new SyntaxProblem(
         /^[\r\n]?$/.test(kind)
           ? "The line ends with a backslash"
-          : `Unknown escape \\${kind}; use \\xHH`,
+          : `Unknown escape \\${kind}; use \\xHH for a byte, or \\\\ for a backslash`,
       );
     }
     this.#bytes.push(byte);
@@ -212,7 +217,9 @@ class LineScanner {
   #endWord(): void {
     if (!this.#inWord) return;
     const bytes = Uint8Array.from(this.#bytes);
-    this.#words.push({ bytes, text: fromUtf8(bytes), quoted: this.#quoted });
+    const word: Word = { bytes, text: fromUtf8(bytes), quoted: this.#quoted };
+    this.#words.push(this.#doubt === undefined ? word : { ...word, doubt: this.#doubt });
+    this.#doubt = undefined;
     this.#bytes = [];
     this.#inWord = false;
     this.#quoted = false;

@@ -1,10 +1,11 @@
 // The shell on a real terminal, as script(1) makes one: where questions stand, what Ctrl-C leaves, what the history
-// keeps. No cluster is asked: no server listens at the address.
+// keeps. No server listens at the address of SHELL.
 
 import assert from "node:assert/strict";
 import { waitFor } from "../support/wait.ts";
 import { assertNames } from "../support/errors.ts";
 import { MAIN } from "../support/program.ts";
+import { inTerminal, ROOT } from "../support/terminal.ts";
 
 const SHELL = `${Deno.execPath()} run --quiet --no-prompt -A ${MAIN} shell --meta=127.0.0.1:1`;
 const DEADLINE_MS = 60_000;
@@ -159,4 +160,125 @@ Deno.test("A script whose output is not read ends with 141, not as if all was do
   const line = `{ ${SHELL} -e "${commands}"; echo $? >&2; } | true`;
   const { stderr } = await new Deno.Command("bash", { args: ["-c", line] }).output();
   assert.equal(new TextDecoder().decode(stderr).trim(), "141");
+});
+
+Deno.test("Ctrl-Z suspends the shell, and fg resumes it with the unfinished line", async () => {
+  await inDir(async (dir) => {
+    const task = `${Deno.execPath()} task -q --config ${ROOT}/deno.json shell --meta=127.0.0.1:1`;
+    const terminal = new Conversation(dir, "PS1='bash> ' HISTFILE= bash --norc");
+    for (const command of [SHELL, task]) {
+      await terminal.sees("bash> ");
+      await terminal.type(`${command}\r`);
+      await terminal.sees("pegasus> ");
+      await terminal.type("timeout 12\x1a");
+      await terminal.sees("Stopped");
+      await terminal.type("fg\r");
+      await terminal.sees("pegasus> ");
+      await terminal.type("34\r");
+      await terminal.sees("1234 ms");
+      await terminal.type("exit\r");
+    }
+    await terminal.sees("bash> ");
+    await terminal.type("exit\r");
+    assert.equal(await terminal.ends(), 0);
+  });
+});
+
+async function pasteMistakes(terminal: Conversation): Promise<void> {
+  const enter = async (lines: string, ...expected: string[]): Promise<void> => {
+    await terminal.type(lines.replaceAll("\n", "\r"));
+    for (const text of [...expected, "> "]) await terminal.sees(text);
+  };
+  await enter("");
+  // Without job control, Ctrl-Z does nothing.
+  await enter("\x1aset ada n 100\n", "OK");
+  await enter(
+    "begin\nincr ada n -10\nincr bob n 1O\ncommit\ndel ada",
+    "Skipped 2 lines",
+    "(failed",
+  );
+  await enter("incr bob n 10\n", "An earlier command");
+  await enter("commit\n", "rolled back");
+  await enter("begin\nincr ada n -10\nset a b \\q\n", "Unknown escape", "(failed");
+  await enter("commit\n", "rolled back");
+  await enter("begin\nget bob n\nincr ada n 1\ncommit\nget ada n\n", '"101"');
+  await enter("set cfg 1 {\n", "...");
+  await enter('\t"limit": 2\n}\n', "OK");
+  await enter("set cfg 1 {\n  limit: 3\n}\ndel cfg 1\n", "not valid JSON", "Skipped 2 lines");
+  await enter("set cfg 1 'open\n", "...");
+  await enter("\x03", "pegasus temp");
+  await enter("get cfg 1\n", String.raw`"{\n\t\"limit\": 2\n}"`);
+  await enter("clear\n", "\x1b[H\x1b[2J");
+  await enter("set ada n [\n", "...");
+  await terminal.type("\x04");
+  await terminal.sees("The unfinished command was not run");
+  assert.equal(await terminal.ends(), 0);
+}
+
+Deno.test("Pasted mistakes change nothing, and suggested commands have the intended result", () =>
+  inTerminal(async (box) => {
+    const greeting = await box.paste(
+      "pegasus onebox start --detach --replicas 1 --redis 127.0.0.1:0",
+      {
+        PEGASUS_ENGINE_ADDON: "published",
+      },
+    );
+    await pasteMistakes(
+      new Conversation(box.dir, `${SHELL} --meta=${box.meta} --table temp --timeout 60000`),
+    );
+    const follow = async (table: string, typed: string): Promise<string> => {
+      const error = await box.paste(`pegasus shell --table ${table} ${typed} || true`);
+      const LINE = /(?:you mean|equivalent is): (.*)/.exec(error)![1]!;
+      return await box.paste(`pegasus shell --table ${table} --yes -e "$LINE"`, { LINE });
+    };
+    await box.paste("pegasus shell --table temp set ada '' all");
+    assert.match(await follow("temp", "get ada"), /"all"[^]*"101"/);
+    await follow("temp", "del ada");
+    assert.match(await follow("temp", "exists ada"), /^0\b/);
+    using redis = await Deno.connect({
+      hostname: "127.0.0.1",
+      port: Number(/ -p (\d+)/.exec(greeting)![1]),
+    });
+    await redis.write(new TextEncoder().encode("HSET {user}:1 name Ada\r\n"));
+    await redis.read(new Uint8Array(64));
+    assert.match(await follow("redis", "HGETALL {user}:1"), /field "name", value "Ada"/);
+    assert.match(await follow("redis", "keys '*'"), /user/);
+    await follow("redis", "del {user}:1");
+    assert.doesNotMatch(await follow("redis", "keys '*'"), /user/);
+  }));
+
+Deno.test("source runs a file in the session, and paths may start with ~", async () => {
+  await inDir(async (dir) => {
+    const files = {
+      a: "timeout 7; source ~/b",
+      b: "timeout",
+      bad: "timeout 0; version",
+      loop: "source ~/loop",
+    };
+    for (const [name, text] of Object.entries(files)) {
+      Deno.writeTextFileSync(`${dir}/${name}`, text);
+    }
+    const run = async (commands: string): Promise<string> => {
+      const { code, stdout } = await new Deno.Command("sh", {
+        args: ["-c", `exec ${SHELL} -e "$0" 2>&1`, commands],
+        cwd: ROOT,
+        env: {
+          HOME: dir,
+          INIT_CWD: dir,
+          DENO_DIR: Deno.env.get("DENO_DIR") ?? `${Deno.env.get("HOME")}/.cache/deno`,
+        },
+      }).output();
+      return `${code}: ${new TextDecoder().decode(stdout)}`;
+    };
+    assert.equal(
+      await run("source ~/a; timeout -o ~/out"),
+      `0: 7 ms\n7 ms\nWritten to ${dir}/out\n`,
+    );
+    assert.match(
+      await run("source ~/bad; version"),
+      /^1: .*\n.*"timeout" was not run\n.*"source" was not run\n$/,
+    );
+    assert.match(await run("source ~/loop"), /^2: .*nested more than 16/);
+    assertNames(await run("source a"), "Warning", `not at ${dir}`);
+  });
 });

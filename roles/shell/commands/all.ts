@@ -20,7 +20,7 @@ import { DATA_COMMANDS } from "./data.ts";
 import { DISK_COMMANDS } from "./disks.ts";
 import { ENV_COMMANDS } from "./envs.ts";
 import { ROW_RULE_COMMAND } from "./row_rules.ts";
-import { ABSENT, meantLine } from "./habits.ts";
+import { ABSENT, meantLine, tableSuffix } from "./habits.ts";
 import { HOT_COMMANDS } from "./hot.ts";
 import { CUTOVER_COMMANDS } from "./cutover.ts";
 import { IMPORT_CLUSTER_COMMAND } from "./import_cluster.ts";
@@ -43,6 +43,7 @@ import { STATS_COMMANDS } from "./stats.ts";
 import { SUPPORT_BUNDLE_COMMAND } from "./support_bundle.ts";
 import { TABLE_COMMANDS } from "./tables.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
+import { SOURCE_COMMAND } from "./source.ts";
 
 const help: Command = {
   name: "help",
@@ -106,6 +107,7 @@ function commandsAbout(word: string): Command[] {
 export const COMMANDS: readonly Command[] = [
   help,
   ...SESSION_COMMANDS,
+  SOURCE_COMMAND,
   ...BEGIN_COMMANDS,
   ...CLUSTER_COMMANDS,
   SUPPORT_BUNDLE_COMMAND,
@@ -144,9 +146,10 @@ export const COMMANDS: readonly Command[] = [
   ...REGION_COMMANDS,
 ];
 
-function findCommand(name: string): Command | undefined {
+/** The command with this name or alias, in any letter case. */
+export function findCommand(name: string): Command | undefined {
   // Dashes do for underscores, as in options.
-  const plain = name.replaceAll("-", "_");
+  const plain = name.toLowerCase().replaceAll("-", "_");
   return COMMANDS.find((c) => c.name === plain || c.aliases?.includes(plain) === true);
 }
 
@@ -165,9 +168,12 @@ export function needCommand(name: string, line: readonly Word[] = []): Command {
   }
   const meant = meantLine(line);
   if (meant !== undefined) {
+    const table = findCommand(meant.split(" ", 1)[0]!)?.needsTable === true
+      ? tableSuffix(line)
+      : "";
     const more = `See "help ${meant.split(" ", 1)[0]}" for details`;
     throw new UsageProblem(
-      `The command "${name}" is not supported; the equivalent is: ${meant}\n${more}`,
+      `The command "${name}" is not supported; the equivalent is: ${meant}${table}\n${more}`,
     );
   }
   const names = COMMANDS.flatMap((command) => [command.name, ...(command.aliases ?? [])]);

@@ -93,6 +93,11 @@ export function runOf(command: Command, { transaction }: ShellState): Command["r
   const { name, group, changes } = command;
   if (transaction === undefined || ENDS.has(name)) return command.run;
   const gather = GATHERED[name];
+  if (gather !== undefined && transaction.hasFailed) {
+    throw new Error(
+      'An earlier command of this transaction failed: run "rollback" and start again',
+    );
+  }
   if (gather !== undefined) return (context, args) => gather(transaction, context, args);
   if (group !== "data" && changes !== true && name !== "cc") return command.run;
   const known = Object.keys(GATHERED).join(", ");
@@ -118,7 +123,8 @@ const begin: Command = {
     "Start a transaction: get, set, del and incr on any tables take effect atomically at commit",
   details: [
     "Other clients see no writes before the commit. If a row that the transaction read has",
-    "changed, commit fails with CONFLICT and writes nothing. For example:",
+    "changed, commit fails with CONFLICT and writes nothing. After any failed command, the",
+    "transaction can only be rolled back. For example:",
     "  begin; get ada balance; incr ada balance -10; incr bob balance 10; commit",
   ],
   run(context) {
@@ -138,7 +144,11 @@ const commit: Command = {
   changes: true,
   brief: "Commit the open transaction atomically",
   async run(context) {
-    const writes = writesOf(take(context));
+    const transaction = take(context);
+    if (transaction.hasFailed) {
+      throw new Error("The transaction was rolled back, because one of its commands failed");
+    }
+    const writes = writesOf(transaction);
     const { timeoutMs } = context.state;
     if (writes.length > 0) await context.cluster.write(writes, { timeoutMs });
     context.answer("OK", "OK");

@@ -10,8 +10,8 @@ import { quote, type Word } from "../words.ts";
  * as many places as words were typed is meant, else the last one that they fill.
  */
 const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
-  // One key instead of two: the row without a sort key.
-  ["get|cat|read", "get $key ''", "get $hash_key $sort_key"],
+  // With one key instead of two, reads and deletes take all of its rows, and the others take the row without a sort key.
+  ["get|cat|read", "multi_get $key", "get $hash_key $sort_key"],
   [
     "set|put|write|store|upsert",
     "set $key '' $value",
@@ -21,8 +21,8 @@ const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
     "set $hash_key $sort_key $value $seconds",
     "set $hash_key $sort_key $value $_ex $seconds",
   ],
-  ["del|delete|rm|unlink|remove", "del $key ''", "del $hash_key $sort_key"],
-  ["exist|exists", "exist $key ''", "exist $hash_key $sort_key"],
+  ["del|delete|rm|unlink|remove", "multi_del_range $key '' ''", "del $hash_key $sort_key"],
+  ["exist|exists", "count $key", "exist $hash_key $sort_key"],
   ["ttl|pttl|expiretime", "ttl $key ''", "ttl $hash_key $sort_key"],
   [
     "incr|incrby|inc",
@@ -30,7 +30,7 @@ const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
     "incr $key '' $increment",
     "incr $hash_key $sort_key $increment",
   ],
-  ["decr|decrby", "incr $key '' -1"],
+  ["decr|decrby", "incr $key '' -1", "incr $key '' $decrement"],
   ["setex", "set $key '' VALUE SECONDS"],
   ["expire", "expire $key '' $seconds", "expire $hash_key $sort_key $seconds"],
   ["pexpire|touch", "expire $key '' SECONDS"],
@@ -208,6 +208,7 @@ function valueFor(place: string, text: string): string {
     return seconds < 2 ** 31 ? `${seconds}` : "SECONDS";
   }
   if (place === "increment" || place === "copies") return number ?? place.toUpperCase();
+  if (place === "decrement") return number === undefined ? "-INCREMENT" : String(-Number(number));
   if (place === "pattern") return text.replaceAll("*", "") || "''";
   return text || place.toUpperCase();
 }
@@ -217,6 +218,50 @@ export function typedOptions(words: readonly Word[]): string {
   const start = words.findIndex((word) => isOption(word) && word.text !== "--prefix");
   return words.slice(start < 0 ? words.length : start).filter(({ text }) => text !== "--prefix")
     .map((word) => ` ${isOption(word) ? word.text : asTyped(word)}`).join("");
+}
+
+/** The value of --table. */
+export function tableOption(words: readonly Word[]): string | undefined {
+  const at = words.findLastIndex((word) => isOption(word) && /^--table(=|$)/.test(word.text));
+  return at < 0 ? undefined : words[at]!.text.slice("--table=".length) || words[at + 1]?.text;
+}
+
+/** The --table of a line, for the end of a suggested line. */
+export function tableSuffix(words: readonly Word[]): string {
+  const table = tableOption(words);
+  return table === undefined ? "" : ` --table ${table}`;
+}
+
+const REDIS_READS =
+  /^(m?get|exists?|p?ttl|expiretime|type|strlen|h(m?get|getall|keys|vals|len|exists|scan)|[lxz]range|[lx]len|smembers|sismember|[sz]card|zscore)$/;
+const REDIS_WRITES =
+  /^(m?set|set[en]x|(in|de)cr(by)?|p?expire|persist|hm?set|hdel|hincrby|[lr](push|pop)|[sxz]add|[sz]rem)$/;
+
+/** What to do instead of a Redis command in a Redis table; `undefined` if the words are not such a command. */
+export function redisAdvice(words: readonly Word[]): string | undefined {
+  const end = words.findIndex(isOption);
+  const [command, ...rest] = end < 0 ? words : words.slice(0, end);
+  // Other options show that a command of this shell was meant.
+  const hasOptions = words.some((word) =>
+    isOption(word) && !/^(--table|--json|-j)\b/.test(word.text)
+  );
+  if (command === undefined || rest.length === 0 || hasOptions) return undefined;
+  const [name, keys] = [plain(command), rest.map(asTyped)];
+  const run = (...lines: string[]): string =>
+    `the equivalent is: ${lines.map((line) => line + tableSuffix(words)).join("; ")}`;
+  if (name === "keys") return run(`redis_keys --match ${keys[0]}`);
+  if (name === "scan") return run("redis_keys");
+  if (/^(del|delete|rm|unlink|remove)$/.test(name)) {
+    return run(...keys.map((key) => `clear_data -h exact -x ${key} --database 0 -f`));
+  }
+  if (REDIS_READS.test(name)) {
+    return run(
+      ...keys.slice(0, name === "mget" ? undefined : 1).map((key) => `redis_value ${key}`),
+    );
+  }
+  return REDIS_WRITES.test(name)
+    ? "change its keys with a Redis client, such as redis-cli"
+    : undefined;
 }
 
 /** A word as it can be typed again. */

@@ -28,6 +28,15 @@ const exit: Command = {
   },
 };
 
+const clear: Command = {
+  name: "clear",
+  group: "session",
+  brief: "Clear the screen",
+  run(context) {
+    context.output.clearScreen?.();
+  },
+};
+
 const use: Command = {
   name: "use",
   group: "session",
@@ -175,6 +184,7 @@ const hash: Command = {
 export const SESSION_COMMANDS: readonly Command[] = [
   version,
   exit,
+  clear,
   use,
   cc,
   timeout,

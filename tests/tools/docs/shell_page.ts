@@ -17,15 +17,18 @@ can be typed in again. \`get --raw\` prints the bytes of a value unchanged.
 | \`word\` | UTF-8 text. |
 | \`\\xHH\`, \`\\n\` | A single byte, in hexadecimal or as a C escape. |
 | \`"two words"\` | One value. A quoted word is never an option, but \`--name="a value"\` is. |
-| \`{"a": "b c"}\` | A JSON object or array is one word, as in \`set cfg 1 {"a": "b c"}\`. |
+| \`'two words'\` | The same. Escapes are decoded here too, with a warning unless they are \`\\xHH\` or \`\\'\`. |
+| \`{"a": "b c"}\` | A JSON object or array is one word, as in \`set cfg 1 {"a": "b c"}\`. It may span lines, and its backslashes are kept. |
 | \`;\` | Separates commands. |
 | \`#\` | Starts a comment. |
 | \`--\` | Ends the options. |
 | \`-\` as a file | With \`-e\`, standard input or output: \`zcat rows.csv.gz \\| pegasus shell --table users -e 'import -'\`. |
+| \`~/rows.csv\` | A file in the home directory. Under \`deno task\`, relative paths start at the root of the checkout, with a warning if you are elsewhere. |
 | \`node\` | A server address, \`HOST:PORT\`. |
 | \`gpid\` | A partition: \`1.3\` is partition 3 of table 1. |
 
-Command names can be written with dashes: \`remote-command\` is \`remote_command\`. Data commands work on
+Command names can be written in capitals or with dashes: \`REMOTE-COMMAND\` is \`remote_command\`.
+Data commands work on
 the table selected with \`use\`, or on the one that \`--table\` names. Destructive commands ask for
 confirmation on the terminal, and never read it from a file or pipe. Without a terminal they need
 \`--yes\`.
@@ -64,18 +67,27 @@ only with \`--stop-at-missing\`.
 
 ## Interactive use
 
+While a quote or a JSON value is open, the prompt changes to \`...>\` and asks for the rest. After a
+failed command, the remaining pasted lines are skipped. If a transaction is open, it can then only be
+rolled back; a row that \`get\` does not find is not a failure.
+
 | Key | Action |
 | --- | --- |
-| Ctrl-C | Cancel the running command or script. |
+| Ctrl-C | Cancel the running command or script, or discard the unfinished command. |
 | Ctrl-D | Exit. |
 | Ctrl-R | Search the history, which is kept in \`~/.pegasus_history\` or \`$PEGASUS_HISTORY\`. |
+| Ctrl-Z | Suspend the shell until \`fg\`. |
 | Tab | Complete commands, options, tables, servers, clusters, table settings and files. |
 
 Output that is longer than the screen is paged (\`help pager\`). \`NO_COLOR\` disables colors.
 \`help COMMAND\` prints a command's entry, and \`help WORD\` searches by topic.`;
 
+const COLUMNS = ["Argument", "Default", "Description"];
+const SHARED_USES_MIN = 5;
+
 /** The text of the page. */
 export function shellPage(): string {
+  const shared = sharedRows();
   const lines = [
     ...pageHeader("Shell", "roles/shell/commands"),
     "`pegasus shell` reads and writes data and administers a cluster, at a prompt or from a script.",
@@ -83,12 +95,20 @@ export function shellPage(): string {
     ...fenced([USAGE]),
     "",
     INTRODUCTION,
+    ...[
+      "",
+      "## Shared arguments",
+      "",
+      "The entry of each command names those that it accepts.",
+      "",
+    ],
+    ...table(COLUMNS, [...shared.values()]),
   ];
   for (const group of GROUPS) {
     const commands = COMMANDS.filter((command) => command.group === group);
     const index = commands.map(({ name, brief }) => [`[${code(name)}](#${name})`, escaped(brief)]);
     lines.push("", `## ${GROUP_TITLES[group]}`, "", ...table(["Command", "Purpose"], index));
-    for (const command of commands) lines.push("", ...entryOf(command));
+    for (const command of commands) lines.push("", ...entryOf(command, shared));
   }
   return lines.join("\n") + "\n";
 }
@@ -97,11 +117,9 @@ function fenced(lines: readonly string[]): string[] {
   return ["```text", ...lines, "```"];
 }
 
-function entryOf(command: Command): string[] {
-  const { name, aliases = [], brief, details = [], examples = [], positionals = [] } = command;
-  const also = aliases.length === 0 ? "" : ` Also called ${aliases.map(code).join(", ")}.`;
-  const rows = [
-    ...positionals.map((item) => [code(`<${item.name}>`), "", describe(item)]),
+function rowsOf(command: Command): string[][] {
+  return [
+    ...(command.positionals ?? []).map((item) => [code(`<${item.name}>`), "", describe(item)]),
     ...ownFlags(command).map((flag) => [
       (flag.short === undefined ? "" : `${code(`-${flag.short}`)}, `) +
       code(`--${flag.name}${flag.type === "bool" ? "" : ` <${flag.type}>`}`),
@@ -109,13 +127,34 @@ function entryOf(command: Command): string[] {
       describe(flag),
     ]),
   ];
+}
+
+/** The arguments that many commands describe alike, by their text. Of several with one spelling, it has the most frequent. */
+function sharedRows(): Map<string, string[]> {
+  const frequent = [...Map.groupBy(COMMANDS.flatMap(rowsOf), (row) => row.join()).values()]
+    .filter(({ length }) => length >= SHARED_USES_MIN)
+    .sort((a, b) => a.length - b.length);
+  const bySpelling = new Map(frequent.map(([row]) => [row![0], row!]));
+  return new Map([...bySpelling.values()].sort().map((row) => [row.join(), row]));
+}
+
+function entryOf(command: Command, shared: ReadonlyMap<string, string[]>): string[] {
+  const { name, aliases = [], brief, details = [], examples = [] } = command;
+  const also = aliases.length === 0 ? "" : ` Also called ${aliases.map(code).join(", ")}.`;
+  const rows = rowsOf(command).filter((row) => !shared.has(row.join()));
+  const links = rowsOf(command).filter((row) => shared.has(row.join())).map(([spelling]) =>
+    spelling
+  );
   return [
     `### ${name}`,
     "",
     `${escaped(brief)}.${also}`,
     "",
     ...fenced([usageLine(command), ...details.length === 0 ? [] : ["", ...details]]),
-    ...rows.length === 0 ? [] : ["", ...table(["Argument", "Default", "Description"], rows)],
+    ...rows.length === 0 ? [] : ["", ...table(COLUMNS, rows)],
+    ...links.length === 0
+      ? []
+      : ["", `[Shared arguments](#shared-arguments): ${links.join("; ")}.`],
     ...examples.length === 0 ? [] : ["", "Examples:", "", ...fenced(examples)],
   ];
 }

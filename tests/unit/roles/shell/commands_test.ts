@@ -167,7 +167,7 @@ Deno.test("shell answers one JSON value per command", async () => {
       error: {
         code: "USAGE",
         outcome: "not done",
-        message: "<sort_key> is missing; perhaps you mean: get h ''",
+        message: "<sort_key> is missing; perhaps you mean: multi_get h",
       },
     },
     {

@@ -18,14 +18,15 @@ Deno.test("What other shells call it leads to a line with the typed words in the
       ["KEYS user:*", "full_scan --no_value --hash_key_filter_pattern user:"],
       ["put a b", "set a '' b"],
       ["SET a 'b c' EX 60", "set a '' \"b c\" 60"],
-      ["GET a", "get a ''"],
+      ["GET a", "multi_get a"],
+      ["DECRBY a 5", "incr a '' -5"],
       ["GET a b", "get a b"],
       ["HGETALL user:1", "multi_get user:1"],
       ["HGETALL", "multi_get HASH_KEY"],
       ["HSET u a 1 b 2", "multi_set u a 1 b 2"],
       ["MULTI", "begin"],
       ["txn", "begin"],
-      ["delete a --rev 5", "del a ''"],
+      ["delete a --rev 5", "multi_del_range a '' ''"],
       ["del a --prefix", "clear_data -h prefix -x a"],
       ["get --prefix a", "rows --hash_key_prefix a"],
       ["move-leader 8e9e05c52164694d", "balance"],
@@ -70,10 +71,10 @@ Deno.test("An unknown word names what is meant and does nothing; one that is kno
     fake.closed = false;
     return runOn(fake, "--table", "t", "-e", line);
   };
-  assert.deepEqual(await run("DEL a"), [
+  assert.deepEqual(await run("HDEL a b --table t"), [
     2,
     "",
-    'ERROR: The command "DEL" is not supported; the equivalent is: del a \'\'\nSee "help del" for details\n',
+    'ERROR: The command "HDEL" is not supported; the equivalent is: del a b --table t\nSee "help del" for details\n',
   ]);
   assert.match(
     (await run("AUTH secret"))[2],
@@ -90,9 +91,9 @@ Deno.test("An unknown word names what is meant and does nothing; one that is kno
   assert.match((await run("help maintenance"))[1], /^may_stop (.*\n)*drain /m);
   assert.match((await run("help slow"))[1], /^slow_requests /m);
   assert.match(disks, /^Perhaps you mean: disk_capacity\n\n(.*\n)*disk_balance +Move/);
-  assert.match((await run("get a"))[2], /<sort_key> is missing; perhaps you mean: get a ''\n/);
+  assert.match((await run("get a"))[2], /<sort_key> is missing; perhaps you mean: multi_get a\n/);
   assert.match((await run("create table u"))[2], /Unexpected "u"; perhaps you mean: create u\n/);
-  assert.deepEqual(fake.calls.map(({ name }) => name), []);
+  assert.deepEqual(new Set(fake.calls.map(({ name }) => name)), new Set(["list_tables"]));
   // A command is found before a habit is looked for.
   for (const { name, aliases = [] } of COMMANDS) {
     for (const one of [name, ...aliases]) assert.equal(needCommand(one).name, name);
@@ -134,7 +135,7 @@ Deno.test("A typo gets the nearest command, table or flag, and a suggested line 
     const [typed, word] of [
       ["gte a b", "get"],
       ["ste a b c", "set"],
-      ["NODES", "nodes"],
+      ["NODSE", "nodes"],
       ["use tmep", "temp"],
       ["use TEMP", "temp"],
       ["get_app_envs --table tmep", "temp"],
@@ -158,4 +159,48 @@ Deno.test("A typo gets the nearest command, table or flag, and a suggested line 
     if (line !== undefined) assert.equal((await run(line))[0], 0, line);
   }
   assert.equal(meant("SET a b PX 1500"), "set a '' b 2");
+});
+
+function shellOn(fake: FakeCluster): (...args: string[]) => ReturnType<typeof runOn> {
+  fake.addTable("t", 4);
+  return (...args) => {
+    fake.closed = false;
+    return runOn(fake, "--table", "t", ...args);
+  };
+}
+
+Deno.test("Commands run in capitals, but an option of Redis's SET is not silently stored", async () => {
+  const run = shellOn(new FakeCluster());
+  assert.deepEqual(await run("-e", "SET a B c; Get a B; CLEAR"), [0, 'OK\n"c"\n', ""]);
+  assert.match((await run("-e", "SET a B EX 60"))[2], /perhaps you mean: set a '' B 60\n/);
+  assert.match((await run("--keep-going", "-e", "USE none; del a B"))[2], /was not run/);
+  assert.equal((await run("get", "a", "B"))[1], '"c"\n');
+  assert.match((await run("-e", "set a B EX 60"))[2], /^Warning: EX is stored as the value/);
+});
+
+Deno.test("A command on the command line takes its arguments literally", async () => {
+  const run = shellOn(new FakeCluster());
+  for (const value of ["C:\\new", "a; del a ''", "#", "", "{", "-5", 'é "x"\n']) {
+    assert.deepEqual(await run("set", "a", "", value, "--timeout", "9000"), [0, "OK\n", ""]);
+    assert.deepEqual(await run("get", "a", "", "--raw"), [0, value, ""]);
+  }
+  await run("set", "--", "a", "", "--json");
+  assert.equal((await run("get", "a", "", "--raw"))[1], "--json");
+  assert.equal((await run("-e", "get", "a", "b"))[0], 2);
+  assert.match((await run("help"))[1], /^Everyday commands:\n {2}ls /);
+});
+
+Deno.test("Escapes in single quotes keep their meaning, with one warning for a script", async () => {
+  const run = shellOn(new FakeCluster());
+  const [status, out, err] = await run("-e", "set a b 'x\\ty'; set a b 'C:\\new'; get a b --raw");
+  assert.deepEqual([status, out], [0, "OK\nOK\nC:\new"]);
+  assert.match(err, /^Warning: backslash escapes[^\n]*\n$/);
+  assert.equal((await run("-e", String.raw`set '\x00' "\n" {"a":"\n"}`))[2], "");
+});
+
+Deno.test("A script does not store the first line of mistyped JSON, but may store a bracket", async () => {
+  const run = shellOn(new FakeCluster());
+  assert.match((await run("-e", 'set a b {\n"limit": 2,\n}'))[2], /not valid JSON/);
+  assert.equal((await run("get", "a", "b"))[1], "Not found\n");
+  assert.deepEqual(await run("-e", "set a b {\nget a b"), [0, 'OK\n"{"\n', ""]);
 });

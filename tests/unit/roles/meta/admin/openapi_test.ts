@@ -21,7 +21,18 @@ Deno.test("Every reference of the description leads to something", () => {
 /** Commands, and options of commands, that the shell has alone, and why. */
 const SHELL_ALONE: Readonly<Record<string, readonly string[]>> = {
   "they are about the prompt itself": [
-    ...["help", "version", "exit", "use", "cc", "timeout", "escape_all", "pager"],
+    ...[
+      "help",
+      "version",
+      "exit",
+      "use",
+      "cc",
+      "timeout",
+      "escape_all",
+      "pager",
+      "clear",
+      "source",
+    ],
   ],
   "programs give all changes at once, to transact": ["begin", "commit", "rollback"],
   "they work on files of a stopped server, where the shell runs": [
