@@ -66,6 +66,32 @@ async function checkWrites(port, live, shell) {
   await shell(port.name, "check_redis_keys");
 }
 
+async function checkMerges(port, live) {
+  const merge = { ...live, ...KEYED, key_prefix: "m:", operation: "merge" };
+  await port.call("hset", "m:1", "a", "old", "b", "5", "c", "kept");
+  await port.call("expireat", "m:1", EXPIRY);
+  await write(merge, HASH, [["1", "first", 1], ["1", "new", null], ["{t}2", LONG, 2, EXPIRY + 1], [
+    "3",
+  ]]);
+  assert.deepEqual(await port.call("hmget", "m:1", "a", "b", "c"), ["new", null, "kept"]);
+  assert.deepEqual(await read(merge, HASH), [["1", "new", null, EXPIRY], [
+    "{t}2",
+    LONG,
+    2,
+    EXPIRY + 1,
+  ]]);
+  await assert.rejects(read(merge, schemaOf("id string, A string, ends bigint")), /stored as "a"/);
+  await write(merge, schemaOf("id string, ends timestamp"), [["1", 253_402_214_400_000_000n]]);
+  assert.equal(new Date(await port.call("pexpiretime", "m:1")).getUTCFullYear(), 2152);
+  await port.call("rpush", "m:list", "x");
+  await assert.rejects(write(merge, HASH, [["list", "a", 1, 1]]), /"m:list": WRONGTYPE/);
+  assert.equal(await port.call("llen", "m:list"), 1);
+  await write({ ...merge, database: "3" }, HASH, [["1", "three", 3, EXPIRY]]);
+  await write({ ...merge, operation: "delete" }, [HASH[0]], [["1"], ["{t}2"], ["list"], ["none"]]);
+  assert.equal(await port.call("exists", "m:1", "m:{t}2", "m:list"), 0);
+  assert.deepEqual(await read({ ...merge, database: "3" }, HASH), [["1", "three", 3, EXPIRY]]);
+}
+
 /** Compares reads of every database with the keys that Redis commands have made. */
 async function checkReads(port, sources) {
   const keys = Object.values(await port.snapshot());
@@ -107,6 +133,10 @@ Deno.test("Spark tasks read and write whole Redis keys", (t) =>
       await t.step(
         `${port.name}: writes replace keys`,
         () => checkWrites(port, liveOf(port), shell),
+      );
+      await t.step(
+        `${port.name}: hashes are merged and deleted`,
+        () => checkMerges(port, liveOf(port)),
       );
     }
     await t.step("a dataset has hashes", async () => {

@@ -102,6 +102,38 @@ async function checkTypedColumns(cluster, client, live, backup) {
   }
 }
 
+async function checkDeletes(client, live) {
+  const create = (name, envs) =>
+    client.admin.createTable(name, { partitionCount: 1, replicaCount: 1, envs });
+  await create("d", {});
+  const table = client.table("d", { codec: "text" });
+  const save = async (more, columns, ...rows) => {
+    const [options, schema] = [{ ...live, table: "d", ...more }, schemaOf(columns)];
+    const { result: job } = await step("plan_write", options, { schema });
+    await step("write", options, { job }, [batchOf(schema, rows)]);
+  };
+  await table.batchSet(
+    [..."1234567"].flatMap((hashKey) =>
+      ["", "a"].map((sortKey) => ({ hashKey, sortKey, value: "v" }))
+    ),
+  );
+  const [operation, expiring] = ["delete", { key: "id", expiry_column: "ends" }];
+  await save({ operation, key: "id" }, "id int, other string", [1, "x"], [9, null]);
+  await save({ operation, key: "id", layout: "json" }, "id int", [2]);
+  await save({ operation, key: "id,name" }, "id int, name string", [3, "a"]);
+  await save({ operation }, "hash_key int, sort_key string", [4, "a"]);
+  await save(expiring, "id int, ends timestamp", [5, 10n ** 15n], [6, 253_402_214_400_000_000n]);
+  await save(expiring, "id int, a string, ends timestamp", [7, "x", 0n]);
+  const left = await Array.fromAsync(table.fullScan(), (row) => row.hashKey + row.sortKey);
+  assert.deepEqual(left.sort(), ["2a", "3", "4", "6", "6a", "6id", "7"]);
+  await assert.rejects(save({ operation, key: "id" }, "id string", [""]), /is empty/);
+  await assert.rejects(save({ operation: "merge", key: "id" }, "id int", [1]), /Redis table/);
+  await create("strings", { "redis.types": "strings" });
+  await client.table("strings").set("1", "", "v");
+  await save({ operation, key: "id", table: "strings" }, "id int", [1]);
+  assert.equal(await client.table("strings").exist("1", ""), false);
+}
+
 Deno.test("Spark tasks write and read a table and its backups", async (t) => {
   const { dir, settings } = makeStore();
   const stores = `${dir}/stores.toml`;
@@ -155,6 +187,7 @@ Deno.test("Spark tasks write and read a table and its backups", async (t) => {
       "typed columns are read from a table and its backup, and a null deletes a value",
       () => checkTypedColumns(cluster, client, live, backup),
     );
+    await t.step("records and rows are deleted", () => checkDeletes(client, live));
     await t.step("values are compressed on request", async () => {
       const zstd = { ...live, compression: "zstd" };
       const rows = [["h", "s", "v".repeat(1000), null]];

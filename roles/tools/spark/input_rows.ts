@@ -6,11 +6,12 @@ import { type FileRow, lifeOf, versionOf } from "../../rows/fields.ts";
 import { type ArrowValue, decodeBatch } from "./arrow.ts";
 import { objectWriter, showBytes } from "./column_types.ts";
 import type { Column, Mapping } from "./mapping.ts";
+import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 
 /** One row of a DataFrame, which is stored under one hash key. */
 export interface InputRecord extends Pick<FileRow, "hashKey" | "ttl" | "expiresAt"> {
   readonly version: number;
-  /** At least one has a value. The others stand for nulls. */
+  /** A cell without a value stands for a null, or for a row to delete. In a plain write, at least one has a value. */
   readonly cells: readonly Cell[];
 }
 
@@ -50,7 +51,7 @@ export class RecordDecoder {
       try {
         const { ttl, expiresAt } = lifeOf(
           mapping.ttl && valueOf(mapping.ttl)?.toString(),
-          mapping.expiry && numberOf(mapping.expiry, valueOf, (us) => Math.ceil(us / 1e6)),
+          mapping.expiry && numberOf(mapping.expiry, valueOf, expirySeconds),
         );
         const version = mapping.version === undefined
           ? 0
@@ -63,7 +64,8 @@ export class RecordDecoder {
   }
 
   #cells(key: Uint8Array, sortKey: Uint8Array, valueOf: ValueOf): Cell[] {
-    const { layout, data, hashKey } = this.#mapping;
+    const { layout, data, hashKey, use } = this.#mapping;
+    if (use === "delete" && layout !== "columns") return [{ sortKey, value: undefined }];
     if (layout === "json") return [{ sortKey, value: utf8(this.#toJson(valueOf)) }];
     if (layout === "value") {
       const value = bytesOf(data[0]!, valueOf);
@@ -79,7 +81,7 @@ export class RecordDecoder {
       value: bytesOf(column, valueOf),
     }));
     // A record with only nulls would otherwise not exist.
-    if (cells.every(({ value }) => value === undefined)) {
+    if (use !== "merge" && cells.every(({ value }) => value === undefined)) {
       cells.push({ sortKey: utf8(hashKey!.name), value: key });
     }
     return cells;
@@ -99,6 +101,11 @@ function keyOf(column: Column, valueOf: ValueOf): Uint8Array {
   const key = bytesOf(column, valueOf);
   if (key === undefined) throw new Error(`Column "${column.name}" is null in a row`);
   return key;
+}
+
+/** Limits a timestamp to what a row can store: 1970-01-01 has passed, and 9999-12-31 becomes a day in 2152. */
+function expirySeconds(us: number): number {
+  return Math.min(Math.max(1, Math.ceil(us / 1e6)), EPOCH_2016_SECONDS + EXPIRE_TS_MAX);
 }
 
 /** A number as text. @param scale Converts the microseconds of a timestamp */

@@ -21,6 +21,7 @@ import { type InputRecord, RecordDecoder } from "./input_rows.ts";
 import { mappingOf, redisKeysOf, type Schema } from "./mapping.ts";
 import type { Options } from "./options.ts";
 import { redisKeyOf } from "./redis_records.ts";
+import { changeEach, deleteKey, deleteRows, mergeHash, PARALLEL_KEYS } from "./record_changes.ts";
 
 /** What all tasks of a write share. */
 export interface WriteJob {
@@ -40,7 +41,6 @@ interface Timer {
 
 const GROUP_RECORDS_MAX = 4096;
 const GROUPS_PER_SECOND = 10;
-const PARALLEL_KEYS = 128;
 /** The length that precedes the hash key in a stored key. */
 const KEY_HEADER_BYTES = 2;
 
@@ -50,7 +50,7 @@ export async function planWrite(
   schema: Schema,
   isStream: boolean,
 ): Promise<WriteJob> {
-  const mapping = mappingOf(schema, options, "write");
+  const mapping = mappingOf(schema, options, options.operation);
   await using connection = await connect(options);
   const layout = await connection.redisLayout();
   const redis = redisKeysOf(mapping, options, layout);
@@ -60,7 +60,12 @@ export async function planWrite(
         'To write stored rows, use build_dataset with the option "redis", or "import"',
     );
   }
-  if (redis?.hasCollections === false && mapping.layout === "columns") {
+  if (redis === undefined && mapping.use === "merge") {
+    throw new Error(
+      'operation="merge" requires a Redis table: in other tables, every write keeps the other columns',
+    );
+  }
+  if (redis?.hasCollections === false && mapping.layout === "columns" && mapping.use !== "delete") {
     throw new Error(
       `Table "${options.table}" has only strings: set its redis.types to all, or use ` +
         'layout="json" or layout="value"',
@@ -79,7 +84,7 @@ export async function writeLive(
 ): Promise<void> {
   await using connection = await connect(options, job.tableId);
   const { cluster, table } = connection;
-  const mapping = mappingOf(job.schema, options, "write");
+  const mapping = mappingOf(job.schema, options, options.operation);
   const decoder = new RecordDecoder(mapping, options.keyPrefix);
   const startedAt = job.startedAt ?? table.now();
   const perSecond = options.taskRowsPerSecond;
@@ -103,19 +108,47 @@ export async function writeLive(
       }
     }
   }
+  const changeAll = (change: (record: InputRecord) => Promise<void>): Promise<void> =>
+    writeAll((record) => record, (group) => changeEach(group, change));
   if (job.redis === undefined) {
+    const hasOnlyKeys = mapping.layout === "columns" && mapping.data.length === 0;
+    if (hasOnlyKeys && mapping.use === "delete") {
+      return await changeAll(({ hashKey }) => deleteRows(table, hashKey));
+    }
     return await writeAll(
-      (record) => rowsOf(record, options.ttl, startedAt),
-      (group) => storeRecords(table, group),
+      (record) => ({ record, rows: rowsOf(record, options.ttl, startedAt) }),
+      async (group) => {
+        await storeRecords(table, group.map(({ rows }) => rows));
+        if (hasOnlyKeys) await deleteExpired(table, group.map(({ record }) => record), startedAt);
+      },
     );
   }
   const keyspace = { layout: job.redis, database: Number(options.database) };
-  const writer = new KeyWriter(cluster, table, job.redis);
   const fallback = expiryOf({ ttl: options.ttl, expiresAt: 0 }, startedAt);
+  if (mapping.use === "delete") {
+    return await changeAll(({ hashKey }) => deleteKey(table, keyspace, hashKey));
+  }
+  if (mapping.use === "merge") {
+    return await changeAll((record) =>
+      mergeHash(table, keyspace, record, expiryOf(record, startedAt) || fallback)
+    );
+  }
+  const writer = new KeyWriter(cluster, table, job.redis);
   await writeAll(
     (record) => redisKeyOf(keyspace, mapping, record, expiryOf(record, startedAt) || fallback),
     (group) => storeKeys(writer, group),
   );
+}
+
+/** A key with a past expiry time and no other column stands for its whole record. */
+function deleteExpired(
+  table: Table,
+  records: readonly InputRecord[],
+  nowMs: number,
+): Promise<void> {
+  return changeEach(records, async ({ hashKey, expiresAt }) => {
+    if (expiresAt > 0 && expiresAt * 1000 <= nowMs) await deleteRows(table, hashKey);
+  });
 }
 
 /** A null becomes a row that has expired, which deletes the column's earlier value. */

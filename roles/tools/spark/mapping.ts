@@ -27,13 +27,14 @@ export interface Mapping extends Readonly<Partial<Record<Role, Column>>> {
   readonly columns: readonly Column[];
   /** Whether the columns are the fields of a stored row. */
   readonly isRaw: boolean;
+  readonly use: Use;
   readonly layout: MappingOptions["layout"];
   /** The columns that are stored as values. */
   readonly data: readonly Column[];
 }
 
 /** What is done with the DataFrame. A versioned write keeps the newest of several rows with one key. */
-export type Use = "read" | "write" | "versioned write";
+export type Use = "read" | "write" | "versioned write" | "merge" | "delete";
 
 /** The columns of a read without a schema. */
 export const ROW_SCHEMA: Schema = [
@@ -77,6 +78,9 @@ export function mappingOf(schema: Schema, options: MappingOptions, use: Use): Ma
   const mapping = options.key === ""
     ? rawMapping(columns, use, problems)
     : keyedMapping(columns, options, use, problems);
+  if (use === "merge" && mapping.layout !== "columns") {
+    problems.push('operation="merge" requires the option "key" and layout="columns"');
+  }
   for (const key of [mapping.hashKey, mapping.sortKey]) {
     if (key?.type.isKey !== false) continue;
     problems.push(
@@ -121,14 +125,14 @@ function rawMapping(columns: readonly Column[], use: Use, problems: string[]): M
   if (!hasRowFields) {
     problems.push(`Name the key column in the option "key", such as key="${columns[0]?.name}"`);
   } else if (use !== "read") {
-    for (const field of ["hash_key", "value", "version"]) {
+    for (const field of use === "delete" ? ["hash_key"] : ["hash_key", "value", "version"]) {
       if (fields.includes(field) && roles[FIELDS[field]![0]] === undefined) {
         problems.push(`Column "${field}" is missing`);
       }
     }
   }
   const { value, ...others } = roles;
-  return { ...others, columns, isRaw: true, layout: "value", data: value ? [value] : [] };
+  return { ...others, columns, use, isRaw: true, layout: "value", data: value ? [value] : [] };
 }
 
 function keyedMapping(
@@ -158,6 +162,15 @@ function keyedMapping(
   if (keys.length > 1) assign("sortKey", "key", keys[1]!);
   if (keys.length > 2) {
     problems.push('Option "key" takes a hash key and a sort key: join further columns with concat');
+  } else if (use === "delete") {
+    return {
+      ...roles,
+      columns,
+      use,
+      isRaw: false,
+      layout: keys.length > 1 ? "value" : layout,
+      data: [],
+    };
   } else if (keys.length > 1 && layout === "columns") {
     problems.push('Two key columns require layout="json" or layout="value"');
   }
@@ -180,7 +193,7 @@ function keyedMapping(
   if (layout === "columns" && columns.some(({ name }) => name === "")) {
     problems.push("A column has an empty name: rename it");
   }
-  return { ...roles, columns, isRaw: false, layout, data };
+  return { ...roles, columns, use, isRaw: false, layout, data };
 }
 
 /**

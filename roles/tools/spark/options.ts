@@ -73,7 +73,7 @@ export type ReadOptions = Values<typeof READ>;
 const SPARK_OPTIONS = ["checkpointLocation", "queryName"];
 
 /** A SQL view has one set of options for its reads and writes. */
-const SHARED_OPTIONS = ["ttl", "taskRowsPerSecond", "keyPattern", "onMismatch"];
+const SHARED_OPTIONS = ["operation", "ttl", "taskRowsPerSecond", "keyPattern", "onMismatch"];
 
 const KINDS = {
   scan: {
@@ -103,6 +103,10 @@ const KINDS = {
     fields: {
       ...CONNECTION,
       ...MAPPING,
+      operation: choice(["write", "merge", "delete"], {
+        default: "write",
+        doc: "What happens to the key of each row",
+      }),
       ttl: BULK.ttl,
       taskRowsPerSecond: int({ default: 0, min: 0, max: 1e9, doc: "Rate limit of each task" }),
     },

@@ -9,6 +9,7 @@ import { type ArrowValue, encodeBatch } from "./arrow.ts";
 import { fromNullable, jsonObject, Mismatch, parseExactJson, showBytes } from "./column_types.ts";
 import type { Column, Mapping } from "./mapping.ts";
 import type { ReadOptions } from "./options.ts";
+import { NameCheck } from "./name_check.ts";
 
 /** What becomes one row of a DataFrame. */
 export interface StoredRecord {
@@ -37,10 +38,13 @@ export class BatchBuilder {
   readonly #dataIndexes: ReadonlyMap<string, number>;
   #rows: ArrowValue[][] = [];
   #bytes = 0;
+  /** Present until the first batch, after which a query such as show() may already stop. */
+  #names: NameCheck | undefined;
 
   constructor(mapping: Mapping, { onMismatch, keyPrefix, keyPattern }: ReadOptions) {
     this.mapping = mapping;
     this.#onMismatch = onMismatch;
+    this.#names = new NameCheck(mapping.data.map(({ name }) => name), mapping.hashKey?.name);
     this.#prefix = utf8(keyPrefix);
     this.#matches = keyPattern === "" ? undefined : globOf(utf8(keyPattern));
     this.#dataIndexes = new Map(mapping.data.map(({ name }, i) => [latin(utf8(name)), i]));
@@ -52,7 +56,8 @@ export class BatchBuilder {
   }
 
   /** The position among the data columns of a sort key or hash field; `undefined` if the schema does not have it. */
-  dataIndexOf(name: Uint8Array): number | undefined {
+  dataIndexOf(name: Uint8Array, value?: Uint8Array): number | undefined {
+    if (this.#names?.isComplete === false) this.#names.addCell(name, value);
     return this.#dataIndexes.get(latin(name));
   }
 
@@ -77,6 +82,7 @@ export class BatchBuilder {
 
   /** Returns the records that were added since the last batch, if there are any. */
   flush(): Uint8Array | undefined {
+    this.#checkNames();
     const rows = this.#rows;
     [this.#rows, this.#bytes] = [[], 0];
     return rows.length === 0 ? undefined : encodeBatch(
@@ -84,6 +90,16 @@ export class BatchBuilder {
         { name, type, index },
       ) => [name, type.arrow, rows.map((row) => row[index]!)]),
     );
+  }
+
+  #checkNames(): void {
+    const finding = this.#names?.finding;
+    this.#names = undefined;
+    if (finding === undefined) return;
+    if (finding.isCertain && this.#onMismatch === "fail") {
+      throw new Error(`${finding.text}, or set "on_mismatch" to null to read nulls`);
+    }
+    console.error(`Warning: ${finding.text}`);
   }
 
   #convert({ key, sortKey, values, expireMs, timestampUs }: StoredRecord): ArrowValue[] {
@@ -105,6 +121,9 @@ export class BatchBuilder {
       if (!(error instanceof Mismatch) || this.#onMismatch !== "null") throw error;
       for (const column of data) this.#set(row, column, undefined);
       return row;
+    }
+    if (object !== undefined && this.#names?.isComplete === false) {
+      for (const name in object) this.#names.addName(name);
     }
     for (let i = 0; i < data.length; i++) this.#set(row, data[i]!, object ?? values[i]);
     return row;
@@ -144,7 +163,7 @@ function rowGrouper(builder: BatchBuilder): RecordGrouper {
       if (!builder.selects(key)) return undefined;
       const values = isRaw || sortColumn !== undefined || sortKey.length === 0
         ? [row.value]
-        : 'it has a sort key, but the option "key" names only one column';
+        : 'it has a sort key, but the option "key" names only one column; layout="columns" reads sort keys as columns';
       return { key, sortKey, values, expireMs: expireMsOf(row), timestampUs };
     },
     end: () => undefined,
@@ -180,7 +199,7 @@ function cellGrouper(builder: BatchBuilder): RecordGrouper {
         [key, values, expireMs] = [row.hashKey, builder.selects(row.hashKey) ? [] : undefined, 0];
       }
       if (values === undefined) return ended;
-      const index = builder.dataIndexOf(row.sortKey);
+      const index = builder.dataIndexOf(row.sortKey, row.value);
       if (index !== undefined) values[index] = row.value;
       if (row.expireTs) expireMs = Math.min(expireMs || Infinity, expireMsOf(row));
       return ended;

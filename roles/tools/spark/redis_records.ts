@@ -4,7 +4,7 @@
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { fieldValues, newKey } from "../../../src/redis/evaluator/key_rows/contents.ts";
 import { rowExpiryMs } from "../../../src/redis/evaluator/formats/head_row.ts";
-import { isInternal } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { isInternal, type KeyName } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { type FullRow, StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { groupUnits, type KeyRereader } from "../../shell/redis/key_reader.ts";
@@ -18,6 +18,11 @@ export interface Keyspace {
   readonly database: number;
 }
 
+/** @throws {Error} If the name is reserved */
+export function refuseInternal(name: KeyName): void {
+  if (isInternal(name)) throw new Error("The key name is reserved for the gateways");
+}
+
 /** @param expireTs Seconds since 2016; 0 means no expiry. @throws {Error} If the name is reserved */
 export function redisKeyOf(
   { layout, database }: Keyspace,
@@ -25,7 +30,7 @@ export function redisKeyOf(
   { hashKey: key, cells }: InputRecord,
   expireTs: number,
 ): StoredKey {
-  if (isInternal({ database, key })) throw new Error("The key name is reserved for the gateways");
+  refuseInternal({ database, key });
   const contents = mapping.layout === "columns"
     ? cells.flatMap(({ sortKey: name, value }) => value === undefined ? [] : [{ name, value }])
     : cells[0]!.value!;
