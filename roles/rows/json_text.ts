@@ -2,7 +2,7 @@
 // parses; here the text is cut into objects, so that the size of a file does not matter.
 
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
-import { type Cell, fieldNamed, type FieldOptions, type FileRow } from "./fields.ts";
+import { type Cell, fieldNamed, type FieldOptions, type FileRow, isSameName } from "./fields.ts";
 import { fromBase64 } from "./json_values.ts";
 import { LINE_BYTES_MAX, linesOf, type TextSource } from "./text_source.ts";
 
@@ -186,23 +186,39 @@ export function jsonFields(
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new Error('Expected an object like {"hash_key":"h","sort_key":"s","value":"v"}');
   }
-  if (Object.values(value).some((cell) => typeof cell === "number")) {
+  if (Object.values(value).some((cell) => typeof cell === "number" || isNested(cell))) {
     // As it stands there: 12345678901234567890 is no number of JavaScript, and 1.10 would lose its zero.
     const asWritten = (_: string, cell: unknown, context?: { readonly source: string }) =>
-      typeof cell === "number" ? context!.source : cell;
+      typeof cell === "number" ? rawJSON(context!.source) : cell;
     value = JSON.parse(text, asWritten);
   }
+  const { key } = options;
   const fields = Object.entries(value as Record<string, unknown>);
-  return {
-    names: fields.map(([name]) =>
-      options.key === undefined ? fieldNamed(name, options) : name.trim()
-    ),
-    cells: fields.map(([name, cell]) => cellOf(name, cell)),
-  };
+  const names = fields.map(([name]) => key === undefined ? fieldNamed(name, options) : name.trim());
+  const isKey = (name: string): boolean =>
+    key === undefined ? /^(hash|sort)_key$/.test(name) : isSameName(name, key);
+  const cells = fields.map(([name, cell], i) => {
+    if (!isNested(cell)) return cellOf(name, cell);
+    if (!isKey(names[i]!)) return JSON.stringify(cell);
+    throw new Error(`Field "${name}" is an object or array, which cannot be a key`);
+  });
+  return { names, cells };
+}
+
+/** TypeScript does not declare these standard functions yet. */
+const { rawJSON, isRawJSON } = JSON as unknown as {
+  rawJSON(text: string): unknown;
+  isRawJSON(value: unknown): value is { readonly rawJSON: string };
+};
+
+/** Whether a value is stored as its JSON: an array, or an object that does not stand for bytes. */
+function isNested(value: unknown): boolean {
+  return typeof value === "object" && value !== null && !isRawJSON(value) && !("base64" in value);
 }
 
 function cellOf(name: string, value: unknown): Cell {
   if (value === null) return undefined;
+  if (isRawJSON(value)) return value.rawJSON;
   if (typeof value === "boolean") return String(value);
   if (typeof value === "string") {
     if (value.isWellFormed()) return value;

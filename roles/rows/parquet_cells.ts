@@ -61,6 +61,7 @@ export function cellReader(element: ParquetColumn): ReadCell | string {
       "with to_json in Spark or DuckDB";
   }
   const moments = momentsOf(element);
+  if (type === "INT96") return whole((raw: bigint) => momentText(checkedInt96(raw), moments!));
   if (moments !== undefined) return whole((raw: bigint) => momentText(raw, moments));
   if (converted === "DECIMAL" || logical?.type === "DECIMAL") {
     const scale = element.scale ?? 0;
@@ -94,6 +95,17 @@ export function cellReader(element: ParquetColumn): ReadCell | string {
     default:
       return whole(String);
   }
+}
+
+const DAY_NANOS = 86_400_000_000_000n;
+/** The library decodes every INT96 with a negative time of day into the 24 hours before this time, in the year -4128. */
+const NEGATIVE_TIME_END = 2n ** 64n - 2_440_589n * DAY_NANOS;
+
+/** Spark writes a negative day and time of day before the year -4713, and when it overflows after the year 287,000. */
+function checkedInt96(nanos: bigint): bigint {
+  const isNegativeTime = nanos > NEGATIVE_TIME_END - DAY_NANOS && nanos < NEGATIVE_TIME_END;
+  if (!isNegativeTime && nanos >= -100_000_000n * DAY_NANOS) return nanos;
+  throw new Error("A timestamp is outside the range of INT96: write the column as text");
 }
 
 /** Whole numbers up to here have all their digits. */

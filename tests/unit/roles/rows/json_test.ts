@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { latin1, readAll, utf16 } from "./row_files.ts";
+import { jsonFields } from "../../../../roles/rows/json_text.ts";
 
 Deno.test("JSON is read line by line, and bad lines cost no other", async () => {
   const read = await readAll(
     `{"hash_key":"h","sort_key":"s","value":"v\u2028w"}\r\n\n` +
       `{"hash_key":{"base64":"aGk="},"value":"","ttl":5}\nnot json\n{"hash_key":"h"}\n` +
       `{"hash_key":"h","value":"v","tll":1}\n{"hash_key":"h","value":"v","ttl":-2}\n` +
-      `{"hash_key":"h","value":"\\ud800"}\n{"hash_key":"h","value":["v"]}`,
+      `{"hash_key":"h","value":"\\ud800"}\n{"hash_key":"h","value":{"base64":5}}`,
   );
   assert.deepEqual(read.slice(0, 2), [[1, "h|s|v\u2028w"], [3, "hi|||5"]]);
   const problems = [
@@ -66,4 +67,15 @@ Deno.test("only the mark that begins a file is none of its text, and bytes that 
   assert.match(old[0]![1], /not UTF-8.*gr\u00f6\u00dfe/);
   assert.deepEqual(old[1], [2, "h||a"]);
   await assert.rejects(readAll(latin1(`[${row("gr\xf6\xdfe")}]`)), /not valid utf-8; .*--encoding/);
+});
+
+Deno.test("A nested value is stored as its JSON with every digit, but cannot be a key", () => {
+  const nested = '{"n":[12345678901234567890,1.10,null,"1"],"o":{}}';
+  assert.deepEqual(jsonFields(`{"hash_key":7,"value": ${nested}}`).cells, ["7", nested]);
+  assert.deepEqual(jsonFields('{"id":"a","tags":[ "x", 2 ]}', { key: "id" }).cells, [
+    "a",
+    '["x",2]',
+  ]);
+  assert.throws(() => jsonFields('{"hashKey":[],"value":"v"}'), /cannot be a key/);
+  assert.throws(() => jsonFields('{"id":{}}', { key: "id" }), /cannot be a key/);
 });
