@@ -11,7 +11,7 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
       signal?.removeEventListener("abort", wake);
       resolve();
     };
-    const timer = setTimeout(wake, ms);
+    const timer = setTimeout(wake, Math.max(0, ms));
     signal?.addEventListener("abort", wake);
   });
 }
@@ -42,7 +42,7 @@ export async function retry<T>(
 /** Settles like `work`, or resolves to `undefined` after `ms`. The work is not cancelled, and no timer is left behind. */
 export function withTimeout<T>(work: Promise<T>, ms: number): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => resolve(undefined), ms);
+    const timer = setTimeout(() => resolve(undefined), Math.max(0, ms));
     work.finally(() => clearTimeout(timer)).then(resolve, reject);
   });
 }

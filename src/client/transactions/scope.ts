@@ -44,7 +44,7 @@ export class Scope {
   readonly startedAt: number;
   readonly #clock: { now(): number };
   readonly #timeoutMs: number;
-  readonly #signal: AbortSignal | undefined;
+  readonly signal: AbortSignal | undefined;
   readonly #waiters = new Set<(error: StoreError) => void>();
   #failure: StoreError | undefined;
   #isCommitting = false;
@@ -60,14 +60,14 @@ export class Scope {
     }
     this.#clock = clock;
     this.#timeoutMs = toTimeoutMs(timeoutMs);
-    this.#signal = signal;
+    this.signal = signal;
     this.startedAt = clock.now();
     this.deadline = this.startedAt + timeoutMs;
   }
 
   /** Runs the whole call. After an abort it rejects at once, and `work` stops at its next {@link check}. */
   async run<T>(work: () => Promise<T>): Promise<T> {
-    const signal = this.#signal;
+    const { signal } = this;
     const abort = (): void => {
       const [code, text] = this.#isCommitting
         ? [Err.OUTCOME_UNKNOWN, "The transaction was aborted after its commit had been sent"]
@@ -94,7 +94,7 @@ export class Scope {
 
   /** Runs something that has no deadline of its own, such as the application's callback. */
   async limit<T>(work: () => Promise<T> | T): Promise<T> {
-    const ms = this.deadline - this.#clock.now();
+    const ms = Math.max(0, this.deadline - this.#clock.now());
     const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(() => this.refuse(this.#late()), ms);
     try {
       return await this.#untilFailure(work);

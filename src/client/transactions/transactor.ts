@@ -86,6 +86,8 @@ export interface Timing {
   readonly triesOnce?: boolean;
   /** A higher size limit than the usual one. */
   readonly bytesMax?: number;
+  /** After an abort, no lock or commit is sent or retried. The servers resolve a commit that was sent in part. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The locks that a transaction holds before its commit. */
@@ -113,6 +115,7 @@ interface Attempt extends CommitHooks {
   extraMs: number;
   readonly wait: LockWait | undefined;
   readonly bytesMax: number | undefined;
+  readonly signal: AbortSignal | undefined;
   /** See {@link Transactor.commitHeld}. */
   readonly make?: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>;
   /** Writes that have their slots, and wait at their gates. */
@@ -231,7 +234,7 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    { startedAt, deadline, triesOnce = false, bytesMax }: Timing,
+    { startedAt, deadline, triesOnce = false, bytesMax, signal }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
@@ -257,11 +260,11 @@ export class Transactor {
       if (commit.protocol === "twoPhase") {
         await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax };
+      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax, signal };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
       const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
-      if (!mayRetry || this.now() >= deadline) throw error;
+      if (!mayRetry || signal?.aborted === true || this.now() >= deadline) throw error;
       return { state: "locked", index: 0 };
     }
   }
@@ -300,14 +303,14 @@ export class Transactor {
     attempt: Attempt,
     action: Exclude<CommitAction<Group>, { kind: "finish" | "fail" }>,
   ): Promise<CommitEvent<Group>> {
-    const { commit, reserved, servers, wait } = attempt;
+    const { commit, reserved, servers, wait, signal } = attempt;
     const { name, options: { deadline } } = commit;
     switch (action.kind) {
       case "reserveCommit": {
         const group = action.parts[0]!;
         const request = { ...writeHead(), parts: [...group.parts], parties: [], name, wait };
         return await this.#reserve(reserved, [
-          this.#call(group.table, COMMIT, request, targetOf(group), "once", deadline),
+          this.#call(group.table, COMMIT, request, targetOf(group), "once", deadline, signal),
         ]);
       }
       case "reservePrepares":
@@ -355,7 +358,7 @@ export class Transactor {
   }
 
   /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
-  #lock({ commit, isWide, extraMs, wait }: Attempt, group: Group): StepCall {
+  #lock({ commit, isWide, extraMs, wait, signal }: Attempt, group: Group): StepCall {
     const { name, protocol, options: { deadline } } = commit;
     const head = { ...writeHead(), name, voters: [] };
     const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
@@ -366,6 +369,7 @@ export class Transactor {
         targetOf(group),
         "once",
         deadline,
+        signal,
       ) as unknown as StepCall;
     if (isWide) {
       return call(LOCK, { ...head, parts: [...group.parts], place: undefined, wait, extraMs });
@@ -541,10 +545,11 @@ export class Transactor {
     target: Target,
     kind: OperationKind,
     deadline: number,
+    signal?: AbortSignal,
   ): Call<Q, A, T> {
     const startedAt = this.now();
     const timeoutMs = Math.max(1, deadline - startedAt);
-    const call = new Call(table, spec, request, target, { kind, startedAt, timeoutMs });
+    const call = new Call(table, spec, request, target, { kind, startedAt, timeoutMs, signal });
     call.isOrdered = false;
     return call;
   }

@@ -283,3 +283,27 @@ Deno.test("A busy Redis key can be copied under its own name to another table", 
     });
     assert.ok(numberOf(await other.table("b").get("hot", "")) > 0);
   }));
+
+Deno.test("An aborted commit is not retried, and leaves no part of its transaction", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    for (const tables of [["b"], ["a", "b"]]) {
+      const hashKey = tables.join();
+      const writes = tables.map((table) => ({ table, hashKey, changes: [{ incr: "n" }] }));
+      await client.write(writes);
+      await sleep(200);
+      intercept(({ table }) => table === "b" ? "lost" : undefined);
+      const controller = new AbortController();
+      const writing = failure(
+        client.write(writes, { signal: controller.signal, timeoutMs: 30_000 }),
+      );
+      await sleep(50);
+      controller.abort();
+      assert.equal((await writing).code, Err.OUTCOME_UNKNOWN);
+      intercept(() => undefined);
+      await sleep(30_000);
+      await client.write(writes);
+      for (const table of tables) {
+        assert.equal(numberOf(await other.table(table).get(hashKey, "n")), 2);
+      }
+    }
+  }));
