@@ -134,7 +134,11 @@ export class ActingClient extends BorrowedClient {
     const { reign } = core;
     if (this.#isClosed) return { error: Err.CLOSED, detail: "The client is closed" };
     // Users, tables and their rights are known to the leader alone.
-    if (reign?.started !== true) {
+    if (reign?.started === false) {
+      // As after recover. The client retries this error, so a running task outlasts the reload.
+      return { error: Err.SERVICE_NOT_ACTIVE, detail: "The meta leader is loading its metadata" };
+    }
+    if (reign === undefined) {
       const detail = "The meta leader has changed: send the request to the new leader";
       return { error: Err.INVALID_STATE, detail };
     }
