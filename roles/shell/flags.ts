@@ -9,7 +9,6 @@ import {
   type SecurityFlags,
 } from "../process/client_security.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import { findCommand } from "./commands/all.ts";
 import { quote } from "./words.ts";
 
 const DEFAULT_META = "127.0.0.1:34601";
@@ -89,8 +88,16 @@ const SHORT: Readonly<Record<string, string>> = {
   "-y": "--yes",
 };
 
+type CommandLookup = (
+  name: string,
+) => { readonly flags?: readonly { readonly name: string }[] } | undefined;
+
 /** The flags, or what is wrong with them. */
-export function parseFlags(args: readonly string[], environment: Environment = {}): Flags | string {
+export function parseFlags(
+  args: readonly string[],
+  environment: Environment = {},
+  findCommand?: CommandLookup,
+): Flags | string {
   const flags: Flags = {
     meta: DEFAULT_META,
     execute: [],
@@ -112,7 +119,7 @@ export function parseFlags(args: readonly string[], environment: Environment = {
   }
   const words: string[] = [];
   for (let i = 0; i < args.length; i++) {
-    if (belongsToCommand(args[i]!, words)) {
+    if (belongsToCommand(args[i]!, words, findCommand)) {
       words.push(args[i]!);
       continue;
     }
@@ -141,12 +148,16 @@ export function parseFlags(args: readonly string[], environment: Environment = {
 }
 
 /** After the name of a command, the shell takes only those of its long options that the command does not declare itself. */
-function belongsToCommand(word: string, before: readonly string[]): boolean {
+function belongsToCommand(
+  word: string,
+  before: readonly string[],
+  findCommand?: CommandLookup,
+): boolean {
   if (before.length === 0) return !word.startsWith("-");
   const [name] = splitFlag(word);
   if (before.includes("--") || name === "--help") return true;
   if (!VALUE_FLAGS.includes(name) && !SWITCHES.has(name)) return true;
-  const declared = findCommand(before[0]!)?.flags ?? [];
+  const declared = findCommand?.(before[0]!)?.flags ?? [];
   return declared.some((flag) => name === `--${flag.name.replaceAll("_", "-")}`);
 }
 

@@ -23,6 +23,7 @@ import { commandBatches } from "./script_stream.ts";
 import { SyntaxProblem } from "./words.ts";
 import { environmentWarnings, processEnvironment } from "../process/environment.ts";
 import { readText, textOf } from "../process/saved_text.ts";
+import { findCommand } from "./commands/all.ts";
 
 /** As shells have it: 128 + SIGINT. */
 const STATUS_INTERRUPTED = 130;
@@ -48,7 +49,7 @@ export async function runShell(
   options: ShellOptions = {},
 ): Promise<number> {
   const io = options.io ?? terminalIo();
-  const flags = parseFlags(args, processEnvironment());
+  const flags = parseFlags(args, processEnvironment(), findCommand);
   if (typeof flags === "string") {
     io.err(`${flags}\n`);
     return STATUS_USAGE;
