@@ -27,6 +27,8 @@ import {
   replicaPath,
   replicasDir,
 } from "../../storage/replicas/replica_dir.ts";
+import { MergingIterator } from "../../storage/engine/iterators.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** What lies in a data directory for one replica. */
 export interface ReplicaFiles {
@@ -177,12 +179,14 @@ async function unlocked<T>(
   }
 }
 
-/** Raw rows of an engine in key order. @param shows See {@link shownIn} */
+/** Raw rows of an engine in key order, with later writes applied. @param shows See {@link shownIn} */
 export async function* rowsIn(
   engine: Engine,
   shows: (key: Uint8Array) => boolean,
+  writes: WriteBatch,
+  range: { gte: Uint8Array; lt: Uint8Array } = { gte: USER_KEYS_START, lt: USER_KEYS_END },
 ): AsyncGenerator<readonly [key: Uint8Array, stored: Uint8Array], void> {
-  const rows = engine.range({ gte: USER_KEYS_START, lt: USER_KEYS_END });
+  const rows = new MergingIterator(engine.range(range), writes, range);
   try {
     for (;;) {
       const batch = await rows.next(500);
@@ -235,15 +239,17 @@ export function segmentsAt(given: string): string[] {
   return segments;
 }
 
-/** Records of one segment, and what is damaged. */
-export function recordsOf(path: string, isLast: boolean): LoggedRecord[] {
+/** Records of one segment, and what is damaged. @param only Selects a partition, whose records do not retain the segment. */
+export function recordsOf(path: string, isLast: boolean, only?: PartitionId): LoggedRecord[] {
   const found: LoggedRecord[] = [];
   const file = basename(path);
   const bytes = diskFiles.readFile(path);
   const { head } = readSegment({ bytes, path, last: isLast, headSyncedFirst: true }, {
     block: (records, _path, offset) => {
       for (const { partition, generation, sequence, kind, decree, payload } of records) {
-        const meaning = kind === RecordKind.BALLOT ? ballotOf(payload) : mutationOf(payload);
+        if (only !== undefined && partition !== only) continue;
+        const own = only === undefined ? payload : payload.slice();
+        const meaning = kind === RecordKind.BALLOT ? ballotOf(own) : mutationOf(own);
         found.push({
           file,
           offset,

@@ -11,7 +11,7 @@ import {
   type Manifest,
   readManifest,
 } from "../../storage/replicas/replica_dir.ts";
-import { indexOf } from "../../src/base/ids.ts";
+import { indexOf, parsePartition, type PartitionId } from "../../src/base/ids.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { decodeKey, ownsKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import {
@@ -23,13 +23,15 @@ import {
 import type { TableRow } from "../../src/client/mod.ts";
 import { readApplied } from "../../storage/rows/apply.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import type { EngineIterator, Entry } from "../../storage/engine/engine.ts";
+import type { Engine, EngineIterator, Entry } from "../../storage/engine/engine.ts";
 import { MergingIterator } from "../../storage/engine/iterators.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
 import { listSegments, readSegmentHead, segmentPath } from "../../storage/wal/log_segments.ts";
 import { asideLogDir } from "../../storage/replicas/log_copy.ts";
 import { type LoggedRecord, recordsOf } from "./offline.ts";
+import { basename } from "node:path";
+import { findSharedLogs } from "./shared_logs.ts";
 
 const BATCH_ROWS = 500;
 
@@ -43,10 +45,10 @@ export class ReplicaRescue {
   readonly #lack: string[] = [];
 
   /** @param given Directory of a replica, or of an engine without a log. @throws {Error} If it is neither */
-  constructor(given: string) {
+  constructor(given: string, logDir?: string) {
     this.#remains = findRemains(given);
     const { engineDir } = this.#remains;
-    this.#log = new LoggedMutations(this.#remains);
+    this.#log = new LoggedMutations(this.#remains, logDir);
     this.#engine = engineDir === "" ? undefined : new LevelRescue(engineDir);
     const applied = this.#engine === undefined ? 0 : readApplied(this.#engine);
     const { durable } = this.#remains;
@@ -60,6 +62,11 @@ export class ReplicaRescue {
   get damage(): string[] {
     const { damage } = this.#remains;
     return [...damage, ...this.#lack, ...this.#log.damage, ...this.#engine?.damage ?? []];
+  }
+
+  /** Why rows may be missing although nothing is known to be corrupt. */
+  get warning(): string | undefined {
+    return this.#log.warning;
   }
 
   /** All rows that live, in batches. */
@@ -78,6 +85,16 @@ export class ReplicaRescue {
       });
     }
   }
+}
+
+/** The writes that the logs of a replica have beyond its engine. */
+export function loggedWrites(
+  given: string,
+  logDir: string | undefined,
+  engine: Engine,
+): Pick<ReplicaRescue, "damage" | "warning"> & { readonly writes: WriteBatch } {
+  const log = new LoggedMutations(findRemains(given), logDir);
+  return { writes: log.since(readApplied(engine)), damage: log.damage, warning: log.warning };
 }
 
 /** User rows, which end where those of the replica itself begin. */
@@ -102,17 +119,27 @@ function readingOf(rows: Iterator<Entry>): EngineIterator {
 /** The mutations in the logs of a replica that its engine is not known to have on stable storage. */
 class LoggedMutations {
   readonly damage: string[] = [];
+  readonly warning: string | undefined;
   readonly #remains: Remains;
   readonly #mutations = new Map<number, LoggedRecord>();
   /** The last record that was found, or that a segment names as the one before it. */
   #lastSequence = 0;
 
-  constructor(remains: Remains) {
+  constructor(remains: Remains, sharedLogDir: string | undefined) {
     this.#remains = remains;
     const { path, logDir } = remains;
-    if (logDir === "") return;
+    if (logDir === "") {
+      this.warning =
+        "An engine directory may lack the last writes; name its replica directory to read the logs too";
+      return;
+    }
+    const shared = findSharedLogs(path, sharedLogDir);
+    this.warning = shared.warning;
+    if (shared.problem !== undefined) this.damage.push(shared.problem);
+    // These come first, because a running server deletes a segment once the private logs have its records.
+    const newest = shared.dirs.flatMap((dir) => this.#readShared(dir));
     // What shared logs had of a replica that was moved aside may be missing in its own, or be damaged there.
-    const records = [...this.#read(logDir), ...this.#read(asideLogDir({ path }))];
+    const records = [...this.#read(logDir), ...this.#read(asideLogDir({ path })), ...newest];
     let last = 0;
     for (const record of records.sort((a, b) => a.sequence - b.sequence)) {
       if (record.sequence > last) this.#take(record);
@@ -142,6 +169,28 @@ class LoggedMutations {
         });
       } catch (error) {
         this.damage.push(`Replica's ${name}: ${messageOf(error)}`);
+        return [];
+      }
+    });
+  }
+
+  /** The replica's records in a shared log. Any corruption there may have destroyed one of them. */
+  #readShared(dir: string): LoggedRecord[] {
+    const { partition, generation, durable } = this.#remains;
+    if (partition === undefined) return [];
+    const indexes = listSegments(diskFiles, dir);
+    return indexes.flatMap((index) => {
+      const path = segmentPath(dir, index);
+      try {
+        return recordsOf(path, index === indexes.at(-1), partition).filter((record) => {
+          const { kind, offset, problem } = record;
+          if (kind === "damage") this.damage.push(`Shared log ${path} at ${offset}: ${problem}`);
+          if (kind === "damage" || record.generation !== generation) return false;
+          this.#reached(record.sequence);
+          return kind === "ballot" || record.decree > durable;
+        });
+      } catch (error) {
+        if (diskFiles.exists(path)) this.damage.push(`Shared log ${path}: ${messageOf(error)}`);
         return [];
       }
     });
@@ -197,6 +246,8 @@ interface Remains {
   readonly engineDir: string;
   /** Directory of the replica's own log; "" = it never had one. */
   readonly logDir: string;
+  /** Absent if neither the manifest nor the name of the directory has it. */
+  readonly partition?: PartitionId | undefined;
   readonly generation: number;
   /** The engine certainly has what was written up to this decree; 0 = not known. */
   readonly durable: number;
@@ -225,7 +276,15 @@ function findRemains(given: string): Remains {
   if (typeof manifest === "string") {
     // A start removes what is older, unless the replica does not open.
     const engineDir = engine === 0 ? "" : enginePath(path, engine);
-    return { ...unknown, path, engineDir, logDir: logPath(path, log), damage: [manifest] };
+    const partition = parsePartition(basename(path).split(".", 2).join("."));
+    return {
+      ...unknown,
+      path,
+      partition,
+      engineDir,
+      logDir: logPath(path, log),
+      damage: [manifest],
+    };
   }
   const { generation, durable, syncedSequence, foreign, partition, partitionCount } = manifest;
   const engineDir = enginePath(path, engineNumber(manifest));
@@ -234,6 +293,7 @@ function findRemains(given: string): Remains {
     path,
     engineDir: isThere ? engineDir : "",
     logDir: logPath(path, generation),
+    partition,
     generation,
     durable,
     syncedSequence,

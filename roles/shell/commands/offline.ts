@@ -11,8 +11,10 @@ import {
   isExpired,
   secondsSince2016,
 } from "../../../src/schema/value_format.ts";
+import type { WriteBatch } from "../../../src/schema/write_batch.ts";
+import type { Engine } from "../../../storage/engine/engine.ts";
 import type { Context } from "../context.ts";
-import { argument, type Command, option } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { LoggedRecord } from "../../offline/offline.ts";
 import { formatBytes, formatTime, type Json, jsonKeys } from "../render.ts";
@@ -28,6 +30,24 @@ const DIR = argument(
   "file",
   "Replica directory (.../replicas/1.3) or its engine directory (.../data.N)",
 );
+
+const LOG_DIR = option("-l, --log_dir", "file", "Directory of the shared logs", {
+  default: "their previous location",
+});
+
+/** Reads the writes that only the logs have, and makes the command fail if some of them cannot be read. */
+async function laterWrites(context: Context, args: Args, engine: Engine): Promise<WriteBatch> {
+  const { loggedWrites } = await import("../../offline/offline_rescue.ts");
+  const { writes, damage, warning } = loggedWrites(
+    args.needText("dir"),
+    args.text("log_dir"),
+    engine,
+  );
+  if (warning !== undefined) context.warn(warning);
+  for (const place of damage.slice(0, PLACES_SHOWN_MAX)) context.warn(place);
+  context.isNegative = damage.length > 0;
+  return writes;
+}
 
 /** A stored value for people. */
 function storedValue(context: Context, stored: Uint8Array): { value: Json; text: string } {
@@ -74,18 +94,21 @@ const localInfo: Command = {
 const localGet: Command = {
   group,
   name: "local_get",
-  brief: "Read a row from the storage engine of a stopped server",
+  brief: "Read a row from the storage engine and logs of a stopped server",
   examples: ["local_get data/replica/replicas/1.3 user:1 name  # from this replica"],
   positionals: [DIR, HASH_KEY, SORT_KEY],
+  flags: [LOG_DIR],
   async run(context, args) {
-    const { openOffline, shownIn } = await import("../../offline/offline.ts");
+    const { openOffline, rowsIn, shownIn } = await import("../../offline/offline.ts");
     const dir = args.needText("dir");
     const shows = shownIn(dir);
     const engine = await openOffline(dir);
     try {
       const key = encodeKey(args.needBytes("hash_key"), args.needBytes("sort_key"));
-      const stored = shows(key) ? engine.get(key) : undefined;
-      context.isNegative = stored === undefined;
+      const writes = await laterWrites(context, args, engine);
+      const range = { gte: key, lt: Uint8Array.from([...key, 0]) };
+      const [[, stored] = []] = await Array.fromAsync(rowsIn(engine, shows, writes, range));
+      context.isNegative ||= stored === undefined;
       if (stored === undefined) return context.answer(null, "Not found");
       const { value, text } = storedValue(context, stored);
       context.answer(value, text);
@@ -99,10 +122,10 @@ const localScan: Command = {
   group,
   name: "local_scan",
   isLong: true,
-  brief: "Print the rows in the storage engine of a stopped server, including expired rows",
+  brief: "Print the rows of a replica of a stopped server, including expired rows",
   examples: ["local_scan data/replica/replicas/1.3 -n 10"],
   positionals: [DIR],
-  flags: [MAX_COUNT, NO_VALUE],
+  flags: [MAX_COUNT, NO_VALUE, LOG_DIR],
   async run(context, args) {
     const { openOffline, rowsIn, shownIn } = await import("../../offline/offline.ts");
     const max = boundedInt(args, "max_count", 1, 1e15) ?? Infinity;
@@ -111,7 +134,8 @@ const localScan: Command = {
     const engine = await openOffline(dir);
     const writer = context.openRows();
     try {
-      for await (const [raw, stored] of rowsIn(engine, shows)) {
+      const writes = await laterWrites(context, args, engine);
+      for await (const [raw, stored] of rowsIn(engine, shows, writes)) {
         const key = decodeKey(raw);
         if (key === undefined) continue;
         const { value, text } = storedValue(context, stored);
@@ -312,7 +336,8 @@ const localExport: Command = {
   brief: "Export all readable rows of a replica to a file, even if the replica is corrupt",
   details: [
     "Use this command on a quarantined replica, a replica of a stopped server, or one that no",
-    "longer accepts writes. Load the file with import.",
+    "longer accepts writes. Load the file with import. Unless the server was shut down gracefully,",
+    "the last writes are read from its shared logs.",
     "Unreadable ranges are reported, and the exit status is 1. A row whose latest version was in",
     "such a range is missing or has an older value. hex_to_key decodes the reported keys.",
     'See docs/operate/disaster-recovery.md, "The last replica is corrupt".',
@@ -322,10 +347,11 @@ const localExport: Command = {
     argument("<dir>", "file", "Replica directory (.../replicas/1.3)"),
     argument("<file>", "file", "Output file, which is overwritten"),
   ],
-  flags: [FORMAT],
+  flags: [FORMAT, LOG_DIR],
   async run(context, args) {
     const { ReplicaRescue } = await import("../../offline/offline_rescue.ts");
-    const rescue = new ReplicaRescue(args.needText("dir"));
+    const rescue = new ReplicaRescue(args.needText("dir"), args.text("log_dir"));
+    if (rescue.warning !== undefined) context.warn(rescue.warning);
     const rows = await writeRows(context, args, 0, rescue.batches());
     const { damage } = rescue;
     for (const place of damage.slice(0, PLACES_SHOWN_MAX)) context.note(place);
@@ -364,9 +390,7 @@ const localRestore: Command = {
   ],
   positionals: [argument("<dir...>", "file", "Data directories of the server")],
   flags: [
-    option("-l, --log_dir", "file", "Directory of the shared logs", {
-      default: "their previous location",
-    }),
+    LOG_DIR,
     option("-p, --partition", "text", "Only these partitions, such as 1.3,1.4"),
   ],
   async run(context, args) {

@@ -25,6 +25,8 @@ import { runOn, type ShellRun } from "../shell/fake_shell.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const PARTITION = partitionId(1, 3);
+const NO_SERVER = "The replica is not in a server's data directory, so the last writes may be " +
+  "missing; name the directory that has shared.0 with --log_dir\n";
 const ROW = {
   key: encodeKey(utf8("h"), utf8("s")),
   value: encodeValue(utf8("v"), 0, 1),
@@ -85,7 +87,11 @@ Deno.test("the files of a stopped server can be looked at", async () => {
     const dir = await makeReplica(dataDir);
     const [, listed] = await run("-e", `local_info ${dataDir}`);
     assert.match(listed, /1\.3 +users +7 +2 +1 .* in use/);
-    assert.deepEqual(await run("-e", `local_get ${dir.path} h s`), [0, '"v", expires never\n', ""]);
+    assert.deepEqual(await run("-e", `local_get ${dir.path} h s`), [
+      0,
+      '"v", expires never\n',
+      NO_SERVER,
+    ]);
     assert.equal((await run("-e", `local_get ${dir.enginePath} h t`))[0], 1);
     const [, rows] = await run("--json", "-e", `local_scan ${dir.path}`);
     assert.deepEqual(JSON.parse(rows), [{
@@ -118,7 +124,7 @@ Deno.test("a replica that had no row before its server stopped is empty, not dam
       ...{ tableName: "users", partitionCount: 8, info: null, copies: 0 },
     });
     assert.equal((await run("-e", `local_get ${path} h s`))[1], "Not found\n");
-    assert.deepEqual(await run("--json", "-e", `local_scan ${path}`), [0, "[]\n", ""]);
+    assert.deepEqual(await run("--json", "-e", `local_scan ${path}`), [0, "[]\n", NO_SERVER]);
     assert.equal((await run("-e", `sst_dump ${path}`))[0], 0);
     const rescue = new ReplicaRescue(path);
     for await (const rows of rescue.batches()) assert.deepEqual(rows, []);
