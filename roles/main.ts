@@ -138,6 +138,7 @@ export async function main(
   if (["version", "--version", "-V", "-v"].includes(first)) {
     const of = COMMIT === "" ? "" : `, commit ${COMMIT}`;
     console.log(`pegasus ${VERSION} (deno ${Deno.version.deno}, ${Deno.build.target}${of})`);
+    await printAddonNote();
     return 0;
   }
   const flagged = first === "--role" ? others.shift() : /^--role=(.*)$/.exec(first)?.[1];
@@ -153,6 +154,20 @@ export async function main(
     : `Unknown role "${name}"`;
   console.error(`${what}${suggestion(name, known) || `: expected one of ${known.join(", ")}`}`);
   return 2;
+}
+
+/** The note goes to standard error, because programs parse the version. */
+async function printAddonNote(): Promise<void> {
+  const needed = ["read", "env"] as const;
+  if (needed.some((name) => Deno.permissions.querySync({ name }).state !== "granted")) return;
+  const { ADDON_REMEDY, builtAddonPath, PUBLISHED_ADDON } = await import(
+    "../storage/leveldb/addon/built_addon.ts"
+  );
+  if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") {
+    console.error(`Note: PEGASUS_ENGINE_ADDON selects ${PUBLISHED_ADDON}.`);
+  } else if (!await Deno.stat(builtAddonPath()).catch(() => false)) {
+    console.error(`Note: this installation has only ${PUBLISHED_ADDON}; ${ADDON_REMEDY}.`);
+  }
 }
 
 const BUILT_IN: Readonly<Record<string, string>> = {

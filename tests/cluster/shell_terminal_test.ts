@@ -223,6 +223,13 @@ Deno.test("Pasted mistakes change nothing, and suggested commands have the inten
         PEGASUS_ENGINE_ADDON: "published",
       },
     );
+    assert.match(greeting, /servers use the published LevelDB addon/);
+    const overview = await fetch(`${/Dashboard: (\S+)/.exec(greeting)![1]}meta/overview`);
+    assert.match((await overview.json()).storageEngine, /^not built on /);
+    assert.match(
+      await box.paste("pegasus version", { PEGASUS_ENGINE_ADDON: "published" }),
+      /published LevelDB addon/,
+    );
     await pasteMistakes(
       new Conversation(box.dir, `${SHELL} --meta=${box.meta} --table temp --timeout 60000`),
     );

@@ -11,7 +11,7 @@ import { lockDirectory, removeLock } from "./lock.ts";
 import { asStarted, FLAGS, type Options, readOptions } from "./options.ts";
 import { keepPlan, removeServers, removeUnserved, takeBackPlan, writePlan } from "./plan.ts";
 import { pathsOf } from "./processes.ts";
-import { dashboardOf, greeting } from "./greeting.ts";
+import { dashboardOf, greeting, printAddonNote } from "./greeting.ts";
 import { Probe } from "./probe.ts";
 import { recoverStore, waitForServers } from "./recover.ts";
 import { ensureAdmin, ownDial, secure, securityFlags } from "./secured.ts";
@@ -232,6 +232,7 @@ async function bringUp(
     await addOwnStore(options.dir, options.config, probe);
     await ensureAdmin(options.dir, cluster.metas);
     dashboard = await dashboardOf(probe, cluster);
+    if (!options.json) await printAddonNote(probe);
   } finally {
     await probe.close();
   }

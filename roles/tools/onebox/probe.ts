@@ -81,6 +81,15 @@ export class Probe {
     return isAhead ? "" : details.get("warning")!;
   }
 
+  /** Whether a replica server uses the published LevelDB addon. */
+  async usesPublishedAddon(): Promise<boolean> {
+    const { details } = await this.#meta.call(ClusterInfo, {}, {
+      timeoutMs: CALL_MS,
+      isRead: true,
+    });
+    return details.has("storage_engine");
+  }
+
   /** How many members the partitions of a table can have, given that excluded and drained servers get none. */
   async attainableMembers(table: string): Promise<number> {
     const options = { timeoutMs: CALL_MS * 5, isRead: true };

@@ -84,6 +84,7 @@ export async function overviewOf(
     level: info.answer.level,
     warning: ["warning", "store_problem"].flatMap((key) => info.answer!.details.get(key) ?? [])
       .join("; "),
+    storageEngine: info.answer.details.get("storage_engine") ?? "",
     at: Date.now(),
     metas: metaViews(info.answer).map((meta) => ({
       ...meta,

@@ -91,6 +91,8 @@ export interface Overview {
   readonly level: string;
   /** What meta says an operator must act on; "" = nothing. */
   readonly warning: string;
+  /** Names the servers that use the slower published addon; "" if there are none. */
+  readonly storageEngine: string;
   /** Unix milliseconds. */
   readonly at: number;
   readonly problems: readonly Problem[];

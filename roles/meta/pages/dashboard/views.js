@@ -92,6 +92,12 @@ export function showVerdict(problems, overview) {
     }),
     ...(more > 0 ? [element("li", { text: `${more} more`, className: "quiet" })] : []),
   );
+  // The servers are healthy with either addon, so this is not among the problems.
+  const note = find("#engine-note");
+  note.hidden = !overview?.storageEngine;
+  note.textContent = note.hidden
+    ? ""
+    : `The slower LevelDB addon is in use, because the storage engine is ${overview.storageEngine}.`;
 }
 
 function headline(problems, worst, overview) {
