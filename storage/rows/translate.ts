@@ -184,6 +184,3 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     }
   }
 }
-
-/** A view onto nothing in flight. */
-export const NOTHING_PENDING: PendingView = { batches: [] };

@@ -2,7 +2,6 @@
 
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
-import { NOTHING_PENDING } from "../../storage/rows/translate.ts";
 
 /** Copies the operations from position `first` on. */
 export function opsIn(batch: WriteBatch, first = 0): BodyOp[] {
@@ -16,7 +15,7 @@ export function opsIn(batch: WriteBatch, first = 0): BodyOp[] {
 export function translateInto(translator, op, timestampUs: number, ops: BodyOp[]) {
   const batch = WriteBatch.from(ops);
   for (const { old } of ops) batch.oldValues.push(old);
-  const translation = translator.translate(op, timestampUs, NOTHING_PENDING, batch);
+  const translation = translator.translate(op, timestampUs, { batches: [] }, batch);
   Object.assign(ops, opsIn(batch));
   return translation;
 }

@@ -1,8 +1,6 @@
 // The byte layout of the `gets` request, which clients sent before there were batches, and of its response.
 // docs/internals/wire-protocol.md, "The gets request".
 
-import { putU32LE } from "../../base/integers.ts";
-
 /** Bytes before the raw key of a get: table id u32, partition index u16, length of the key u32, little-endian. */
 export const GET_HEAD_BYTES = 10;
 /** Bytes before the value of an answer: its length i32, little-endian, or what is below. */
@@ -14,17 +12,3 @@ export const GETS_MAX = 256;
 export const NO_ROW = -1;
 /** Instead of a length: the server says nothing here; the get is to be sent by itself. */
 export const ASK_ALONE = -2;
-
-/** Writes what stands before the key of a get. */
-export function putGetHead(
-  bytes: Uint8Array,
-  at: number,
-  tableId: number,
-  index: number,
-  keyBytes: number,
-): void {
-  putU32LE(bytes, at, tableId);
-  bytes[at + 4] = index;
-  bytes[at + 5] = index >>> 8;
-  putU32LE(bytes, at + 6, keyBytes);
-}

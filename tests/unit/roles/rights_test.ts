@@ -5,18 +5,14 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { indexOf, tableOf } from "../../../src/base/ids.ts";
 import { getI32LE } from "../../../src/base/integers.ts";
-import {
-  ASK_ALONE,
-  GET_HEAD_BYTES,
-  NO_ROW,
-  putGetHead,
-} from "../../../src/schema/codec/point_gets.ts";
+import { ASK_ALONE, GET_HEAD_BYTES, NO_ROW } from "../../../src/schema/codec/point_gets.ts";
 import * as client from "../../../src/schema/messages/client_rpc.ts";
 import { RPC_BY_CODE } from "../../../src/schema/messages/registry.ts";
 import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import { key, scanRequest } from "./replica/reads_fixture.ts";
 import { emptied } from "./rights/network_door.ts";
 import { CALLERS, PARTITIONS, SecuredCluster } from "./secured_cluster.ts";
+import { putGetHead } from "../../support/point_gets.ts";
 
 /** Users who may read the closed table, and all. */
 const READERS = "reader owner admin server";

@@ -9,7 +9,6 @@ import {
   ANSWER_HEAD_BYTES,
   ASK_ALONE,
   GET_HEAD_BYTES,
-  putGetHead,
 } from "../../../../../src/schema/codec/point_gets.ts";
 import { Get, Gets, Incr, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
@@ -21,6 +20,7 @@ import { decodeReply } from "../../../../../src/redis/evaluator/values/reply.ts"
 import { respOf } from "../../../redis/evaluator/resp.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+import { putGetHead } from "../../../../support/point_gets.ts";
 
 /** Rows are on the disk until a test lets the disk answer. */
 class ColdEngine extends MemoryEngine {

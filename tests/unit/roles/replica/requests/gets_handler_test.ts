@@ -8,12 +8,12 @@ import {
   ASK_ALONE,
   GET_HEAD_BYTES,
   NO_ROW,
-  putGetHead,
 } from "../../../../../src/schema/codec/point_gets.ts";
 import { Gets, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+import { putGetHead } from "../../../../support/point_gets.ts";
 
 /** Asks partition 0 of table 1. @returns Lengths of the values, or what stands instead */
 function lengthsOf(shard: LeadShard, names: readonly string[]): number[] {
