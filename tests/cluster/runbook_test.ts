@@ -10,6 +10,8 @@ const HEALTHY = /available +orders +8 +3 .* 8$/m;
 
 /** The sections that are not on the troubleshooting page. */
 const PAGES: Readonly<Record<string, string>> = {
+  "A disk is lost": "docs/operate/disks.md",
+  "A table was dropped by mistake": "docs/operate/tables.md",
   "A disk is full": "docs/operate/disk-space.md",
   "Upgrading one host by hand": "docs/operate/upgrade.md",
 };

@@ -59,7 +59,7 @@ Deno.test("security: authentication and TLS are switched on as the page says", a
     assert.match(await terminal.paste(`${shell} -e "drop orders --yes" || true`, app), /ACL_DENY/);
     assert.match(await terminal.paste(`${rows} || true`), /ERROR/);
 
-    const [renew] = blocksOf("docs/operate/troubleshooting.md", "A certificate has expired");
+    const [renew] = blocksOf("docs/operate/security/tls.md", "A certificate has expired");
     const places = { "/etc/pegasus": etc, "10.0.0.1:34601": meta };
     const root = { PEGASUS_PASSWORD: "root word" };
     assert.match(await terminal.paste(at(renew!, places), root), /2 servers succeeded, 0 failed/);

@@ -1,5 +1,5 @@
 // Replaces, deletes and repairs whole Redis keys in a live table. Invariant: clients never see a part of a new value, or a mix
-// of an old and a new one. docs/internals/redis-format.md, "Row tools".
+// of an old and a new one. docs/internals/redis-gateway.md, "Row tools".
 
 import { inParallel, Semaphore } from "../../../src/base/async.ts";
 import { EMPTY, latin } from "../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // Which Redis key a row belongs to. Together with the other files of this directory, this is all that the row tools know about
-// the storage of Redis keys. docs/internals/redis-format.md, "Row tools".
+// the storage of Redis keys. docs/internals/redis-gateway.md, "Row tools".
 
 import { equalBytes, startsWithBytes, utf8 } from "../../../base/bytes.ts";
 import { HASH_KEY_BYTES_MAX, type RowKey } from "../../../schema/key_format.ts";

@@ -1,4 +1,4 @@
-// One Redis key, assembled from its rows. docs/internals/redis-format.md, "Row tools".
+// One Redis key, assembled from its rows. docs/internals/redis-gateway.md, "Row tools".
 
 import { RowBlock } from "../../../schema/codec/row_block.ts";
 import type { Row, StoredRow } from "../formats/rows.ts";

@@ -1,6 +1,6 @@
 // Texts of scripts and libraries on their way to servers: a server gets each once and keeps it under its SHA-1, which later
 // requests name in its place. Invariant: a request with names begins its keys with an empty one, so that a server that knows no
-// names refuses all of it. docs/internals/redis-format.md, "How a command runs".
+// names refuses all of it. docs/internals/redis-gateway.md, "How a command runs".
 
 import type { CacheShare } from "../../../../base/cache_shares.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../../base/bytes.ts";
