@@ -13,6 +13,7 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { addDelayed, MOVE_DUE, moveDue } from "../support/redis_backlog.ts";
+import { checkMirror } from "../support/feed_mirror.ts";
 import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
@@ -20,7 +21,7 @@ import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { inputCalls } from "../../src/redis/evaluator/commands/large_writes/edit_input.ts";
 import { REDIS_LIMIT } from "../../src/redis/evaluator/values/limits.ts";
-import { OWN_VERSION } from "../../src/schema/cluster_version.ts";
+import { OWN_VERSION, Version } from "../../src/schema/cluster_version.ts";
 
 const COLOCATED = "-e redis.types=all,redis.colocate=rq:";
 const MEMBERS = Array.from({ length: 12_000 }, (_, i) => [i, `m${i}`]).flat();
@@ -256,7 +257,7 @@ story(
 story(
   "Rank indexes of sets and hashes wait for the upgrade, serve old programs, and can be rolled back",
   async (start, old) => {
-    const { meta, replica, restart, shell, connect, isBasic } = await start("one", old);
+    const { client, meta, replica, restart, shell, connect, isBasic } = await start("one", old);
     await shell("create t -p 4 -r 1 -e redis.types=all");
     const [earlier, redis] = await Promise.all([connect(old), connect(ROOT)]);
     await earlier.sadd("set", MEMBERS);
@@ -274,6 +275,14 @@ story(
     assert.equal((await earlier.smembers("set")).length, 24_000);
     assert.equal((await earlier.hkeys("hash")).length, 12_000);
     assert.equal(await earlier.copy("set", "copy"), 1);
+    await redis.setrange("sparse", 0, "x".repeat(40_000));
+    const library = await import(`${old}/src/client/mod.ts`);
+    await using oldClient = library.openCluster({ meta: [meta.address], timeoutMs: 60_000 });
+    await checkMirror(oldClient.table("t"), client.table("t"), "s", async () => {
+      await redis.setbit("sparse", 2 ** 28, 1);
+      await redis.sadd("set", "added");
+      await redis.srem("set", "added");
+    });
     await shell("create other -p 1 -r 1 -e redis.types=all");
     await run(
       old,
@@ -282,15 +291,25 @@ story(
       "-e",
       "use t; check_redis_keys; copy_data other",
     );
-    assert.match(await shell("use other; check_redis_keys"), /3 keys checked/);
+    assert.match(await shell("use other; check_redis_keys"), /4 keys checked/);
     const replies = await earlier.multi().srem("set", "m1").hdel("hash", "1").del("copy").exec();
     assert.deepEqual(replies, [[null, 1], [null, 1], [null, 1]]);
     await index();
     await shell("use t; check_redis_keys");
 
-    await shell("use t; set_app_envs redis.encodings basic");
-    assert.match(await shell("use t; check_redis_keys --repair"), /2 repaired/);
-    await restart(old, replica, meta);
+    await redis.multi().setbit("bits", 2 ** 28, 1).hset("small", "f", 1).exec();
+    await restart(old, meta);
+    await waitFor(
+      "the lower version",
+      async () => (await client.admin.tableConfig("t")).clusterVersion === Version.REDIS_FORMATS,
+    );
+    assert.match(await shell("use t; check_redis_keys --repair"), /2 inconsistent, 2 repaired/);
+    await shell("use t; check_redis_keys");
+    await restart(old, replica);
+    assert.deepEqual([await earlier.setbit("more", 2 ** 28, 1), await isBasic("small")], [
+      0,
+      false,
+    ]);
     assert.deepEqual([await earlier.scard("set"), await earlier.hlen("hash")], [23_999, 11_999]);
   },
   RELEASES[5],
