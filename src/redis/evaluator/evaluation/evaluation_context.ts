@@ -182,6 +182,7 @@ export class EvaluationContext implements CommandContext, RawRows {
   #prng: Prng | undefined;
   /** Lookups of rows that are not loaded. The commands continue without them, to find out what else they need. */
   #misses = 0;
+  #expectedRanges = 0;
   /** {@link changedBytes} before the current command. */
   #changedBefore = 0;
   /** Puts and removes, including those that were undone. */
@@ -566,6 +567,10 @@ export class EvaluationContext implements CommandContext, RawRows {
     return found;
   }
 
+  expectRanges(count: number): void {
+    this.#expectedRanges = count;
+  }
+
   missRange(range: RowRange): void {
     this.#source.want(range);
     this.#miss();
@@ -573,7 +578,8 @@ export class EvaluationContext implements CommandContext, RawRows {
     if (this.#scope.kind === "transaction") return;
     // So does a command that keeps needing another range, twice as far in each round.
     const rounds = this.#options.pacing?.rounds ?? 0;
-    if (this.#misses < Math.min(RANGE_MISSES_MAX, 2 ** (rounds - EXACT_ROUNDS))) return;
+    const allowed = Math.max(this.#expectedRanges, 2 ** (rounds - EXACT_ROUNDS));
+    if (this.#misses < Math.min(RANGE_MISSES_MAX, allowed)) return;
     throw ROWS_MISSING;
   }
 

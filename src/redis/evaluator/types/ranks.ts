@@ -110,6 +110,7 @@ export class Ranks {
     const { generation, type } = this.#head;
     const sorted = [...new Set(ranks)].sort((a, b) => a - b);
     const found = new Map<number, Row | undefined>();
+    context.expectRanges?.(sorted.length);
     for (let next = 0; next < sorted.length;) {
       const first = next++;
       const leaf = this.#index.leafOfRank(sorted[first]!);
@@ -135,6 +136,7 @@ export class Ranks {
         found.set(rank, rows.slice(offsetOf(rank), offsetOf(rank) + 1)[0]);
       }
     }
+    context.expectRanges?.(0);
     return ranks.flatMap((rank) => found.get(rank) ?? []);
   }
 

@@ -30,6 +30,8 @@ export interface CommandContext {
   writtenKeys(): readonly WrittenKey[];
   /** Whether rows have been treated as absent because they are not loaded. The evaluation will then be repeated. */
   lacksRows(): boolean;
+  /** Announces up to this many ranges that do not depend on each other, so that the missing ones are loaded together. */
+  expectRanges?(count: number): void;
   /** Returns a generation that no other collection of the partition has had. */
   nextGeneration(): bigint;
   /** Returns a random number in [0, 1). A repeated evaluation gets the same sequence. */
@@ -166,6 +168,7 @@ export function deriveContext(
     database: (number) => base.database(number),
     writtenKeys: () => base.writtenKeys(),
     lacksRows: () => base.lacksRows(),
+    expectRanges: (count) => base.expectRanges?.(count),
     nextGeneration: () => base.nextGeneration(),
     chance: () => base.chance(),
     pay: (steps) => base.pay(steps),
