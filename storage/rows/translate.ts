@@ -18,6 +18,8 @@ import type { WriteOp } from "./write_op.ts";
 import { takesWrites } from "../../src/schema/dup_records.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
 import { NO_ENVS, type TableEnvs } from "../../src/schema/table_envs.ts";
+import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
+import { ReorganizedKeys } from "./reorganized_keys.ts";
 import { AbsentKeys } from "./absent_keys.ts";
 import { ExpiringRows } from "./expiring_rows.ts";
 import { Locks } from "./locks.ts";
@@ -55,6 +57,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   readonly layout = ROW_LAYOUT;
   readonly expiringRows = new ExpiringRows(ROW_LAYOUT.expiryMsOf);
   readonly absentKeys = new AbsentKeys();
+  readonly reorganizedKeys = new ReorganizedKeys();
   readonly sourceHolds: RowState["sourceHolds"] = new Map();
   envs: RowState["envs"] = NO_ENVS;
   readonly generation = { newest: 0n };
@@ -87,6 +90,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     this.locks.forget();
     this.expiringRows.reset();
     this.absentKeys.reset();
+    this.reorganizedKeys.reset();
   }
 
   storedResult(key: Uint8Array): Uint8Array | ErrorCode {
@@ -129,6 +133,8 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     locks.begin();
     this.expiringRows.begin(pending.appliedUs ?? Infinity);
     const context = new WriteContext(this, timestampUs, pending, batch, group?.isDiskFull);
+    const head = op.kind === "structure" && op.keepsValue ? op.keys[0] : undefined;
+    const oldHead = head && context.view.get(head)?.slice(0, VALUE_HEADER_BYTES);
     const translation = this.#evaluate(op, context);
     const bytes = effectBytes(batch, first);
     const refusal = specOf(op).isUserWrite(op)
@@ -142,6 +148,8 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     locks.keep(batch);
     if (batch.count > first) this.expiringRows.commit();
     this.absentKeys.written(batch, first);
+    this.reorganizedKeys.written(batch, first, timestampUs);
+    if (head !== undefined) this.reorganizedKeys.add(head, oldHead, context.view.get(head));
     this.engine.watchers?.evaluated(batch, first);
     // Old values fill the mutation too.
     return this.keepsOld ? { ...translation, bytes } : translation;

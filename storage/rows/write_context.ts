@@ -21,6 +21,7 @@ import {
   userDataOf,
   VALUE_HEADER_BYTES,
 } from "../../src/schema/value_format.ts";
+import type { ReorganizedKeys } from "./reorganized_keys.ts";
 import type { AbsentKeys } from "./absent_keys.ts";
 import type { Engine, RowMemory } from "../engine/engine.ts";
 import type { ExpiringRows } from "./expiring_rows.ts";
@@ -90,6 +91,7 @@ export interface RowState {
   readonly locks: Locks;
   readonly expiringRows: ExpiringRows;
   readonly absentKeys: AbsentKeys;
+  readonly reorganizedKeys: ReorganizedKeys;
   /** By raw key and by the ID of a large Redis command, when its hold ends, in Unix ms (redis/source_holds.ts). */
   readonly sourceHolds: Map<string, Map<string, number>>;
   readonly generation: { newest: bigint };
@@ -194,6 +196,16 @@ export class WriteContext {
     return version >= ABSENT_VERSION_MIN
       ? this.state.absentKeys.isCurrent(key, version)
       : version === 0;
+  }
+
+  /** As {@link hasVersion} for WATCH, which ignores a reorganization of the key. */
+  hasWatchedVersion(key: Uint8Array, version: number): boolean {
+    if (this.hasVersion(key, version)) return true;
+    const stored = this.stored(key);
+    if (stored === undefined) return false;
+    const current = timestampUsOf(stored);
+    return this.state.reorganizedKeys.formerVersion(key, current) === version &&
+      this.hasVersion(key, current);
   }
 
   /** The stored bytes of a row that the write depends on. */

@@ -127,6 +127,41 @@ test("splitting a leaf does not abort WATCH, but repeats a transaction that has 
   assert.equal((await stored("z")).repairableProblem, undefined);
 });
 
+test("WATCH ignores the first index or the conversion of its key, but no write around it", async ({ first, second, stored }) => {
+  const members = Array.from({ length: 3000 }, (_, i) => String(i >> 1));
+  const types = [
+    {
+      create: ["zadd", ...members],
+      read: ["zrank", "1400"],
+      write: ["zrem", "7"],
+      field: "rankIndex",
+    },
+    {
+      create: ["set", "a".repeat(300_000)],
+      read: ["getbit", "1"],
+      write: ["append", "b"],
+      field: "ones",
+    },
+  ];
+  let keys = 0;
+  for (const { create, read, write, field } of types) {
+    for (const wrap of [(command) => [["multi"], command, ["exec"]], across]) {
+      for (const commands of [[read], [write, read], [read, write]]) {
+        const key = `key${keys++}`;
+        const on = ([name, ...args]) => [name, key, ...args];
+        await second(on(create), ["watch", key]);
+        for (const command of commands) {
+          await first(on(command));
+          await sleep(1000);
+        }
+        assert.ok(field in (await stored(key)).head);
+        assert.equal(Array.isArray(await second(...wrap(on(write)))), commands.length === 1, key);
+        assert.equal((await stored(key)).repairableProblem, undefined);
+      }
+    }
+  }
+});
+
 test("a conversion is no keyspace event, and a write to chunks is its own", async ({ other, first, stored }) => {
   await first(["set", "s", "a".repeat(300_000)]);
   await other.admin.updateEnvs("t", { set: { [KEYSPACE_EVENTS_ENV]: "AK" } });

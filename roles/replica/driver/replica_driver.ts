@@ -18,6 +18,7 @@ import type { TableEnvs } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import { applyOps } from "../../../storage/rows/apply.ts";
+import type { ReorganizedKeys } from "../../../storage/rows/reorganized_keys.ts";
 import type { AbsentKeys } from "../../../storage/rows/absent_keys.ts";
 import type { ExpiringRows } from "../../../storage/rows/expiring_rows.ts";
 import type { Locks } from "../../../storage/rows/locks.ts";
@@ -176,6 +177,7 @@ export class ReplicaDriver implements Replica {
   readonly versions: Versions | undefined;
   readonly expiringRows: ExpiringRows | undefined;
   readonly absentKeys: AbsentKeys | undefined;
+  readonly reorganizedKeys: ReorganizedKeys | undefined;
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
   readonly skipped: SkippedRows[] = [];
@@ -214,7 +216,9 @@ export class ReplicaDriver implements Replica {
     readonly host: ReplicaDriverHost;
     readonly translator?:
       & Pick<StorageTranslator, "describe" | "versions">
-      & Partial<Pick<StorageTranslator, "locks" | "expiringRows" | "absentKeys">>;
+      & Partial<
+        Pick<StorageTranslator, "locks" | "expiringRows" | "absentKeys" | "reorganizedKeys">
+      >;
     readonly partitionCount?: number;
   }) {
     this.core = options.core;
@@ -229,6 +233,7 @@ export class ReplicaDriver implements Replica {
     this.locks = options.translator?.locks;
     this.expiringRows = options.translator?.expiringRows;
     this.absentKeys = options.translator?.absentKeys;
+    this.reorganizedKeys = options.translator?.reorganizedKeys;
   }
 
   /** Takes over what meta says about the table. */

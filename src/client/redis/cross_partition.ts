@@ -439,9 +439,7 @@ export class ApartCommands {
       first.set(rows.key(anyKeyOf(own, table)), NOTHING);
     }
     if (!await this.#read(own, first)) return CONFLICT;
-    if (watched.some(({ seen: then }, i) => !isSameVersion(versionFrom(then), seen[i]!.version!))) {
-      return undefined;
-    }
+    if (!watched.every((watch, i) => isAsWatched(seen[i]!, watch))) return undefined;
     const generation = randomGeneration();
     // The rows that commands need may depend on the time. It therefore advances only to pass a write that they have read.
     let [now, newestMs] = [-Infinity, -Infinity];
@@ -510,8 +508,9 @@ export class ApartCommands {
     own.reads += await fetchRows(this.#transactor, queries, {
       deadline: () => own.deadline + extra.ms,
       onRows: (query, found) => rows.take(query.key, query.wanted, found),
-      onPage: (query, found, versions) => {
+      onPage: (query, found, versions, formerVersion) => {
         const { key, table } = query;
+        if (key.version === undefined) key.formerVersion = formerVersion;
         if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
         if (!rows.charge(key, found)) {
           extra.needsMemory = extra.isPaged = true;
@@ -579,3 +578,8 @@ export class ApartCommands {
 
 const NOTHING: WantedRows = { single: [], ranges: [] };
 const HEAD: WantedRows = { single: [new Uint8Array(0)], ranges: [] };
+
+function isAsWatched({ version, formerVersion }: FetchedKey, { seen }: TableWatch): boolean {
+  const watched = versionFrom(seen);
+  return isSameVersion(watched, version!) || watched === formerVersion;
+}

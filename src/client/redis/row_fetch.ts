@@ -47,10 +47,10 @@ export function nextHoldMs(holdMs: number | undefined): number {
 
 const READ = spec({
   rpc: StructureRead,
-  result: ({ replies, versions }) => {
+  result: ({ replies, versions, formerVersions }) => {
     // Byte strings of a reply are views, and the frame will be another's.
     const all = decodeReply(new Uint8Array(replies));
-    return { versions, replies: all?.kind === "array" ? all.items : [] };
+    return { versions, formerVersions, replies: all?.kind === "array" ? all.items : [] };
   },
 });
 
@@ -59,7 +59,7 @@ export interface RowReceiver<Q> {
   /** Monotonic ms. It may move while rows arrive. */
   deadline(): number;
   /** Receives each page, with the versions of the head and the `others`. @returns Whether further pages are of use. */
-  onPage(query: Q, page: FoundRows, versions: readonly number[]): boolean;
+  onPage(query: Q, page: FoundRows, versions: readonly number[], formerVersion?: number): boolean;
   /** Receives all rows of a query after its last page. */
   onRows?(query: Q, rows: RowPages["found"]): void;
 }
@@ -97,6 +97,7 @@ export async function fetchRows<Q extends RowQuery>(
     const unfinished: Q[] = [];
     for (const [i, query] of batch.entries()) {
       const [reply, pages] = [response.replies[i], progress.get(query)!];
+      const formerVersion = response.formerVersions?.[at] || undefined;
       const versions = response.versions.slice(at, at += 1 + query.others.length);
       if (reply?.kind === "error") {
         if (REDIS_LIMIT.test(reply.text) && pages.shrink()) {
@@ -110,7 +111,7 @@ export async function fetchRows<Q extends RowQuery>(
       if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");
       const decode = (): void => {
         const page = foundRowsIn(reply.value);
-        if (!receiver.onPage(query, page, versions)) return;
+        if (!receiver.onPage(query, page, versions, formerVersion)) return;
         if (pages.add(page, reply.value.length)) receiver.onRows?.(query, pages.found);
         else unfinished.push(query);
       };

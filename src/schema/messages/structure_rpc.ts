@@ -185,6 +185,8 @@ export const StructureRead = defineRpc({
     versions: list(u53, LIST_MAX),
     /** For each reply, how long the keys that its command read have been unchanged. Earlier servers send none. */
     agesUs: optional(list(u32, LIST_MAX)),
+    /** With `tracksAbsence`, for each key that was last written by a reorganization, its version before that; 0 for the others. */
+    formerVersions: optional(list(u53, LIST_MAX)),
   },
   operations,
   inProcess: {

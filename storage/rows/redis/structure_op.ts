@@ -25,6 +25,8 @@ export interface StructureOp {
   readonly pacing?: Pacing;
   /** Takes requests for the reorganization of a key. @default they are ignored */
   readonly onRequest?: (key: Uint8Array) => boolean;
+  /** The command only changes how its key is stored. */
+  readonly keepsValue?: boolean | undefined;
   /** What chance decides, kept for when the commands begin again. */
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */

@@ -45,7 +45,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     onRequest: op.onRequest,
     mayPublish: op.mayPublish,
   });
-  if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
+  if (watched.some(({ key, version }) => !context.hasWatchedVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
   const evaluate = context.isDiskFull ? withinReserve(op, batch) : op.evaluate;

@@ -16,14 +16,14 @@ export function mayWrite({ isPrimary, guard }: Replica): boolean {
   return isPrimary && guard.writesGoTo.length === 0 && guard.denies("write") === undefined;
 }
 
-export type CommandRunner = Pick<StructureOp, "evaluate" | "spaceCostOf">;
+export type CommandRunner = Pick<StructureOp, "evaluate" | "spaceCostOf" | "keepsValue">;
 
 /** @returns The reply, which is an error if a limit is exceeded; `undefined` if a transaction has locked the key. @throws {StoreError} */
 export async function proposeCommand(
   replica: Replica,
   hashKey: Uint8Array,
   call: CommandCall,
-  { evaluate, spaceCostOf }: CommandRunner,
+  { evaluate, spaceCostOf, keepsValue }: CommandRunner,
   turns: LongEvaluations,
 ): Promise<Reply | undefined> {
   const missing = new MissingRows(turns);
@@ -35,6 +35,7 @@ export async function proposeCommand(
     mayPublish: false,
     evaluate,
     spaceCostOf,
+    keepsValue,
     want: missing.want,
     mustFetch: missing.mustFetch,
     draw: {},

@@ -93,7 +93,11 @@ export class Reorganizer {
   ): Promise<Reply> {
     const call = { name: "reorganize", args: [hashKey, position] };
     // If a transaction has locked the key, the next request may succeed.
-    const runner = { evaluate: this.#step, spaceCostOf: () => SPACE_COSTS.stores };
+    const runner = {
+      evaluate: this.#step,
+      spaceCostOf: () => SPACE_COSTS.stores,
+      keepsValue: true,
+    };
     return await proposeCommand(replica, hashKey, call, runner, this.#turns) ?? OK;
   }
 }

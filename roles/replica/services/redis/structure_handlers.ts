@@ -308,7 +308,8 @@ class StructureDesk {
           );
         if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
         guard.readBytes.charge(replies.length);
-        call.reply({ replies, versions, agesUs: source.agesUs });
+        const formerVersions = this.#formerVersions(request, versions);
+        call.reply({ replies, versions, agesUs: source.agesUs, formerVersions });
         missing.release();
         if (traces?.isOn !== true) return;
         const startedAt = pending.loadedFrom ?? now.mono;
@@ -320,7 +321,7 @@ class StructureDesk {
         }
         if (error instanceof OtherPartition) {
           missing.release();
-          return call.reply({ replies: encodeReply(NIL), versions: [], agesUs: undefined });
+          return call.reply({ replies: encodeReply(NIL), ...NO_VERSIONS });
         }
         pending.fail(...readFailure(error, logger));
       }
@@ -371,6 +372,19 @@ class StructureDesk {
     const isCold = what === "read" && driver?.engine?.isCold() === true;
     const wanted = isCold ? Math.min(length, COLD_COMMANDS_MAX) : length;
     return driver?.guard.allowance(what, wanted, monoOf(clock)) ?? 0;
+  }
+
+  /** Only reads for WATCH need them, and those track absent keys. */
+  #formerVersions(
+    { partition, keys, tracksAbsence }: ReadRequest,
+    versions: readonly number[],
+  ): number[] | undefined {
+    if (!tracksAbsence) return undefined;
+    const { reorganizedKeys } = this.#host.admission.driverOf(partition)!;
+    const former = versions.map((version, i) =>
+      reorganizedKeys?.formerVersion(keys[i]!, version) ?? 0
+    );
+    return former.some((version) => version > 0) ? former : undefined;
   }
 
   /** Replaces the version 0 of absent heads with one that changes when the key is created. Only the primary can. */
@@ -572,6 +586,8 @@ class ExistenceSource extends ReadSource {
     return exists ? EMPTY_STRING : undefined;
   }
 }
+
+const NO_VERSIONS = { versions: [], agesUs: undefined, formerVersions: undefined };
 
 /** The write timestamp of a row in microseconds; 0 if it is absent or has expired. */
 function versionOf(key: Uint8Array, stored: Uint8Array | undefined, nowMs: number): number {

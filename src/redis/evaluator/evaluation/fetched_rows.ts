@@ -124,6 +124,8 @@ export class FetchedKey {
   readonly rows: Map<string, Uint8Array | undefined> = new Map();
   /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
   isWatched = false;
+  /** Its version before a reorganization, which WATCH accepts too. */
+  formerVersion: number | undefined;
   readonly #ranges = new Map<string, ReadRange>();
   /** Ranges that also serve others within them. Those after `#fetchedEnclosing` belong to the next round. */
   readonly #enclosing: WantedRange[] = [];
