@@ -3,14 +3,24 @@
 
 import assert from "node:assert/strict";
 import { hostsForbidden, runInside } from "../support/faults/sandbox.ts";
+import { checkOut, PREVIOUS, releasesMissing } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { cached } from "../support/run_cache.ts";
 
 Deno.test(
-  "A production cluster keeps its data through a bulk load, a scale-out, and the loss of a host, its metadata and all hosts",
-  needs("namespaces", hostsForbidden),
+  "A production cluster keeps its data through an upgrade, a rollback, a bulk load, a scale-out, and the loss of a host, its metadata and all hosts",
+  needs("namespaces", "git", hostsForbidden, releasesMissing),
   async () => {
     const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-drill-" }));
-    const args = ["run", "-A", "--no-check", `${import.meta.dirname}/drill/inside.ts`, dir];
+    const previous = await cached(PREVIOUS, (to) => checkOut(PREVIOUS, to));
+    const args = [
+      "run",
+      "-A",
+      "--no-check",
+      `${import.meta.dirname}/drill/inside.ts`,
+      dir,
+      previous,
+    ];
     assert.equal(
       await runInside(Deno.execPath(), args),
       0,

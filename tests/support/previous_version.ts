@@ -28,6 +28,11 @@ export const RELEASES: readonly string[] = Deno.readTextFileSync(
   new URL("../cluster/previous_release.txt", import.meta.url),
 ).match(/^[0-9a-f]{40}$/gm)!;
 
+/** The newest release, or the one whose commit starts with `TEST_RELEASE`. */
+export const PREVIOUS: string =
+  RELEASES.findLast((commit) => commit.startsWith(Deno.env.get("TEST_RELEASE") ?? "")) ??
+    assert.fail("TEST_RELEASE names no commit of previous_release.txt");
+
 /** A requirement of upgrade tests: a shallow clone or a source archive lacks the commits of the releases. */
 export function releasesMissing(): string | undefined {
   const has = (commit: string) =>

@@ -7,6 +7,7 @@ const seed = Deno.env.get(SEED_VARIABLE) || String(randomInt(1, SEED_MAX));
 
 const PARTS: readonly { readonly task: string; readonly isSoak?: true }[] = [
   { task: "test --tier default,cluster --timeout 3600", isSoak: true },
+  { task: "test tests/external/released_tests_test.ts --timeout 3600", isSoak: true },
   {
     task: "test --timeout 3600 tests/external/redis_applications tests/external/redis_migration",
     isSoak: true,

@@ -18,16 +18,22 @@ export type Acknowledged = Record<"native" | "redis", string[]>;
 export class Application {
   readonly acknowledged: Acknowledged = { native: [], redis: [] };
   readonly cluster: Cluster;
-  readonly #redis: Redis;
+  readonly redis: Redis;
   readonly #ca: string;
   #isStopped = false;
   #lastError: unknown;
 
-  constructor(dir: string) {
-    const ca = this.#ca = Deno.readTextFileSync(`${dir}/pegasus-cluster/ca/ca.pem`);
+  /** @param library The entry point of the client library that the application was built with */
+  constructor(dir: string, library = openCluster) {
+    this.#ca = Deno.readTextFileSync(`${dir}/pegasus-cluster/ca/ca.pem`);
+    this.cluster = this.open(library);
+    this.redis = this.#connect();
+  }
+
+  /** Opens another native client, by default with this version's library. */
+  open(library = openCluster): Cluster {
     const meta = ["db1", "db2", "db3"].map((name) => `${name}:34601`);
-    this.cluster = openCluster({ meta, tls: { ca }, auth: USER, timeoutMs: 10_000 });
-    this.#redis = this.#connect();
+    return library({ meta, tls: { ca: this.#ca }, auth: USER, timeoutMs: 10_000 });
   }
 
   #connect(): Redis {
@@ -53,7 +59,7 @@ export class Application {
 
   startWriting(): void {
     void this.#write("native", (key) => this.cluster.table("users").set(key, "", key));
-    void this.#write("redis", (key) => this.#redis.set(key, key));
+    void this.#write("redis", (key) => this.redis.set(key, key));
   }
 
   async #write(protocol: keyof Acknowledged, set: (key: string) => Promise<unknown>) {
@@ -86,7 +92,7 @@ export class Application {
         const value = await table.get(key, "");
         return value && fromUtf8(value);
       })),
-      redis: await this.#redis.mget(redis),
+      redis: await this.redis.mget(redis),
     });
     let found: unknown;
     await waitFor(() => `the reads; the last error was ${this.#lastError}`, async () => {
@@ -98,7 +104,7 @@ export class Application {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#redis.disconnect();
+    this.redis.disconnect();
     await this.cluster.close();
   }
 }

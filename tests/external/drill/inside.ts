@@ -1,19 +1,21 @@
-// The program of drill_test.ts, which runs as root in namespaces of its own. Its argument is a directory. The procedures are the
-// code blocks of the manual, with only the names of repositories, directories and the cluster replaced.
+// The program of drill_test.ts, which runs as root in namespaces of its own. Its arguments are a directory and a checkout of
+// the previous release. The procedures are the code blocks of the manual, with only the names of repositories, directories and the cluster replaced.
 
 import assert from "node:assert/strict";
 import { setUpMachines, SLOW, step } from "../../support/installed/machines.ts";
 import { blocksOf, ROOT } from "../../support/terminal.ts";
 import { waitFor } from "../../support/wait.ts";
 import { type Acknowledged, Application, USER } from "./application.ts";
+import { checkFeed, checkKeys, checkRule, checkSubscription, createState } from "./inherited.ts";
 
-const [dir] = Deno.args as [string];
+const [dir, previous] = Deno.args as [string, string];
+const UPGRADE = "docs/operate/upgrade.md";
 const FIRST = ["db1", "db2", "db3"];
 const DEPLOY = "docs/operate/deploy-systemd.md";
 const RECOVERY = "docs/operate/disaster-recovery.md";
 const LOADED_ROWS = 500;
 const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
-const { sh, until, boot, destroy } = await setUpMachines(dir, [...FIRST, "db4"]);
+const { sh, until, boot, destroy, useProgram } = await setUpMachines(dir, [...FIRST, "db4"]);
 
 /** The code blocks of a section, for this cluster. The machine may be busy, so the shell gets a longer timeout. */
 function manual(page: string, section: string): string[] {
@@ -29,20 +31,21 @@ const isFullyReplicated = () =>
   until('pegasus shell --json -e "ls -d"', /^(?=[^]*"unhealthy":0)(?![^]*"unhealthy":[1-9])/);
 
 /** Writes an executable that runs one shared copy of the sources. Packing one and unpacking it on each host would take minutes. */
-async function writeExecutable(): Promise<void> {
-  const parts = PARTS.map((part) => `'${ROOT}/${part}'`).join(" ");
-  await sh(`mkdir /run/app; cp -a ${parts} /run/app; cp '${Deno.execPath()}' /run/app/deno
-    chown -R 10001 /run/app`);
-  const run = "/run/app/deno run --quiet --no-prompt --cached-only -A /run/app/roles/main.ts";
-  const env = "DENO_DIR=/run/app/cache DENO_NO_UPDATE_CHECK=1";
-  Deno.writeTextFileSync(`${dir}/executable`, `#!/bin/sh\n${env} exec ${run} "$@"\n`);
+async function writeExecutable(name: string, root: string): Promise<void> {
+  const app = `/run/${name}`;
+  const parts = PARTS.map((part) => `'${root}/${part}'`).join(" ");
+  await sh(`mkdir ${app}; cp -a ${parts} ${app}; chown -R 10001 ${app}
+    [ -f /run/deno ] || install -m 755 '${Deno.execPath()}' /run/deno`);
+  const run = `/run/deno run --quiet --no-prompt --cached-only -A ${app}/roles/main.ts`;
+  const env = `DENO_DIR=${app}/cache DENO_NO_UPDATE_CHECK=1`;
+  Deno.writeTextFileSync(`${dir}/${name}`, `#!/bin/sh\n${env} exec ${run} "$@"\n`);
 }
 
 /** Installs three new hosts. Returns the output of `init`. */
-async function deploy(): Promise<string> {
+async function deploy(executable: string): Promise<string> {
   for (const name of FIRST) await boot(name);
   const output = await sh(
-    `${manual(DEPLOY, "A cluster without ZooKeeper")[0]} --redis cache --executable executable`,
+    `${manual(DEPLOY, "A cluster without ZooKeeper")[0]} --redis cache --executable ${executable}`,
   );
   const [block] = manual(DEPLOY, "A secure cluster on three machines");
   await Promise.all(block!.split("\n").filter((line) => line.startsWith("scp")).map(sh));
@@ -51,13 +54,58 @@ async function deploy(): Promise<string> {
 }
 
 async function setUp(): Promise<void> {
-  const [, createCache] = /create the table: pegasus shell -e "(.*)"/.exec(await deploy())!;
+  const [, createCache] = /create the table: pegasus shell -e "(.*)"/.exec(
+    await deploy("pegasus-previous"),
+  )!;
   Deno.writeTextFileSync(`${dir}/password`, USER.password, { mode: 0o600 });
   await shell(
     `${createCache} -p 2; create users -p 8; create_user app --password_file password; ` +
       "grant app read,write users; grant app read,write cache",
   );
   await sh(manual("docs/operate/backup-restore.md", "Making a backup")[1]!);
+}
+
+/** Makes the servers archive their logs at once, which a look at a restore to the current time does. */
+async function archiveNow(): Promise<void> {
+  for (const table of ["users", "cache"]) {
+    await shell(`restore_app ${table} -n unused --time now --exact --dry_run`);
+  }
+}
+
+/** Returns a time at which a row had a value that only the previous release's log archive has. */
+async function overwriteRow(): Promise<string> {
+  await until('pegasus shell -e "ls_backup"', /nightly +done .*users/);
+  await shell("set marker s earlier --table users");
+  const time = new Date().toISOString();
+  await archiveNow();
+  await shell("set marker s later --table users");
+  return time;
+}
+
+/** Checks that all servers run the sources of an executable. */
+async function expectRunning(executable: string): Promise<void> {
+  const commands = await sh(`for host in ${FIRST.join(" ")}; do ip netns pids $host; done |
+    while read -r pid; do tr '\\0' ' ' < /proc/$pid/cmdline || true; done`);
+  assert.deepEqual([...new Set(commands.match(/(?<=\/run\/)[\w-]+(?=\/roles)/g))], [executable]);
+}
+
+async function upgrade(): Promise<void> {
+  useProgram(ROOT);
+  // This stands for the executable that `init` would pack.
+  await sh("cp --remove-destination pegasus-new pegasus-cluster/pegasus");
+  await sh(manual(UPGRADE, "Upgrading")[0]!);
+  await expectRunning("pegasus-new");
+}
+
+async function checkInherited(application: Application): Promise<void> {
+  await checkSubscription(application);
+  await checkRule(application, shell);
+  await checkFeed(application);
+}
+
+async function rollBack(): Promise<void> {
+  await sh(manual(UPGRADE, "Rollback")[0]!);
+  await expectRunning("pegasus-previous");
 }
 
 async function bulkLoad(): Promise<void> {
@@ -108,10 +156,7 @@ async function loseMetaHost(application: Application): Promise<void> {
 async function loseCluster(application: Application): Promise<Acknowledged> {
   await until('pegasus shell -e "ls_backup --all"', /^(?![^]*running)[^]* done /);
   const archived = await application.verify();
-  // Looking at a restore to the current time makes the servers archive at once.
-  for (const table of ["users", "cache"]) {
-    await shell(`restore_app ${table} -n unused --time now --exact --dry_run`);
-  }
+  await archiveNow();
   for (const name of ["db2", "db1", "db3", "db4"]) await destroy(name);
   await application.stop();
   return archived;
@@ -124,7 +169,7 @@ async function recoverCluster(): Promise<void> {
     mv pegasus-cluster lost`,
   );
   assert.match(await sh(verify!), /is intact/);
-  await deploy();
+  await deploy("pegasus-new");
   await sh("rm backup/orders/store.json");
   await sh(metadata!);
   // An application creates its table, and the restored policy backs that up before the operator continues.
@@ -134,15 +179,25 @@ async function recoverCluster(): Promise<void> {
   await sh(enable!);
 }
 
-await writeExecutable();
+await writeExecutable("pegasus-previous", previous);
+await writeExecutable("pegasus-new", ROOT);
+useProgram(previous);
 await setUp();
-const application = new Application(dir);
+const application = new Application(
+  dir,
+  (await import(`${previous}/src/client/mod.ts`)).openCluster,
+);
+await createState(application, shell);
+const beforeUpgrade = await overwriteRow();
 application.startWriting();
 await application.verify();
 step("installed");
-for (const procedure of [bulkLoad, scaleOut, loseMetaHost]) {
+for (
+  const procedure of [upgrade, checkInherited, rollBack, upgrade, bulkLoad, scaleOut, loseMetaHost]
+) {
   await procedure(application);
   await application.verify();
+  if (procedure === rollBack) await checkKeys(application);
   step(procedure.name);
 }
 const archived = await loseCluster(application);
@@ -151,6 +206,11 @@ await recoverCluster();
 const successor = new Application(dir);
 await successor.expect(archived);
 assert.equal(await successor.cluster.table("users").sortKeyCount("loaded"), LOADED_ROWS);
+await checkKeys(successor);
+await shell(
+  `restore_app users -n past --lost_cluster --time ${beforeUpgrade} --exact --partition_count 1`,
+);
+assert.match(await shell("get marker s --table past"), /"earlier"/);
 successor.startWriting();
 await successor.verify();
 step(`restored ${archived.native.length} native and ${archived.redis.length} Redis writes`);

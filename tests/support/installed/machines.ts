@@ -64,19 +64,21 @@ export async function setUpMachines(dir: string, names: readonly string[]) {
   for (const name of ["bin", "backup", "home"]) Deno.mkdirSync(`${dir}/${name}`);
   hosts.writeNames();
   await sh("cp /etc/hosts hosts; chmod 755 .; touch backup/pegasus-store; chown -R 10001 backup");
-  writePrograms(dir);
-  return { sh, until, boot, destroy };
+  /** Makes the operator's `pegasus` that of a checkout. */
+  const useProgram = (root: string): void => writePrograms(dir, root);
+  useProgram(ROOT);
+  return { sh, until, boot, destroy, useProgram };
 }
 
-function writePrograms(dir: string): void {
+function writePrograms(dir: string, root: string): void {
   function script(name: string, body: string): void {
     Deno.writeTextFileSync(`${dir}/bin/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   }
 
   script(
     "pegasus",
-    `[ "$1" != init ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
-exec ${Deno.execPath()} run --quiet -A ${ROOT}/roles/main.ts "$@"`,
+    `[ "$1" != init ] || [ "$2" = --executable ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
+exec ${Deno.execPath()} run --quiet -A ${root}/roles/main.ts "$@"`,
   );
   script(
     "scp",
