@@ -221,6 +221,7 @@ export const RPC = group("Network", EVERY, {
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    doc: "Maximum number of incoming connections; further ones are refused",
+    doc:
+      "Maximum number of incoming connections; meta and replica servers accept a tenth more, in which servers and administrators displace clients",
   }),
 }, "rpc");

@@ -1,6 +1,6 @@
 // The listening end: accepts connections, keeps them apart, and closes in order.
 // Invariants: whatever one connection sends, others do not notice; there are at most `connectionsMax`
-// of them, and the listener goes last. What happens on one of them: serving/server_connection.ts.
+// of them besides a reserve, and the listener goes last. What happens on one of them: serving/server_connection.ts.
 // docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../base/errors.ts";
@@ -19,6 +19,7 @@ import {
   type Ticking,
   tickRounds,
 } from "./options.ts";
+import { leastNeeded, reserveFor } from "./serving/connection_reserve.ts";
 import type { Route } from "./serving/dispatch.ts";
 import { type Front, UndecidedConnection } from "./serving/door.ts";
 import { OwnConnection } from "./serving/own_connection.ts";
@@ -55,6 +56,8 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   readonly #context: RpcContext;
   readonly #rounds: Rounds<Ticking>;
   readonly #connections = new Set<ServedConnection>();
+  /** Those that were accepted beyond the limit, oldest first. */
+  readonly #reserve = new Set<ServedConnection>();
   /** Those in their handshake or silent since they came, the one that has waited longest first. */
   readonly #pending = new Set<ServedConnection>();
   /** Refused ones that may still say something, and so learn why; with the time until when. */
@@ -183,6 +186,9 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     if (connection instanceof UndecidedConnection) this.#refused.delete(connection);
     this.#pending.delete(connection);
     if (!this.#connections.delete(connection)) return;
+    // The oldest connection of the reserve takes a regular place that has become free.
+    const [successor] = this.#reserve.has(connection) ? [connection] : this.#reserve;
+    if (successor !== undefined) this.#reserve.delete(successor);
     const { peer } = connection;
     try {
       this.onDisconnect(peer);
@@ -194,22 +200,20 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   #accept(wire: Wire): void {
     const { log, settings } = this.#context;
     const peer = wire.remote;
-    const isFull = this.#connections.size >= settings.connectionsMax;
-    // A flood of strangers that never log in must keep no user out.
-    const [oldest] = isFull ? this.#pending : [];
-    if (oldest !== undefined) this.#giveWay(oldest);
+    const reserve = reserveFor(settings.connectionsMax);
+    const isFull = this.#connections.size >= settings.connectionsMax + reserve;
     const refusal = this.isClosing
       ? { code: Err.CONNECT_FAILED, reason: "The server is closing" }
-      : isFull && oldest === undefined
-      ? {
-        code: Err.BUSY,
-        reason: "The server has reached its limit of " +
-          `${settings.connectionsMax} connections`,
-      }
+      : isFull && !this.#makeRoom()
+      ? { code: Err.BUSY, reason: this.#limitText }
       : undefined;
     if (refusal !== undefined && !this.#mayTell()) return wire.destroy();
     if (refusal === undefined) {
-      return this.#welcome(this.fronts.length === 0 ? this.#own(wire) : this.#undecided(wire));
+      const connection = this.fronts.length === 0 ? this.#own(wire) : this.#undecided(wire);
+      if (reserve > 0 && this.#connections.size >= settings.connectionsMax) {
+        this.#reserve.add(connection);
+      }
+      return this.#welcome(connection);
     }
     log("warn", "Connection refused", { peer, reason: refusal.reason });
     this.#refuse(wire, refusal.code, refusal.reason);
@@ -237,6 +241,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
       this.#pending.delete(undecided);
       this.#connections.delete(undecided);
       const decided = front === undefined ? this.#own(wire) : front.open(wire, this, context);
+      if (this.#reserve.delete(undecided)) this.#reserve.add(decided);
       this.#welcome(decided);
       decided.take(first);
     });
@@ -248,8 +253,25 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     this.#pending.add(connection);
   }
 
+  /** Closes a connection for a new one. @returns False if all of them stay. */
+  #makeRoom(): boolean {
+    // A flood of strangers that never log in must keep no user out.
+    const [oldest] = this.#pending;
+    const closed = oldest === undefined || this.#reserve.has(oldest)
+      ? leastNeeded(this.#reserve)
+      : oldest;
+    if (closed !== undefined) this.#giveWay(closed);
+    return closed !== undefined;
+  }
+
+  get #limitText(): string {
+    return `The server has reached its limit of ${this.#context.settings.connectionsMax} connections`;
+  }
+
   #giveWay(connection: ServedConnection): void {
-    const reason = "Too many connections are waiting for their handshake";
+    const reason = this.#pending.has(connection)
+      ? "Too many connections are waiting for their handshake"
+      : this.#limitText;
     if (!this.#mayTell()) return connection.drop(reason);
     this.#context.log("warn", "Connection refused", { peer: connection.peer, reason });
     connection.close(Err.BUSY, reason);

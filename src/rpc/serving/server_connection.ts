@@ -5,7 +5,7 @@
 import { Err } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { shedCounts } from "../../base/shed_counts.ts";
-import { type Principal, TRUSTED } from "../../schema/access.ts";
+import { type Principal, Rank, TRUSTED } from "../../schema/access.ts";
 import { decode, encodeShared } from "../../schema/codec/codec.ts";
 import { DropUser, PutUser } from "../../schema/messages/access_rpc.ts";
 import type { AnyRpc } from "../../schema/messages/rpc.ts";
@@ -37,6 +37,8 @@ export interface ServedConnection {
   readonly peer: string;
   /** Requests that run. */
   readonly runningCount: number;
+  /** The rank that its login or its requests have shown. @default that of a user */
+  readonly provenRank?: number;
   /** Its protocol has no farewell: the other end learns from refusals that it has to go elsewhere. */
   readonly needsRefusals?: boolean;
   /** Takes what came before the connection knew its protocol. */
@@ -87,6 +89,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   // When what the dialer showed ends, monotonic ms.
   #admittedUntil = Infinity;
   #isLeaving = false;
+  #isServer = false;
   // Why the credentials are no longer valid; "" while they are.
   #revocation = "";
   // When the request was read that has waited for its turn and begins now; -1 = none does.
@@ -127,6 +130,12 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     return this.#dispatch.runningCount;
   }
 
+  get provenRank(): number {
+    if (this.#isServer) return Rank.SERVER;
+    // Without authentication, every caller has the highest rank.
+    return this.who.name === "" ? Rank.USER : Math.min(this.who.rank, Rank.ADMIN);
+  }
+
   take(chunk: Uint8Array): void {
     this.#connection.stream.onData(chunk);
   }
@@ -164,6 +173,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     if (deadline <= now) return void shedCounts.deadline++;
     const route = this.#dispatch.admit(code, id, body.length, deadline - now);
     if (route === undefined) return;
+    if (route.rpc.rank === Rank.SERVER) this.#isServer = true;
     const { priority } = route;
     const { scheduler } = this.#context;
     if (priority === undefined || scheduler.tryStart(priority)) {
@@ -232,6 +242,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       return;
     }
     // Only servers send one-way messages.
+    this.#isServer = true;
     this.#wire.prefer?.();
     let body: unknown;
     try {

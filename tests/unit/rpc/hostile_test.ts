@@ -318,6 +318,32 @@ Deno.test("RpcServer lets the connection give way that has waited longest for it
   });
 });
 
+Deno.test("RpcServer keeps a server's connection while clients leak theirs beyond the limit", async () => {
+  await withServer({ connectionsMax: 20 }, async ({ server, dial }) => {
+    server.handle(Note, () => {});
+    const connect = async () => {
+      const peer = await dial();
+      assert.equal((await peer.greet())!.kind, FrameKind.HELLO);
+      return peer;
+    };
+    const ping = async (peer) => {
+      await peer.write(frameOf(FrameKind.PING, 0, 7));
+      assert.equal((await peer.read())!.kind, FrameKind.PONG);
+    };
+    const clients = [];
+    while (clients.length < 22) clients.push(await connect());
+    const member = await connect();
+    await member.write(frameOf(FrameKind.ONEWAY, Note.code, 0, 0, new Uint8Array()));
+    await ping(member);
+    while (clients.length < 26) clients.push(await connect());
+    for (const peer of clients.splice(20, 5)) {
+      assert.equal((await peer.readAll()).at(-1)!.word, Err.BUSY);
+    }
+    for (const peer of [member, ...clients]) await ping(peer);
+    assert.equal(server.connectionCount, 22);
+  });
+});
+
 Deno.test("RpcServer drops messages it does not know or cannot decode", async () => {
   await withServer({}, async ({ server, dial, log }) => {
     const seen: number[] = [];
