@@ -16,6 +16,8 @@ export interface ReplicaPlacesOptions {
   readonly dirs: readonly DataDir[];
   /** See {@link isLow}. */
   readonly reserveBytes: number;
+  /** The shard that uses them, and how many the server has. @default the only one */
+  readonly shard?: { readonly index: number; readonly count: number };
   /** Looks at the disk of a path. @default The disk of this machine */
   readonly space?: (path: string) => DiskSpace;
 }
@@ -63,10 +65,14 @@ export class ReplicaPlaces {
    */
   choose(partition?: PartitionId): DataDir {
     let best: { dir: DataDir; share: number } | undefined;
-    for (const dir of this.#dirs) {
-      if (this.refusal(partition, dir) !== undefined) continue;
+    const usable = this.#dirs.filter((dir) => this.refusal(partition, dir) === undefined);
+    const { index = 0, count = 1 } = this.#options.shard ?? {};
+    const turns = Math.min(count, usable.length);
+    for (const [i, dir] of usable.entries()) {
+      // A shard counts only its own replicas. Each weighs the new one differently, or all would choose the same directory.
+      const weight = ((i + index) % turns + 1) / turns;
       const { freeBytes } = this.#space(dir.path);
-      const share = Math.max(1, freeBytes) / (this.count(dir.tag) + 1);
+      const share = Math.max(1, freeBytes) / (this.count(dir.tag) + weight);
       if (best === undefined || share > best.share) best = { dir, share };
     }
     if (best !== undefined) return best.dir;

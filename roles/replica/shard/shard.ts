@@ -178,7 +178,12 @@ export class Shard implements ShardLink {
       },
       growsBallast: plan.shard === 0,
     });
-    this.#places = new ReplicaPlaces({ files, dirs: plan.storage.dataDirs, reserveBytes });
+    this.#places = new ReplicaPlaces({
+      files,
+      dirs: plan.storage.dataDirs,
+      reserveBytes,
+      shard: { index: plan.shard, count: plan.shardCount },
+    });
     this.#stores = new StoredReplicas({
       files,
       disks: this.#places,

@@ -402,22 +402,44 @@ function assignNew(c: CureContext, table: TableState, p: PartitionState): Cure {
   const qualifies = (node: NodeId): boolean => canTake(c, node) && !c.blackList.has(node);
   const may = (state: NodeState) =>
     qualifies(state.node) && !isFull(state) && fits(state.diskUse, bytes);
-  const node = leastOf(c.detector.nodes, may, ({ node, diskUse }, cost) => {
+  const onShard = primariesOnShardOf(table, p);
+  const node = leastOf(c.detector.nodes, may, ({ node, diskUse, shardPorts }, cost) => {
     const ofTable = c.cluster.load(node, table.info.tableId);
     const all = c.cluster.load(node);
     cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
     cost[2] = unevenness(diskUse);
     cost[3] = ofTable.primaries;
-    cost[4] = ofTable.replicas;
-    cost[5] = all.primaries;
-    cost[6] = all.replicas;
+    cost[4] = shardPorts.length > 1 ? onShard(node, shardPorts.length) : ofTable.primaries;
+    cost[5] = ofTable.replicas;
+    cost[6] = all.primaries;
+    cost[7] = all.replicas;
   });
   if (node === undefined) return noServer(c, "no server can accept a replica", bytes, qualifies);
   // A server makes a few at a time: what is asked of it too early is asked again and again, and then of others as well.
   const most = Math.max(1, c.settings.addSecondaryMax);
   if (c.cluster.assigning(node) >= most) return takesInOthers(node);
   return { kind: "propose", change: "ASSIGN_PRIMARY", target: node, node };
+}
+
+/** Counts a table's primaries, including proposed ones, on the shard of a server that would run a partition. */
+function primariesOnShardOf(
+  table: TableState,
+  p: PartitionState,
+): (node: NodeId, shards: number) => number {
+  const byShardCount = new Map<number, Map<NodeId, number>>();
+  return (node, shards) => {
+    let counts = byShardCount.get(shards);
+    if (counts === undefined) {
+      byShardCount.set(shards, counts = new Map());
+      for (let i = table.partitions.indexOf(p) % shards; i < table.partitions.length; i += shards) {
+        const { config, actions: [action] } = table.partitions[i]!;
+        const primary = action?.change === "ASSIGN_PRIMARY" ? action.node : config.primary;
+        counts.set(primary, (counts.get(primary) ?? 0) + 1);
+      }
+    }
+    return counts.get(node) ?? 0;
+  };
 }
 
 /** The cost of a replica for a server's disks: 0 unless they would be much fuller than those of the others. */

@@ -246,3 +246,36 @@ Deno.test("DiskMoves take a member that waits for meta's word for a member", () 
   starter.tick();
   assert.deepEqual(moves, ["b"]);
 });
+
+Deno.test("The shards of a server together use all its disks evenly", () => {
+  for (
+    const [count, length, replicas] of [[8, 8, 8], [8, 8, 32], [8, 8, 500], [2, 8, 8], [8, 3, 16], [
+      4,
+      6,
+      12,
+    ]]
+  ) {
+    const dirs = Array.from({ length }, (_, i) => ({ tag: `d${i}`, path: `/${i}` }));
+    const space = (path) => ({ totalBytes: 2000, freeBytes: 1000 + Number(path.slice(1)) });
+    const shards = Array.from(
+      { length: count },
+      (_, index) =>
+        new ReplicaPlaces({
+          files: new MemoryFiles(),
+          dirs,
+          reserveBytes: 0,
+          space,
+          shard: { index, count },
+        }),
+    );
+    for (let i = 0; i < replicas; i++) {
+      const [places, partition] = [shards[i % count], partitionId(1, i)];
+      places.put(partition, places.choose(partition).path);
+    }
+    const counts = dirs.map(({ tag }) =>
+      shards.reduce((sum, places) => sum + places.count(tag), 0)
+    );
+    const [least, most] = [Math.min(...counts), Math.max(...counts)];
+    assert.ok(least > 0 && most - least <= Math.max(2, 0.1 * most), `${count} shards: ${counts}`);
+  }
+});
