@@ -78,6 +78,7 @@ async function moveOne(story: Story): Promise<void> {
     const moved = (await story.replicasOf("r1")).find((r) => r.partition === partition);
     return moved?.disk === "data2" && moved.status === "secondary";
   }, { intervalMs: 200 });
+  assert.equal(await admin.remoteCommand(node, "disk-moves", []), "");
   await story.check();
 }
 

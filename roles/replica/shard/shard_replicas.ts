@@ -89,6 +89,8 @@ const OPENING_EVENTS_MAX = 16;
 
 /** See the file comment. */
 export class ShardReplicas {
+  /** The replicas that are being copied to another data directory. */
+  readonly moving = new Set<PartitionId>();
   readonly #options: ShardReplicasOptions;
   readonly #open = new Map<PartitionId, ReplicaDriver>();
   /** What replicas that are being opened shall hear first, and when each is open, or is not. */
@@ -526,11 +528,13 @@ export class ShardReplicas {
     if (report.ballot > 0) this.#begun.set(partition, report.committed);
     this.#open.delete(partition);
     this.#closed.delete(partition);
+    this.moving.add(partition);
     const moving = this.#move(partition, tag, report, driver).then(() => {
       // Moved or not: whatever is located is whole.
       const isStored = this.#options.stores.locate(partition) !== "";
       if (isStored && !this.#stuck.has(partition)) this.#closed.set(partition, stored);
     }).finally(() => {
+      this.moving.delete(partition);
       this.#closing.delete(partition);
       this.#options.onChange();
     });

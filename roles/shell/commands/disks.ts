@@ -10,6 +10,8 @@ import type { Context } from "../context.ts";
 import { argument, type Command, eitherText, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { Json } from "../render.ts";
+import { Err, StoreError } from "../../../src/base/errors.ts";
+import { evenOut, type StoredReplica } from "./disk_plan.ts";
 import { outputLines } from "./targets.ts";
 import { alternative, NODE, partitionOf } from "./common.ts";
 
@@ -18,14 +20,6 @@ const POLL_MS = 500;
 const STILL_MS = 60_000;
 
 const NODE_FLAG = option("-n, --node", "node", "Only this server");
-
-/** One replica as its server tells it. */
-interface StoredReplica {
-  readonly partition: string;
-  readonly status: string;
-  readonly disk: string;
-  readonly bytes: number;
-}
 
 const DETAILED = option("-d, --detailed", "bool", "Has no effect; the output is always detailed");
 
@@ -189,10 +183,24 @@ async function migrate(
       changedAt = performance.now();
     }
     shown = text;
+    // Copying a large replica and catching up take much longer than the timeout.
+    if (
+      replica === undefined ? await isCopying(context, node, name) : replica.status === "learner"
+    ) changedAt = performance.now();
     if (context.signal.aborted) return false;
     await sleep(POLL_MS);
   }
   return false;
+}
+
+async function isCopying({ admin }: Context, node: string, partition: string): Promise<boolean> {
+  try {
+    return outputLines(await admin.remoteCommand(node, "disk-moves", [])).includes(partition);
+  } catch (error) {
+    // A server of an earlier build does not know the command.
+    if (error instanceof StoreError && error.code === Err.INVALID_ARGUMENT) return false;
+    throw error;
+  }
 }
 
 const diskBalance: Command = {
@@ -200,7 +208,7 @@ const diskBalance: Command = {
   isLong: true,
   changes: true,
   group: "cluster",
-  brief: "Move replicas between a server's data directories until their replica counts are even",
+  brief: "Move replicas between a server's data directories until they are equally full",
   details: ["Moves one replica at a time, as disk_migrate does. Only secondaries are moved."],
   examples: ["disk_balance 127.0.0.1:34801 --dry_run"],
   positionals: [NODE],
@@ -209,8 +217,7 @@ const diskBalance: Command = {
     const node = args.needText("node");
     const found = (await context.admin.listNodes()).find((info) => info.node === node);
     if (found === undefined) throw new UsageProblem(`There is no server "${node}"; see nodes`);
-    const good = (found.stats?.disks ?? []).filter(({ state }) => state === "good");
-    const moves = evenOut(good.map(({ tag }) => tag), await replicasOf(context, node));
+    const moves = evenOut(found.stats?.disks ?? [], await replicasOf(context, node));
     const rows = moves.map(({ partition, from, to }) => [partition, from, to]);
     if (args.has("dry_run")) return context.answerTable(["partition", "from", "to"], rows);
     let done = 0;
@@ -228,32 +235,6 @@ const diskBalance: Command = {
     context.answer({ node, planned: moves.length, moved: done }, text);
   },
 };
-
-interface DiskMove {
-  readonly partition: string;
-  readonly from: string;
-  readonly to: string;
-}
-
-/** Moves after which the disks hold equally many replicas, as far as secondaries can bring that about. */
-export function evenOut(tags: readonly string[], replicas: readonly StoredReplica[]): DiskMove[] {
-  const moves: DiskMove[] = [];
-  const held = new Map(tags.map((tag) => [tag, replicas.filter(({ disk }) => disk === tag)]));
-  for (;;) {
-    const order = [...held].sort(([, a], [, b]) => b.length - a.length);
-    const [to, least] = order.at(-1) ?? ["", []];
-    // The fullest that has something to give.
-    const giver = order.find(([, list]) =>
-      list.length - least.length >= 2 && list.some(({ status }) => status === "secondary")
-    );
-    if (giver === undefined) return moves;
-    const [from, list] = giver;
-    const chosen = list.find(({ status }) => status === "secondary")!;
-    moves.push({ partition: chosen.partition, from, to });
-    held.set(from, list.filter((replica) => replica !== chosen));
-    held.set(to, [...least, { ...chosen, status: "moved" }]);
-  }
-}
 
 const addDisk: Command = {
   name: "add_disk",

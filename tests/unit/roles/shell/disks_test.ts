@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { evenOut } from "../../../../roles/shell/commands/disks.ts";
+import { evenOut } from "../../../../roles/shell/commands/disk_plan.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
@@ -143,8 +143,9 @@ Deno.test("evenOut() ends with equally many, as far as secondaries allow", () =>
   });
   fc.assert(fc.property(fc.array(replica, { maxLength: 30 }), (given) => {
     const replicas = given.map((r, i) => ({ ...r, partition: `1.${i}`, bytes: 0 }));
+    const disks = ["a", "b", "c"].map((tag) => ({ tag, state: "good", freeBytes: 1e12 }));
     const disk = new Map<string, string>(replicas.map((r) => [r.partition, r.disk]));
-    for (const { partition, from, to } of evenOut(["a", "b", "c"], replicas)) {
+    for (const { partition, from, to } of evenOut(disks, replicas)) {
       assert.equal(disk.get(partition), from);
       disk.set(partition, to);
     }
@@ -156,4 +157,52 @@ Deno.test("evenOut() ends with equally many, as far as secondaries allow", () =>
       assert.ok(count(tag) - least <= 1 || !hasMovable, `${tag} has ${count(tag)} of ${least}`);
     }
   }));
+});
+
+Deno.test("evenOut() moves bytes off the fullest disk, and only to a disk with space for them", () => {
+  const plan = (disks, sizes) =>
+    evenOut(
+      Object.entries(disks).map(([tag, [state, free]]) => ({ tag, state, freeBytes: free * 1e9 })),
+      Object.entries(sizes).flatMap(([disk, all]) =>
+        all.map((size) => ({ partition: `${size}`, status: "secondary", disk, bytes: size * 1e9 }))
+      ),
+    ).map(({ partition, from, to }) => `${partition} ${from}>${to}`);
+  assert.deepEqual(plan({ a: ["good", 79], b: ["good", 97] }, { a: [1, 10, 10], b: [1, 1, 1] }), [
+    "10 a>b",
+    "1 b>a",
+  ]);
+  assert.deepEqual(plan({ a: ["low", 0], b: ["good", 40] }, { a: [10, 10, 10, 10] }), [
+    "10 a>b",
+    "10 a>b",
+  ]);
+  assert.deepEqual(
+    plan({ a: ["low", 0], b: ["good", 9], c: ["bad", 99], d: ["low", 99] }, { a: [10, 10] }),
+    [],
+  );
+});
+
+Deno.test("disk_migrate waits for as long as the server copies the replica", async () => {
+  const now = performance.now;
+  let skippedMs = 0;
+  performance.now = () => now.call(performance) + skippedMs;
+  try {
+    for (const isCopying of [true, false]) {
+      const cluster = new DiskCluster();
+      const start = cluster.start.bind(cluster);
+      let looks = 0;
+      cluster.start = (address, rpc, request, timeoutMs, done) => {
+        if (request.command === "disk-moves") {
+          return done(Err.OK, { output: isCopying ? "shard 0: 1.2" : "" }, "");
+        }
+        if (request.command !== "disk-replicas" || cluster.wanted.size === 0 || looks++ >= 2) {
+          return start(address, rpc, request, timeoutMs, done);
+        }
+        done(Err.OK, { output: "" }, "");
+        skippedMs += 61_000;
+      };
+      assert.equal((await run(cluster, "disk_migrate 1.2 n1:1 data2"))[0], isCopying ? 0 : 1);
+    }
+  } finally {
+    performance.now = now;
+  }
 });
