@@ -17,8 +17,10 @@ const HIGH_BIT = 200_000_000;
 export async function createState(application: Application, shell: Shell): Promise<void> {
   const { cluster, redis } = application;
   await shell("use cache; add_compaction_operation -o delete --hashkey_pattern db");
+  let isReady = false;
   for await (const { kind } of cluster.table("cache").changes({ ...SUBSCRIPTION, from: "rows" })) {
-    if (kind === "progress") break;
+    if (isReady) break;
+    isReady = kind === "ready";
   }
   await waitFor(
     "chunked strings",
