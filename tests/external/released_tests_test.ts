@@ -18,10 +18,10 @@ const FILES = [
   "tests/cluster/typed_transactions_test.ts",
   "tests/cluster/redis_chunked_reads_test.ts",
   "tests/cluster/redis_row_tools_test.ts",
-  "tests/cluster/redis_server_tools_test.ts",
 ];
-/** These too, but they mostly wait for failovers, so only the nightly run has them. */
+/** These too, but they take longer, so only the nightly run has them. */
 const SOAK_FILES = [
+  "tests/cluster/redis_server_tools_test.ts",
   "tests/cluster/data_api_test.ts",
   "tests/cluster/subscriptions_test.ts",
   "tests/cluster/redis_groups_test.ts",
