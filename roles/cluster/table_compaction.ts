@@ -24,6 +24,14 @@ export function isOpen({ state }: ReplicaCompaction): boolean {
   return state === "queued" || state === "running";
 }
 
+/** The number of replicas that have ended, plus the completed part of each running one. */
+export function replicasDone(states: readonly ReplicaCompaction[]): number {
+  return states.reduce((sum, state) => {
+    const [, done = 0, total = 0] = /^(\d+) of (\d+) bytes/.exec(state.detail)?.map(Number) ?? [];
+    return sum + (isOpen(state) ? Math.min(0.99, done / Math.max(1, total)) : 1);
+  }, 0);
+}
+
 /** The servers that can be asked, by name. @throws {StoreError} No meta server answers */
 export async function aliveNodes(admin: Pick<Servers, "listNodes">): Promise<string[]> {
   const nodes = await admin.listNodes();
@@ -83,8 +91,7 @@ export function compactionCommands(servers: Servers): RemoteCommands {
             `No server was asked to compact table ${tableId}`,
           );
         }
-        const done = states.filter((state) => !isOpen(state)).length;
-        return String(Math.floor(100 * done / states.length));
+        return String(Math.floor(100 * replicasDone(states) / states.length));
       },
     },
   };

@@ -6,7 +6,7 @@ import { replicaHandlers } from "./replica_paths.ts";
 import { REPLICA_ROUTES } from "../server/http/routes.ts";
 import { processCommands } from "../server/remote_commands.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import { CACHE_BYTES_MAX } from "../../storage/leveldb/level_engine.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { AsideCleaner, asideSettingsOf } from "./services/maintenance/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
@@ -29,7 +29,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   // It runs until the process ends: recovery and shutdown need memory too.
   trimUnderPressure(threadMemory.plan.limitBytes, log.logger("replica"));
   const { cacheBytes } = settings.engine;
-  if (cacheBytes > CACHE_BYTES_MAX) {
+  if (!isBuiltAddon && cacheBytes >= 2 ** 32) {
     const text = "A replica's cache is limited to 4 GiB; engine-cache-bytes is set higher";
     log.logger("replica").warn(text, { cacheBytes });
   }

@@ -24,6 +24,7 @@ import { startCompactions } from "./services/maintenance/compaction.ts";
 import { startForeignRows } from "./services/maintenance/foreign_rows.ts";
 import { startAddonReport } from "./services/maintenance/addon_report.ts";
 import { startTransactions } from "./services/txn/transaction_service.ts";
+import { startEngineCaches } from "./services/maintenance/engine_caches.ts";
 import { startScrubber } from "./services/maintenance/scrubber.ts";
 import { startSpaceReport } from "./services/maintenance/space_report.ts";
 import { startSweeper } from "./services/maintenance/sweeper.ts";
@@ -36,6 +37,7 @@ export const SERVICES: readonly StartService[] = [
   startReplayBound,
   startScanBound,
   startAddonReport,
+  startEngineCaches,
   startScrubber,
   startDuplication,
   (host) => startSweeper(host, host.find(DuplicationService).duplication, editResumer(host)),

@@ -20,6 +20,7 @@ const REPLICAS_PART = 0.2;
 const STORAGE_PARTS = {
   memtables: 0.2,
   block_cache: 0.08,
+  indexes: 0.25,
   row_cache: 0.04,
   write_behind: 0.03,
   mutation_cache: 0.03,
@@ -58,6 +59,7 @@ const SHARE_BYTES_MIN = 4 * MIB;
 /** Consumers that cannot give memory back. */
 const FIXED: ReadonlySet<string> = new Set<Consumer>([
   "block_cache",
+  "indexes",
   "row_cache",
   "scripts",
   "caches",

@@ -322,8 +322,8 @@ export const ENGINE = group("Storage engine", ["replica"], {
   cacheBytes: bytesOrAuto({
     min: "64KiB",
     max: "64GiB",
-    doc: "Block cache size per replica, at most 4 GiB; auto divides a share of memory-limit " +
-      "among the replicas",
+    doc: "Block cache that each open replica adds to the server's shared cache; auto uses a " +
+      "share of memory-limit instead",
   }),
   tableBytes: bytes({
     default: "4MiB",
@@ -335,7 +335,8 @@ export const ENGINE = group("Storage engine", ["replica"], {
     default: 1024,
     min: 16,
     max: 100_000,
-    doc: "Maximum number of open SST files per replica; other files are reopened for each read",
+    doc: "Open SST files that each open replica adds to the server's budget, which is at most a " +
+      "quarter of the process's limit; other files are reopened when they are read",
   }),
   databasesKeptOpen: int({
     default: 128,

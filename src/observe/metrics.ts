@@ -211,6 +211,15 @@ const ENGINE = {
     labels: ["result"],
     doc: "Block cache lookups of point reads: hit or miss",
   }),
+  indexMisses: counter({
+    name: "pegasus_engine_index_misses_total",
+    doc:
+      "Indexes of SST files that point reads had to load; it keeps growing if they do not fit in memory",
+  }),
+  openFiles: gauge({
+    name: "pegasus_engine_open_files",
+    doc: "SST files that the built storage engine keeps open",
+  }),
   scrubbedBytes: counter({
     name: "pegasus_scrub_bytes_total",
     doc: "Bytes of SST files that the scrubber has checked for corruption",
@@ -653,8 +662,7 @@ const MEMORY = {
   usedBytes: gauge({
     name: "pegasus_memory_used_bytes",
     labels: ["consumer"],
-    doc:
-      "Memory used by each consumer; how it divides between memtables and block_cache is estimated",
+    doc: "Memory used by each consumer; indexes includes the filters of SST files",
   }),
   forcedFlushes: counter({
     name: "pegasus_memory_forced_flushes_total",

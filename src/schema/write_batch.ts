@@ -141,7 +141,7 @@ export class WriteBatch {
 
   /** Adds the operations of another batch. Large runs are shared; small ones are copied, so that they retain no network buffer. */
   append(other: WriteBatch): void {
-    other.#forEachRun((run) => {
+    other.forEachRun((run) => {
       if (run.length > BLOCK_BYTES) other.#reusable = undefined;
       const base = run.length > BLOCK_BYTES ? 0 : this.#allocate(run.length);
       const array = run.length > BLOCK_BYTES ? run : this.#block;
@@ -166,7 +166,7 @@ export class WriteBatch {
     }
     const bytes = source.take(headerBytes + this.#bytes);
     let at = headerBytes;
-    this.#forEachRun((run) => {
+    this.forEachRun((run) => {
       bytes.set(run, at);
       at += run.length;
     });
@@ -292,7 +292,7 @@ export class WriteBatch {
   }
 
   /** Visits the encoding in order, as runs of operations that are adjacent in memory. */
-  #forEachRun(visit: (run: Uint8Array) => void): void {
+  forEachRun(visit: (run: Uint8Array) => void): void {
     this.#assertOwned();
     for (let i = 0; i < this.count;) {
       const array = this.#arrays[i]!;

@@ -2,6 +2,7 @@
 // honest durability barrier. LevelDB stands behind it in production (level_engine.ts), a sorted map in
 // tests and in the simulator (memory_engine.ts); both pass tests/conformance/engine_suite.ts.
 
+import { utf8 } from "../../src/base/bytes.ts";
 import { isNoSpace } from "../../src/base/files.ts";
 import type { LiveRead } from "../../src/space/empty_spans.ts";
 import type { RowWatchers } from "./row_watchers.ts";
@@ -50,7 +51,7 @@ export const NO_ROWS: EngineIterator = {
   close: () => Promise.resolve(),
 };
 
-/** Rows as of one moment, by key. Close it always, and soon: writes to the database wait for it. */
+/** Rows as of one moment, by key. Close it always, and soon: with the published addon, writes wait for it. */
 export interface EngineSnapshot {
   get(key: Uint8Array): Uint8Array | undefined;
   close(): void;
@@ -79,6 +80,14 @@ export interface RowMemory {
   begin(from: Uint8Array): void;
 }
 
+/** Observes and stops a manual compaction. */
+export interface CompactionControl {
+  /** Stops it, keeping the files that it has completed. The compaction then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+  /** Receives how many bytes of the range's SST files have been rewritten. */
+  readonly progress?: (doneBytes: number, totalBytes: number) => void;
+}
+
 /** What can be read from the files of a database without opening it. */
 export type ClosedDatabase = Pick<Database, "get" | "tableFiles" | "damage" | "isUnsealed">;
 
@@ -102,29 +111,17 @@ export interface Engine {
    * power loss until `flush`. The batch must not change until the promise settles.
    */
   write(ops: WriteBatch): Promise<void>;
-  /**
-   * Applies all operations in order, or none: reads see them when it returns, or when its promise resolves if they
-   * have to wait. They may reach stable storage much later than with `write`, and keys and values must not change
-   * until then. One replica has one apply outstanding at a time.
-   */
-  apply(ops: WriteBatch): Promise<void> | undefined;
   /** A snapshot of a range, with exactly what was applied before the call. It flushes nothing. */
   range(options: RangeOptions): EngineIterator;
-  /** As of now. Only inside of {@link Engine.exclusive} if operations are applied. */
+  /** As of now. Only inside of {@link ReplicaEngine.exclusive} if operations are applied. */
   snapshot(): EngineSnapshot;
-  /**
-   * Runs `take`, now or soon, in a turn in which a snapshot holds exactly what was applied: applies that come
-   * meanwhile wait for it. Runs it also if the engine has failed, or waits for room on a full disk: then there is
-   * no snapshot.
-   */
-  exclusive(take: () => void): void;
   /**
    * Returns when everything written before the call survives power loss. For LevelDB this forces a memtable
    * flush: its `sync` option covers only the current log file and is no barrier (docs/internals/replication.md, §15).
    */
   flush(): Promise<void>;
   /** Rewrites [start, end) to give back the space of deleted rows. */
-  compact(start: Uint8Array, end: Uint8Array): Promise<void>;
+  compact(start: Uint8Array, end: Uint8Array, control?: CompactionControl): Promise<void>;
   /** Approximate bytes on disk of [start, end). */
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
   /** Waits for running operations, then releases everything. Idempotent. */
@@ -133,11 +130,11 @@ export interface Engine {
 
 /** The work of a database. All fields but the backlog are totals since its replica was opened. */
 export interface EngineActivity {
-  /** Bytes of SST files that are due for compaction now, to the nearest MiB per level. */
+  /** Bytes of SST files that are due for compaction now. */
   readonly backlogBytes: number;
   /** Bytes of the keys and values that were written to it. */
   readonly inputBytes: number;
-  /** Bytes that flushes and compactions have written, to the nearest MiB per level. */
+  /** Bytes that flushes and compactions have written. */
   readonly tableBytes: number;
   /** Block cache lookups of gets. The published addon does not count them, so both stay 0. */
   readonly cacheHits: number;
@@ -162,8 +159,6 @@ export interface Database extends Engine {
   readonly damage: string | undefined;
   /** Its rows were written without checksums, so bulk-loaded tables, which have them, do not fit. */
   readonly isUnsealed: boolean;
-  /** LevelDB's manifest has grown so long that the database should be reopened. */
-  readonly isWordy: boolean;
   /** Reads its counters, without opening an idle database. Simulated engines have none. */
   activity?(): EngineActivity;
   /** Creates its files if there are none yet, for code that reads them directly. */
@@ -182,6 +177,8 @@ export interface Database extends Engine {
 
 /** A database that can be closed while it is idle. */
 export interface ClosableDatabase extends Database {
+  /** Its manifest is too long, and only reopening the database renews it. */
+  readonly needsReopening: boolean;
   /**
    * A reader that stays valid after `close`, until the database is written again; `undefined` while a write is not flushed,
    * or an operation, iterator or snapshot is open.
@@ -196,6 +193,18 @@ export interface ReplicaEngine extends Database {
   readonly watchers: RowWatchers;
   /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */
   readonly failure: EngineError | undefined;
+  /**
+   * Applies all operations in order, or none: reads see them when it returns, or when its promise resolves if they
+   * have to wait. They may reach stable storage much later than with `write`, and keys and values must not change
+   * until then. One replica has one apply outstanding at a time.
+   */
+  apply(ops: WriteBatch): Promise<void> | undefined;
+  /**
+   * Runs `take`, now or soon, in a turn in which a snapshot holds exactly what was applied: applies that come
+   * meanwhile wait for it. Runs it also if the engine has failed, or waits for room on a full disk: then there is
+   * no snapshot.
+   */
+  exclusive(take: () => void): void;
   /** Operations that wait for room on a full disk are refused, now and from now on. */
   stopWaiting(): void;
 }
@@ -254,3 +263,6 @@ export function isClosedOrFull(error: unknown): boolean {
 
 /** Keys at and above this are the replica's own; user keys always sort below (a hash key is < 65535 bytes long). */
 export const META_KEY_PREFIX = new Uint8Array([0xff, 0xff]);
+
+/** The key of the data version, whose value is one byte. */
+export const FORMAT_KEY: Uint8Array = new Uint8Array([...META_KEY_PREFIX, ...utf8("format")]);

@@ -1,7 +1,6 @@
-// Keeps the databases of one thread within their shares of the memory budget. LevelDB fixes the size of a memtable and
-// of a block cache when a database is opened, and shares neither between databases. A memtable takes memory only as it
-// fills, so each may be large (which lowers write amplification), and the largest is flushed whenever their sum exceeds
-// the share. A block cache cannot shrink, so each database is granted a part of what is left when it opens.
+// Keeps the memtables of one thread within their share of the memory budget. A memtable takes memory only as it fills, so each
+// may be large (which lowers write amplification), and the largest is flushed whenever their sum exceeds the share.
+// docs/internals/memory.md.
 
 import { Semaphore } from "../../src/base/async.ts";
 import type { MemoryAccount } from "../../src/base/memory_budget.ts";
@@ -9,7 +8,7 @@ import type { PinnedBuffer } from "./engine.ts";
 
 const MIB = 1024 * 1024;
 
-/** A larger memtable would occupy LevelDB's only background thread for too long when it is flushed. */
+/** A larger memtable would take too long to flush. */
 export const MEMTABLE_BYTES_MAX = 64 * MIB;
 const MEMTABLE_BYTES_MIN = 4 * MIB;
 const CACHE_BYTES_MAX = 64 * MIB;
@@ -18,28 +17,29 @@ const CACHE_BYTES_MIN = 64 * 1024;
 const DATABASES_MIN = 8;
 /** Rows that are being read in the background may take this much, relative to the share of the block caches. */
 const FETCH_PART = 1 / 4;
-/** More flushes at a time would only queue for the background thread. */
+/** More flushes at a time would only queue for a thread. */
 const FLUSHES_MAX = 4;
 
 /** What one open database holds of the budget. */
 export interface EngineLease {
   readonly writeBufferBytes: number;
-  readonly cacheBytes: number;
+  /** The block cache that the operator has set for each database. */
+  readonly cacheBytes: number | undefined;
+  /** Sets a block cache aside for a database that cannot share one. Every call returns the same size. */
+  reserveCache(): number;
   /**
-   * Starts the accounting of the memtable.
-   *
-   * @param flush Turns the memtable into a table, and never rejects.
-   * @param measure Returns the memory that the memtables and the block cache hold together.
+   * @param flush Frees at least one memtable.
+   * @param measure For a database with its own block cache, returns what that and the memtables hold together.
    */
   attach(flush: () => Promise<void>, measure?: () => number): void;
   /** Resolves when the database may take another batch; `undefined` if it may now. */
   admit(): Promise<void> | undefined;
-  /** The memtable has grown. */
-  wrote(bytes: number): void;
+  /** Reports the memory of the memtables, and the part of it that is being flushed. */
+  resize(bytes: number, flushingBytes: number): void;
+  /** Reports that a memtable of this size takes no more writes. */
+  rotate(bytes: number): void;
   /** The memtables that a new iterator keeps in memory. */
   pinned(): readonly PinnedBuffer[];
-  /** Runs a flush that the database was asked for, and accounts for it. */
-  flushing(flush: () => Promise<void>): Promise<void>;
   /** Runs a background read of about so many bytes, as soon as those of all databases leave room for it. */
   fetching<T>(bytes: number, read: () => Promise<T>): Promise<T>;
   /** The database is closed. */
@@ -47,24 +47,14 @@ export interface EngineLease {
 }
 
 interface Memtable {
-  /** An upper bound: LevelDB does not report when it flushes a full memtable by itself. */
   bytes: number;
-  /** The part of `bytes` that running flushes are about to free. */
-  flushingBytes: number;
-  flush: (() => Promise<void>) | undefined;
+  /** A flush was forced, and is running or has freed nothing. */
+  forced: "running" | "spent" | undefined;
+  flush?: () => Promise<void>;
   measure?: (() => number) | undefined;
-  /** The memtable that takes writes, what was written to it, and its predecessor. */
+  /** The memtable that takes writes, and its predecessor until that is flushed. */
   active: { allocatedBytes: number };
-  activeBytes: number;
-  previous?: PinnedBuffer;
-}
-
-/** Records that LevelDB starts a new memtable. */
-function rotate(table: Memtable): void {
-  table.active.allocatedBytes = table.activeBytes;
-  table.previous = table.active;
-  table.active = { allocatedBytes: 0 };
-  table.activeBytes = 0;
+  previous?: PinnedBuffer | undefined;
 }
 
 /** Sizes that the operator has set; 0 or absent lets the budget decide. */
@@ -101,12 +91,12 @@ export class EngineMemory {
     this.#caches.measure = () => this.#measure().caches;
   }
 
-  /** LevelDB reports only the sum of both, of which the memtables are taken to hold what was written to them. */
+  /** The published addon reports only the sum of both, of which the memtables are taken to hold what was written to them. */
   #measure(): { memtables: number; caches: number } {
     // What the account has besides the open memtables is kept by snapshots.
     const held = { memtables: this.#memtables.usedBytes, caches: 0 };
     for (const { bytes, measure } of this.#open) {
-      const total = measure?.() ?? 0;
+      const total = measure?.() ?? bytes;
       held.memtables -= Math.max(0, bytes - total);
       held.caches += Math.max(0, total - bytes);
     }
@@ -124,32 +114,33 @@ export class EngineMemory {
         clamp(this.#memtables.limitBytes / 4, MEMTABLE_BYTES_MIN, MEMTABLE_BYTES_MAX),
         memtableBytesOn(diskBytes),
       );
-    const cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
-    const table: Memtable = {
-      bytes: 0,
-      flushingBytes: 0,
-      flush: undefined,
-      active: { allocatedBytes: 0 },
-      activeBytes: 0,
-    };
+    const table: Memtable = { bytes: 0, forced: undefined, active: { allocatedBytes: 0 } };
     const fetches = this.#fetches ??= new Semaphore(FETCH_PART * this.#caches.limitBytes);
-    this.#caches.usedBytes += cacheBytes;
+    let cacheBytes = 0;
     this.#open.add(table);
     return {
       writeBufferBytes,
-      cacheBytes,
+      cacheBytes: fixed.cacheBytes || undefined,
+      reserveCache: () => {
+        if (cacheBytes > 0) return cacheBytes;
+        cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
+        this.#caches.usedBytes += cacheBytes;
+        return cacheBytes;
+      },
       attach: (flush, measure) => void Object.assign(table, { flush, measure }),
       admit: () => this.#admit(),
-      wrote: (bytes) => {
+      resize: (bytes, flushingBytes) => {
         if (!this.#open.has(table)) return;
-        if (table.activeBytes > writeBufferBytes) rotate(table);
-        table.activeBytes += bytes;
-        // LevelDB holds at most the active memtable and the one that is being flushed.
-        this.#resize(table, Math.min(table.bytes + bytes, Math.max(2 * writeBufferBytes, bytes)));
+        if (flushingBytes === 0) table.previous = undefined;
+        if (table.forced === "spent") table.forced = undefined;
+        this.#resize(table, bytes);
         this.#relieve();
       },
-      pinned: () => table.flushingBytes > 0 ? [table.active, table.previous!] : [table.active],
-      flushing: (flush) => this.#flush(table, flush),
+      rotate: (bytes) => {
+        table.active.allocatedBytes = bytes;
+        [table.previous, table.active] = [table.active, { allocatedBytes: 0 }];
+      },
+      pinned: () => table.previous ? [table.active, table.previous] : [table.active],
       fetching: (bytes, read) => fetches.run(read, bytes),
       release: () => {
         if (!this.#open.delete(table)) return;
@@ -163,7 +154,7 @@ export class EngineMemory {
   /** The databases that are not open yet share at most half of what is left, so that later tables also get a cache. */
   #cacheGrant(databases: number): number {
     const { limitBytes, usedBytes } = this.#caches;
-    const unopened = Math.max(1, databases - this.#open.size);
+    const unopened = Math.max(1, databases - this.#open.size + 1);
     const fair = (limitBytes - usedBytes) / (unopened + Math.max(databases, DATABASES_MIN));
     return clamp(fair, CACHE_BYTES_MIN, CACHE_BYTES_MAX);
   }
@@ -198,28 +189,23 @@ export class EngineMemory {
   #largest(): Memtable | undefined {
     let largest: Memtable | undefined;
     for (const table of this.#open) {
-      const isIdle = table.flush !== undefined && table.flushingBytes === 0;
+      const isIdle = table.flush !== undefined && table.forced === undefined;
       if (isIdle && table.bytes > (largest?.bytes ?? 0)) largest = table;
     }
     return largest;
   }
 
-  /** After a failed flush the bytes are written off too: the database refuses all writes until it is reopened. */
+  /** The database reports a failed flush itself, with its next write. */
   async #flush(table: Memtable, flush: () => Promise<void>): Promise<void> {
-    const bytes = Math.max(0, table.bytes - table.flushingBytes);
-    rotate(table);
+    const { bytes } = table;
+    table.forced = "running";
     this.#flushes++;
     this.#flushingBytes += bytes;
-    table.flushingBytes += bytes;
-    try {
-      await flush();
-    } finally {
-      this.#flushes--;
-      this.#flushingBytes -= bytes;
-      table.flushingBytes -= bytes;
-      this.#resize(table, Math.max(0, table.bytes - bytes));
-      this.#relieve();
-    }
+    await flush().catch(() => {});
+    this.#flushes--;
+    this.#flushingBytes -= bytes;
+    table.forced = table.bytes === bytes ? "spent" : undefined;
+    this.#relieve();
   }
 }
 

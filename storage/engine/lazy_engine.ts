@@ -10,6 +10,7 @@ import {
   type ClosableDatabase,
   type ClosedDatabase,
   closedError,
+  type CompactionControl,
   type Database,
   type Engine,
   type EngineActivity,
@@ -109,17 +110,9 @@ export class LazyEngine implements Database {
     await this.#engine?.fetch(keys);
   }
 
-  write(batch: WriteBatch): Promise<void> {
-    return this.#put(batch, (engine) => engine.write(batch));
-  }
-
-  apply(batch: WriteBatch): Promise<void> {
-    return this.#put(batch, async (engine) => await engine.apply(batch));
-  }
-
-  async #put(batch: WriteBatch, put: (engine: Engine) => Promise<void>): Promise<void> {
+  async write(batch: WriteBatch): Promise<void> {
     const ready = this.#use();
-    if (ready !== undefined) return await put(ready);
+    if (ready !== undefined) return await ready.write(batch);
     this.#checkOpen();
     const isUnmade = !this.#exists && this.#opening === undefined;
     if (isUnmade && batch.count <= ROWS_MAX && [...batch].every(isOwn)) {
@@ -128,21 +121,14 @@ export class LazyEngine implements Database {
       );
       if (rows.length <= ROWS_MAX) return void (this.#rows = WriteBatch.from(rows));
     }
-    await this.#whenOpen(put);
+    await this.#whenOpen((engine) => engine.write(batch));
   }
 
   /** Runs a call on the open database, after all earlier ones. */
   async #whenOpen<T>(run: (engine: Engine) => T | Promise<T>): Promise<T> {
     const ready = this.#use();
     if (ready !== undefined) return await run(ready);
-    this.#opening ??= this.#begin().catch((error) => {
-      // Perhaps for lack of space: the next use tries again.
-      this.#opening = undefined;
-      if (error instanceof EngineError && error.kind === "corruption") {
-        this.#damage ??= error.message;
-      }
-      throw error;
-    });
+    this.#opening ??= this.#retriable(this.#begin());
     this.#waiting++;
     let engine: ClosableDatabase;
     try {
@@ -151,6 +137,17 @@ export class LazyEngine implements Database {
       this.#waiting--;
     }
     return await run(engine);
+  }
+
+  /** Opening can fail for lack of space, so the next use tries again. */
+  #retriable(opening: Promise<ClosableDatabase>): Promise<ClosableDatabase> {
+    return opening.catch((error) => {
+      this.#opening = undefined;
+      if (error instanceof EngineError && error.kind === "corruption") {
+        this.#damage ??= error.message;
+      }
+      throw error;
+    });
   }
 
   /** Reopens the database for later calls. Those that cannot do without it report a failure. */
@@ -212,16 +209,27 @@ export class LazyEngine implements Database {
     };
   }
 
-  exclusive(take: () => void): void {
-    take();
+  async flush(): Promise<void> {
+    await this.#whenOpen((engine) => engine.flush());
+    const engine = this.#engine;
+    if (engine?.needsReopening !== true || this.#waiting > 0 || this.#isClosed) return;
+    if (this.#policy?.mustBeOpen() === true) return;
+    // Later calls queue as they do for an idle database, and gets continue.
+    this.#waiting++;
+    this.#opening = this.#retriable(this.#reopen(engine));
+    await this.#opening.then(() => this.#waiting--, () => this.#waiting--);
   }
 
-  flush(): Promise<void> {
-    return this.#whenOpen((engine) => engine.flush());
+  /** A database that is in use stays open, and the next flush tries again. */
+  async #reopen(engine: ClosableDatabase): Promise<ClosableDatabase> {
+    this.#idle = await engine.flush().then(() => engine.closedReader(), () => undefined);
+    if (this.#idle === undefined) return engine;
+    await this.#closeIdle(engine);
+    return await this.#begin();
   }
 
-  async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
-    if (this.#exists) await this.#whenOpen((engine) => engine.compact(start, end));
+  async compact(start: Uint8Array, end: Uint8Array, control?: CompactionControl): Promise<void> {
+    if (this.#exists) await this.#whenOpen((engine) => engine.compact(start, end, control));
   }
 
   async approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {
@@ -237,14 +245,17 @@ export class LazyEngine implements Database {
       if (this.#idle !== undefined) return this.#wake();
     } else if (engine !== undefined && this.#waiting === 0 && policy?.mayClose() === true) {
       this.#idle = engine.closedReader();
-      if (this.#idle !== undefined) return this.#closeIdle(engine);
+      if (this.#idle !== undefined) {
+        this.#opening = undefined;
+        return this.#closeIdle(engine);
+      }
     }
     return engine?.tick(now);
   }
 
   #closeIdle(engine: Engine): Promise<void> {
     this.#earlier = this.activity();
-    this.#engine = this.#opening = undefined;
+    this.#engine = undefined;
     return this.#closing = background("close_idle_database", () => engine.close(), []);
   }
 
@@ -256,6 +267,7 @@ export class LazyEngine implements Database {
       tableBytes: earlier.tableBytes + now.tableBytes,
       cacheHits: earlier.cacheHits + now.cacheHits,
       cacheMisses: earlier.cacheMisses + now.cacheMisses,
+      stalledMs: earlier.stalledMs + now.stalledMs,
     };
   }
 
@@ -269,10 +281,6 @@ export class LazyEngine implements Database {
 
   get isUnsealed(): boolean {
     return (this.#engine ?? this.#idle)?.isUnsealed ?? false;
-  }
-
-  get isWordy(): boolean {
-    return this.#engine?.isWordy ?? false;
   }
 
   async close(): Promise<void> {

@@ -11,6 +11,7 @@ import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 import { spread } from "../../src/base/prng.ts";
 import {
   closedError,
+  type CompactionControl,
   type Database,
   type EngineActivity,
   EngineError,
@@ -76,8 +77,6 @@ export function batchMsOf(n: number): number {
   return BATCH_MS_MIN + spread(n) * (BATCH_MS_MAX - BATCH_MS_MIN);
 }
 
-/** A batch of so many rows is handed over in pieces. */
-const LARGE_ROWS = 500;
 /** Pause between two looks whether a full disk has room again, ms. */
 const ROOM_LOOK_MS = 100;
 
@@ -135,7 +134,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   /** Applies that wait for room, or for the end of `exclusive`, in order. */
   #held: Held[] = [];
   #exclusive = 0;
-  /** The start of the current write stall, and the duration of the earlier ones, in monotonic ms. */
+  /** The start of the current write stall, and the ms that `activity` adds to it, or else to the database's stalls. */
   #stalledAt: number | undefined;
   #stalledMs = 0;
   /** Running writes that bypass the buffer. */
@@ -175,7 +174,10 @@ export class WriteBehindEngine implements ReplicaEngine {
   apply(ops: WriteBatch): Promise<void> | undefined {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     if (this.#exclusive > 0 || this.#held.length > 0 || this.#isFull) {
-      if (this.#isFull) this.#stalledAt ??= this.#now();
+      if (this.#stalledAt === undefined) {
+        this.#stalledAt = this.#now();
+        this.#stalledMs += this.#databaseStalledMs;
+      }
       return new Promise((done, failed) => this.#held.push({ ops, done, failed }));
     }
     this.#take(ops);
@@ -245,9 +247,9 @@ export class WriteBehindEngine implements ReplicaEngine {
     await this.#watch(this.#engine.flush());
   }
 
-  async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+  async compact(start: Uint8Array, end: Uint8Array, control?: CompactionControl): Promise<void> {
     await this.#settled();
-    await this.#engine.compact(start, end);
+    await this.#engine.compact(start, end, control);
   }
 
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {
@@ -276,7 +278,10 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   activity(): EngineActivity {
     const current = this.#stalledAt === undefined ? 0 : this.#now() - this.#stalledAt;
-    return { ...this.#engine.activity?.() ?? NO_ACTIVITY, stalledMs: this.#stalledMs + current };
+    const activity = this.#engine.activity?.() ?? NO_ACTIVITY;
+    // While applies wait, the database's own stalls are not counted a second time.
+    const databaseMs = this.#stalledAt === undefined ? activity.stalledMs : 0;
+    return { ...activity, stalledMs: this.#stalledMs + current + databaseMs };
   }
 
   tableFiles(): string[] {
@@ -285,10 +290,6 @@ export class WriteBehindEngine implements ReplicaEngine {
 
   get isUnsealed(): boolean {
     return this.#engine.isUnsealed;
-  }
-
-  get isWordy(): boolean {
-    return this.#engine.isWordy;
   }
 
   stopWaiting(): void {
@@ -311,6 +312,10 @@ export class WriteBehindEngine implements ReplicaEngine {
       await this.#engine.close();
     })();
     return this.#closing;
+  }
+
+  get #databaseStalledMs(): number {
+    return this.#engine.activity?.().stalledMs ?? 0;
   }
 
   get #isEmpty(): boolean {
@@ -408,10 +413,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   #writeBatch(batch: WriteBatch, failed: (error: unknown) => void): void {
     const startedAt = this.#written === undefined ? 0 : performance.now();
     const newest = batch.newest();
-    const writing = newest.count < LARGE_ROWS
-      ? this.#engine.write(newest)
-      : this.#engine.apply(newest);
-    Promise.resolve(writing).then(() => {
+    this.#engine.write(newest).then(() => {
       this.#written?.(newest.count, performance.now() - startedAt);
       // A flush has failed meanwhile: ranges may be made of these rows.
       if (this.#failure !== undefined) return;
@@ -494,7 +496,7 @@ export class WriteBehindEngine implements ReplicaEngine {
       done();
     }
     if (this.#stalledAt !== undefined && this.#held.length === 0) {
-      this.#stalledMs += this.#now() - this.#stalledAt;
+      this.#stalledMs += this.#now() - this.#stalledAt - this.#databaseStalledMs;
       this.#stalledAt = undefined;
     }
   }

@@ -8,18 +8,13 @@ import { utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import { APPLIED_KEY, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
-import {
-  type LevelVersion,
-  manifestOf,
-  readVersion,
-  tableFileName,
-  tablesOf,
-} from "./level_manifest.ts";
+import { type LevelVersion, manifestOf, tableFileName, tablesOf } from "./level_manifest.ts";
 import { newestStored } from "./closed_level.ts";
+import { pinVersion } from "./current_version.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
 import { compactedLinks, LINKS_AT_ONCE } from "./table_links.ts";
 
-/** Tables may be compacted away between reading the manifest and linking; so often it is read again. */
+/** Files that are not pinned can be compacted before they are linked, so they are listed up to this many times. */
 const LOOKS_MAX = 100;
 /** Where links are not possible, tables are copied: on another disk, or without support for links. */
 const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
@@ -32,16 +27,20 @@ const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
 export async function linkTables(from: string, to: string): Promise<LevelVersion> {
   const there = new Set(diskFiles.list(to));
   for (let look = 0; look < LOOKS_MAX; look++) {
-    const version = readVersion(from);
+    const { version, release } = pinVersion(from);
     const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
       !there.has(name)
     );
-    const compacted = compactedLinks(diskFiles.list(from), version.tables).filter((name) =>
-      !there.has(name) && parseInt(name) < version.nextFile
-    );
-    await inParallel([...missing, ...compacted], LINKS_AT_ONCE, async (name) => {
-      if (await linkTable(from, to, name)) there.add(name);
-    });
+    try {
+      const compacted = compactedLinks(diskFiles.list(from), version.tables).filter((name) =>
+        !there.has(name) && parseInt(name) < version.nextFile
+      );
+      await inParallel([...missing, ...compacted], LINKS_AT_ONCE, async (name) => {
+        if (await linkTable(from, to, name)) there.add(name);
+      });
+    } finally {
+      release?.();
+    }
     if (missing.every((name) => there.has(name))) return version;
   }
   throw new Error(`The SST files of "${from}" change faster than they can be linked`);

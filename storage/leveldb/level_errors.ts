@@ -24,11 +24,24 @@ const DAMAGE =
 
 /** Why a database does not open. @param error What the addon threw. */
 export function openError(dir: string, error: unknown): EngineError {
+  if (error instanceof EngineError) return error;
   // It has the reason as the cause of "not open".
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
   const failure = engineError(`Cannot open the database in "${dir}"`, cause);
   if (!DAMAGE.test(failure.message)) return failure;
   return new EngineError("corruption", failure.message, { cause });
+}
+
+/** The error of a database that must stay closed because of a corruption. */
+export function refusalToOpen(dir: string, corruption: string): EngineError {
+  return new EngineError("corruption", `Cannot open the database in "${dir}": ${corruption}`);
+}
+
+const NO_FILE = new Set(["ENOSPC", "EDQUOT", "EMFILE", "ENFILE"]);
+
+/** Classifies the error of creating or opening a file, for which the disk may lack space or the process a descriptor. */
+export function fileErrorKind(error: unknown): EngineErrorKind {
+  return NO_FILE.has(String((error as { code?: unknown }).code)) ? "noFile" : "io";
 }
 
 function kindOf(code: string, message: string): EngineErrorKind {

@@ -4,7 +4,7 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { EngineError } from "../engine/engine.ts";
-import { kindOf } from "./level_files.ts";
+import { fileErrorKind } from "./level_errors.ts";
 import { type LevelVersion, readVersion, tableFileName } from "./level_manifest.ts";
 
 /** What is in the directory of a database. */
@@ -91,6 +91,6 @@ export function inventoryOf(dir: string): LevelInventory {
 
 /** What the file system says. A sector that cannot be read is damage, which trying again does not mend. */
 export function unreadable(what: string, cause: unknown): EngineError {
-  const kind = (cause as { code?: unknown }).code === "EIO" ? "corruption" : kindOf(cause);
+  const kind = (cause as { code?: unknown }).code === "EIO" ? "corruption" : fileErrorKind(cause);
   return new EngineError(kind, `${what}: ${String(cause)}`, { cause });
 }

@@ -97,15 +97,33 @@ export function tableFileName(number: number): string {
   return `${String(number).padStart(6, "0")}.ldb`;
 }
 
+/** An open database can replace its manifest between the two reads. */
+function readManifest(dir: string, missing?: string): [name: string, bytes: Uint8Array] {
+  const name = fromUtf8(readFileSync(`${dir}/CURRENT`)).trim();
+  if (!name.startsWith("MANIFEST-")) throw new RangeError("CURRENT names no manifest");
+  try {
+    return [name, readFileSync(`${dir}/${name}`)];
+  } catch (error) {
+    if (name === missing) throw error;
+    return readManifest(dir, name);
+  }
+}
+
+/** Decodes a manifest record that describes a whole database. */
+export function versionOf(record: Uint8Array): LevelVersion {
+  const version: LevelVersion = { tables: new Map(), lastSequence: 0, nextFile: 0 };
+  takeEdit(record, version);
+  return version;
+}
+
 /** What the database in `dir` consists of now. @throws {Error} If its manifest cannot be read. */
 export function readVersion(dir: string): LevelVersion {
-  const current = fromUtf8(readFileSync(`${dir}/CURRENT`)).trim();
-  if (!current.startsWith("MANIFEST-")) throw new RangeError("CURRENT names no manifest");
+  const [current, manifest] = readManifest(dir);
   const version: LevelVersion = { tables: new Map(), lastSequence: 0, nextFile: 0 };
   const damaged = (at: number) => {
     throw new RangeError(`Corruption at ${at}`);
   };
-  for (const record of recordsOf(readFileSync(`${dir}/${current}`), damaged)) {
+  for (const record of recordsOf(manifest, damaged)) {
     takeEdit(record, version);
   }
   // Every manifest has it, behind the tables that were there when it was begun.

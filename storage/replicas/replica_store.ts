@@ -144,12 +144,6 @@ export interface ReplicaStore {
   dropParts(goes: (load: number) => boolean): Promise<void>;
   /** Begins a new generation with an empty engine. At most one at a time. */
   stage(): Promise<StagedGeneration>;
-  /**
-   * Opens the engine anew; it is not used meanwhile, and everything applied is in it.
-   *
-   * @throws {EngineError} The replica must be opened anew.
-   */
-  renewEngine(): Promise<void>;
   /** Approximate bytes of the engine. */
   measure(): Promise<number>;
   /**

@@ -543,13 +543,6 @@ export class StoredReplica implements ReplicaStore {
     };
   }
 
-  async renewEngine(): Promise<void> {
-    // Rows that wait in memory would be missing.
-    await this.#engine.flush();
-    await this.#engine.close();
-    this.#engine = await this.#options.openEngine(this.#dir.enginePath, "stored");
-  }
-
   measure(): Promise<number> {
     return this.#engine.approximateSize(new Uint8Array(0), META_KEY_PREFIX);
   }

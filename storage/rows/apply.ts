@@ -13,7 +13,7 @@ import type { Mutation } from "../../src/schema/mutation.ts";
 import { type BodyOp, opsOf } from "../../src/schema/mutation_body.ts";
 import { type RulePass, rulePass } from "../../src/schema/rule_pass.ts";
 import { DATA_VERSION } from "../../src/schema/value_format.ts";
-import { type Engine, EngineError, META_KEY_PREFIX } from "../engine/engine.ts";
+import { type Engine, EngineError, FORMAT_KEY, META_KEY_PREFIX } from "../engine/engine.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /** Reads one row: an {@link Engine} or a snapshot of it. */
@@ -41,8 +41,7 @@ export function metaKey(name: string): Uint8Array {
 export const APPLIED_KEY: Uint8Array = metaKey("applied");
 /** Row of the exactly-once window: u64 big-endian decree, then the image. */
 export const SESSIONS_KEY: Uint8Array = metaKey("sessions");
-/** Row of the data version: one byte. */
-export const FORMAT_KEY: Uint8Array = metaKey("format");
+export { FORMAT_KEY };
 
 /** Row of how far the rules for rows have come: the record of src/schema/rule_pass.ts. */
 export const RULES_KEY: Uint8Array = metaKey("rules");

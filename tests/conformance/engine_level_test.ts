@@ -5,6 +5,8 @@ import { equalBytes, utf8 } from "../../src/base/bytes.ts";
 import { EngineError } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { publishedAddon } from "../support/addons.ts";
+import { needs } from "../support/requirements.ts";
 import { engineSuite } from "./engine_suite.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
@@ -52,44 +54,53 @@ Deno.test("LevelEngine flush makes a table that alone carries the rows", async (
   await engine.close();
 });
 
-Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
-  const level = await openLevelEngine(Deno.makeTempDirSync({ dir: ROOT, prefix: "level_turns_" }));
-  const inTurn: number[] = [];
-  let isSame = false;
-  const engine = new WriteBehindEngine({
-    ...{ get: (key) => level.get(key), range: (options) => level.range(options) },
-    ...{ snapshot: () => level.snapshot(), flush: () => level.flush(), close: () => level.close() },
-    ...{ write: (ops) => level.write(counted(ops)), apply: (ops) => level.apply(counted(ops)) },
-    isCold: () => false,
-    exclusive: (take) => level.exclusive(take),
-    compact: (...range) => level.compact(...range),
-    approximateSize: (...range) => level.approximateSize(...range),
-  });
-  const counted = (batch) => Object.assign(observed(batch), { count: batch.count });
-  function* observed(ops: Iterable<BodyOp>): Iterable<BodyOp> {
-    for (const op of ops) {
-      if (!isSame) {
-        inTurn.push(0);
-        isSame = true;
-        // Timers come in their order: before that of the next piece.
-        setTimeout(() => isSame = false, 0);
+Deno.test(
+  "The published addon copies a large batch in several iterations",
+  needs(publishedAddon),
+  async () => {
+    const level = await openLevelEngine(
+      Deno.makeTempDirSync({ dir: ROOT, prefix: "level_turns_" }),
+    );
+    const inTurn: number[] = [];
+    let isSame = false;
+    const engine = new WriteBehindEngine({
+      ...{ get: (key) => level.get(key), range: (options) => level.range(options) },
+      ...{
+        snapshot: () => level.snapshot(),
+        flush: () => level.flush(),
+        close: () => level.close(),
+      },
+      write: (ops) => level.write(counted(ops)),
+      isCold: () => false,
+      compact: (...range) => level.compact(...range),
+      approximateSize: (...range) => level.approximateSize(...range),
+    });
+    const counted = (batch) => Object.assign(observed(batch), { count: batch.count });
+    function* observed(ops: Iterable<BodyOp>): Iterable<BodyOp> {
+      for (const op of ops) {
+        if (!isSame) {
+          inTurn.push(0);
+          isSame = true;
+          // Timers come in their order: before that of the next piece.
+          setTimeout(() => isSame = false, 0);
+        }
+        inTurn[inTurn.length - 1]!++;
+        yield op;
       }
-      inTurn[inTurn.length - 1]!++;
-      yield op;
     }
-  }
-  const key = (i: number) => utf8(`k${i}`);
-  const ops = Array.from(
-    { length: 3000 },
-    (_, i): BodyOp => ({ key: key(i), value: key(i) }),
-  );
-  void engine.apply(WriteBatch.from(ops));
-  await engine.flush();
-  assert.equal(inTurn.reduce((sum, count) => sum + count, 0), 3000);
-  assert.ok(Math.max(...inTurn) <= 500, `${inTurn} rows in a turn`);
-  assert.ok(equalBytes(level.get(key(2999))!, key(2999)));
-  await engine.close();
-});
+    const key = (i: number) => utf8(`k${i}`);
+    const ops = Array.from(
+      { length: 3000 },
+      (_, i): BodyOp => ({ key: key(i), value: key(i) }),
+    );
+    void engine.apply(WriteBatch.from(ops));
+    await engine.flush();
+    assert.equal(inTurn.reduce((sum, count) => sum + count, 0), 3000);
+    assert.ok(Math.max(...inTurn) <= 500, `${inTurn} rows in a turn`);
+    assert.ok(equalBytes(level.get(key(2999))!, key(2999)));
+    await engine.close();
+  },
+);
 
 Deno.test("LevelEngine flush reports that it could not switch logs", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_blocked_" });
@@ -144,7 +155,7 @@ Deno.test("LevelEngine makes tables of the size it was told, 4 MiB if of none", 
 Deno.test("LevelEngine keeps rows across a reopening", async () => {
   const dir = Deno.makeTempDirSync({ dir: ROOT, prefix: "level_reopen_" });
   const first = await openLevelEngine(dir);
-  await first.write([{ key: utf8("a"), value: utf8("1") }]);
+  await first.write(WriteBatch.from([{ key: utf8("a"), value: utf8("1") }]));
   await first.close();
   const second = await openLevelEngine(dir, { createIfMissing: false });
   assert.notEqual(second.get(utf8("a")), undefined);

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { EngineError } from "../../storage/engine/engine.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { FilesError } from "../../src/base/files.ts";
 import { openLog } from "../../src/observe/log.ts";
@@ -106,7 +107,12 @@ async function story(root: string): Promise<void> {
   giveBack();
   assert.deepEqual(diskFiles.readFile(path), new Uint8Array([1]));
   for (; written < ROWS; written++) await engine.write(WriteBatch.from([row(written)]));
-  await flushDuringShortage(engine);
+  if (isBuiltAddon) {
+    await engine.flush();
+    await engine.write(WriteBatch.from([row(0)]));
+    await assert.rejects(engine.flush().finally(takeAll()), isTold);
+    await engine.flush();
+  } else await flushDuringShortage(engine);
   for (let i = 0; i < ROWS; i++) assert.equal(engine.get(row(i).key)?.length, 10_000);
   await engine.close();
 }

@@ -12,6 +12,7 @@ import {
 } from "../../src/schema/messages/client_rpc.ts";
 import { decodeKey, encodeKey, nextHashKey } from "../../src/schema/key_format.ts";
 import type { Row } from "../../src/schema/codec/row_block.ts";
+import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { RANGES_RUNNING_MAX } from "../../roles/replica/requests/range_queue.ts";
 import { multiGet, scanRequest } from "../unit/roles/replica/reads_fixture.ts";
@@ -102,7 +103,7 @@ async function assertCountsDelayNobody(shard: LeadShard): Promise<void> {
 
 Deno.test("One hash key with 100000 rows is read whole, forwards, backwards and by scan", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_big_" });
-  const engine = await openLevelEngine(`${dir}/engine`);
+  const engine = new WriteBehindEngine(await openLevelEngine(`${dir}/engine`));
   const shard = await LeadShard.start({ engine });
   await fill(shard);
   const head = { stale: false, stalenessMaxMs: 0 };

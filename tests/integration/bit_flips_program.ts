@@ -1,5 +1,6 @@
 // Compacts corrupt databases for bit_flips_test.ts, in a process that LevelDB may abort.
 
+import assert from "node:assert/strict";
 import { CorruptibleLevel, flip } from "../support/corruptible_level.ts";
 import { seeded } from "../support/seed.ts";
 
@@ -19,6 +20,6 @@ for (let round = Number(from); round < Number(to); round++) {
     compression: round % 2 === 0,
   });
   flip(level.path, random.below(Deno.statSync(level.path).size - FOOTER_BYTES), random.below(8));
-  await level.compact();
+  await level.compact().catch((error) => assert.equal(error.kind, "corruption"));
   await level.engine.close();
 }

@@ -2,7 +2,6 @@
 
 import { existsSync } from "node:fs";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
-import { ClassicLevel } from "../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { flipAfter, keyOf } from "../support/corruptible_level.ts";
 import { waitFor } from "../support/wait.ts";
@@ -38,12 +37,8 @@ const SCENARIOS = {
     return calls() - before;
   },
   async heldMebibytes() {
-    const db = new ClassicLevel(`${dir}/plain`, {
-      valueEncoding: "view",
-      writeBufferSize: 1 << 20,
-    });
-    await db.open();
-    const value = new Uint8Array(1 << 20);
+    const db = await openLevelEngine(`${dir}/plain`, { writeBufferBytes: 1 << 20 });
+    const batch = WriteBatch.from([{ key: keyOf(0), value: new Uint8Array(1 << 20) }]);
     const kept = [];
     const growth = async (use) => {
       const before = Deno.memoryUsage().rss;
@@ -53,10 +48,8 @@ const SCENARIOS = {
       }
       return Math.round((Deno.memoryUsage().rss - before) / 2 ** 20);
     };
-    const write = async (batch = db.batch()) => (await batch.put("k", value).write(), batch);
-    const read = async (
-      range = db.iterator(),
-    ) => (await range.nextv(1), await range.close(), range);
+    const write = () => db.write(batch);
+    const read = async (range = db.range({})) => (await range.next(1), await range.close(), range);
     return [await growth(write), await growth(read)];
   },
   async addRowsAndCrash() {

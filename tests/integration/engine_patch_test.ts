@@ -1,13 +1,13 @@
-// Each change in classic-level.patch has a test here that fails without it.
+// How the built addon reads and writes files. engine_background_test.ts and engine_caches_test.ts have its other tests.
 
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { patchSources, readSources } from "../../roles/tools/engine/sources.ts";
-import { fromUtf8, toHex } from "../../src/base/bytes.ts";
+import { fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { readPatch } from "../../storage/leveldb/addon/built_addon.ts";
-import { ClassicLevel } from "../../storage/leveldb/addon/level_library.ts";
+import { ClassicLevel } from "../../storage/leveldb/addon/published/library.ts";
 import { freezeLevel } from "../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { readVersion, tablesOf, userKey } from "../../storage/leveldb/level_manifest.ts";
@@ -36,7 +36,10 @@ async function inProcess(scenario, dir, env = {}) {
 
 Deno.test("The patch is refused for other sources", () => {
   const sources = readSources(dirname(fileURLToPath(import.meta.resolve("classic-level"))));
-  assert.match(patchSources(sources, readPatch()).get("binding.cc"), /"writeLog"/);
+  assert.match(
+    patchSources(sources, readPatch()).get("deps/leveldb/leveldb-1.20/db/db_impl.h"),
+    /pegasus/,
+  );
   const other = new Map(sources).set("binding.cc", `${sources.get("binding.cc")}\n`);
   assert.throws(() => patchSources(other, readPatch()), /was written for [0-9a-f]{64}/);
 });
@@ -45,7 +48,7 @@ for (const [part, offset] of Object.entries({ key: -1, type: 0, "sequence number
   Deno.test(`A corrupt ${part} fails gets, compactions and a copy's reads`, BUILT, async () => {
     await using level = await CorruptibleLevel.create({ valueBytes: 1000 });
     level.hide(100, offset);
-    await level.compact();
+    await assert.rejects(level.compact(), CORRUPTION);
     assert.match(level.engine.damage, /checksum mismatch/);
     assert(level.engine.tableFiles().includes(level.path));
     assert.throws(() => level.engine.get(keyOf(100)), CORRUPTION);
@@ -73,11 +76,9 @@ for (const operation of ["flush", "compact"]) {
       flip(engine.tableFiles().sort().at(-1), 4);
       await write();
       // The compaction runs on another thread, so a later call may be the one that reports its failure.
-      await assert.rejects(async () => {
-        for (let i = 0; i < 3; i++) {
-          await (operation === "flush" ? engine.flush() : level.compact());
-        }
-      }, CORRUPTION);
+      const attempt = () => operation === "flush" ? engine.flush() : level.compact();
+      await waitFor("the failure", () => attempt().then(() => false, () => true));
+      await assert.rejects(attempt, CORRUPTION);
       assert.match(engine.damage ?? "", /checksum mismatch/);
     },
   );
@@ -89,7 +90,7 @@ Deno.test(
   async () => {
     await using level = await CorruptibleLevel.create({ valueBytes: 1000 });
     level.hide(100);
-    await level.compact();
+    await assert.rejects(level.compact(), CORRUPTION);
     await level.reopen();
     const intact = ROWS.filter((row) => {
       try {
@@ -169,8 +170,9 @@ Deno.test("Gets start no compaction", BUILT, async () => {
   await level.engine.flush();
   const files = level.engine.tableFiles();
   for (let i = 0; i < 2000; i++) level.engine.get(keyOf(100));
-  // Flushes run on the compaction thread, so a compaction that was due has ended after two of them.
-  for (let i = 0; i < 2; i++) await level.engine.flush();
+  // A manual compaction, here of an empty range, runs after the automatic one that a tick has started.
+  await level.engine.tick(0);
+  await level.engine.compact(Uint8Array.of(0), Uint8Array.of(0));
   assert.deepEqual(files.filter((path) => !level.engine.tableFiles().includes(path)), []);
 });
 
@@ -226,17 +228,16 @@ Deno.test("Written batches and closed ranges hold no native memory", BUILT, asyn
 
 Deno.test("A compaction ends its files where those of the next level end", BUILT, async () => {
   const dir = Deno.makeTempDirSync();
-  const options = { valueEncoding: "view", maxFileSize: 1 << 20, compression: false };
-  const db = new ClassicLevel(dir, options);
+  const db = await openLevelEngine(dir, { tableBytes: 1 << 20, compression: false });
   const value = new Uint8Array(10_000);
   const flush = async (rows) => {
-    await db.batch(rows.map((row) => ({ type: "put", key: String(1000 + row), value })));
-    await db.compactRange("0", "0");
+    await db.write(WriteBatch.from(rows.map((row) => ({ key: utf8(`${1000 + row}`), value }))));
+    await db.flush();
   };
   // These files go to level 2, the next one to level 1, and the others to level 0, whose fourth file starts a compaction.
   for (const first of [0, 70, 140]) await flush(ROWS.slice(first, first + 70));
   for (let i = 0; i < 5; i++) await flush(ROWS);
-  await waitFor("the compaction", () => db.getProperty("leveldb.num-files-at-level0") === "0");
+  await waitFor("the compaction", () => db.activity().backlogBytes === 0);
   const lastKeys = (level) =>
     tablesOf(readVersion(dir)).filter((table) => table.level === level)
       .map(({ largest }) => fromUtf8(userKey(largest))).sort();
@@ -245,6 +246,31 @@ Deno.test("A compaction ends its files where those of the next level end", BUILT
   assert.deepEqual(lastKeys(1), lastKeys(2));
   Deno.removeSync(dir, { recursive: true });
 });
+
+Deno.test(
+  "A compaction keeps a row's versions together that an old snapshot has left in two files",
+  BUILT,
+  async () => {
+    const dir = Deno.makeTempDirSync();
+    const old = new ClassicLevel(dir, { maxFileSize: 1 << 20, compression: false });
+    const flush = () => old.compactRange("0", "0");
+    // The first file goes to level 2 and the second to level 1, into which the next four are merged.
+    for (let i = 0; i < 2; i++) await old.put("b", "older").then(flush);
+    old.snapshot();
+    for (let i = 0; i < 3; i++) {
+      await old.put("a", "").then(() => old.put("b", "older")).then(flush);
+    }
+    await old.put("b", "x".repeat(1 << 20));
+    await old.del("b").then(flush);
+    await waitFor("two files", () => old.getProperty("leveldb.num-files-at-level1") === "2");
+    await old.close();
+    const engine = await openLevelEngine(dir, { tableBytes: 1 << 20 });
+    await engine.compact(utf8("a"), utf8("a"));
+    assert.equal(engine.get(utf8("b")), undefined);
+    await engine.close();
+    Deno.removeSync(dir, { recursive: true });
+  },
+);
 
 Deno.test("Hits and misses of the block cache are counted", BUILT, async () => {
   await using level = await CorruptibleLevel.create({ valueBytes: 1000 });

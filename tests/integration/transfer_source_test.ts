@@ -180,7 +180,7 @@ Deno.test("TransferSource completes no image of corrupt files, except for a last
   level.hide(199);
   const lost = { message: `Error ${Err.LEARN_SOURCE_LOST}` };
   await assert.rejects(story.copy(1, "r1"), lost);
-  await level.compact();
+  await (isBuiltAddon ? assert.rejects(level.compact(), { kind: "corruption" }) : level.compact());
   await assert.rejects(story.copy(1, "r1"), lost);
   story.secondaries = [];
   if (isBuiltAddon) {

@@ -5,7 +5,7 @@
 import { latin } from "../../../src/base/bytes.ts";
 import { hashKeyOf, isHeadKey } from "../../../src/schema/key_format.ts";
 import { expireTsOf, isExpired } from "../../../src/schema/value_format.ts";
-import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
+import type { Engine, EngineSnapshot, ReplicaEngine } from "../../../storage/engine/engine.ts";
 import { checkMiss, wholeValue } from "../../../storage/rows/redis/native_reads.ts";
 import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { type Caller, nextSlice } from "./long_work.ts";
@@ -16,7 +16,7 @@ export const POINTS_AT_ONCE = 256;
 
 /** What is to be read, and what takes it. */
 export interface PointsRequest {
-  readonly engine: Engine;
+  readonly engine: ReplicaEngine;
   /** Seconds since 2016. */
   readonly nowSeconds: number;
   /** Monotonic ms. */
@@ -56,7 +56,7 @@ async function readInPieces(request: PointsRequest): Promise<boolean> {
   }
 }
 
-function snapshotOf(engine: Engine): Promise<EngineSnapshot> {
+function snapshotOf(engine: ReplicaEngine): Promise<EngineSnapshot> {
   return new Promise((resolve, reject) =>
     engine.exclusive(() => {
       try {

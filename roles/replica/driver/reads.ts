@@ -31,7 +31,7 @@ import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts"
 import type { Filter } from "../../../src/schema/types.ts";
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
-import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
+import type { RangeOptions, ReplicaEngine } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
 import {
   checkMiss,
@@ -85,7 +85,7 @@ export const READ_DEFAULTS: ReadLimits = {
 
 /** What reads share: the rows, the bounds and the moment. */
 export interface ReadScope extends LiveRead {
-  readonly engine: Engine;
+  readonly engine: ReplicaEngine;
   readonly limits: ReadLimits;
   /** Seconds since 2016 (src/schema/value_format.ts); rows that expire now or earlier are gone. */
   readonly nowSeconds: number;

@@ -669,29 +669,6 @@ export class ReplicaDriver implements Replica {
       if (!this.#waitsForRoom(error)) event = { kind: "checkpointFailed", reason: String(error) };
     }
     this.deliver(event);
-    if (this.engine?.isWordy) await this.#renewEngine();
-  }
-
-  /**
-   * A database notes every table that comes or goes, and begins these notes anew only when it is opened: every hundred
-   * days if little is written, every other day under full load. The core stands still meanwhile, for as long as some
-   * syncs take, and clients ask again. If anything is under way, the next checkpoint tries again.
-   */
-  async #renewEngine(): Promise<void> {
-    if (this.#applying > 0 || this.#paused || this.#pull !== undefined) return;
-    this.#paused = true;
-    this.#readable = false;
-    try {
-      await this.#releaseEngine();
-      await this.store.renewEngine();
-      this.#readable = !this.#closed;
-    } catch (error) {
-      this.finish(`Its database could not be reopened: ${error}`, "reopen");
-    } finally {
-      this.#paused = false;
-      if (this.#closed) refuse(this.#queue, 0);
-      else this.#drain();
-    }
   }
 
   #startPull(from: NodeId, signature: number): Pull {

@@ -9,6 +9,7 @@ import {
   compactionsOf,
   isOpen,
   type ReplicaCompaction,
+  replicasDone,
   startCompaction,
 } from "../../cluster/table_compaction.ts";
 import { type Command, eitherText, option } from "../declare.ts";
@@ -27,9 +28,9 @@ const manualCompact: Command = {
   group: "tables",
   brief: "Compact a table on every server to reclaim the space of deleted rows",
   details: [
-    "Each shard compacts one replica at a time. Ctrl-C stops waiting but does not cancel the",
-    'compaction. A server that does not respond is listed with the state "no answer", and the exit',
-    "status is 1.",
+    "Each shard compacts one replica at a time. Ctrl-C stops waiting, and the table setting",
+    "manual_compact.disabled=true cancels the compaction. A server that does not respond is listed",
+    'with the state "no answer", and the exit status is 1.',
   ],
   examples: ["manual_compact users", "manual_compact users --query"],
   positionals: [TABLE],
@@ -55,7 +56,7 @@ async function compact(
   const states = await context.poll(() => look(context, nodes, tableId), (states) => {
     if (mode !== "wait") return true;
     const done = states.filter((state) => !isOpen(state)).length;
-    (progress ??= context.progress(states.length)).update(done, done, "replicas");
+    (progress ??= context.progress(states.length)).update(replicasDone(states), done, "replicas");
     return done === states.length;
   });
   context.isNegative = states.some(({ state }) => state === "failed" || state === NO_ANSWER);

@@ -2,7 +2,6 @@
 // or concurrent build does no harm. docs/internals/storage.md, "The two addons".
 
 import { existsSync } from "node:fs";
-import { createRequire } from "node:module";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import headers from "node-api-headers";
@@ -12,6 +11,7 @@ import {
   builtAddonPath,
   COMPILER_FLAGS,
   PUBLISHED_ADDON,
+  readBinding,
   readPatch,
 } from "../../../storage/leveldb/addon/built_addon.ts";
 import { patchSources, readSources } from "./sources.ts";
@@ -22,6 +22,7 @@ const SNAPPY = "deps/snappy";
 /** Source files that are compiled together, because parsing the standard headers takes most of the time of each. */
 interface Unit {
   readonly files: readonly string[];
+  readonly flags?: readonly string[];
   /** Flags for x86-64 only. */
   readonly x64Flags?: readonly string[];
 }
@@ -31,14 +32,18 @@ function unit(dir: string, names: string): Unit {
 }
 
 const UNITS: readonly Unit[] = [
+  unit("native", "binding database compaction shared_cache"),
   unit(`${LEVELDB}/db`, "db_impl db_iter builder filename dbformat memtable write_batch"),
-  unit(`${LEVELDB}/db`, "version_set version_edit table_cache log_reader log_writer repair"),
-  unit(".", "binding"),
+  unit(`${LEVELDB}/db`, "version_set version_edit table_cache log_reader log_writer"),
   unit(`${LEVELDB}/table`, "block block_builder filter_block format iterator merger table"),
   unit(`${LEVELDB}/table`, "table_builder two_level_iterator"),
   unit(`${LEVELDB}/util`, "arena bloom cache coding comparator crc32c env filter_policy hash"),
   unit(LEVELDB, "util/logging util/options util/status util/env_posix port/port_posix"),
-  unit(`${SNAPPY}/snappy`, "snappy snappy-sinksource snappy-stubs-internal"),
+  // Without Snappy's assertions, compactions of JSON take a quarter less CPU time. Its checks of the input remain.
+  {
+    ...unit(`${SNAPPY}/snappy`, "snappy snappy-sinksource snappy-stubs-internal"),
+    flags: ["-DNDEBUG"],
+  },
   // Hardware CRC-32C. LevelDB checks at run time that the processor has it.
   {
     ...unit(LEVELDB, "port/port_posix_sse"),
@@ -84,19 +89,32 @@ async function findCompiler(target: string): Promise<string[]> {
 function prepare(dir: string): string[] {
   const entry = import.meta.resolve("classic-level");
   const sources = patchSources(readSources(dirname(fileURLToPath(entry))), readPatch());
-  for (const [path, text] of sources) {
+  const binding = readBinding().map(([name, text]) => [`native/${name}`, text] as const);
+  for (const [path, text] of [...sources, ...binding]) {
     Deno.mkdirSync(dirname(`${dir}/${path}`), { recursive: true });
     Deno.writeTextFileSync(`${dir}/${path}`, text);
   }
   return [
     ...[LEVELDB, `${LEVELDB}/include`, `${SNAPPY}/snappy`, `${SNAPPY}/linux`],
     headers.include_dir,
-    dirname(createRequire(entry).resolve("napi-macros")),
   ].map((path) => `-I${path}`);
 }
 
+/** Loads an addon in another process, because a damaged one can crash it. @returns Why that fails. */
+async function loadError(path: string, target: string): Promise<string | undefined> {
+  // A compiled executable runs no scripts, and its addon was checked when it was compiled.
+  if (target !== Deno.build.target || Deno.build.standalone) return undefined;
+  const script = `import process from "node:process";
+    try { process.dlopen({ exports: {} }, Deno.args[0]); }
+    catch (error) { console.log(error.message); Deno.exit(1); }`;
+  const args = ["eval", "--no-config", script, path];
+  const { success, signal, stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: "/" })
+    .output();
+  return success ? undefined : signal ?? new TextDecoder().decode(stdout).trim();
+}
+
 /**
- * Builds the addon unless it is up to date.
+ * Builds the addon unless it is up to date and can be loaded.
  *
  * @returns Its path.
  * @throws {Error} If there is no compiler, the sources are not the expected ones, or the compiler fails.
@@ -104,7 +122,7 @@ function prepare(dir: string): string[] {
 export async function buildAddon(options: BuildOptions): Promise<string> {
   const { target = Deno.build.target, report, signal = new AbortController().signal } = options;
   const path = builtAddonPath(target);
-  if (existsSync(path)) return path;
+  if (existsSync(path) && await loadError(path, target) === undefined) return path;
   const compiler = await findCompiler(target);
   const cwd = Deno.makeTempDirSync({ prefix: "pegasus-engine-" });
   const part = `${path}.${Deno.pid}.part`;
@@ -113,20 +131,21 @@ export async function buildAddon(options: BuildOptions): Promise<string> {
     Deno.mkdirSync(dirname(path), { recursive: true });
     report(`Building the storage engine with ${compiler.join(" ")}`);
     const objects: string[] = [];
-    await inParallel(UNITS, navigator.hardwareConcurrency, async ({ files, x64Flags = [] }, i) => {
-      const includes = files.map((file) => `#include "${file}"\n`);
+    await inParallel(UNITS, navigator.hardwareConcurrency, async (unit, i) => {
+      const includes = unit.files.map((file) => `#include "${file}"\n`);
       Deno.writeTextFileSync(`${cwd}/unit${i}.cc`, includes.join(""));
-      const own = target.startsWith("x86_64") ? x64Flags : [];
+      const own = [...unit.flags ?? [], ...target.startsWith("x86_64") && unit.x64Flags || []];
       await output([...compiler, ...flags, ...own, "-c", `unit${i}.cc`], { cwd, signal });
       report(`Compiled ${objects.push(`unit${i}.o`)} of ${UNITS.length} parts`);
     });
-    await output([...compiler, "-shared", "-pthread", "-o", part, ...objects.sort()], {
-      cwd,
-      signal,
-    });
+    // The library is never unloaded, because its threads outlive the workers that use it.
+    const link = ["-shared", "-pthread", "-Wl,-z,nodelete", "-o", part];
+    await output([...compiler, ...link, ...objects.sort()], { cwd, signal });
     using file = Deno.openSync(part);
     file.syncSync();
     Deno.renameSync(part, path);
+    const error = await loadError(path, target);
+    if (error !== undefined) throw new Error(`The built engine cannot be loaded: ${error}`);
     return path;
   } finally {
     Deno.removeSync(cwd, { recursive: true });

@@ -73,6 +73,7 @@ function compilerArgs(root: string, target: string, output: string, addon?: stri
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/package/"))
       .flatMap((path) => ["--include", path]),
     ...["--include", "storage/leveldb/addon/classic-level.patch"],
+    ...["--include", "storage/leveldb/addon/native"],
     ...addon === undefined ? [] : ["--include", addon],
     // Programs of threads: the compiler does not follow `new Worker`.
     ...WORKERS.flatMap((path) => ["--include", path]),

@@ -1,4 +1,4 @@
-// Identifies the addon that `deno task engine` builds. Its file name includes a hash of the patch and the compiler flags, so a
+// Identifies the addon that `deno task engine` builds. Its file name includes a hash of its sources and compiler flags, so a
 // build of another version is never loaded. docs/internals/storage.md, "The two addons".
 
 import { createHash } from "node:crypto";
@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 export const COMPILER_FLAGS: readonly string[] = [
   ...["-O2", "-std=c++17", "-fPIC", "-fno-exceptions", "-fvisibility=hidden", "-w", "-pthread"],
   ...["-DSNAPPY=1", "-DHAVE_CONFIG_H=1", "-DLEVELDB_PLATFORM_POSIX=1", "-DOS_LINUX=1"],
-  "-DNODE_GYP_MODULE_NAME=classic_level",
+  "-DLEVELDB_ATOMIC_PRESENT=1",
 ];
 
 /** The directory of built addons, relative to the project's root. */
@@ -22,9 +22,18 @@ export function readPatch(): string {
   return Deno.readTextFileSync(new URL("classic-level.patch", import.meta.url));
 }
 
+/** Returns the names and texts of the binding's C++ files. */
+export function readBinding(): [name: string, text: string][] {
+  const directory = new URL("native/", import.meta.url);
+  return [...Deno.readDirSync(directory)].map(({ name }) => name)
+    .filter((name) => /^\w+\.(cc|h)$/.test(name)).sort()
+    .map((name) => [name, Deno.readTextFileSync(new URL(name, directory))]);
+}
+
 /** Returns the absolute path of the built addon for a target triple, whether or not it exists. */
 export function builtAddonPath(target: string = Deno.build.target): string {
   const hash = createHash("sha256").update(readPatch()).update(COMPILER_FLAGS.join(" "));
+  hash.update(readBinding().join());
   const name = `classic-level-${hash.digest("hex").slice(0, 12)}-${target}.node`;
   return fileURLToPath(new URL(`../../../${ADDON_DIRECTORY}/${name}`, import.meta.url));
 }

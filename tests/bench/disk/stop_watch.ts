@@ -2,7 +2,7 @@
 // and how much of that were lookups in LevelDB, which wait for the disk if their row is not in memory. Wall time: a turn
 // also is long because others had the processor.
 
-import { ClassicLevel } from "../../../storage/leveldb/addon/level_library.ts";
+import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 
 const PAUSE_MS = 1;
 /** Shorter ones are not worth a line. */
@@ -12,18 +12,15 @@ const lines = Deno.openSync(Deno.env.get("PEGASUS_STOPS")!, { create: true, appe
 const encoder = new TextEncoder();
 
 let lookupMs = 0;
-const { getSync } = ClassicLevel.prototype;
-ClassicLevel.prototype.getSync = function (
-  this: ClassicLevel,
-  ...args: Parameters<typeof getSync>
-) {
+const { get } = LazyEngine.prototype;
+LazyEngine.prototype.get = function (key) {
   const since = performance.now();
   try {
-    return getSync.apply(this, args);
+    return get.call(this, key);
   } finally {
     lookupMs += performance.now() - since;
   }
-} as typeof getSync;
+};
 
 let endedAt = performance.now();
 Deno.unrefTimer(setInterval(() => {

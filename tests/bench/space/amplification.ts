@@ -91,9 +91,8 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
     }
     const parts = Object.entries(store.parts?.() ?? {})
       .map(([name, bytes]) => [name, bytes - partsBefore[name]!] as const);
-    // The kernel never writes the pages of a LevelDB log that is deleted in time, so its share is what remains.
     const rest = parts.reduce((rest, [, bytes]) => rest - bytes, writtenBy(store.pid) - before);
-    if (parts.length > 0) parts.push(["LevelDB log", rest]);
+    if (parts.length > 0) parts.push(["engine", rest]);
     results.push({
       store: store.name,
       phase,
@@ -107,7 +106,7 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
   return results;
 }
 
-/** Follows the sizes of log segments, which come and go, and reads what LevelDB reports of its tables. */
+/** Follows the sizes of log segments, which come and go. */
 function watchFiles(dir: string) {
   const sizes = new Map<string, number>();
   const paths = (pattern: RegExp) =>
@@ -126,13 +125,9 @@ function watchFiles(dir: string) {
       sum(
         [...sizes].filter(([path]) => path.includes("replicas/") === isPrivate).map(([, n]) => n),
       );
-    const notes = paths(/\/LOG$/).map((path) => Deno.readTextFileSync(`${dir}/${path}`)).join("");
-    const tables = (pattern: RegExp) => sum([...notes.matchAll(pattern)].map(([, n]) => Number(n)));
     return {
       "shared log": logs(false),
       "private logs": logs(true),
-      flushes: tables(/Level-0 table #\d+: (\d+) bytes/g),
-      compactions: tables(/Generated table #.* (\d+) bytes/g),
     };
   };
   return { parts, [Symbol.dispose]: () => clearInterval(timer) };

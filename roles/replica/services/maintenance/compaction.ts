@@ -2,7 +2,7 @@
 // shard at a time, so that reads of the others keep their disk; a replica that is closed or replaced meanwhile is skipped; a
 // table's compaction rules have run before its files are rewritten, so that every member frees the space of what they delete.
 
-import { Err, StoreError } from "../../../../src/base/errors.ts";
+import { Err, messageOf, StoreError } from "../../../../src/base/errors.ts";
 import {
   formatPartition,
   type PartitionId,
@@ -33,7 +33,7 @@ interface Expiry {
   /** The replica was queued. */
   start(partition: PartitionId): void;
   /** It is the replica's turn; resolves when its files may be rewritten. */
-  finish(partition: PartitionId): Promise<void>;
+  finish(partition: PartitionId, signal: AbortSignal): Promise<void>;
 }
 
 /** How far one replica is. */
@@ -47,6 +47,8 @@ interface Job {
   readonly rules: RuleRequest | undefined;
   /** What they had done when it went on. */
   standing: string | undefined;
+  /** The progress while it runs, or the reason why it failed. */
+  detail?: string;
 }
 
 /** Starts the compactions of a shard: operators ask for them, and variables of tables do. */
@@ -82,6 +84,10 @@ export function startCompactions(host: ShardHost): ShardService {
     },
     tick() {
       rules.tick();
+      compactor.cancel(
+        "cancelled by manual_compact.disabled",
+        (partition) => tables.forbidsCompaction(tableOf(partition)),
+      );
       compactor.tick();
       startDue();
     },
@@ -90,7 +96,10 @@ export function startCompactions(host: ShardHost): ShardService {
       engine.ruleDeleted.child().value = rules.counters.removed;
       engine.ruleChanged.child().value = rules.counters.changed;
     },
-    close: () => rules.close(),
+    close() {
+      compactor.cancel("the server is stopping", () => true);
+      return rules.close();
+    },
   };
 }
 
@@ -98,13 +107,13 @@ function expiryOf(host: ShardHost): Expiry {
   const sweeper = host.find(Sweeper);
   return {
     start: (partition) => sweeper.hurry(partition),
-    async finish(partition) {
+    async finish(partition, signal) {
       const space = sweeper.spaceOf(partition);
       if (space !== undefined && sweeper.isEnabled) {
         await untilSwept(space, {
           clock: deletionClock(host.clock),
           pause: (ms) => host.pause(ms),
-        });
+        }, signal);
       }
       space?.deleted.forget();
     },
@@ -133,6 +142,7 @@ export class Compactor {
   readonly #expiry: Expiry | undefined;
   readonly #jobs = new Map<PartitionId, Job>();
   #isRunning = false;
+  #cancellation = new AbortController();
 
   constructor(
     replicas: ReadonlyMap<PartitionId, Compactable>,
@@ -170,6 +180,15 @@ export class Compactor {
     return queued;
   }
 
+  /** Drops the queued compactions of some replicas, and stops the running one. */
+  cancel(reason: string, matches: (partition: PartitionId) => boolean): void {
+    for (const job of this.#jobs.values()) {
+      if ((job.state !== "queued" && job.state !== "running") || !matches(job.partition)) continue;
+      if (job.state === "running") this.#cancellation.abort(new Error(reason));
+      else [job.state, job.detail] = ["failed", reason];
+    }
+  }
+
   /** Goes on with what has waited for rules. Call it every 20 to 100 ms. */
   tick(): void {
     if (!this.#isRunning && this.#next() !== undefined) void this.#run();
@@ -181,7 +200,7 @@ export class Compactor {
       const { partition, state, bytesBefore, bytesAfter, ms } = job;
       const sizes = `${bytesBefore} -> ${bytesAfter} bytes in ${ms} ms`;
       const rules = job.standing ?? job.rules?.standing;
-      const details = [state === "finished" ? sizes : undefined, rules];
+      const details = [state === "finished" ? sizes : job.detail, rules];
       const text = details.filter((detail) => detail !== undefined).join("; ");
       return `${formatPartition(partition)} ${state} ${text}`.trimEnd();
     }).join("\n");
@@ -212,13 +231,17 @@ export class Compactor {
       return;
     }
     job.state = "running";
+    const { signal } = this.#cancellation = new AbortController();
+    const progress = (doneBytes: number, totalBytes: number): void => {
+      job.detail = `${doneBytes} of ${totalBytes} bytes`;
+    };
     const began = performance.now();
     try {
       // What is still in memory has no size on disk yet.
       await engine.flush();
       job.bytesBefore = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
-      await this.#expiry?.finish(job.partition);
-      await engine.compact(USER_KEYS_START, USER_KEYS_END);
+      await this.#expiry?.finish(job.partition, signal);
+      await engine.compact(USER_KEYS_START, USER_KEYS_END, { signal, progress });
       job.bytesAfter = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
       job.ms = Math.round(performance.now() - began);
       job.state = "finished";
@@ -226,6 +249,8 @@ export class Compactor {
     } catch (error) {
       // Closed under our feet, or a failing disk, which the next write will tell its caller.
       job.state = "failed";
+      job.detail = messageOf(error);
+      if (signal.aborted) return;
       const partition = formatPartition(job.partition);
       this.#logger.warn("Compaction failed", { partition, error: String(error) });
     }

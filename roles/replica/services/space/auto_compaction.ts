@@ -1,9 +1,10 @@
 // Compacts the key spans in which replicas have deleted many bytes. Every replica does this for itself, whatever its role.
-// Invariant: one compaction per shard at a time, because its databases share one background thread.
+// Invariant: one compaction per shard at a time, which bounds the disk space and bandwidth that they take.
 // docs/internals/storage.md, "Reclamation".
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
+import { closedError } from "../../../../storage/engine/engine.ts";
 import { keyBytes, type ReplicaSpace } from "./replica_space.ts";
 
 /** A compaction writes its output before it deletes its input: the replica's files at most, and never more than this. */
@@ -27,7 +28,7 @@ export class AutoCompaction {
   /** Replicas in the order of their turns, with the monotonic ms since which they have waited. */
   readonly #waiting = new Map<ReplicaSpace, number>();
   #running: Promise<void> | undefined;
-  #isClosed = false;
+  readonly #closing = new AbortController();
 
   constructor(options: AutoCompactionOptions) {
     this.#options = options;
@@ -35,7 +36,10 @@ export class AutoCompaction {
 
   /** Queues a replica if it may have a span worth compacting. */
   consider(space: ReplicaSpace, mono: number): void {
-    if (this.#isClosed || this.#waiting.has(space) || !space.deleted.isWorthPlanning(mono)) return;
+    if (
+      this.#closing.signal.aborted || this.#waiting.has(space) ||
+      !space.deleted.isWorthPlanning(mono)
+    ) return;
     if (!this.#fits(space)) return;
     this.#waiting.set(space, mono);
     this.#running ??= this.#run().finally(() => this.#running = undefined);
@@ -57,13 +61,13 @@ export class AutoCompaction {
 
   /** Starts nothing more; resolves when nothing runs. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#closing.abort(closedError());
     await this.#running;
   }
 
   async #run(): Promise<void> {
     for (const space of this.#waiting.keys()) {
-      if (this.#isClosed) return;
+      if (this.#closing.signal.aborted) return;
       try {
         if (space.driver.engine === space.engine && this.#fits(space)) await this.#compact(space);
       } catch (error) {
@@ -83,7 +87,7 @@ export class AutoCompaction {
     const span = deleted.plan(outline, gaps, clock.now().mono);
     if (span === undefined) return;
     const [start, end] = [keyBytes(span.start), keyBytes(span.end)];
-    await engine.compact(start, end);
+    await engine.compact(start, end, { signal: this.#closing.signal });
     deleted.compacted(span, await engine.approximateSize(start, end), clock.now().mono);
     compacted();
     if (!driver.closed) driver.measure();

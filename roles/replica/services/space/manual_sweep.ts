@@ -22,12 +22,14 @@ const STALL_MS = 10_000;
 export async function untilSwept(
   space: ReplicaSpace,
   { clock, pause }: { readonly clock: Clock; pause(ms: number): Promise<void> },
+  signal?: AbortSignal,
 ): Promise<void> {
   if (space.isPermanent) return;
   const { engine, driver: { guard } } = space;
   const now = secondsSince2016(clock.now().wall);
   let from = USER_KEYS_START;
   for (let movedAt = clock.now().mono; clock.now().mono - movedAt < STALL_MS;) {
+    signal?.throwIfAborted();
     const { rows, last } = await readBlock(engine, from, USER_KEYS_END, BLOCK);
     const members = guard.envs.hasCollections ? new OrphanCheck(engine, now) : undefined;
     const waiting = rows.find(([key, stored]) => {

@@ -7,7 +7,7 @@ import { readdir } from "node:fs/promises";
 import { inParallel } from "../../../../src/base/async.ts";
 import { background } from "../../../../src/observe/background.ts";
 import { EngineError } from "../../../engine/engine.ts";
-import { manifestBytes } from "../../level_files.ts";
+import { manifestBytes } from "./level_files.ts";
 import { readVersion, tableFileName } from "../../level_manifest.ts";
 import {
   codeOf,

@@ -165,7 +165,7 @@ export async function makeDirs(dir: string): Promise<{ crashed: string; stopped:
   const late: Iterable<BodyOp>[] = [];
   for (let decree = 1; decree <= LAST; decree++) {
     const ops = await write(store, server.sharedLog, decree);
-    if (decree < BEHIND) await store.engine.apply(WriteBatch.from(ops));
+    if (decree < BEHIND) await store.engine.write(WriteBatch.from(ops));
     else late.push(ops);
     if (decree < SHARED_ONLY) store.writeLog();
     if (decree % 5 === 0 && decree < SHARED_ONLY) await store.syncLog();
@@ -175,7 +175,7 @@ export async function makeDirs(dir: string): Promise<{ crashed: string; stopped:
   }
   const [crashed, stopped] = [`${dir}.crashed`, `${dir}.stopped`];
   copy(dir, crashed);
-  for (const ops of late) await store.engine.apply(WriteBatch.from(ops));
+  for (const ops of late) await store.engine.write(WriteBatch.from(ops));
   await stop({ ...server, opened: { store } as OpenedReplica });
   Deno.renameSync(dir, stopped);
   return { crashed, stopped };

@@ -120,11 +120,6 @@ export class FakeStore implements ReplicaStore {
     await release();
   }
   async dropParts(): Promise<void> {}
-  async renewEngine(): Promise<void> {
-    this.calls.push("renew");
-    await this.gate;
-    this.engine = new MemoryEngine();
-  }
   async close(): Promise<void> {
     this.calls.push("close");
     await this.engine.close();

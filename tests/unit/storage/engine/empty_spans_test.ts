@@ -5,7 +5,6 @@ import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeValue, isExpired } from "../../../../src/schema/value_format.ts";
 import { EmptySpans, type SkippedRows } from "../../../../src/space/empty_spans.ts";
 import type { Engine, Entry, RangeOptions } from "../../../../storage/engine/engine.ts";
-import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { seeded } from "../../../support/seed.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
@@ -22,11 +21,12 @@ const expiring = (i: number, at: number): BodyOp => ({
 const del = (i: number): BodyOp => ({ key: keyOf(i) });
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
-async function withEngine(test: (engine: Engine) => Promise<void>): Promise<void> {
+async function withEngine(test: (engine: Engine, level: Engine) => Promise<void>): Promise<void> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_spans_" });
-  const engine = new WriteBehindEngine(await openLevelEngine(dir));
+  const level = await openLevelEngine(dir);
+  const engine = new WriteBehindEngine(level);
   try {
-    await test(engine);
+    await test(engine, level);
   } finally {
     await engine.close();
     Deno.removeSync(dir, { recursive: true });
@@ -41,34 +41,27 @@ async function head(engine: Engine, from = utf8("q")): Promise<string | undefine
 }
 
 Deno.test("The second read of a queue's head starts behind the deleted rows", () =>
-  withEngine(async (engine) => {
-    const { iterator } = ClassicLevel.prototype;
+  withEngine(async (engine, level) => {
+    const range = level.range.bind(level);
     const starts: string[] = [];
-    ClassicLevel.prototype.iterator = function (this: ClassicLevel, options: { gte: Uint8Array }) {
-      starts.push(fromUtf8(options.gte));
-      return iterator.call(this, options);
-    } as typeof iterator;
-    try {
-      await engine.write(WriteBatch.from(numbers(0, 2000).map(put)));
-      // These deletes stay in the buffer.
-      await engine.apply(WriteBatch.from(numbers(0, 1000).map(del)));
-      assert.deepEqual([await head(engine), await head(engine)], [nameOf(1000), nameOf(1000)]);
-      const cursor = engine.range({ gt: keyOf(10), lte: keyOf(1001) });
-      assert.deepEqual(
-        (await cursor.next(5)).map(([key]) => fromUtf8(key)),
-        [1000, 1001].map(nameOf),
-      );
-      await cursor.close();
-      await engine.write(WriteBatch.from([put(500)]));
-      assert.equal(await head(engine), nameOf(500));
-      await engine.write(WriteBatch.from(numbers(0, 2000).map(del)));
-      assert.deepEqual([await head(engine), await head(engine)], [undefined, undefined]);
-      await engine.write(WriteBatch.from([put(3000)]));
-      assert.equal(await head(engine), nameOf(3000));
-      assert.deepEqual(starts, ["q", ...[1000, 1000, 500, 500, 3000].map(nameOf)]);
-    } finally {
-      ClassicLevel.prototype.iterator = iterator;
-    }
+    level.range = (options) => (starts.push(fromUtf8(options.gte)), range(options));
+    await engine.write(WriteBatch.from(numbers(0, 2000).map(put)));
+    // These deletes stay in the buffer.
+    await engine.apply(WriteBatch.from(numbers(0, 1000).map(del)));
+    assert.deepEqual([await head(engine), await head(engine)], [nameOf(1000), nameOf(1000)]);
+    const cursor = engine.range({ gt: keyOf(10), lte: keyOf(1001) });
+    assert.deepEqual(
+      (await cursor.next(5)).map(([key]) => fromUtf8(key)),
+      [1000, 1001].map(nameOf),
+    );
+    await cursor.close();
+    await engine.write(WriteBatch.from([put(500)]));
+    assert.equal(await head(engine), nameOf(500));
+    await engine.write(WriteBatch.from(numbers(0, 2000).map(del)));
+    assert.deepEqual([await head(engine), await head(engine)], [undefined, undefined]);
+    await engine.write(WriteBatch.from([put(3000)]));
+    assert.equal(await head(engine), nameOf(3000));
+    assert.deepEqual(starts, ["q", ...[1000, 1000, 500, 500, 3000].map(nameOf)]);
   }));
 
 Deno.test("No row is skipped, whichever writes overlap the reads", () =>

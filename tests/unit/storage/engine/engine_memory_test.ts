@@ -5,6 +5,8 @@ import { MemoryAccount, MemoryBudget } from "../../../../src/base/memory_budget.
 import { EngineMemory } from "../../../../storage/engine/engine_memory.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { publishedAddon } from "../../../support/addons.ts";
+import { needs } from "../../../support/requirements.ts";
 
 const MIB = 2 ** 20;
 
@@ -21,8 +23,13 @@ Deno.test("memory budget: the shares of all threads leave headroom below the lim
     for (const kind of ["storage", "network"] as const) {
       const budget = new MemoryBudget({ limitBytes: limit * MIB, threads, kind });
       const sum = () =>
-        budget.consumers.reduce((all, name) => all + budget.accounts[name].limitBytes, 0);
+        budget.consumers.filter((name) => name !== "indexes").reduce(
+          (all, name) => all + budget.accounts[name].limitBytes,
+          0,
+        );
       assert.ok(sum() * threads < 0.6 * limit * MIB, `${limit} MiB, ${threads} threads`);
+      // Indexes produce no garbage, so they may use a part of that headroom.
+      assert.ok((sum() + budget.accounts.indexes.limitBytes) * threads < 0.85 * limit * MIB);
       budget.addGateway();
       assert.ok(
         sum() * threads < 0.6 * limit * MIB,
@@ -38,16 +45,16 @@ Deno.test("engine memory: the largest memtable is flushed, and writes wait for i
   const gate = Promise.withResolvers<void>();
   const leases = [0, 1, 2].map((i) => {
     const lease = memory.lease(3);
-    lease.attach(() => (flushed.push(i), gate.promise));
+    lease.attach(() => (flushed.push(i), gate.promise.then(() => lease.resize(0, 0))));
     return lease;
   });
-  leases[0]!.wrote(3 * MIB);
-  leases[1]!.wrote(6 * MIB);
+  leases[0]!.resize(3 * MIB, 0);
+  leases[1]!.resize(6 * MIB, 0);
   assert.deepEqual(flushed, []);
-  leases[2]!.wrote(2 * MIB);
+  leases[2]!.resize(2 * MIB, 0);
   assert.deepEqual(flushed, [1]);
   assert.equal(leases[0]!.admit(), undefined);
-  leases[2]!.wrote(5 * MIB);
+  leases[2]!.resize(7 * MIB, 0);
   const waiting = leases[0]!.admit();
   assert.ok(waiting !== undefined);
   gate.resolve();
@@ -62,10 +69,10 @@ Deno.test("engine memory: block caches of tables that come one by one fit the sh
   const leases = [];
   for (const partitions of [1, 8, 8, 100]) {
     const total: number = leases.length + partitions;
-    while (leases.length < total) leases.push(memory.lease(total));
+    while (leases.length < total) leases.push(memory.lease(total).reserveCache());
   }
   assert.ok(!caches.isExceeded, `${caches.usedBytes}`);
-  assert.equal(memory.lease(1000, { cacheBytes: 9 * MIB }).cacheBytes, 9 * MIB);
+  assert.equal(memory.lease(1000, { cacheBytes: 9 * MIB }).reserveCache(), 9 * MIB);
 });
 
 Deno.test("engine memory: real databases stay within the share and keep their rows", async () => {
@@ -90,21 +97,27 @@ Deno.test("engine memory: real databases stay within the share and keep their ro
   Deno.removeSync(root, { recursive: true });
 });
 
-Deno.test("engine memory: a block cache reports what it holds, not what it was granted", async () => {
-  const root = Deno.makeTempDirSync();
-  const { memory, memtables, block_cache: caches } = setUp(64 * MIB, 640 * MIB);
-  const engine = await openLevelEngine(root, { memory: memory.lease(1) });
-  const held = () => [memtables, caches].map((account) => Math.round(account.measure() / MIB));
-  const keys = Array.from({ length: 100 }, (_, i) => Uint8Array.of(1, i));
-  await engine.write(WriteBatch.from(keys.map((key) => ({ key, value: new Uint8Array(30_000) }))));
-  assert.deepEqual(held(), [3, 0]);
-  await engine.flush();
-  for (const key of keys) engine.get(key);
-  assert.deepEqual(held(), [0, 3]);
-  await engine.close();
-  assert.deepEqual(held(), [0, 0]);
-  Deno.removeSync(root, { recursive: true });
-});
+Deno.test(
+  "engine memory: a block cache reports what it holds, not what it was granted",
+  needs(publishedAddon),
+  async () => {
+    const root = Deno.makeTempDirSync();
+    const { memory, memtables, block_cache: caches } = setUp(64 * MIB, 640 * MIB);
+    const engine = await openLevelEngine(root, { memory: memory.lease(1) });
+    const held = () => [memtables, caches].map((account) => Math.round(account.measure() / MIB));
+    const keys = Array.from({ length: 100 }, (_, i) => Uint8Array.of(1, i));
+    await engine.write(
+      WriteBatch.from(keys.map((key) => ({ key, value: new Uint8Array(30_000) }))),
+    );
+    assert.deepEqual(held(), [3, 0]);
+    await engine.flush();
+    for (const key of keys) engine.get(key);
+    assert.deepEqual(held(), [0, 3]);
+    await engine.close();
+    assert.deepEqual(held(), [0, 0]);
+    Deno.removeSync(root, { recursive: true });
+  },
+);
 
 Deno.test("engine memory: background reads of large rows take turns", async () => {
   const { memory } = setUp(MIB, 8 * MIB);

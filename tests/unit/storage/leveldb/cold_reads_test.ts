@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/leveldb/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
-import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
+import { openBackends } from "../../../../storage/leveldb/current_version.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const FAST_MS = 0.004;
@@ -148,15 +148,10 @@ Deno.test("While the process reads from a disk, only a database with quick looku
 Deno.test("A fetched row needs no second lookup, and is never older than the last write", async (t) => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_cold_" });
   const engine = await openLevelEngine(dir);
-  const { getSync } = ClassicLevel.prototype;
+  const backend = openBackends.get(dir);
+  const get = backend.get.bind(backend);
   let lookups = 0;
-  ClassicLevel.prototype.getSync = function (
-    this: ClassicLevel,
-    ...args: Parameters<typeof getSync>
-  ) {
-    lookups++;
-    return getSync.apply(this, args);
-  } as typeof getSync;
+  backend.get = (key) => (lookups++, get(key));
   const [key, none] = [utf8("key"), utf8("none")];
   const put = (value: string) => engine.write(WriteBatch.from([{ key, value: utf8(value) }]));
   const read = () => fromUtf8(engine.get(key)!);
@@ -182,7 +177,6 @@ Deno.test("A fetched row needs no second lookup, and is never older than the las
       }
     });
   } finally {
-    ClassicLevel.prototype.getSync = getSync;
     await engine.close();
     Deno.removeSync(dir, { recursive: true });
   }

@@ -5,7 +5,7 @@ import { utf8 } from "../../../../src/base/bytes.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { IDLE_MS, LazyEngine } from "../../../../storage/engine/lazy_engine.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
-import { readActivity } from "../../../../storage/leveldb/level_activity.ts";
+import { readActivity } from "../../../../storage/leveldb/addon/published/level_activity.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 
 const MIB = 1024 * 1024;
@@ -13,7 +13,7 @@ const MIB = 1024 * 1024;
 Deno.test("The backlog is a full level 0, and the excess of each other level", () => {
   const backlog = (files) => {
     const stats = `  0 ${files} 40 1 0 500\n  1 3 12 2 480 470\n  2 20 90 5 900 800\n`;
-    return readActivity((name) => name === "leveldb.stats" ? stats : "", 0).backlogBytes / MIB;
+    return readActivity(stats).backlogBytes / MIB;
   };
   assert.deepEqual([backlog(3), backlog(4)], [2, 42]);
 });
@@ -33,7 +33,7 @@ Deno.test("Written bytes and stalls are counted, also across an idle close", asy
   await put("b");
   await engine.flush();
   const { inputBytes, tableBytes, stalledMs } = engine.activity();
-  assert.deepEqual([Math.round(inputBytes / MIB), tableBytes / MIB], [2, 2]);
+  assert.deepEqual([Math.round(inputBytes / MIB), Math.round(tableBytes / MIB)], [2, 2]);
   assert(stalledMs > 0);
   await engine.tick(0);
   await engine.tick(IDLE_MS);

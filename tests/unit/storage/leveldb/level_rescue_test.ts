@@ -131,7 +131,7 @@ Deno.test("LevelRescue does without a manifest, a table, and the end of another 
 Deno.test("LevelRescue knows a database of before checksums", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-rescue-" });
   const { ClassicLevel } = await import(
-    "../../../../storage/leveldb/addon/level_library.ts"
+    "../../../../storage/leveldb/addon/published/library.ts"
   );
   const views = { keyEncoding: "view", valueEncoding: "view" } as const;
   const db = new ClassicLevel<Uint8Array, Uint8Array>(dir, views);

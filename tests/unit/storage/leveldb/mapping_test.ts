@@ -1,6 +1,8 @@
 // How threads load LevelDB. A mistake there aborts the process, so these tests start one.
 
 import assert from "node:assert/strict";
+import { builtAddon } from "../../../support/addons.ts";
+import { needs } from "../../../support/requirements.ts";
 
 const LINUX = { ignore: Deno.build.os !== "linux" };
 
@@ -22,7 +24,7 @@ async function run(tmp: string, addon: string): Promise<unknown> {
 }
 
 Deno.test(
-  "Each thread loads a LevelDB of its own that maps no table file, and leaves no file behind",
+  "Each thread loads its own copy of the published addon, which maps no table file, and leaves no file behind",
   LINUX,
   async () => {
     const own = (libraries: number) => ({
@@ -31,9 +33,16 @@ Deno.test(
       libraries,
       isReported: false,
     });
-    for (const addon of ["built", "published"]) {
-      assert.deepEqual(await run("tmp", addon), [own(1), own(2), own(3)]);
-    }
+    assert.deepEqual(await run("tmp", "published"), [own(1), own(2), own(3)]);
+  },
+);
+
+Deno.test(
+  "Threads share the built addon, which needs no temporary directory",
+  needs(builtAddon),
+  async () => {
+    const shared = { isFound: true, isMapped: false, libraries: 1, isReported: false };
+    assert.deepEqual(await run("missing", "built"), [shared, shared, shared]);
   },
 );
 

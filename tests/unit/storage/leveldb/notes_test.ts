@@ -3,8 +3,10 @@
 import assert from "node:assert/strict";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
+import { publishedAddon } from "../../../support/addons.ts";
+import { needs } from "../../../support/requirements.ts";
 
-Deno.test("LevelEngine gives the room of LevelDB's notes back", async () => {
+Deno.test("LevelEngine gives the room of LevelDB's notes back", needs(publishedAddon), async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_notes_" });
   const engine = await openLevelEngine(dir);
   const key = new Uint8Array([1]);

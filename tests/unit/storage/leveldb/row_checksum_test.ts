@@ -102,7 +102,8 @@ Deno.test("A database that stops at a damaged table is read on, with what was ap
   bytes[0]! ^= 1;
   Deno.writeFileSync(path, bytes);
   await engine.write(WriteBatch.from([{ key: keyOf(8), value: utf8("new") }]));
-  await engine.compact(keyOf(0), keyOf(ROWS));
+  const compaction = engine.compact(keyOf(0), keyOf(ROWS));
+  await (isBuiltAddon ? assert.rejects(compaction, isCorruption) : compaction);
   engine.apply(WriteBatch.from([{ key: keyOf(9), value: utf8("newer") }]));
   await assert.rejects(engine.flush(), isCorruption);
   assert.equal(engine.failure?.kind, "corruption");
@@ -141,7 +142,7 @@ Deno.test("A database of before checksums is read and written as it is", async (
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-old-" });
   // What such a database begins with: the data version as one byte. Written with checksums it would have five.
   const { ClassicLevel } = await import(
-    "../../../../storage/leveldb/addon/level_library.ts"
+    "../../../../storage/leveldb/addon/published/library.ts"
   );
   const views = { keyEncoding: "view", valueEncoding: "view" } as const;
   const db = new ClassicLevel<Uint8Array, Uint8Array>(dir, views);

@@ -78,7 +78,7 @@ function storesIn(dir: string, incarnation: number, step: (what: string) => void
 async function put(store: ReplicaStore, mutation: Mutation): Promise<void> {
   const { decree } = mutation;
   store.append({ kind: "mutation", decree, payload: encodeMutation(mutation) });
-  await store.engine.apply(applyOps([mutation], decree - 1));
+  await store.engine.write(applyOps([mutation], decree - 1));
 }
 
 async function addPart(store: ReplicaStore, names: readonly string[]): Promise<void> {

@@ -1,6 +1,8 @@
 // A shard in a thread of its own: its steps, what goes wrong in it, and the signs of life.
 
 import assert from "node:assert/strict";
+import { publishedAddon } from "../../../../support/addons.ts";
+import { needs } from "../../../../support/requirements.ts";
 import type { ShardLink } from "../../../../../roles/replica/link/shard_link.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
@@ -53,21 +55,26 @@ Deno.test("ShardThread takes its steps, shows life, answers and closes", () =>
     assert.deepEqual(faults, []);
   }));
 
-Deno.test("Each ShardThread has a LevelDB of its own, with a background thread of its own", async () => {
-  const libraries = () => {
-    const maps = new Deno.Command("cat", { args: [`/proc/${Deno.pid}/maps`] }).outputSync().stdout;
-    const found = new TextDecoder().decode(maps).matchAll(/(\d+) +\S*pegasus-addons-\S*\.node/g);
-    return new Set([...found].map(([, inode]) => inode));
-  };
-  const before = libraries();
-  await withThread(() =>
-    withThread(() => {
-      // Tests beside this one are threads of the same process, and may load one, too.
-      assert.ok(libraries().difference(before).size >= 2);
-      return Promise.resolve();
-    })
-  );
-});
+Deno.test(
+  "Each ShardThread loads its own copy of the published addon",
+  needs(publishedAddon),
+  async () => {
+    const libraries = () => {
+      const maps =
+        new Deno.Command("cat", { args: [`/proc/${Deno.pid}/maps`] }).outputSync().stdout;
+      const found = new TextDecoder().decode(maps).matchAll(/(\d+) +\S*pegasus-addons-\S*\.node/g);
+      return new Set([...found].map(([, inode]) => inode));
+    };
+    const before = libraries();
+    await withThread(() =>
+      withThread(() => {
+        // Tests beside this one are threads of the same process, and may load one, too.
+        assert.ok(libraries().difference(before).size >= 2);
+        return Promise.resolve();
+      })
+    );
+  },
+);
 
 Deno.test("ShardThread reports an uncaught exception, once, and answers nothing more", () =>
   withThread(async (thread, faults) => {

@@ -10,6 +10,7 @@ import { decode } from "../../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import type { Filter } from "../../../../../src/schema/types.ts";
 import type { Row } from "../../../../../src/schema/codec/row_block.ts";
+import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { DataModel, matches, type ModelRow, REFUSED } from "./data_model.ts";
 import { FF, type Operation, operation } from "./data_operations.ts";
@@ -289,7 +290,9 @@ for (const kind of ["memory", "LevelDB"] as const) {
       fc.array(operation, { minLength: 20, maxLength: 120 }),
       fc.constantFrom(0, 0, 25),
       async (operations, defaultTtl) => {
-        const engine = kind === "LevelDB" ? await openLevelEngine(`${dir}/${number++}`) : undefined;
+        const engine = kind === "LevelDB"
+          ? new WriteBehindEngine(await openLevelEngine(`${dir}/${number++}`), { batchBytes: 0 })
+          : undefined;
         const shard = await LeadShard.start({
           envs: { default_ttl: String(defaultTtl) },
           sweepRowsPerSecond: 1000,

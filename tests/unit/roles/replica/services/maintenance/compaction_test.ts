@@ -17,7 +17,7 @@ import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 async function done(compactor: Compactor): Promise<string[]> {
   for (const end = performance.now() + 60_000;;) {
     const lines = compactor.report().split("\n");
-    if (lines.every((line) => !/ (queued|running)$/.test(line))) return lines;
+    if (lines.every((line) => !/ (queued|running)\b/.test(line))) return lines;
     assert(performance.now() < end, compactor.report());
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
@@ -68,6 +68,31 @@ Deno.test("Compactor goes on after it was told of nothing, or only of closed rep
   assert.equal(compactor.start([partition]), 1);
   const lines = await done(compactor);
   assert.match(lines[1]!, /^1\.0 finished/);
+});
+
+Deno.test("Compactor shows the progress, and cancels the running and queued compactions of a table", async () => {
+  const started = Promise.withResolvers();
+  const endless = Object.assign(new MemoryEngine(), {
+    compact: (_start, _end, { signal, progress }) =>
+      new Promise((_, reject) => {
+        signal.onabort = () => reject(signal.reason);
+        started.resolve(progress(3, 10));
+      }),
+  });
+  const replicas = new Map([
+    [partitionId(1, 0), { engine: endless }],
+    [partitionId(1, 1), { engine: endless }],
+    [partitionId(2, 0), { engine: new MemoryEngine() }],
+  ]);
+  const compactor = new Compactor(replicas, SILENT);
+  compactor.start(replicas.keys());
+  await started.promise;
+  assert.equal(compactor.report(), "1.0 running 3 of 10 bytes\n1.1 queued\n2.0 queued");
+  compactor.cancel("cancelled", (partition) => partition !== partitionId(2, 0));
+  assert.match(
+    `${await done(compactor)}`,
+    /^1.0 failed cancelled,1.1 failed cancelled,2.0 finished/,
+  );
 });
 
 const MINUTE = 60_000;

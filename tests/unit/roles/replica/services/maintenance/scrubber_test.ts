@@ -10,6 +10,7 @@ import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { Get, Put } from "../../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import type { Engine } from "../../../../../../storage/engine/engine.ts";
+import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.ts";
 import { LeadShard, WRITE_HEAD } from "../../shard_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
@@ -153,7 +154,7 @@ Deno.test("Scrubber finds a missing table, and takes merged ones for none", asyn
 
 Deno.test("The last copy serves what is whole of it, and an error for the rest", async () => {
   const dir = Deno.makeTempDirSync();
-  const engine = await openLevelEngine(dir, { compression: false });
+  const engine = new WriteBehindEngine(await openLevelEngine(dir, { compression: false }));
   const shard = await LeadShard.start({ engine });
   const { scrubber, drivers } = new Story({ bytesPerSecond: 0, intervalMs: 0 });
   const key = (sortKey: string) => encodeKey(utf8("h"), utf8(sortKey));

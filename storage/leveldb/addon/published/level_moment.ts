@@ -18,17 +18,11 @@ export class LevelMoment<S> {
   #snapshot: S | undefined;
   #isWriting = false;
   #holds = 0;
-  #isOver = false;
   /** Lets the next write go. */
   #resume: (() => void) | undefined;
 
   constructor(db: Snapshots<S>) {
     this.#db = db;
-  }
-
-  /** Whether a snapshot is open. */
-  get isHeld(): boolean {
-    return this.#holds > 0;
   }
 
   /** Makes an iterator of the rows as they are now. */
@@ -43,7 +37,7 @@ export class LevelMoment<S> {
 
   /** Runs a write, one at a time, as soon as writes are not held up. */
   async write(run: () => Promise<void>): Promise<void> {
-    while (this.#holds > 0 && !this.#isOver) {
+    while (this.#holds > 0) {
       await new Promise<void>((resume) => this.#resume = resume);
     }
     this.#letGo();
@@ -63,12 +57,6 @@ export class LevelMoment<S> {
       if (isHeld && --this.#holds === 0) this.#resume?.();
       isHeld = false;
     };
-  }
-
-  /** Nothing is held up any more: the database closes. */
-  end(): void {
-    this.#isOver = true;
-    this.#resume?.();
   }
 
   /** Only the native snapshot: the object around it stays as it is for the iterators that refer to it. */

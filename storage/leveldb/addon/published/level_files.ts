@@ -1,13 +1,10 @@
 // The files of a LevelDB, as its directory shows them and as far as the engine's promises depend on them.
 
-import { EngineError, type EngineErrorKind } from "../engine/engine.ts";
-import { engineError } from "./level_errors.ts";
+import { EngineError, type EngineErrorKind } from "../../../engine/engine.ts";
+import { engineError, fileErrorKind } from "../../level_errors.ts";
 
 /** LevelDB removes what a crash leaves of such a name. */
 const PROBE = "000000.dbtmp";
-
-/** The disk has no room for a file, or the process, or the machine, may not open another one. */
-const NO_FILE = new Set(["ENOSPC", "EDQUOT", "EMFILE", "ENFILE"]);
 
 /** What LevelDB notes about its work may take so many bytes of the disk. */
 const NOTES_BYTES_MAX = 256 * 1024;
@@ -41,7 +38,7 @@ export function logFilesOf(dir: string): string[] {
     const files = [...Deno.readDirSync(dir)].filter((entry) => entry.isFile);
     return files.map((entry) => entry.name).filter((name) => name.endsWith(".log"));
   } catch (error) {
-    throw new EngineError(kindOf(error), `Cannot list "${dir}": ${String(error)}`, {
+    throw new EngineError(fileErrorKind(error), `Cannot list "${dir}": ${String(error)}`, {
       cause: error,
     });
   }
@@ -72,11 +69,6 @@ function whyNoFile(dir: string): EngineErrorKind | undefined {
     Deno.removeSync(`${dir}/${PROBE}`);
     return undefined;
   } catch (error) {
-    return kindOf(error);
+    return fileErrorKind(error);
   }
-}
-
-/** What the file system refused: a file that there may not be now, or something else. */
-export function kindOf(error: unknown): EngineErrorKind {
-  return NO_FILE.has(String((error as { code?: unknown }).code)) ? "noFile" : "io";
 }
