@@ -3,17 +3,19 @@
 
 import { EndSignals } from "../../../roles/tools/bench/end_signals.ts";
 import { describeMachine } from "../../../roles/tools/bench/report.ts";
+import { Values } from "../../../roles/tools/bench/row_layout.ts";
 import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
+import { jsonValues } from "./json_values.ts";
 import { catchUp, type PhaseResult, PHASES, runPhase } from "./phases.ts";
 import { fill, kvrocks, VALUE_BYTES, withPegasus, type WithStore } from "./stores.ts";
 
 const STORES: Readonly<Record<string, WithStore>> = {
-  "pegasus": (mebibytes, use) => withPegasus(1, mebibytes, use),
+  "pegasus": (...setup) => withPegasus(1, ...setup),
   "kvrocks": kvrocks(false),
   "kvrocks-sync": kvrocks(true),
-  "pegasus-3": (mebibytes, use) => withPegasus(3, mebibytes, use),
+  "pegasus-3": (...setup) => withPegasus(3, ...setup),
 };
 
 const USAGE: Usage = {
@@ -26,6 +28,8 @@ const USAGE: Usage = {
       help: `some of the workloads ${Object.keys(PHASES).join(", ")} (all)`,
     },
     "--seconds": { value: "M", help: "duration of each workload at its highest rate (120)" },
+    "--rate": { value: "N", help: "operations per second at which latency is measured (3000)" },
+    "--compressible": { value: "", help: "store JSON documents instead of random bytes" },
     "--memory": { value: "N", help: "MiB for each server, including the page cache (360)" },
     "--times": { value: "M", help: "size of the data relative to that memory (10)" },
     "--json": { value: "", help: "print one JSON object per result" },
@@ -40,6 +44,10 @@ const phases = namesOf(USAGE, given, "--only", Object.keys(PHASES));
 const mebibytes = number("--memory", 360);
 const records = Math.round(number("--times", 10) * mebibytes * 1024 * 1024 / VALUE_BYTES);
 const seconds = number("--seconds", 120);
+const fixedRate = number("--rate", 3000);
+const values = given.flags.has("--compressible")
+  ? jsonValues(VALUE_BYTES)
+  : new Values(VALUE_BYTES);
 const isJson = given.flags.has("--json");
 const { signal } = new EndSignals();
 
@@ -47,7 +55,7 @@ const { signal } = new EndSignals();
 const firstRates = new Map<string, number>();
 
 function print(store: string, workload: string, result: PhaseResult): void {
-  const { rate, catchUpSeconds, cpuUs, p99Ms, halfRateP99Ms } = result;
+  const { rate, catchUpSeconds, cpuUs, p99Ms, fixed } = result;
   if (!firstRates.has(workload)) firstRates.set(workload, rate);
   const ratio = firstRates.get(workload)! / rate;
   if (isJson) return console.log(JSON.stringify({ store, workload, ...result, ratio }));
@@ -56,18 +64,20 @@ function print(store: string, workload: string, result: PhaseResult): void {
     store,
     workload,
     ...counts,
-    p99Ms.toFixed(1),
-    halfRateP99Ms.toFixed(1),
     ratio.toFixed(2),
+    ...[p99Ms, fixed.readP50Ms, fixed.readP99Ms, fixed.writeP99Ms].map((ms) =>
+      ms?.toFixed(1) ?? ""
+    ),
+    fixed.cpuUs.toFixed(0),
   );
 }
 
 await buildAddonIfPossible();
 console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], records, seconds }));
 if (!isJson) {
-  const latencies = ["P99, ms", "P99 at half the rate, ms"];
-  const columns = ["op/s", "Catch-up, s", "CPU, µs/op", ...latencies, `Ratio of ${stores[0]}`];
-  printHeader(["Store", "Workload"], columns);
+  const highest = ["op/s", "Catch-up, s", "CPU, µs/op", `Ratio of ${stores[0]}`, "P99, ms"];
+  const fixed = [`At ${fixedRate}/s: read P50`, "Read P99", "Write P99", "CPU, µs/op"];
+  printHeader(["Store", "Workload"], [...highest, ...fixed]);
 }
 try {
   for (const name of stores) {
@@ -75,9 +85,9 @@ try {
       await fill(store, records, signal);
       await catchUp(store, signal);
       for (const phase of phases) {
-        print(name, phase, await runPhase(store, phase, { records, seconds, signal }));
+        print(name, phase, await runPhase(store, phase, { records, seconds, signal }, fixedRate));
       }
-    });
+    }, values);
   }
 } catch (error) {
   if (signal.aborted) Deno.exit(signal.reason.exitCode);

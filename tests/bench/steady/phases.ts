@@ -1,5 +1,5 @@
 // Runs one workload on a store at its highest rate, charges it for the compactions that it leaves behind, and then measures
-// the latency at half of that rate.
+// the latency at a fixed rate, which is the same for all stores.
 
 import { Runner, type RunResult } from "../../../roles/tools/bench/runner.ts";
 import { type Target, type Workload, WORKLOADS } from "../../../roles/tools/bench/workload.ts";
@@ -15,6 +15,7 @@ const QUIET_BYTES = 2 * 1024 * 1024;
 /** The workloads in their order. Sets come first, so that the others meet the files that random writes leave. */
 export const PHASES: Readonly<Record<string, Workload>> = {
   set: WORKLOADS.set!,
+  mixed: { ...WORKLOADS.set!, mix: { get: 0.5, set: 0.5 } },
   a: WORKLOADS.a!,
   b: WORKLOADS.b!,
   get: WORKLOADS.get!,
@@ -37,7 +38,13 @@ export interface PhaseResult {
   /** The servers' CPU time per operation, including the time to catch up. */
   readonly cpuUs: number;
   readonly p99Ms: number;
-  readonly halfRateP99Ms: number;
+  /** At the fixed rate. A latency is absent if the workload lacks that kind of operation. */
+  readonly fixed: {
+    readonly cpuUs: number;
+    readonly readP50Ms?: number;
+    readonly readP99Ms?: number;
+    readonly writeP99Ms?: number;
+  };
 }
 
 let expiringRows = 0;
@@ -83,16 +90,28 @@ export async function catchUp(store: Store, signal: AbortSignal): Promise<number
   }
 }
 
-export async function runPhase(store: Store, name: string, extent: Extent): Promise<PhaseResult> {
+export async function runPhase(
+  store: Store,
+  name: string,
+  extent: Extent,
+  fixedRate: number,
+): Promise<PhaseResult> {
   const workload = PHASES[name]!;
   const cpuBefore = cpuUs(store.pids());
   const full = await runWorkload(store, workload, 0, extent, name);
   const catchUpSeconds = await catchUp(store, extent.signal);
   const rate = full.operations / (full.seconds + catchUpSeconds);
   const cpu = (cpuUs(store.pids()) - cpuBefore) / full.operations;
-  const shorter = { ...extent, seconds: extent.seconds / 6 };
-  const half = await runWorkload(store, workload, rate / 2, shorter, `half ${name}`);
+  const shorter = { ...extent, seconds: extent.seconds / 2 };
+  const fixedBefore = cpuUs(store.pids());
+  const paced = await runWorkload(store, workload, fixedRate, shorter, `fixed ${name}`);
   await catchUp(store, extent.signal);
-  const [p99Ms, halfRateP99Ms] = [full.latency.p99 / 1000, half.latency.p99 / 1000];
-  return { rate, catchUpSeconds, cpuUs: cpu, p99Ms, halfRateP99Ms };
+  const { get: reads, set, incr } = paced.byOperation;
+  const writes = set ?? incr;
+  const fixed = {
+    cpuUs: (cpuUs(store.pids()) - fixedBefore) / paced.operations,
+    ...reads && { readP50Ms: reads.p50 / 1000, readP99Ms: reads.p99 / 1000 },
+    ...writes && { writeP99Ms: writes.p99 / 1000 },
+  };
+  return { rate, catchUpSeconds, cpuUs: cpu, p99Ms: full.latency.p99 / 1000, fixed };
 }

@@ -23,7 +23,11 @@ export interface Store {
 }
 
 /** Runs `use` with an empty store whose servers each have so many MiB, including the page cache; 0 means no limit. */
-export type WithStore = (mebibytes: number, use: (store: Store) => Promise<void>) => Promise<void>;
+export type WithStore = (
+  mebibytes: number,
+  use: (store: Store) => Promise<void>,
+  values: Pick<Values, "next">,
+) => Promise<void>;
 
 /** A pegasus cluster, whose first server can be restarted. */
 export interface OwnStore extends Store {
@@ -40,6 +44,7 @@ export async function withPegasus(
   replicas: number,
   mebibytes: number,
   use: (store: OwnStore) => Promise<void>,
+  values: Pick<Values, "next"> = new Values(VALUE_BYTES),
 ): Promise<void> {
   const limits = new MemoryLimits(mebibytes * MIB);
   const names = Array.from({ length: replicas }, (_, i) => `r${i + 1}`);
@@ -59,7 +64,6 @@ export async function withPegasus(
       await cluster.createTable("rows", 8, replicas);
       await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
       const table = client.table("rows");
-      const values = new Values(VALUE_BYTES);
       await use({
         cluster,
         pids: () => names.map((name) => cluster.pidOf(name)),
@@ -84,8 +88,10 @@ export async function withPegasus(
  * only several connections give it parallel reads and group commits.
  */
 export function kvrocks(isSyncing: boolean): WithStore {
-  return async (mebibytes, use) => {
+  return async (mebibytes, use, values) => {
     const settings = [`rocksdb.write_options.sync ${isSyncing ? "yes" : "no"}`];
+    // By default it does not compress, which is its best setting for random bytes.
+    if (!(values instanceof Values)) settings.push("rocksdb.compression snappy");
     const server = await startKvrocks("single", undefined, mebibytes, settings);
     const limits = new MemoryLimits(mebibytes * MIB);
     const idle: RespClient[] = [];
@@ -93,7 +99,6 @@ export function kvrocks(isSyncing: boolean): WithStore {
       const client = idle.pop() ?? await RespClient.connect(server.addresses[0]!);
       return await client.command(...words).finally(() => idle.push(client));
     };
-    const values = new Values(VALUE_BYTES);
     try {
       for (const pid of server.pids) limits.take(pid);
       await use({
