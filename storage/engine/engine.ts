@@ -80,8 +80,10 @@ export interface RowMemory {
   begin(from: Uint8Array): void;
 }
 
-/** Observes and stops a manual compaction. */
+/** Limits, observes and stops a manual compaction. */
 export interface CompactionControl {
+  /** Only the levels above this one need to be merged into it. */
+  readonly intoLevel?: number;
   /** Stops it, keeping the files that it has completed. The compaction then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
   /** Receives how many bytes of the range's SST files have been rewritten. */

@@ -2,7 +2,7 @@
 // manifest, which may have megabytes of history, is not parsed. docs/internals/storage.md, "Hard-link copies".
 
 import type { Backend, PinnedVersion } from "./backend.ts";
-import { readVersion } from "./level_manifest.ts";
+import { type LevelVersion, readVersion } from "./level_manifest.ts";
 
 /** The open databases of this thread, by their directories. */
 export const openBackends: Map<string, Pick<Backend, "pin">> = new Map();
@@ -10,4 +10,11 @@ export const openBackends: Map<string, Pick<Backend, "pin">> = new Map();
 /** Lists the files, and keeps them from being deleted if the database can do that. */
 export function pinVersion(dir: string): PinnedVersion {
   return openBackends.get(dir)?.pin() ?? { version: readVersion(dir) };
+}
+
+/** Lists the files, which may be compacted at any time. */
+export function currentVersion(dir: string): LevelVersion {
+  const { version, release } = pinVersion(dir);
+  release?.();
+  return version;
 }

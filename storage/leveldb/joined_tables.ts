@@ -2,17 +2,16 @@
 // reads by key, ranges and compactions agree, because the run is above everything older in both orders that LevelDB
 // has: by level, and by sequence. docs/internals/storage.md, "Bulk-load ingestion".
 
-import { inParallel, sleep } from "../../src/base/async.ts";
-import { compareBytes } from "../../src/base/bytes.ts";
+import { inParallel } from "../../src/base/async.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import type { Database } from "../engine/engine.ts";
+import { currentVersion } from "./current_version.ts";
 import { LINKS_AT_ONCE } from "./table_links.ts";
 import { linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
 import {
   type LevelTable,
   levelTableEntry,
   type LevelVersion,
-  readVersion,
   tableFileName,
   tablesOf,
   userKey,
@@ -56,7 +55,8 @@ export async function joinAnyTables(
     if (problem === undefined) return;
     if (problem.kind === "deep") {
       const { newest } = problem;
-      await old!.engine.compact(...(isFolded ? ALL : [newest, newest] as const));
+      if (isFolded) await old!.engine.compact(...ALL, { intoLevel: 2 });
+      else await old!.engine.compact(newest, newest, { intoLevel: 1 });
       await old!.engine.flush();
       isFolded = true;
     } else {
@@ -75,31 +75,22 @@ export type JoinProblem =
   | { readonly kind: "older"; readonly lastSequence: number }
   /**
    * The database has more sorted runs than there are levels below. Compacting one key of the newest merges all of level
-   * 0 into level 1, which takes a moment; if that is not enough, compact everything.
+   * 0 into level 1, which takes a moment; if that is not enough, level 1 is merged into level 2.
    */
   | { readonly kind: "deep"; readonly newest: Uint8Array };
 
-/** With more levels in use a database is merged before it takes tables in: until then some of level 0 will come. */
-const LEVELS_MAX = 3;
-/** Tables of one slice, and the pause behind it: all databases of a shard share one compaction thread. */
-const SLICE_TABLES = 16;
-const SLICE_PAUSE_MS = 100;
+/** Writes soon refill the levels above this one. */
+const STABLE_LEVEL = 3;
 
-/** Merges a database that has too many levels for {@link joinAnyTables} to be quick, slice by slice; it goes on. */
+/**
+ * Empties the upper levels of a serving database if all lower ones are in use, so that {@link joinAnyTables} finds a free level.
+ * That rewrites about 1 GB at most, whatever the size of the database.
+ */
 export async function makeShallow({ path, engine }: OldTables): Promise<void> {
-  const tables = tablesOf(readVersion(path));
-  const levels = Map.groupBy(tables.filter(({ level }) => level > 0), ({ level }) => level);
-  if (levels.size <= LEVELS_MAX) return;
-  const [largest] = [...levels.values()].sort((a, b) => b.length - a.length);
-  const starts = largest!.map(({ smallest }) => userKey(smallest))
-    .sort(compareBytes);
-  let from: Uint8Array = ALL[0];
-  for (let at = SLICE_TABLES; at < starts.length; at += SLICE_TABLES) {
-    await engine.compact(from, starts[at]!);
-    from = starts[at]!;
-    await sleep(SLICE_PAUSE_MS);
-  }
-  await engine.compact(from, ALL[1]);
+  const levels = tablesOf(currentVersion(path)).map(({ level }) => level);
+  const stable = new Set(levels.filter((level) => level >= STABLE_LEVEL));
+  if (stable.size <= LEVEL_MAX - STABLE_LEVEL) return;
+  await engine.compact(...ALL, { intoLevel: STABLE_LEVEL });
 }
 
 /**

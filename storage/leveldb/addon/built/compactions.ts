@@ -53,7 +53,7 @@ export class Compactions {
 
   /** Merges a range level by level into its deepest one, and then rewrites the files there that no merge has touched. */
   async compact(start: Uint8Array, end: Uint8Array, control: CompactionControl): Promise<void> {
-    const { signal, progress } = control;
+    const { signal, progress, intoLevel = Infinity } = control;
     const { handle } = this.#db;
     this.#check(signal);
     const range: FileRange = [start, end, measure(handle).nextFile];
@@ -68,7 +68,7 @@ export class Compactions {
     signal?.addEventListener("abort", interrupt);
     try {
       // Automatic compactions can move rows to a deeper level meanwhile.
-      for (let level = 0; level <= survey().deepest; level++) {
+      for (let level = 0; level < intoLevel && level <= survey().deepest; level++) {
         await this.#pass(range, level, level === survey().deepest, signal, stepped);
       }
     } finally {

@@ -10,6 +10,7 @@ import {
   joinTables,
   makeShallow,
 } from "../../../../storage/leveldb/joined_tables.ts";
+import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
@@ -166,9 +167,9 @@ Deno.test("Run after run is taken in, and the database never has too many levels
       await engine.flush();
       const counted = {
         flush: () => engine.flush(),
-        compact: (start: Uint8Array, end: Uint8Array) => {
+        compact: (start: Uint8Array, end: Uint8Array, control) => {
           if (start !== end) whole++;
-          return engine.compact(start, end);
+          return engine.compact(start, end, control);
         },
       };
       Deno.mkdirSync(`${dir}/${night}`);
@@ -177,6 +178,11 @@ Deno.test("Run after run is taken in, and the database never has too many levels
       await engine.close();
       engine = await openLevelEngine(`${dir}/${night}`, OPTIONS);
       assert.deepEqual(await contentOf(engine), expected, `night ${night}`);
+    }
+    if (isBuiltAddon) {
+      const first = new Set([...Deno.readDirSync(`${dir}/2`)].map(({ name }) => name));
+      const kept = engine.tableFiles().filter((path) => first.has(path.split("/").pop()));
+      assert.notDeepEqual(kept, [], "The oldest files were never rewritten");
     }
     await engine.close();
     assert.equal(whole, 0, "Nothing was compacted as a whole while writes waited");
