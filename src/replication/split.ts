@@ -62,7 +62,10 @@ export function continueSplit(s: ReplicaState): void {
   const split = s.primary?.split;
   if (split === undefined) return;
   const limitMs = split.phase === "preparing" ? PREPARE_MS_MAX : s.settings.splitPauseMs;
-  if (s.now - split.since > limitMs) return giveUp(s, waitingFor(s));
+  if (s.now - split.since > limitMs) {
+    const advice = split.phase === "preparing" ? "" : "; if this repeats, raise split-pause";
+    return giveUp(s, waitingFor(s) + advice);
+  }
   if (split.phase === "holding") {
     if (s.applied < s.list.maxPrepared) return;
     split.phase = "cutting";

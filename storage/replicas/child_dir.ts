@@ -95,6 +95,9 @@ export class ChildMaker {
     const to = enginePath(stage.path, stage.generation);
     if (cut.decree === 0) {
       await engine.makeFiles();
+      await this.#copy(parent.enginePath, to, false);
+      // The cut, during which writes pause, then flushes and links only what is written from now on.
+      await engine.flush();
       return await this.#copy(parent.enginePath, to, false);
     }
     const birth = {

@@ -89,7 +89,10 @@ Deno.test("A cut that a member does not end is given up in time, and a later one
   assert.equal(group.reply("held"), undefined);
   group.pass(group.settings.splitPauseMs + 100);
   assert.equal(group.reply("held")?.error, Err.OK);
-  assert.equal(group.core("A").report().splitProblem, "no response in time from C");
+  assert.equal(
+    group.core("A").report().splitProblem,
+    "no response in time from C; if this repeats, raise split-pause",
+  );
   group.member("C").holdCuts = false;
   ask(group);
   group.pass(100);
@@ -106,7 +109,10 @@ Deno.test("A cut whose last answer comes after the pause is given up, and its pr
   group.now += group.settings.splitPauseMs + 1;
   endCut(group);
   assert.equal(group.config.count, 0);
-  assert.equal(group.core("A").report().splitProblem, "the last response arrived too late");
+  assert.equal(
+    group.core("A").report().splitProblem,
+    "the last response arrived too late; if this repeats, raise split-pause",
+  );
 });
 
 Deno.test("A log hold that begins during a cut counts as kept only when the cut is over", () => {

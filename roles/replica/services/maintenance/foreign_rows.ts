@@ -6,7 +6,7 @@
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
-import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
+import { closedError, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { RowBudget, walkIn, type WalkOptions } from "./row_walk.ts";
@@ -22,15 +22,15 @@ interface Pass {
   after: Uint8Array | undefined;
   isOver: boolean;
   removed: number;
-  /** Removed since the last compaction, and from which key on. */
+  /** The bytes of the rows that were visited since the last compaction, and the first of their keys. */
   uncompacted: number;
   compactFrom: Uint8Array;
 }
 
 /** Mutations on their way from which on a replica counts as busy. */
 const BUSY_MUTATIONS = 8;
-/** Removed rows worth rewriting their range. The database rewrites in one thread for all replicas: little at a time. */
-const COMPACT_ROWS = 5000;
+/** Each compaction also rewrites level 0 and the files at its edges, so its range must be much larger than those. */
+const COMPACT_BYTES = 256 * 1024 * 1024;
 
 /** Starts the removal of a shard. */
 export function startForeignRows(host: ShardHost): ShardService {
@@ -44,7 +44,7 @@ class ForeignRows implements ShardService {
   readonly #passes = new Map<PartitionId, Pass | undefined>();
   readonly #budget: RowBudget;
   #step: Promise<void> | undefined;
-  #closed = false;
+  readonly #closing = new AbortController();
 
   constructor(options: WalkOptions) {
     this.#options = options;
@@ -59,7 +59,7 @@ class ForeignRows implements ShardService {
   /** Does what the rate allows, in the background. Call it every 20 to 100 ms. */
   tick(): void {
     const { rowsPerSecond, clock } = this.#options;
-    if (rowsPerSecond === 0 || this.#closed) return;
+    if (rowsPerSecond === 0 || this.#closing.signal.aborted) return;
     this.#budget.earn(clock.now().mono);
     const { rows } = this.#budget;
     if (this.#step !== undefined || rows === 0) return;
@@ -75,7 +75,7 @@ class ForeignRows implements ShardService {
 
   /** Begins nothing more; resolves when nothing runs. */
   async close(): Promise<void> {
-    this.#closed = true;
+    this.#closing.abort(closedError());
     await this.#step;
   }
 
@@ -111,18 +111,18 @@ class ForeignRows implements ShardService {
       };
       this.#passes.set(partition, pass);
     }
-    if (pass.uncompacted >= COMPACT_ROWS) await this.#compact(pass);
+    if (pass.uncompacted >= COMPACT_BYTES) await this.#compact(pass);
     else if (pass.isOver) await this.#finish(driver, pass);
     else {
       const foreign = new WriteBatch();
-      const last = await this.#budget.step(pass.engine, pass.after, rows, (key) => {
+      const last = await this.#budget.step(pass.engine, pass.after, rows, (key, stored) => {
+        pass.uncompacted += key.length + stored.length;
         if (!guard.ownsKey(key)) foreign.delete(key);
       });
       // After one more split its rows are others.
       if (!isSame(pass, driver)) return;
       if (foreign.count > 0) await pass.engine.write(foreign);
       pass.removed += foreign.count;
-      pass.uncompacted += foreign.count;
       pass.isOver = last === undefined;
       pass.after = last ?? pass.after;
     }
@@ -133,11 +133,11 @@ class ForeignRows implements ShardService {
     const end = pass.after ?? USER_KEYS_END;
     pass.uncompacted = 0;
     pass.compactFrom = end;
-    await pass.engine.compact(start, end);
+    await pass.engine.compact(start, end, { signal: this.#closing.signal });
   }
 
   async #finish(driver: Replica, pass: Pass): Promise<void> {
-    await pass.engine.compact(pass.compactFrom, USER_KEYS_END);
+    await pass.engine.compact(pass.compactFrom, USER_KEYS_END, { signal: this.#closing.signal });
     await pass.engine.flush();
     if (!isSame(pass, driver)) return;
     await driver.foreignRowsGone();

@@ -9,6 +9,7 @@ import { startForeignRows } from "../../../../../../roles/replica/services/maint
 import type { ShardHost } from "../../../../../../roles/replica/service.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
+import { waitFor } from "../../../../../support/wait.ts";
 
 const PARTITION = partitionId(1, 0);
 const keyOf = (name: string) => encodeKey(utf8(name), utf8(""));
@@ -57,4 +58,28 @@ Deno.test("Rows of the other half are not gone where tables from outside are bei
   assert.equal(engine.get(keyOf("other")), undefined);
   assert.notEqual(engine.get(keyOf("own")), undefined);
   await removal.close!();
+});
+
+Deno.test("The cleanup of small rows compacts a small replica once, and a shutdown interrupts that", async () => {
+  const engine = new MemoryEngine();
+  const keys = Array.from({ length: 12_000 }, (_, i) => keyOf(`${100_000 + i}`));
+  await engine.write(WriteBatch.from(keys.map((key) => ({ key, value: utf8("v") }))));
+  let [mono, isCompacting] = [0, false];
+  engine.compact = (_start, _end, { signal }) => {
+    isCompacting = true;
+    return new Promise((_, reject) => signal.onabort = () => reject(signal.reason));
+  };
+  const guard = { hasForeignRows: true, count: 2, ownsKey: () => false };
+  const core = { report: () => ({ maxPrepared: 5, applied: 5, durable: 5 }) };
+  const driver = { partition: PARTITION, isMember: true, guard, core, store: { engine } };
+  const removal = startForeignRows({
+    ...{ logger: SILENT, shardCount: 1, lease: { held: true } },
+    clock: { now: () => ({ mono, wall: mono }) },
+    drivers: new Map([[PARTITION, driver]]),
+    settings: { splits: { splitRemoveRowsPerSecond: 100_000 } },
+  });
+  removal.command({ kind: "spareHalf", partition: PARTITION });
+  await waitFor("the compaction", () => (mono += 100, removal.tick(), isCompacting));
+  assert.equal(engine.get(keys.at(-1)), undefined);
+  await removal.close();
 });
