@@ -72,7 +72,7 @@ Deno.test(
 );
 
 Deno.test(
-  "Indexes stay within their share, and the server warns once if they do not fit",
+  "Indexes shrink to their share under memory pressure, and the server warns once if they do not fit",
   BUILT,
   async () => {
     const { indexes } = threadMemory.accounts;
@@ -88,14 +88,18 @@ Deno.test(
     interval();
     assert.deepEqual(warnings, []);
     assert(indexes.measure() > FILES * ROWS * 5, "the indexes and filters are charged");
-    indexes.limitBytes = indexes.measure() / 2;
-    service.tick();
+    const shareBytes = indexes.limitBytes = 0.6 * indexes.measure();
+    interval();
+    assert.equal(db.readAll().indexes, 0, "without pressure, they may exceed their share");
+    threadMemory.rescale(0.4);
+    indexes.limitBytes = shareBytes;
+    for (let i = 0; i < 200; i++) service.tick();
     await waitFor("the cache to shrink", () => indexes.measure() <= indexes.limitBytes);
     interval();
     interval();
     assert(indexes.measure() <= indexes.limitBytes);
     assert.match(warnings.join("\n"), /^.*do not fit in memory; raise memory-limit$/);
     contribute(threadMemory, undefined);
-    threadMemory.configure(threadMemory.plan);
+    threadMemory.rescale(1);
   },
 );
