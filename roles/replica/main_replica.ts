@@ -55,7 +55,7 @@ import { NodeDriver } from "./control/node_driver.ts";
 import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";
 import { startShardThread } from "./control/shard_thread.ts";
-import { makeMemory, timeIn, Watch } from "./link/shared_memory.ts";
+import { makeMemory, makePaces, timeIn, Watch } from "./link/shared_memory.ts";
 
 /** What a replica server is started with. */
 export interface ReplicaOptions {
@@ -175,6 +175,7 @@ class ReplicaServer implements RunningReplica {
   readonly #disks: DiskWatch;
   readonly #syncProbe: SyncProbe;
   readonly #shards: ShardLink[] = [];
+  readonly #paces = makePaces();
   readonly #memory: SharedArrayBuffer;
   readonly #lease: LeaseGate;
   readonly #time: ClusterTime;
@@ -300,6 +301,7 @@ class ReplicaServer implements RunningReplica {
       shardCount: this.#shardCount,
       storage: this.#dirs.plan,
       settings: this.#settings,
+      paces: this.#paces,
       listen: shard === 0 ? listen : `${listen.slice(0, listen.lastIndexOf(":"))}:${port}`,
       security,
       dialMap,

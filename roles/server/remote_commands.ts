@@ -46,8 +46,7 @@ const SETTINGS_BY_OLD_NAME: Readonly<Record<string, string>> = {
 };
 
 const BALANCER = "the balancer has no such switch: use set_meta_level and balance in the shell";
-const PACE = "re-replication has no rate limit, only a limit on concurrent replicas per server: " +
-  "config-set add-secondary-max on the meta servers";
+const PACE = "config-set copy-bytes-per-second";
 const COUNTERS = "metrics PART prints the metrics whose names contain PART";
 
 /** Commands of the original that are not here, and what to do instead. */

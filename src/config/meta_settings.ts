@@ -1,7 +1,7 @@
 // Settings of meta servers. settings.ts joins all groups and explains names.
 
 import { stopTimeout } from "./common_settings.ts";
-import { bool, choice, duration, hostPort, int, path, text } from "./field.ts";
+import { bool, choice, duration, hostPort, int, orAuto, path, text } from "./field.ts";
 import { group } from "./group.ts";
 
 /** Where the state of meta is: a setting of meta servers and of the onebox. */
@@ -113,13 +113,15 @@ export const PLACEMENT = group("Placement", ["meta"], {
     reload: true,
     doc: "Interval between checks for partitions that need repair",
   }),
-  replicaAssignDelayMs: duration({
+  replicaAssignDelayMs: orAuto(duration({
     default: "30s",
     min: "0",
     max: "10d",
     reload: true,
-    doc: "Time to wait for a lost secondary to return before it is replaced on another server",
-  }),
+    doc: "Time to wait for a lost secondary to return before it is replaced on another server; " +
+      "auto is 30s, or 7m if the server is down, the replica has at least 64 MiB, and its partition " +
+      "has two other members and accepts writes",
+  })),
   proposalGiveUpMs: duration({
     default: "10s",
     min: "100ms",

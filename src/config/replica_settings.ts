@@ -218,6 +218,14 @@ export const REPLICATION = group("Replication", ["replica"], {
     max: "1m",
     doc: "Retry interval for a learner",
   }),
+  copyBytesPerSecond: bytes({
+    default: "64MiB",
+    min: "0B",
+    max: "64GiB",
+    reload: true,
+    doc: "Rate limit for the replica copies that a server sends, and separately for those that " +
+      "it receives; 0B means unlimited",
+  }),
   checkpointIntervalMs: duration({
     default: "1m",
     min: "100ms",

@@ -15,6 +15,7 @@ import type { FailureDetector } from "./state/failure_detector.ts";
 import type { MetaAnswer } from "./state/io.ts";
 import { allows } from "./state/levels.ts";
 import { levelNow, levelText, type MetaState, type Reign } from "./state/meta_state.ts";
+import { copiesOf } from "./state/replica_copies.ts";
 import { TableCounts } from "./state/table_counts.ts";
 
 /** An obstacle that a server reports, or one of meta's own: `dead` and `noPrimary`. */
@@ -148,6 +149,7 @@ export function healthRow(
     writeUnhealthy: unwritable.length,
     readUnhealthy,
     writeProblems: table.info.status === "available" ? explain(s, reign, unwritable) : [],
+    copies: copiesOf(reign.cluster, table.info.tableId),
   };
 }
 

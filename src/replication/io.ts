@@ -452,6 +452,8 @@ export interface ReplicaSettings {
   readonly idleCommitMs: number;
   readonly reconfigureResendMs: number;
   readonly learnRetryMs: number;
+  /** The rate limit of a server for replica copies. @default 0: unlimited */
+  readonly copyBytesPerSecond?: number;
   /** A checkpoint is taken after so long, or so many decrees, if anything was applied. */
   readonly checkpointIntervalMs: number;
   readonly checkpointDecrees: number;

@@ -89,6 +89,7 @@ import { continueSplit, onChildCut, startCut, tickSplit } from "./split.ts";
 import { onTailQuery, onTailReport, tickTailCheck } from "./tail_check.ts";
 import {
   isQuiet,
+  logStart,
   onGroupCheckReply,
   onLearn,
   onLearnCompletion,
@@ -340,6 +341,7 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
       restarted: s.restarted,
       count: s.count,
       splitProblem: s.splitProblem,
+      ...(s.status === "primary" ? { logStart: logStart(s) } : undefined),
     };
   }
 

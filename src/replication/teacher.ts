@@ -217,6 +217,14 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
   reply(s, message, { source: logged ? "log" : "image" });
 }
 
+/** The first decree from which {@link onLearn} offers the log to a learner that has everything before it. */
+export function logStart(s: ReplicaState): Decree {
+  const logged = Math.min(s.logFirstDecree(), s.durable + 1);
+  // The learner compares its last mutation with the one in the log, unless it lacks nothing.
+  const first = Math.max(logged, s.splitDecree + 1, s.sessions.ingested.decree) + 1;
+  return Math.min(first, s.applied + 1);
+}
+
 /** The process of a server has started again: what it said as a learner is void (§12.2), and its disk may hold less. */
 export function onRestartOf(s: ReplicaState, node: NodeId): void {
   const learner = s.learners.get(node);

@@ -5,6 +5,7 @@ import {
   bytes,
   choice,
   dict,
+  type Field,
   i53,
   list,
   type Of,
@@ -82,8 +83,20 @@ export type NodeAddress = Of<typeof nodeAddress>;
 export const replicaStatus = choice("inactive", "error", "primary", "secondary", "learner");
 export type ReplicaStatus = Of<typeof replicaStatus>;
 
+/** The progress of a learner. */
+export const copyFields = {
+  /** A copy is queued until its primary has sent the earlier snapshots to the same server. */
+  phase: choice("queued", "snapshot", "log"),
+  bytesDone: u53,
+  /** An estimate; 0 if it is unknown. */
+  bytesAll: u53,
+  bytesPerSecond: u53,
+};
+const copyReport = struct(copyFields);
+export type CopyReport = Of<typeof copyReport>;
+
 /** What a server reports about one replica it stores. */
-export const replicaReport = struct({
+const reportStruct = struct({
   partition: u53,
   ballot: u53,
   status: replicaStatus,
@@ -109,8 +122,14 @@ export const replicaReport = struct({
    * a version that knows no splits.
    */
   splitProblem: optional(str),
+  /** From a primary: a replica that has applied everything before this decree can catch up without a snapshot. */
+  logStart: optional(u53),
+  /** From a learner whose transfer has begun. */
+  copy: optional(copyReport),
 });
-export type ReplicaReport = Of<typeof replicaReport>;
+type RoleFields = Pick<Of<typeof reportStruct>, "logStart" | "copy">;
+export type ReplicaReport = Omit<Of<typeof reportStruct>, keyof RoleFields> & Partial<RoleFields>;
+export const replicaReport = reportStruct as Field<ReplicaReport>;
 
 /** How a configuration changes; names follow the original's CT_*. */
 export const configChange = choice(

@@ -175,7 +175,8 @@ function encodeLife({ generation, sequence, report, table }: GivenUp): Uint8Arra
 function readLife(files: Files, path: string): GivenUp | undefined {
   try {
     const { generation, sequence, report: fields, table } = readChecked(files, `${path}/life`);
-    const report = { ...replicaReport.read(fields, path), splitProblem: "" };
+    const { logStart: _logStart, copy: _copy, ...stored } = replicaReport.read(fields, path);
+    const report = { ...stored, splitProblem: "" };
     if (!Number.isSafeInteger(generation) || !Number.isSafeInteger(sequence)) return undefined;
     return {
       generation: Number(generation),

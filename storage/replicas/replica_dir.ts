@@ -321,7 +321,7 @@ export class ReplicaDir {
     generation: number,
     change:
       & Pick<Manifest, "ballot" | "durable">
-      & Partial<Pick<Manifest, "info" | "boot" | "base" | "holds">>,
+      & Partial<Pick<Manifest, "info" | "boot" | "base" | "holds" | "foreign">>,
   ): Promise<void> {
     assert(generation > engineNumber(this.#manifest), "Generation goes back", { generation });
     const life = { generation, engine: generation };
@@ -335,6 +335,10 @@ export class ReplicaDir {
     const engine = engineNumber(this.#manifest);
     let changed = false;
     for (const name of this.#files.list(this.path)) {
+      // File snapshots end with the process that made them (snapshot_dir.ts).
+      if (which === "others" && /^copy\.\d+$/.test(name)) {
+        await this.#files.discard(`${this.path}/${name}`);
+      }
       const [, kind, number] = /^(data|log|older)\.(\d+)$/.exec(name) ?? [];
       if (kind === undefined) continue;
       const [own, current] = [Number(number), kind === "data" ? engine : generation];

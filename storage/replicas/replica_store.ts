@@ -3,6 +3,7 @@
 // carries the generation that was active when it was appended. On disk: docs/internals/storage.md.
 
 import type { ChildCut, UnbornChild } from "./child_dir.ts";
+import type { SnapshotDir } from "./snapshot_dir.ts";
 import type { TakeIn } from "./part_dir.ts";
 import type { AsideReason } from "./replica_dir.ts";
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
@@ -142,8 +143,10 @@ export interface ReplicaStore {
   takeIn(at: TakeIn, release: () => Promise<void>): Promise<void>;
   /** Removes parts that will not be taken in. @param goes Of which loads */
   dropParts(goes: (load: number) => boolean): Promise<void>;
-  /** Begins a new generation with an empty engine. At most one at a time. */
-  stage(): Promise<StagedGeneration>;
+  /** Creates a directory for a file snapshot; `undefined` if the engine has none. The caller discards it. */
+  newSnapshotDir?(): SnapshotDir | undefined;
+  /** Begins a new generation with an empty engine, or with the files of a snapshot. At most one at a time. */
+  stage(from?: SnapshotDir): Promise<StagedGeneration>;
   /** Approximate bytes of the engine. */
   measure(): Promise<number>;
   /**
@@ -158,7 +161,12 @@ export interface ReplicaStore {
 export interface StagedGeneration {
   readonly engine: ReplicaEngine;
   /** Makes the manifest name it. Its engine must have been flushed. @param holds Who needs log, as last heard */
-  commit(ballot: Ballot, durable: Decree, holds?: readonly LogHold[]): Promise<void>;
+  commit(
+    ballot: Ballot,
+    durable: Decree,
+    holds?: readonly LogHold[],
+    hasForeignRows?: boolean,
+  ): Promise<void>;
   /**
    * After `commit`: switches over, synchronously. The old generation is closed and removed later, but not
    * before `released` resolves: its engine is not read then.

@@ -22,6 +22,7 @@ import { type ChildCut, ChildMaker, type CopyEngine } from "./child_dir.ts";
 import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
 import type { GenerationSource, Manifest, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
+import { SnapshotDir, type SnapshotFormat } from "./snapshot_dir.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
 import {
@@ -51,6 +52,8 @@ export interface StoredReplicaOptions {
   readonly privateSegmentBytes: number;
   /** Copies databases for children. @default Nothing is split */
   readonly copyEngine?: CopyEngine;
+  /** @default Learners copy rows */
+  readonly snapshots?: SnapshotFormat | undefined;
   /** Lays tables from outside over a database. @default Nothing is taken in */
   readonly joinEngine?: JoinEngine;
   /** This start of the operating system; "" or absent = not known. */
@@ -142,6 +145,7 @@ export class StoredReplica implements ReplicaStore {
   /** The own count; 0 = that of the table. */
   #count: number;
   readonly #children: ChildMaker;
+  #snapshotDirs = 0;
   /** From where on the log is wanted, by the follower's name. */
   readonly #wanted = new Map<string, { readonly from: Decree; readonly bytesMax: number }>();
   #reserve: ReserveLimits = { from: 0, bytesMax: Infinity };
@@ -499,11 +503,26 @@ export class StoredReplica implements ReplicaStore {
     return dropParts(this.#options.files, this.#dir.path, goes);
   }
 
-  async stage(): Promise<StagedGeneration> {
+  newSnapshotDir(): SnapshotDir | undefined {
+    const { files, snapshots } = this.#options;
+    // On a disk that is gone, the directory would be created below the mount point.
+    if (snapshots === undefined || !files.exists(this.path)) return undefined;
+    return new SnapshotDir(files, snapshots, `${this.path}/copy.${++this.#snapshotDirs}`);
+  }
+
+  async stage(from?: SnapshotDir): Promise<StagedGeneration> {
     const { generations, openEngine, privateSegmentBytes, files } = this.#options;
     const generation = generations.next();
     const { enginePath, logPath } = await this.#dir.prepareGeneration(generation);
-    const engine = await openEngine(enginePath, "new");
+    const open = async (): Promise<ReplicaEngine> => {
+      await from?.install(enginePath);
+      return await openEngine(enginePath, from === undefined ? "new" : "stored");
+    };
+    const engine = await open().catch(async (error) => {
+      await files.discard(enginePath);
+      await files.discard(logPath);
+      throw error;
+    });
     const { log } = await openPrivateLog(
       { files, dir: logPath, generation, segmentBytes: privateSegmentBytes },
       () => {},
@@ -513,7 +532,7 @@ export class StoredReplica implements ReplicaStore {
     });
     return {
       engine,
-      commit: (ballot, durable, holds = []) =>
+      commit: (ballot, durable, holds = [], foreign = false) =>
         this.#manifest.run(() => {
           const stored = Math.max(ballot, this.#dir.manifest.ballot);
           this.#imageBallot = ballot;
@@ -522,7 +541,7 @@ export class StoredReplica implements ReplicaStore {
           // A checkpoint that was to write them may have been of the former generation.
           const held = holds.length === 0 ? {} : { holds };
           const change = { ballot: stored, durable, info, base, ...held, ...this.#whole() };
-          return this.#dir.commitGeneration(generation, change);
+          return this.#dir.commitGeneration(generation, foreign ? { ...change, foreign } : change);
         }),
       activate: (released) => {
         const old = { engine: this.#engine, log: this.#log, older: this.#older };

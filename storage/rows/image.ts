@@ -229,6 +229,8 @@ export interface InstalledImage {
   readonly timestampUs: number;
   /** The exactly-once window as of `decree`. */
   readonly sessions: Uint8Array;
+  /** It may contain rows that a split has moved to another partition. @default false */
+  readonly hasForeignRows?: boolean;
 }
 
 /** The taking side: fills a fresh engine. Give up by discarding the engine. */

@@ -71,6 +71,7 @@ export const REQUIRED: readonly string[] = [
   "learn.from.image",
   "learn.severalRounds",
   "learn.image",
+  "learn.files",
   "learn.log",
   "note.learned",
   "note.learnerForgotten",

@@ -62,6 +62,7 @@ import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
+import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
 import type { WriteTranslator } from "../../src/replication/io.ts";
@@ -402,8 +403,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const dirs = [{ tag: "d1", path: DATA_DIR }];
     const leap = 1 + this.#leaps.below(1000);
     const opening = { logDir: "", nowSeconds: Math.max(1, seconds), leap };
-    const dataDirs = await DataDirs.open(this.#files, dirs, opening);
-    this.#dirs = dataDirs;
+    const dataDirs = this.#dirs = await DataDirs.open(this.#files, dirs, opening);
     const storage = dataDirs.plan;
     this.#incarnation = storage.incarnation;
     const { sharedSegmentBytes, privateSegmentBytes } = swarm.disk;
@@ -421,6 +421,7 @@ export class WholeProcess implements SimProcess, WholeHome {
         await this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs);
         this.disk.copyEngine(from, to);
       },
+      snapshots: this.#snapshots(),
       joinEngine: (old, { dir }, to) => this.#join(old?.path ?? "", dir, to),
       privateSegmentBytes,
       privateReserveBytes: swarm.disk.privateReserveBytes,
@@ -459,6 +460,14 @@ export class WholeProcess implements SimProcess, WholeHome {
     if (this.#dead) return;
     this.#assemble(watched, new WatchedLog(this.#env, this, shard.sharedLog), opened);
     for (const log of shard.kept) this.#inbox!.replicas.givenUp.found(log);
+  }
+
+  /** Every fifth start copies rows, as servers of earlier builds do. */
+  #snapshots(): ReturnType<typeof wholeSnapshots> | undefined {
+    const { swarm, coverage } = this.#env;
+    if (this.#incarnation % 5 === 0) return undefined;
+    const wait = () => this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs);
+    return wholeSnapshots(this.disk, this.#files, wait, (name) => coverage.hit(name));
   }
 
   async #condemned(

@@ -6,7 +6,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M923 a replica fits on every disk",
     file: "src/meta/state/disk_use.ts",
-    edits: [["bytes <= Math.min(use.available, use.largest)", "bytes > 0"]],
+    edits: [["bytes <= spaceOf(use, usesHeadroom)", "bytes > 0"]],
     test: "tests/integration/sim_unequal_disks_test.ts",
   },
   {

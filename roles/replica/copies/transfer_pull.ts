@@ -11,6 +11,7 @@ import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts"
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { ImageImport, type InstalledImage } from "../../../storage/rows/image.ts";
 import { isInterruption, type Pull } from "../driver/replica_driver.ts";
+import type { CopyRate } from "./copy_rate.ts";
 import type { FetchQueue } from "./fetch_queue.ts";
 
 /** Where to pull from and in whose name. */
@@ -23,6 +24,7 @@ export interface PullOptions {
   readonly pull: Pull;
   /** Shared by all pulls of a shard. */
   readonly turns: FetchQueue;
+  readonly rate: CopyRate;
   /** Resolves after so many ms. */
   readonly pause: (ms: number) => Promise<void>;
   /** Sees the bytes that arrive. */
@@ -47,15 +49,17 @@ const CANCELLED = "The transfer was cancelled";
 type Chunk = ResponseOf<typeof LearnFetch>;
 
 /**
- * Copies an image into an empty engine, once no other one is copied from the same source.
+ * Copies an image, once no other one is copied from the same source.
  *
+ * @param pullFiles Returns `undefined` if the rows have to be copied instead.
  * @returns What the engine holds then.
  * @throws {EngineError} If the own engine fails.
  * @throws {Error} If the source is lost, or the copy was cancelled.
  */
 export async function pullImage(
   options: PullOptions,
-  engine: Engine,
+  stage: () => Promise<Engine>,
+  pullFiles?: () => Promise<InstalledImage | undefined>,
 ): Promise<InstalledImage> {
   const { turns, address, pull, pause } = options;
   while (!turns.beginImage(address)) {
@@ -63,7 +67,7 @@ export async function pullImage(
     if (pull.cancelled) throw new Error(CANCELLED);
   }
   try {
-    return await copyImage(options, engine);
+    return await pullFiles?.() ?? await copyImage(options, await stage());
   } finally {
     turns.endImage(address);
   }
@@ -88,9 +92,10 @@ async function copyImage(options: PullOptions, engine: Engine): Promise<Installe
       if (failures >= FAILURES_MAX) throw new Error(problem);
       continue;
     }
-    if (position === 0) options.pull.progress.begin();
+    if (position === 0) options.pull.progress.begin(0, 0);
     options.pull.progress.add(bytesOf(chunk.rows));
     if (chunk.done) return await image.finish(decree, chunk.timestampUs);
+    await throttle(options, bytesOf(chunk.rows));
     position++;
   }
 }
@@ -104,7 +109,7 @@ async function copyImage(options: PullOptions, engine: Engine): Promise<Installe
 export async function pullLog(
   options: PullOptions,
   range: { readonly first: Decree; readonly last: Decree },
-  onChunk: (mutations: readonly Mutation[], done: boolean) => void,
+  onChunk: (mutations: readonly Mutation[], done: boolean) => void | Promise<void>,
 ): Promise<void> {
   let position = range.first;
   while (position <= range.last) {
@@ -123,32 +128,45 @@ export async function pullLog(
       position++;
     }
     if (mutations.length === 0) throw new Error(`The primary's log ends before ${position}`);
-    onChunk(mutations, position > range.last);
+    const bytes = bytesOf(chunk.mutations);
+    const left = Math.max(0, chunk.decree + 1 - position);
+    options.pull.progress.addLog(bytes, left * bytes / chunk.mutations.length);
+    await onChunk(mutations, position > range.last);
   }
 }
 
 async function fetchChunk(
-  { client, address, node, pull, turns, pause, received }: PullOptions,
+  options: PullOptions,
   what: Pick<RequestOf<typeof LearnFetch>, "source" | "position" | "image">,
 ): Promise<Chunk> {
-  const request = {
-    partition: pull.partition,
-    from: node,
-    signature: pull.signature,
-    takesResults: true,
-    ...what,
-  };
+  const { client, address, node: from, pull, turns, received } = options;
+  const { partition, signature } = pull;
+  const request = { partition, from, signature, takesResults: true, ...what };
+  const chunk = await withRetries(options, (timeoutMs) =>
+    turns.run(address, async () => {
+      if (pull.cancelled) return undefined;
+      return await client.call(address, LearnFetch, request, timeoutMs);
+    }));
+  received?.(bytesOf(chunk.rows) + bytesOf(chunk.mutations));
+  return chunk;
+}
+
+/**
+ * Repeats one request of a copy while it is interrupted. A copy has no other time limit, so it fails only for lack of progress.
+ *
+ * @param send Returns `undefined` if the request is no longer wanted.
+ */
+export async function withRetries<T>(
+  { pull, pause }: PullOptions,
+  send: (timeoutMs: number) => Promise<T | undefined>,
+): Promise<T> {
   let failures = 0;
   let timeoutMs = FETCH_TIMEOUT_MS;
   while (!pull.cancelled) {
     try {
-      const chunk = await turns.run(address, async () => {
-        if (pull.cancelled) return undefined;
-        return await client.call(address, LearnFetch, request, timeoutMs);
-      });
-      if (chunk === undefined || pull.cancelled) break;
-      received?.(bytesOf(chunk.rows) + bytesOf(chunk.mutations));
-      return chunk;
+      const response = await send(timeoutMs);
+      if (response === undefined || pull.cancelled) break;
+      return response;
     } catch (error) {
       if (!isInterruption(error)) throw error;
       if (error.code === Err.TIMEOUT) timeoutMs = LARGE_FETCH_TIMEOUT_MS;
@@ -158,6 +176,18 @@ async function fetchChunk(
     await pause(RETRY_PAUSE_MS);
   }
   throw new Error(CANCELLED);
+}
+
+/** Waits after a chunk for this server's rate limit, and at least `sourceMs`, unless the copy is cancelled. */
+export async function throttle(
+  { rate, pull, pause }: PullOptions,
+  bytes: number,
+  sourceMs = 0,
+): Promise<void> {
+  let leftMs = Math.max(rate.take(bytes), sourceMs);
+  for (; leftMs > 0 && !pull.cancelled; leftMs -= RETRY_PAUSE_MS) {
+    await pause(Math.min(leftMs, RETRY_PAUSE_MS));
+  }
 }
 
 function bytesOf(items: readonly Uint8Array[]): number {

@@ -19,6 +19,7 @@ import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts"
 import { type Database, EngineError } from "../../../storage/engine/engine.ts";
 import { verifyDatabase } from "../../../storage/leveldb/table_links.ts";
 import { ImageExport } from "../../../storage/rows/image.ts";
+import type { CopyRate } from "./copy_rate.ts";
 import { restMs } from "../driver/long_work.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 
@@ -35,6 +36,8 @@ const LOG_CHUNK_BYTES = 256 * 1024;
 const LOG_CHUNK_MUTATIONS = 256;
 /** A copy of the log rests only while it gives so many times the mutations that are written meanwhile. */
 const GAIN_MIN = 2;
+/** A response that waits for the rate limit must still arrive before its request times out. */
+const THROTTLE_MS_MAX = 5000;
 
 interface Image {
   readonly id: number;
@@ -78,6 +81,7 @@ export class TransferSource {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #sharing: Sharing;
+  readonly #rate: CopyRate | undefined;
   readonly #images = new Map<number, Image>();
   /** When a learner that has more to fetch was given its last chunk, monotonic ms: it fetches one at a time. */
   readonly #stepAt = new Map<NodeId, number>();
@@ -85,7 +89,8 @@ export class TransferSource {
   readonly #committedThen = new WeakMap<ReplicaDriver, Decree>();
   #lastId = 0;
 
-  constructor(clock: Clock, logger: Logger, sharing: Sharing) {
+  constructor(clock: Clock, logger: Logger, sharing: Sharing, rate?: CopyRate) {
+    this.#rate = rate;
     this.#sharing = sharing;
     this.#clock = clock;
     this.#logger = logger;
@@ -180,6 +185,7 @@ export class TransferSource {
     const { decree, timestampUs } = rows;
     image.isRead ||= done;
     if (done) this.#stepAt.delete(image.learner);
+    else await this.#throttle(chunk.rows);
     return { rows: chunk.rows, mutations: [], image: id, decree, done, checksum, timestampUs };
   }
 
@@ -198,7 +204,13 @@ export class TransferSource {
     const written = last - (this.#committedThen.get(driver) ?? last);
     this.#committedThen.set(driver, last);
     if (done || GAIN_MIN * written > mutations.length) this.#stepAt.delete(from);
+    else await this.#throttle(mutations);
     return { rows: [], mutations, image: 0, decree: last, done, checksum: 0, timestampUs: 0 };
+  }
+
+  async #throttle(items: readonly Uint8Array[]): Promise<void> {
+    const ms = this.#rate?.take(items.reduce((sum, { length }) => sum + length, 0)) ?? 0;
+    if (ms > 0) await this.#sharing.pause(Math.min(ms, THROTTLE_MS_MAX));
   }
 
   /** What to wait for before a chunk is read; `undefined` = nothing. A step is all that the one before has cost, at both ends. */

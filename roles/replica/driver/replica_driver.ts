@@ -4,6 +4,7 @@
 // being replaced or closed. Rules: docs/internals/log-format.md, and docs/internals/replication.md, "Durable decree" (§15).
 
 import { stackOf } from "../../../src/runtime/stack_trace.ts";
+import { assert } from "../../../src/base/assert.ts";
 import { clear } from "../../../src/base/arrays.ts";
 import { FilesError, isNoSpace } from "../../../src/base/files.ts";
 import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
@@ -40,6 +41,7 @@ import {
   type ReplicaStore,
   type StagedGeneration,
 } from "../../../storage/replicas/replica_store.ts";
+import type { SnapshotDir } from "../../../storage/replicas/snapshot_dir.ts";
 import { ScanContexts } from "./scans.ts";
 import {
   answer,
@@ -84,8 +86,8 @@ export interface ReplicaDriverHost {
   send(to: NodeId, message: PeerMessage): void;
   /** Resolves when this turn of the event loop is over. */
   turnEnd(): Promise<void>;
-  /** Copies the primary's image into `engine` and returns what it stands for. */
-  pullImage(pull: Pull, engine: ReplicaEngine): Promise<InstalledImage>;
+  /** Copies the primary's image into an engine that it stages, and returns what it stands for. */
+  pullImage(pull: Pull, stage: StageEngine): Promise<InstalledImage>;
   /** Copies logged mutations first..last of the primary; `onChunk` gets them in order. */
   pullLog(
     pull: Pull & { readonly first: number; readonly last: number },
@@ -123,6 +125,9 @@ export interface ReplicaDriverHost {
  * it stays as it is; it starts again at once; or it has had an I/O error, and starts again when its logs have been repaired.
  */
 export type Fate = "damaged" | "ahead" | "stays" | "reopen" | "ioError";
+
+/** Opens the engine of a new generation, which is empty or consists of received files. A copy calls it at most once. */
+export type StageEngine = (from?: SnapshotDir) => Promise<ReplicaEngine>;
 
 /** One copy from the primary. `cancelled` turns true when it is not wanted any more. */
 export interface Pull {
@@ -181,7 +186,10 @@ export class ReplicaDriver implements Replica {
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
   readonly skipped: SkippedRows[] = [];
-  readonly progress = new CopyProgress((bytes) => this.#onCopyRestarted(bytes));
+  readonly progress: CopyProgress = new CopyProgress(
+    () => this.#host.clock.now().mono,
+    (bytes) => this.#onCopyRestarted(bytes),
+  );
   readonly #listeners = new Set<() => void>();
   readonly #batchListeners = new Set<(ops: WriteBatch, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
@@ -699,10 +707,11 @@ export class ReplicaDriver implements Replica {
 
   async #fetchImage(effect: Extract<ReplicaEffect, { kind: "fetchImage" }>): Promise<void> {
     const pull = this.#startPull(effect.from, effect.signature);
-    let staged: StagedGeneration | undefined;
+    let staged = undefined as StagedGeneration | undefined;
+    const stage: StageEngine = async (from) => (staged = await this.store.stage(from)).engine;
     try {
-      staged = await this.store.stage();
-      const image = await this.#host.pullImage(pull, staged.engine);
+      const image = await this.#host.pullImage(pull, stage);
+      assert(staged !== undefined, "A snapshot was copied without an engine");
       await staged.engine.flush();
       if (!pull.cancelled && !this.#closed) {
         return await this.#install(pull, staged, image);
@@ -722,7 +731,8 @@ export class ReplicaDriver implements Replica {
   async #install(pull: Pull, staged: StagedGeneration, image: InstalledImage): Promise<void> {
     this.#paused = true;
     try {
-      await staged.commit(this.core.ballot, image.decree, this.core.holds);
+      await staged.commit(this.core.ballot, image.decree, this.core.holds, image.hasForeignRows);
+      this.guard.hasForeignRows ||= image.hasForeignRows === true;
       staged.activate(this.#releaseEngine());
       this.#flushRefused = false;
       this.replayBytes = 0;

@@ -12,6 +12,7 @@ import type { StoragePlan } from "../../../storage/replicas/data_dir.ts";
 import type { SecurityOptions } from "../../../src/rpc/identity/security.ts";
 import type { AuditEntry } from "../../server/audit.ts";
 import type { ShardCommand, ShardReport } from "./control_link.ts";
+import type { ServerPaces } from "./shared_memory.ts";
 import type { ReplicaReport } from "../../../src/schema/types.ts";
 
 /** Which requests are kept with what they waited for. */
@@ -26,6 +27,8 @@ export interface ShardPlan {
   readonly storage: StoragePlan;
   /** Of the whole server, under the names that they were loaded with (src/config/replica_settings.ts). */
   readonly settings: Settings;
+  /** @default the shard shares its rate limits with no other */
+  readonly paces?: ServerPaces;
   /** "host:port" to listen on; port 0 takes a free one. */
   readonly listen: string;
   readonly security: SecurityOptions;

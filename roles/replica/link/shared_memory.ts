@@ -2,6 +2,7 @@
 // sign of life per shard. Invariant: while a shard's event loop stands still, the server sends no beacons, so that meta
 // gives the partitions of all its shards to others: a server that is half dead must look dead.
 
+import { paceMemory } from "../../../src/base/byte_pace.ts";
 import { CLUSTER_TIME_BYTES } from "../../../src/base/cluster_time.ts";
 
 const LEASE_BYTES = 32;
@@ -15,6 +16,28 @@ const LOOKS_LOST = 1200;
 /** Memory for so many shards; without shards of other threads it need not be shared. */
 export function makeMemory(shardCount: number): SharedArrayBuffer {
   return new SharedArrayBuffer(HEAD_BYTES + 4 * shardCount);
+}
+
+/** The state of the rate limits that all threads of a server share (src/base/byte_pace.ts). */
+export interface ServerPaces {
+  readonly copiesSent: SharedArrayBuffer;
+  readonly copiesReceived: SharedArrayBuffer;
+  readonly backups: SharedArrayBuffer;
+  readonly bulkLoads: SharedArrayBuffer;
+  readonly scrubs: SharedArrayBuffer;
+  readonly duplication: SharedArrayBuffer;
+}
+
+/** Creates them, once for each server. */
+export function makePaces(): ServerPaces {
+  return {
+    copiesSent: paceMemory(),
+    copiesReceived: paceMemory(),
+    backups: paceMemory(),
+    bulkLoads: paceMemory(),
+    scrubs: paceMemory(),
+    duplication: paceMemory(),
+  };
 }
 
 /** The state of the server's `ClusterTime`, which the control part writes. */

@@ -56,6 +56,7 @@ import { RequestTraces } from "../requests/request_traces.ts";
 import { bytesToReopen } from "../../../storage/leveldb/leftovers.ts";
 import { BallastFile } from "../../../storage/fs/ballast.ts";
 import { DiskRoom, roomForRetry } from "../services/maintenance/disk_room.ts";
+import { LEVEL_SNAPSHOTS } from "../../../storage/replicas/level_snapshots.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
 import type { EngineState } from "../../../storage/replicas/stored_replica.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
@@ -196,6 +197,7 @@ export class Shard implements ShardLink {
         if (isLast) await freezeLevel(from, to);
         else await linkTables(from, to);
       },
+      snapshots: LEVEL_SNAPSHOTS,
       joinEngine: async (old, part, to) => {
         await joinAnyTables(old, part, to);
         this.#metrics?.joined(part.run.rows);
@@ -501,6 +503,7 @@ export class Shard implements ShardLink {
       report,
       leaseTerms: { leaseMs, formerLeaseMs, safetyMs: contact.leaseSafetyMs },
       settings: replication,
+      paces: this.#plan.paces,
       ...this.#plan.settings.overload,
       frameBytesMax: this.#plan.settings.rpc.frameBytesMax,
       stores: this.#stores,

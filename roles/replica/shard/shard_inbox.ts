@@ -57,6 +57,7 @@ import type { OpenedReplica, ReplicaStores } from "../../../storage/replicas/rep
 import { ShardTables } from "./shard_tables.ts";
 import { awaitsOlderLog } from "../copies/changes.ts";
 import { MemberCopies } from "../copies/member_copies.ts";
+import type { ServerPaces } from "../link/shared_memory.ts";
 import { TouchedReplicas } from "./touched_replicas.ts";
 import { registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
@@ -100,6 +101,7 @@ export interface ShardInboxOptions {
   readonly shard: number;
   readonly shardCount: number;
   readonly settings: ReplicaSettings;
+  readonly paces?: ServerPaces | undefined;
   /** The setting `queue-delay-max`. @default 0: off */
   readonly queueDelayMaxMs?: number;
   /** The setting `rpc-frame-bytes-max`, which limits the size of a mutation. @default its default */
@@ -238,6 +240,8 @@ export class ShardInbox implements ReplicaDriverHost {
       ...options,
       drivers: this.#drivers,
       addressOf: (node, partition) => this.#book.address(node, partition),
+      random: () => this.#hooks.random(),
+      requestConfigSync: () => this.requestConfigSync(),
       received: (bytes) => this.#metrics?.learned(bytes),
       isShared: () => this.#admission.isShared(),
       pause: this.#hooks.pause,

@@ -593,8 +593,9 @@ export class ShardReplicas {
   /** Reports of everything stored. */
   reports(): ReplicaReport[] {
     const closed = [...this.#closed.values()].map(({ report }) => report);
-    const open = [...this.#open.values()].map(({ core, bytes, guard }) => {
-      return { ...core.report(), bytes, foreignRows: guard.hasForeignRows };
+    const open = [...this.#open.values()].map(({ core, bytes, guard, progress }) => {
+      const copy = core.status === "learner" ? progress.report : undefined;
+      return { ...core.report(), bytes, foreignRows: guard.hasForeignRows, ...(copy && { copy }) };
     });
     const gone = this.givenUp.reports.filter(({ partition }) => !this.holds(partition));
     return [...closed, ...open, ...gone].map((report) => {

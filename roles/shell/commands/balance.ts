@@ -13,6 +13,7 @@ import { absenceOf, MAY_STOP_COMMAND } from "./may_stop.ts";
 import { UsageProblem } from "../words.ts";
 import { formatSeconds, type Json, rowObjects } from "../render.ts";
 import { NO_WAIT, NODE } from "./common.ts";
+import { copyWatcher } from "./replica_copies.ts";
 
 /** Looks in a row that must show no progress possible before a drain is called finished. */
 const STILL_LOOKS = 20;
@@ -106,7 +107,12 @@ async function moveOne(context: Context, args: Args): Promise<void> {
   await context.admin.moveReplica({ partition, kind, from: from!, to: to! });
   const value = { partition: gpid!, move: kind, from: from!, to: to! };
   if (args.has("no_wait")) return context.answer(value, `OK, ${gpid} is moving`);
-  const isIdle = async () => (await context.admin.balance("status")).moving === 0;
+  const showCopies = copyWatcher(context);
+  const isIdle = async (): Promise<boolean> => {
+    const { moving, copies } = await context.admin.balance("status");
+    showCopies(copies?.filter((copy) => copy.partition === partition));
+    return moving === 0;
+  };
   const isDone = await context.poll(isIdle, (idle) => idle);
   context.isNegative = !isDone;
   const text = isDone ? `OK, ${gpid} has moved` : `Interrupted; ${gpid} is still moving`;
@@ -198,6 +204,7 @@ function planText(
 async function watchBalance(context: Context): Promise<BalanceState & { isDone: boolean }> {
   const startedAt = performance.now();
   let shown = "";
+  const showCopies = copyWatcher(context);
   // At level lively it never stops running: equal shares end the wait.
   const isDone = ({ running, moving, waitsFor, remaining }: BalanceState) =>
     !running || (moving === 0 && waitsFor === "" && remaining === 0);
@@ -214,6 +221,7 @@ async function watchBalance(context: Context): Promise<BalanceState & { isDone: 
       "remaining";
     if (figures + wait !== shown) context.note(`${figures}${speed}${time}${wait}`);
     shown = figures + wait;
+    showCopies(state.copies);
     return false;
   });
   return { ...last, isDone: isDone(last) };
@@ -300,12 +308,13 @@ async function watchDrain(
   let shown = "";
   let first = -1;
   let still = 0;
+  const showCopies = copyWatcher(context);
   const look = async () => {
     const found = (await context.admin.listNodes()).find((info) => info.node === node);
     const { replicas = 0, primaries = 0 } = found ?? {};
     return { ...await context.admin.balance("status"), replicas, primaries };
   };
-  return await context.poll(look, ({ replicas, primaries, moving, running, remaining }) => {
+  return await context.poll(look, ({ replicas, primaries, moving, running, remaining, copies }) => {
     // What it had is spread evenly in the end.
     const isDone = replicas === 0 && (!running || (moving === 0 && remaining === 0));
     if (first < 0) first = replicas;
@@ -318,7 +327,10 @@ async function watchDrain(
         "servers"
       : `${node}: ${counted(replicas, "replica")} left, ${primaries} of them primaries`;
     if (text !== shown) context.note(`${text}${time}`);
-    if (text !== shown || moving > 0) still = 0;
+    showCopies(copies);
+    // The drain continues when a repair that it waits for has finished.
+    const isCopying = copies?.some(({ bytesPerSecond }) => bytesPerSecond > 0) === true;
+    if (text !== shown || moving > 0 || isCopying) still = 0;
     shown = text;
     return isDone || still++ >= STILL_LOOKS;
   });

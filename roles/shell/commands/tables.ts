@@ -15,6 +15,7 @@ import { UsageProblem } from "../words.ts";
 import { formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { matchesName } from "./common.ts";
+import { COPY_HEAD, copyRow } from "./replica_copies.ts";
 
 const NAME = argument("<name>", "table", "Name of the table");
 const DETAILED = option("-d, --detailed", "bool", "Print more detail");
@@ -138,10 +139,12 @@ const app: Command = {
       p.primary === "" ? "-" : named(p.primary),
       p.secondaries.map(named).join(",") || "-",
     ]);
+    const copies = (health?.copies ?? []).map((copy) => copyRow(context, copy, named(copy.to)));
     const value = {
       ...Object.fromEntries(pairs),
       partitions: rowObjects(head, rows),
       nodes: nodes.map(([node, primary, secondary]) => ({ node: named(node), primary, secondary })),
+      ...(copies.length === 0 ? {} : { copies: rowObjects(COPY_HEAD, copies) }),
     };
     const nodeRows = nodes.map((
       [node, primary, secondary],
@@ -150,6 +153,7 @@ const app: Command = {
       renderPairs(pairs),
       context.renderTable(head, rows),
       context.renderTable(["node", "primary", "secondary", "total"], nodeRows),
+      ...(copies.length === 0 ? [] : [context.renderTable(COPY_HEAD, copies)]),
     ].join("\n\n");
     context.answer(value, text);
   },

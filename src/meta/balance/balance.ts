@@ -27,6 +27,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
+import { copiesOf } from "../state/replica_copies.ts";
 import type { Forecast, Move } from "../state/shares.ts";
 import { TableCounts } from "../state/table_counts.ts";
 import { beginWork, type Work } from "../state/work.ts";
@@ -217,6 +218,7 @@ export function onBalance(
       remaining: Math.max(0, rest.length - moving),
       isMore,
       spaceLimits: [...spaceLimits],
+      copies: copiesOf(reign.cluster),
     }));
   if (action === "start" && hindrance === undefined && isTime(s, reign)) beginRound(s, reign);
 }

@@ -22,6 +22,7 @@ import {
   isPossible,
   keepsPlace,
   replacePrimary,
+  returnedMember,
   shouldHandOver,
   shouldTrail,
 } from "./guardian.ts";
@@ -350,6 +351,12 @@ function continueActions(
     note(s, "cureGivenUp", { partition: name, change, node });
     return false;
   }
+  const returned = returnedMember(context, partition, head);
+  if (returned !== undefined) {
+    const action = { ...head, node: returned, replaces: head.node, since: s.now.mono };
+    startActions(s, reign, table, partition, [action]);
+    return true;
+  }
   if (s.now.mono - head.sentAt >= s.settings.cureIntervalMs) propose(s, reign, table, partition);
   return true;
 }
@@ -398,6 +405,12 @@ function isHopeless(
 function propose(s: MetaState, reign: Reign, table: TableState, partition: PartitionState): void {
   const head = partition.actions[0]!;
   head.sentAt = s.now.mono;
+  const { replaces: node, target } = head;
+  // If that learner has become a member meanwhile, the same proposal would remove it.
+  if (node !== undefined && !isMember(partition.config, node)) {
+    const dismissal = { change: "DOWNGRADE_TO_INACTIVE", node, target } as const;
+    sendProposal(s, reign, table, partition.config, dismissal);
+  }
   sendProposal(s, reign, table, partition.config, head);
 }
 

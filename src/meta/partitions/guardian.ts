@@ -35,6 +35,12 @@ import {
   successorsOf,
 } from "./successors.ts";
 
+/** With `replica-assign-delay = "auto"`, a smaller replica is so cheap to copy that redundancy comes first. */
+const LARGE_REPLICA_BYTES = 64 * 1024 * 1024;
+const SHORT_DELAY_MS = 30_000;
+/** Covers an absence of five minutes, and the recovery of the server's logs. */
+const REBOOT_DELAY_MS = 7 * 60_000;
+
 /** What to do next. */
 export type Cure =
   | { readonly kind: "healthy" }
@@ -524,7 +530,8 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   const bytes = c.bytesOf(table, p);
   // A former member that still has its replica only catches up.
   const hasSpace = (node: NodeId): boolean =>
-    p.reports.bytesOf(node) > 0 || fits(c.detector.get(node)?.diskUse, bytes);
+    p.reports.bytesOf(node) > 0 ||
+    fits(c.detector.get(node)?.diskUse, bytes, isEndangered(c, config));
   const qualifies = (node: NodeId): boolean => canTake(c, node) && mayJoin(c, config, node);
   const usable = (node: NodeId) => qualifies(node) && hasSpace(node);
   const isFresh = (state: NodeState) => !isFull(state) && usable(state.node);
@@ -539,7 +546,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     );
   if (slow !== undefined) return propose(slow.node);
   if (
-    newest !== undefined && !isUrgent(c, config, newest) &&
+    newest !== undefined && !isUrgent(c, config, newest, bytes) &&
     (!c.detector.isAlive(newest.node) || hasSpace(newest.node))
   ) {
     // It is expected back; its data is nearly complete.
@@ -576,9 +583,10 @@ function chooseNewMember(
   const places = membersOf(config).map((node) => placeIn(c, node));
   const bytes = c.bytesOf(table, p);
   const unevenness = unevennessOf(c, bytes);
+  const usesHeadroom = isEndangered(c, config);
   const may = (state: NodeState): boolean =>
     !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node) &&
-    fits(state.diskUse, bytes);
+    fits(state.diskUse, bytes, usesHeadroom);
   return leastOf(c.detector.nodes, may, ({ node, place, diskUse }, cost) => {
     cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
@@ -620,14 +628,61 @@ function mayShareHost(c: CureContext, config: PartitionConfig, node: NodeId): bo
 
 const NO_LABELS: ReadonlyMap<string, string> = new Map();
 
-function isUrgent(c: CureContext, config: PartitionConfig, newest: Dropped): boolean {
+function isUrgent(
+  c: CureContext,
+  config: PartitionConfig,
+  newest: Dropped,
+  bytes: number,
+): boolean {
   const members = writingMembers(c, config);
   const required = minMembers(config.maxReplicaCount);
   if (c.blackList.has(newest.node) || c.drained.has(newest.node)) return true;
   if (c.detector.isAwaited(newest.node)) return false;
   if (c.isExcluded(newest.node) && lacksMembers(c, config)) return true;
   if (members < required && required < config.maxReplicaCount) return true;
-  return c.now - newest.at > c.settings.replicaAssignDelayMs;
+  return c.now - newest.at > assignDelayMs(c, config, newest.node, bytes);
+}
+
+/** How long a partition waits for a lost member before it copies the replica to another server. */
+function assignDelayMs(
+  c: CureContext,
+  config: PartitionConfig,
+  node: NodeId,
+  bytes: number,
+): number {
+  const { replicaAssignDelayMs } = c.settings;
+  if (replicaAssignDelayMs !== "auto") return replicaAssignDelayMs;
+  const state = c.detector.get(node);
+  const isAway = state?.alive !== true || !state.collected || isLeaving(c, node);
+  const mayWait = isAway && !c.forgotten.has(node) && !isEndangered(c, config);
+  return mayWait && bytes >= LARGE_REPLICA_BYTES ? REBOOT_DELAY_MS : SHORT_DELAY_MS;
+}
+
+/** Whether a partition accepts no writes, or has a single copy left. */
+function isEndangered(c: CureContext, config: PartitionConfig): boolean {
+  return writingMembers(c, config) < Math.max(2, writeMinimum(c, config));
+}
+
+/** A former member that is back and can catch up from the log, while a repair copies the whole replica to another server. */
+export function returnedMember(
+  c: CureContext,
+  p: PartitionState,
+  repair: Action,
+): NodeId | undefined {
+  if (repair.source !== "cure" || repair.change !== "ADD_SECONDARY") return undefined;
+  const { config, reports, dropped } = p;
+  if (repair.replaces !== undefined || dropped.length === 0) return undefined;
+  const { logStart = Infinity } = reports.get(config.primary) ?? {};
+  const needsOnlyLog = (node: NodeId): boolean => {
+    const { status, maxPrepared = 0 } = reports.get(node) ?? {};
+    return status !== "error" && maxPrepared > 0 && maxPrepared + 1 >= logStart;
+  };
+  if (needsOnlyLog(repair.node)) return undefined;
+  return dropped.findLast(({ node }) =>
+    needsOnlyLog(node) && canTake(c, node) && mayJoin(c, config, node) &&
+    avoidance(p, node) === 0 && unstable(c, node) === 0 &&
+    c.cluster.adding(node) < c.settings.addSecondaryMax
+  )?.node;
 }
 
 /**

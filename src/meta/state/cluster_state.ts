@@ -38,6 +38,8 @@ export interface Action {
   readonly source: "cure" | "operator" | "balance";
   /** An operator gave the rows up; see ConfigProposal. */
   readonly empty?: boolean;
+  /** A learner that the primary must dismiss to make room for `node`. */
+  readonly replaces?: NodeId;
   /** Monotonic ms of its first proposal. */
   readonly since: number;
   sentAt: number;

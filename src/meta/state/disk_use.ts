@@ -7,6 +7,8 @@ import type { NodeStats } from "../../schema/types.ts";
 
 /** No replica is placed into the last tenth of a disk, or at most this much. It is the default of `data-dir-reserve-bytes`. */
 const RESERVE_BYTES_MAX = 512 * 1024 * 1024;
+/** A server also keeps this share of the size of its replicas free, up to a tenth of its disks. */
+const HEADROOM_SHARE = 1 / 4;
 /** Balancing copies to a server only while its utilization stays within this much of the cluster's. */
 const TARGET_MARGIN = 0.1;
 /** Balancing relieves a server that exceeds the cluster's utilization by this much. The distance to the above prevents oscillation. */
@@ -22,6 +24,8 @@ export interface DiskUse {
   released: number;
   /** What its emptiest disk can take, because a replica is on one disk. */
   readonly largest: number;
+  /** The part of `available` that is left for compactions, logs and growth. @default 0 */
+  readonly headroom?: number;
 }
 
 /**
@@ -42,12 +46,19 @@ export function diskUseOf(
   // Several directories can be on one disk, which the server's total counts once.
   const total = diskFreeBytes > 0 ? Math.max(0, diskFreeBytes - Math.max(...reserves)) : Infinity;
   const available = Math.min(total, spare.reduce((a, b) => a + b)) - owed;
-  return { held, available, released, largest: Math.max(...spare) };
+  const tenth = usable.reduce((sum, { totalBytes }) => sum + totalBytes / 10, 0);
+  const reserved = reserves.reduce((a, b) => a + b);
+  const headroom = Math.max(0, Math.min(tenth, held * HEADROOM_SHARE) - reserved);
+  return { held, available, released, largest: Math.max(...spare), headroom };
 }
 
 /** Whether a replica of this size fits. It does on a server whose space is unknown. */
-export function fits(use: DiskUse | undefined, bytes: number): boolean {
-  return use === undefined || bytes === 0 || bytes <= Math.min(use.available, use.largest);
+export function fits(use: DiskUse | undefined, bytes: number, usesHeadroom = false): boolean {
+  return use === undefined || bytes === 0 || bytes <= spaceOf(use, usesHeadroom);
+}
+
+function spaceOf({ available, largest, headroom = 0 }: DiskUse, usesHeadroom: boolean): number {
+  return Math.min(available - (usesHeadroom ? 0 : headroom), largest);
 }
 
 /** Accounts for a replica that a server gains, or loses if `bytes` is negative. A lost one frees its space only later. */
@@ -95,7 +106,7 @@ export class Utilization {
 
 /** Explains why a replica does not fit. */
 export function noSpaceText(node: NodeId, use: DiskUse, bytes: number): string {
-  const space = formatMib(Math.max(0, Math.min(use.available, use.largest)));
+  const space = formatMib(Math.max(0, spaceOf(use, false)));
   return `${node} has disk space for ${space}, but a replica needs ${formatMib(bytes)}`;
 }
 

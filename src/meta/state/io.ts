@@ -314,7 +314,7 @@ export interface MetaSettings {
   readonly fastFailover: boolean;
   readonly cureIntervalMs: number;
   /** A lost member is expected back for so long before another server gets its place. */
-  readonly replicaAssignDelayMs: number;
+  readonly replicaAssignDelayMs: number | "auto";
   /** A proposal that brought nothing for so long makes another candidate preferred. */
   readonly proposalGiveUpMs: number;
   /** Members being added at the same time, per receiving server. */
@@ -361,7 +361,7 @@ export const META_DEFAULTS: MetaSettings = {
   beaconIntervalMs: 1000,
   fastFailover: true,
   cureIntervalMs: 1000,
-  replicaAssignDelayMs: 30_000,
+  replicaAssignDelayMs: "auto",
   proposalGiveUpMs: 10_000,
   addSecondaryMax: 20,
   unstableRestarts: 5,

@@ -3,7 +3,7 @@
 // of a partition form a list, in the order in which its servers reported first.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
-import type { ReplicaReport, ReplicaStatus } from "../../schema/types.ts";
+import type { CopyReport, ReplicaReport, ReplicaStatus } from "../../schema/types.ts";
 import type { Names } from "./names.ts";
 
 // Columns. Server, disk and status are numbers of names.
@@ -22,7 +22,9 @@ const APPLIED = 10;
 const BYTES = 11;
 const MUTATION_BALLOT = 12;
 const COUNT = 13;
-const WIDTH = 14;
+/** 0 if it was not reported. */
+const LOG_START = 14;
+const WIDTH = 15;
 
 const RESTARTED = 1;
 const FOREIGN_ROWS = 2;
@@ -49,6 +51,8 @@ export class ReportStore {
   readonly #chunks: Float64Array[] = [];
   /** Why a partition was not split, by row: few ever have such a text. */
   readonly #problems = new Map<number, string>();
+  /** The progress of learners, by row. */
+  readonly #copies = new Map<number, CopyReport>();
   /** The list of rows that are free again. */
   #free = NO_ROW;
   /** All rows from here on were never used. */
@@ -96,6 +100,7 @@ export class ReportStore {
         continue;
       }
       this.#link(of, last, this.#get(row, NEXT));
+      this.#copies.delete(row);
       this.#problems.delete(row);
       this.#set(row, NEXT, this.#free);
       this.#free = row;
@@ -139,6 +144,7 @@ export class ReportStore {
     const chunk = this.#chunks[row >>> CHUNK_BITS]!;
     const at = (row % CHUNK_ROWS) * WIDTH;
     const flags = chunk[at + FLAGS]!;
+    const [logStart, copy] = [chunk[at + LOG_START]!, this.#copies.get(row)];
     return {
       partition,
       ballot: chunk[at + BALLOT]!,
@@ -155,6 +161,8 @@ export class ReportStore {
       foreignRows: (flags & FOREIGN_ROWS) !== 0,
       count: chunk[at + COUNT]!,
       splitProblem: (flags & KNOWS_SPLITS) === 0 ? undefined : this.#problems.get(row) ?? "",
+      ...(logStart === 0 ? undefined : { logStart }),
+      ...(copy && { copy }),
     };
   }
 
@@ -176,6 +184,9 @@ export class ReportStore {
     chunk[at + BYTES] = report.bytes;
     chunk[at + MUTATION_BALLOT] = report.mutationBallot;
     chunk[at + COUNT] = report.count;
+    chunk[at + LOG_START] = report.logStart ?? 0;
+    if (report.copy !== undefined) this.#copies.set(row, report.copy);
+    else this.#copies.delete(row);
     if (splitProblem) this.#problems.set(row, splitProblem);
     else if (this.#problems.size > 0) this.#problems.delete(row);
   }

@@ -32,6 +32,7 @@ import {
 } from "./rpc.ts";
 import {
   configChange,
+  copyFields,
   NO_MARK,
   nodeAddress,
   nodeStats,
@@ -337,6 +338,12 @@ export const RenameTable = defineTableChange({
   response: {},
 });
 
+/** A replica that is being copied from its primary to another server. */
+const replicaCopy = struct({ partition: u53, from: str, to: str, ...copyFields });
+export type ReplicaCopy = Of<typeof replicaCopy>;
+/** The most copies that a response lists. */
+export const COPIES_MAX = 10_000;
+
 /** How many partitions of a table are in which health (docs/develop/client-typescript.md, "Administration"). */
 export const tableHealth = struct({
   tableId: u32,
@@ -346,6 +353,7 @@ export const tableHealth = struct({
   readUnhealthy: u32,
   /** Why partitions cannot be written, with the next step. Absent from an older meta server. */
   writeProblems: optional(list(struct({ text: str, indices: list(u32, 65_536) }), 1000)),
+  copies: optional(list(replicaCopy, COPIES_MAX)),
 });
 
 export const ListTables = defineRpc({
@@ -518,6 +526,8 @@ export const Balance = defineRpc({
     isMore: withDefault(bool, false),
     /** Why servers get fewer replicas than they should, for people. */
     spaceLimits: withDefault(list(str, 100), []),
+    /** The copies in progress, including those of repairs. */
+    copies: optional(list(replicaCopy, COPIES_MAX)),
   },
 });
 

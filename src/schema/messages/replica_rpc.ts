@@ -10,6 +10,7 @@ import {
   type Of,
   optional,
   str,
+  struct,
   u16,
   u32,
   u53,
@@ -306,6 +307,72 @@ export const LearnFetch = defineRpc({
     timestampUs: withDefault(u53, 0),
   },
   direct: { response: "generated" },
+});
+
+const snapshotFile = struct({
+  name: str,
+  bytes: u53,
+  /** An SST file, which never changes and has block checksums. */
+  isTable: bool,
+});
+export type SnapshotFile = Of<typeof snapshotFile>;
+
+const fileSnapshot = struct({
+  /** Snapshots of one server with the same value have the same content under the name of an SST file. */
+  database: str,
+  files: list(snapshotFile, 1_000_000),
+  /** The files contain all mutations up to `flushed`, and none after `decree`. */
+  flushed: u53,
+  decree: u53,
+  /** The exactly-once window as of `decree`. */
+  sessions: bytes,
+  /** The files may contain rows that a split has moved to another partition. */
+  hasForeignRows: bool,
+});
+export type FileSnapshot = Of<typeof fileSnapshot>;
+
+/** The learner chooses `attempt`, which names the snapshot. */
+const snapshotHead = { partition: u53, from: str, signature: u53, attempt: u53 };
+
+/** Opens a file snapshot for a learner. Without one in the response, the learner copies rows with LearnFetch. */
+export const SnapshotOpen = defineRpc({
+  code: 222,
+  name: "learn_open_files",
+  access: "server",
+  request: snapshotHead,
+  response: { snapshot: optional(fileSnapshot) },
+});
+
+/** Reads up to `length` bytes of a file of that snapshot. */
+export const SnapshotRead = defineRpc({
+  code: 223,
+  name: "learn_read_file",
+  access: "server",
+  request: {
+    ...snapshotHead,
+    /** An index into the snapshot's files. */
+    file: u32,
+    offset: u53,
+    length: u32,
+    /** The learner no longer needs the files before this index. */
+    received: u32,
+  },
+  response: {
+    data: bytes,
+    /** CRC-32 of `data`. */
+    checksum: u32,
+    /** The pause that the primary's rate limit requires. The learner waits, so that no request times out because of it. */
+    pauseMs: u53,
+  },
+});
+
+/** Deletes that snapshot. `corrupt` names a file that failed the learner's verification, or is empty. */
+export const SnapshotClose = defineRpc({
+  code: 224,
+  name: "learn_close_files",
+  access: "server",
+  request: { ...snapshotHead, corrupt: str },
+  response: {},
 });
 
 /** A member that learned from an image, to another one: log from before it (replication.md, §11.9). */

@@ -24,6 +24,9 @@ const EXCESS_BYTES_MIN = 1024 * 1024;
 const TRIM_PAUSE_MS = 60_000;
 /** Checkpoints that one check starts at most on a nearly full disk. */
 const CHECKPOINTS_MAX = 4;
+/** The log for a member that has left is kept for so long, and up to this multiple of `private-log-reserve-bytes`. */
+const ABSENCE_MS = 30 * 60_000;
+const ABSENCE_RESERVES = 16;
 const NO_LIMITS = { from: 0, bytesMax: Infinity };
 const NO_RESERVE = { from: 0, bytesMax: 0 };
 
@@ -38,6 +41,8 @@ interface Tracked {
   trimmedAt: number;
   /** The decree of the last empty write. */
   emptyWrite: Decree;
+  /** Since when the partition has lacked a member, monotonic ms. */
+  shortSince?: number | undefined;
 }
 
 type Host = Pick<
@@ -66,6 +71,7 @@ export function startLogRetention(host: Host): ShardService {
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
         keepLearnerLog(driver);
+        keepForAbsent(host, driver, one, now);
         const excess = driver.store.limitReserve(limitsOf(host, driver, one, bytesMax, now));
         if (excess < excessMin) continue;
         const { isScarce } = driver.store;
@@ -83,6 +89,23 @@ export function startLogRetention(host: Host): ShardService {
 function track(committed: Decree, now: number): Tracked {
   const [ages, recentAges] = [new DecreeAges(), new DecreeAges()];
   return { ages, recentAges, committed, changedAt: now, trimmedAt: -Infinity, emptyWrite: -1 };
+}
+
+/** Every member keeps the log for one that is away, because any of them may be the primary when it returns. */
+function keepForAbsent(
+  host: Host,
+  { core, store, bytes }: Replica,
+  one: Tracked,
+  now: number,
+): void {
+  const { config } = core;
+  if (config !== undefined) {
+    const isShort = config.secondaries.length + 1 < config.maxReplicaCount;
+    one.shortSince = isShort && config.lastDrops.length > 0 ? one.shortSince ?? now : undefined;
+  }
+  const isKept = now - (one.shortSince ?? -Infinity) < ABSENCE_MS;
+  const bytesMax = Math.min(bytes, ABSENCE_RESERVES * host.settings.logs.privateLogReserveBytes);
+  store.keepLog("absent member", isKept ? 1 : Infinity, bytesMax);
 }
 
 /** The largest reserve per replica with which the shard stays within its part of the server's budget. */

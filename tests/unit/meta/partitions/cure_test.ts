@@ -762,3 +762,52 @@ Deno.test("The last closed secondary stays until the dead primary is back with a
     assert.equal(w.stored(id).primary, maxPrepared === 50 ? primary : "");
   }
 });
+
+/** A partition of 8 GB on four servers that has lost secondaries. */
+function absent(count: number, settings = {}) {
+  const w = new World(4, settings);
+  const id = w.table("temp");
+  const { partition, ballot, primary, secondaries } = w.stored(id);
+  const report = (name: string, values): void => {
+    w.node(name).reports.set(partition, w.report(partition, ballot, values));
+    w.sync(w.node(name));
+  };
+  report(primary, { status: "primary", bytes: 8e9, logStart: 500 });
+  for (const name of secondaries.slice(0, count)) w.node(name).up = false;
+  const spare = [...w.nodes.keys()].find((name) => ![primary, ...secondaries].includes(name))!;
+  return { w, id, primary, lost: secondaries[0]!, spare, report };
+}
+
+Deno.test("MetaCore waits out a reboot for a large replica, unless writes have stopped", () => {
+  const one = absent(1);
+  one.w.run(6 * 60_000);
+  assert.equal(one.w.stored(one.id).secondaries.length, 1);
+  one.w.run(2 * 60_000);
+  assert.ok(one.w.stored(one.id).secondaries.includes(one.spare));
+  const two = absent(2);
+  for (const name of ["n5:1", "n6:1"]) two.w.addNode(name);
+  two.w.run(15_000);
+  assert.deepEqual(two.w.stored(two.id).secondaries.map((name) => two.w.node(name).up), [true]);
+});
+
+Deno.test("MetaCore abandons a copy for a returning member only if the log still reaches it", () => {
+  for (const maxPrepared of [499, 498]) {
+    const { w, primary, lost, spare, report } = absent(1, { replicaAssignDelayMs: 20_000 });
+    w.run(15_000);
+    w.node(primary).obeys = false;
+    w.run(20_000);
+    const copy = { phase: "snapshot", bytesDone: 5, bytesAll: 9, bytesPerSecond: 2 };
+    report(spare, { status: "learner", copy });
+    const [shown] = w.ok("balance", { action: "status" }).copies!;
+    assert.deepEqual(shown, { partition: shown!.partition, from: primary, to: spare, ...copy });
+    w.node(lost).up = true;
+    w.run(1000);
+    report(lost, { maxPrepared, bytes: 8e9 });
+    w.run(3000);
+    const last = w.proposals.slice(-2).map(({ message }) => `${message.change} ${message.node}`);
+    const expected = maxPrepared === 499
+      ? [`DOWNGRADE_TO_INACTIVE ${spare}`, `ADD_SECONDARY ${lost}`]
+      : [`ADD_SECONDARY ${spare}`, `ADD_SECONDARY ${spare}`];
+    assert.deepEqual(last, expected);
+  }
+});

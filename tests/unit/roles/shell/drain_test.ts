@@ -5,6 +5,7 @@ import { Cluster } from "../../../../src/client/cluster.ts";
 import { whyNotEmpty } from "../../../../roles/shell/commands/balance.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { runOn } from "./fake_shell.ts";
+import { copyWatcher } from "../../../../roles/shell/commands/replica_copies.ts";
 import { virtualTest } from "../../../support/virtual_time.ts";
 
 virtualTest(
@@ -100,3 +101,12 @@ virtualTest(
     assert.match((await runOn(fake, "-e", "may_stop n9:1"))[2], /OBJECT_NOT_FOUND.*n9:1/);
   },
 );
+
+Deno.test("The progress line of a drain sums up the running copies, and is cleared after them", () => {
+  const lines: string[] = [];
+  const show = copyWatcher({ output: { progress: () => (line: string) => lines.push(line) } });
+  const copy = { bytesDone: 100, bytesAll: 400, bytesPerSecond: 10 };
+  for (const copies of [undefined, [copy, copy], undefined]) show(copies);
+  assert.match(lines[0]!, /^Copying 2 replicas: 200 B of 800 B, 20 B\/s, about 30.* left$/);
+  assert.deepEqual(lines.slice(1), [""]);
+});

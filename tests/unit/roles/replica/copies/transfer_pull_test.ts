@@ -33,7 +33,7 @@ class Story {
       from: "n1",
       signature: 1,
       cancelled: false,
-      progress: new CopyProgress(() => {}),
+      progress: new CopyProgress(() => 0, () => {}),
     };
     const client = {
       call: (at: string, _: unknown, request: RequestOf<typeof LearnFetch>) => {
@@ -43,7 +43,8 @@ class Story {
     } as unknown as RpcClient;
     const pause = () => new Promise<void>((resolve) => setTimeout(resolve));
     const options = { client, address, node: "n2", pull, turns: this.#turns, pause };
-    const done = pullImage(options, new MemoryEngine()).then(({ decree }) => decree);
+    const done = pullImage({ ...options, rate: { take: () => 0 } }, async () => new MemoryEngine())
+      .then(({ decree }) => decree);
     return { pull, done };
   }
 

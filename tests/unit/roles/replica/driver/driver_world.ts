@@ -87,7 +87,8 @@ export class World implements ReplicaDriverHost {
   turnEnd(): Promise<void> {
     return turn();
   }
-  pullImage(pull: Pull): Promise<InstalledImage> {
+  async pullImage(pull: Pull, stage: () => Promise<unknown>): Promise<InstalledImage> {
+    await stage();
     this.pulls.push(pull);
     return this.image(pull);
   }

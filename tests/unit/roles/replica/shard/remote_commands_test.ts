@@ -40,9 +40,9 @@ Deno.test("maintenance commands show and change settings, by our names and the o
 Deno.test("scripts for a rolling restart of the original set what they mean, and bring it back", async () => {
   const run = commandsOf("meta");
   const delay = (value: string) => run("meta.lb.assign_delay_ms", value);
-  assert.equal(await delay("10"), "replica-assign-delay = 10ms, was 30s");
+  assert.equal(await delay("10"), "replica-assign-delay = 10ms, was auto");
   assert.match(await delay("180000000"), /^replica-assign-delay = .*, was 10ms$/);
-  assert.match(await delay("DEFAULT"), /^replica-assign-delay = 30s, was /);
+  assert.match(await delay("DEFAULT"), /^replica-assign-delay = auto, was /);
   const most = "meta.lb.add_secondary_max_count_for_one_node";
   assert.equal(await run(most, "0"), "add-secondary-max = 0, was 20");
   assert.equal(await run(most, "DEFAULT"), "add-secondary-max = 20, was 0");

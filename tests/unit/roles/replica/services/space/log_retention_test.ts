@@ -68,3 +68,22 @@ Deno.test("The log for a learner is bounded by the replica's size, and released 
   after(2);
   assert.equal(store.kept.get("learners"), 0);
 });
+
+Deno.test("A partition keeps more log while a member is away, for at most half an hour", () => {
+  const { drivers: [{ core, store }], after } = shard(8000);
+  const keptMib = (secondaries: string[], seconds: number): number => {
+    core.config = { secondaries, maxReplicaCount: 3, lastDrops: ["c"] };
+    after(seconds);
+    return store.kept.get("absent member");
+  };
+  assert.deepEqual([keptMib(["b"], 2), keptMib(["b"], 600), keptMib(["b", "c"], 2)], [
+    1024,
+    1024,
+    0,
+  ]);
+  assert.deepEqual([keptMib(["b"], 1700), keptMib(["b"], 1700), keptMib(["b"], 200)], [
+    1024,
+    1024,
+    0,
+  ]);
+});

@@ -1,0 +1,38 @@
+// The setting `copy-bytes-per-second`, applied to one direction of all replica copies of a server.
+
+import { BytePace } from "../../../src/base/byte_pace.ts";
+import { type Clock, machineWall } from "../../../src/base/clock.ts";
+import type { ReplicaSettings } from "../../../src/replication/io.ts";
+
+/** Either end handles a chunk in one event-loop iteration. */
+const CHUNK_BYTES_MAX = 512 * 1024;
+/** At a low rate chunks are smaller, so that pauses stay short and a new setting applies soon. */
+const CHUNKS_PER_SECOND_MIN = 20;
+
+type Settings = Pick<ReplicaSettings, "copyBytesPerSecond">;
+
+/** See the file comment. */
+export class CopyRate {
+  readonly #clock: Clock;
+  readonly #settings: Settings;
+  readonly #pace: BytePace;
+
+  /** @param settings Read at each call, because the rate can change at run time. */
+  constructor(clock: Clock, settings: Settings, memory?: SharedArrayBuffer) {
+    this.#clock = clock;
+    this.#settings = settings;
+    this.#pace = new BytePace(0, memory);
+  }
+
+  /** The largest chunk of a file that should be transferred now. */
+  get chunkBytes(): number {
+    const rate = this.#settings.copyBytesPerSecond || Infinity;
+    return Math.min(CHUNK_BYTES_MAX, Math.ceil(rate / CHUNKS_PER_SECOND_MIN));
+  }
+
+  /** Accounts for a chunk. @returns The pause before the next one, in whole ms. */
+  take(bytes: number): number {
+    this.#pace.bytesPerSecond = this.#settings.copyBytesPerSecond ?? 0;
+    return Math.floor(this.#pace.take(bytes, machineWall(this.#clock.now())));
+  }
+}

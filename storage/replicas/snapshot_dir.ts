@@ -1,0 +1,73 @@
+// A directory in a replica's own that holds the files of a snapshot: hard links on the primary, and received files on the
+// learner. Nothing in it has to survive the process, so opening the replica removes it. docs/internals/storage.md, "File
+// snapshots".
+
+import type { FileHandle, Files } from "../../src/base/files.ts";
+import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
+
+/** What depends on the storage engine. The simulator has its own. */
+export interface SnapshotFormat {
+  /**
+   * Makes `to` a database with everything that `from` has flushed. Files that compaction will replace soon are listed first.
+   *
+   * @throws {EngineError} `corruption` if the rows come from a corrupt file that is no longer in use.
+   */
+  freeze(from: string, to: string): Promise<SnapshotFile[]>;
+  /** Reads without blocking the event loop. It returns fewer bytes at the end of the file. */
+  read(path: string, offset: number, length: number): Promise<Uint8Array>;
+  /** Verifies every block of an SST file, and returns what is corrupt in it, if anything. */
+  corruptionOf(path: string): Promise<string | undefined>;
+  /** Makes `to` a durable database of the files that were received in `from`. */
+  install(from: string, to: string): Promise<void>;
+}
+
+/** See the file comment. */
+export class SnapshotDir {
+  readonly #files: Files;
+  readonly #format: SnapshotFormat;
+  readonly #path: string;
+
+  constructor(files: Files, format: SnapshotFormat, path: string) {
+    this.#files = files;
+    this.#format = format;
+    this.#path = path;
+    files.makeDir(path);
+  }
+
+  freeze(enginePath: string): Promise<SnapshotFile[]> {
+    return this.#format.freeze(enginePath, this.#path);
+  }
+
+  read(name: string, offset: number, length: number): Promise<Uint8Array> {
+    return this.#format.read(this.#pathOf(name), offset, length);
+  }
+
+  corruptionOf(name: string): Promise<string | undefined> {
+    return this.#format.corruptionOf(this.#pathOf(name));
+  }
+
+  install(enginePath: string): Promise<void> {
+    return this.#format.install(this.#path, enginePath);
+  }
+
+  list(): string[] {
+    return this.#files.list(this.#path);
+  }
+
+  create(name: string): FileHandle {
+    return this.#files.open(this.#pathOf(name), "createNew");
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#files.discard(this.#pathOf(name));
+  }
+
+  discard(): Promise<void> {
+    return this.#files.discard(this.#path);
+  }
+
+  #pathOf(name: string): string {
+    if (!/^\w[\w.-]*$/.test(name)) throw new Error(`"${name}" is not a valid file name`);
+    return `${this.#path}/${name}`;
+  }
+}
