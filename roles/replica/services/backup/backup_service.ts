@@ -1,7 +1,7 @@
 // What a shard does for backups, put together: copies of its partitions, and the archive of what is written to them. Both use
 // one thread. docs/internals/backup-format.md.
 
-import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
 import { Archiver } from "./archiver.ts";
 import { PartSources } from "./part_sources.ts";
 import { uploadThread } from "./uploads.ts";
@@ -10,8 +10,13 @@ import { uploadThread } from "./uploads.ts";
 export function startBackups(host: ShardHost): ShardService {
   const { clock, logger, node, server, drivers, tables, lease, disks, shard, shardCount } = host;
   const { settings: { process: { cluster }, backup: { stores }, backupSource }, pause } = host;
-  const bytesPerSecond = shareOf(backupSource.backupBytesPerSecond, host);
-  const uploads = uploadThread({ stores, cluster, bytesPerSecond });
+  const bytesPerSecond = backupSource.backupBytesPerSecond;
+  const uploads = uploadThread({
+    stores,
+    cluster,
+    bytesPerSecond,
+    paceMemory: host.paces?.backups,
+  });
   const archiver = new Archiver({
     clock,
     logger,

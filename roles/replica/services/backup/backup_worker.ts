@@ -4,6 +4,6 @@ import { openStore } from "../../../process/backup_stores.ts";
 import { serveThread } from "../../../process/thread.ts";
 import { type UploadPlan, Uploads } from "./uploads.ts";
 
-serveThread(({ stores, cluster, bytesPerSecond }: UploadPlan) => {
-  return new Uploads({ open: (store) => openStore(stores, store, cluster), bytesPerSecond });
+serveThread(({ stores, cluster, ...rate }: UploadPlan) => {
+  return new Uploads({ open: (store) => openStore(stores, store, cluster), ...rate });
 });

@@ -68,6 +68,8 @@ export interface UploadPlan {
   readonly stores: string;
   readonly cluster: string;
   readonly bytesPerSecond: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
 }
 
 /** An idle thread is ended after so long. */
@@ -122,6 +124,8 @@ const PIECE_BYTES = 1024 * 1024;
 export interface UploadsOptions {
   readonly open: (store: string) => Promise<ObjectStore>;
   readonly bytesPerSecond: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
   /** @default CALL_MS */
   readonly callMs?: number;
   /** Reads what a job names. @default from disk */
@@ -145,7 +149,7 @@ export class Uploads {
 
   constructor(options: UploadsOptions) {
     this.#options = options;
-    this.#pace = new BytePace(options.bytesPerSecond);
+    this.#pace = new BytePace(options.bytesPerSecond, options.paceMemory);
     this.#files = options.files ?? {
       table: (file) => this.#read(file),
       tail: (path) => Deno.readFile(path),
@@ -238,7 +242,7 @@ export class Uploads {
     using file = await Deno.open(path);
     let at = 0;
     while (at < bytes) {
-      const waitMs = this.#pace.take(Math.min(PIECE_BYTES, bytes - at), performance.now());
+      const waitMs = this.#pace.take(Math.min(PIECE_BYTES, bytes - at), Date.now());
       if (waitMs > 0) await sleep(waitMs);
       const got = await file.read(body.subarray(at, at + PIECE_BYTES));
       if (got === null) break;

@@ -63,6 +63,8 @@ export interface PartPlan {
   /** Value of the setting `backup-stores`. */
   readonly stores: string;
   readonly bytesPerSecond: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
 }
 
 /** An idle thread is ended after so long. */
@@ -242,7 +244,7 @@ async function copy(
   try {
     while (at < bytes) {
       const length = Math.min(PIECE_BYTES, bytes - at);
-      const waitMs = pace.take(length, performance.now());
+      const waitMs = pace.take(length, Date.now());
       if (waitMs > 0) await sleep(waitMs);
       const piece = await store.get(name, { offset: at, length });
       if (piece.length === 0) break;

@@ -14,7 +14,7 @@ import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
 import { makeShallow } from "../../../../storage/leveldb/joined_tables.ts";
 import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
-import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable } from "../../orders.ts";
 import {
@@ -297,8 +297,12 @@ function replacesAll({ engine }: Replica, { replace }: Order): boolean {
 export function startLoads(host: ShardHost): ShardService {
   const { clock, logger, drivers, metrics, settings: { backup, backupSource, replicaServer } } =
     host;
-  const bytesPerSecond = shareOf(backupSource.backupBytesPerSecond, host);
-  const threads = new PartThreads({ stores: backup.stores, bytesPerSecond });
+  const bytesPerSecond = backupSource.backupBytesPerSecond;
+  const threads = new PartThreads({
+    stores: backup.stores,
+    bytesPerSecond,
+    paceMemory: host.paces?.bulkLoads,
+  });
   const parts = new PartOrders({
     clock,
     logger,

@@ -6,9 +6,9 @@ import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
 import { serveThread } from "../../../process/thread.ts";
 import { fetchPart, type PartPlan, type PartProgram } from "./part_fetch.ts";
 
-serveThread(({ stores, bytesPerSecond }: PartPlan): PartProgram => ({
+serveThread(({ stores, bytesPerSecond, paceMemory }: PartPlan): PartProgram => ({
   async fetch(job, context) {
     const store = await openStore(stores, job.store, SETS_FOLDER);
-    return await fetchPart(job, store, new BytePace(bytesPerSecond), context);
+    return await fetchPart(job, store, new BytePace(bytesPerSecond, paceMemory), context);
   },
 }));

@@ -37,6 +37,8 @@ export interface DuplicationOptions
   readonly logBytesMax: number;
   /** What is sent to other clusters. @default as it comes */
   readonly bytesPerSecond?: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
 }
 
 /** What metrics tell. */
@@ -77,7 +79,7 @@ export class Duplication implements Retention {
     this.#roles = new RoleKeeper({ ...shard, after: (ms, run) => void pause(ms).then(run) });
     const counters = this.#counters;
     const roleDecree = (partition: PartitionId) => this.#roles.decreeOf(partition);
-    const pace = new BytePace(options.bytesPerSecond ?? Infinity);
+    const pace = new BytePace(options.bytesPerSecond ?? Infinity, options.paceMemory);
     const fateOf: DupReceiver["fateOf"] = (...from) => this.#receiver.fateOf(...from);
     this.#shipper = new Shipper({ ...shard, roleDecree, fateOf, counters, pace });
     const merged = (won: number, lost: number) => {

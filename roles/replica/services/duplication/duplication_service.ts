@@ -14,7 +14,7 @@ import type { ShardCommand } from "../../link/control_link.ts";
 
 /** See the file comment. */
 export function startDuplication(host: ShardHost): DuplicationService {
-  const { clock, logger, node, dialMap, shardCount, settings } = host;
+  const { clock, logger, node, dialMap, settings } = host;
   const { dupLogBytesMax, dupBytesPerSecond } = settings.duplication;
   const log = callbackOf(logger);
   const peers = new PeerClusters({ settings: settings.peers, node, role: "replica", dialMap, log });
@@ -34,7 +34,8 @@ export function startDuplication(host: ShardHost): DuplicationService {
     },
     logBytesMax: dupLogBytesMax,
     // 0 = as it comes.
-    bytesPerSecond: dupBytesPerSecond === 0 ? Infinity : dupBytesPerSecond / shardCount,
+    bytesPerSecond: dupBytesPerSecond === 0 ? Infinity : dupBytesPerSecond,
+    paceMemory: host.paces?.duplication,
   });
   return new DuplicationService(duplication, peers);
 }

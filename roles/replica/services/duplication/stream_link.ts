@@ -4,6 +4,7 @@
 
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
+import { machineWall } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { isTransient, reportFailure } from "../../../../src/observe/background.ts";
 import type { Place } from "../../../../src/duplication/heard.ts";
@@ -414,7 +415,7 @@ export class StreamLink {
   /** Waits until so many bytes may be sent. */
   async #room(bytes: number): Promise<void> {
     const { clock, pace, pause } = this.#options;
-    const ms = pace.take(bytes + MESSAGE_BYTES, clock.now().mono);
+    const ms = pace.take(bytes + MESSAGE_BYTES, machineWall(clock.now()));
     if (ms > 0) await pause(ms);
   }
 

@@ -4,18 +4,21 @@
 // core decides. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
 // docs/internals/storage.md, "Corruption detection".
 
-import { TokenBucket } from "../../../../src/base/token_bucket.ts";
+import { BytePace } from "../../../../src/base/byte_pace.ts";
+import { machineWall } from "../../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import { type Engine, EngineError } from "../../../../storage/engine/engine.ts";
 import { verifyDatabase } from "../../../../storage/leveldb/table_links.ts";
-import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What a scrubber is made from. */
 export interface ScrubberOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Bytes read per second; 0 = none. */
   readonly bytesPerSecond: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
   /** From the start of one pass over everything to the start of the next, ms. */
   readonly intervalMs: number;
   /** 32 random bits: where the first pass begins, so that short lives of a process reach everything. */
@@ -34,15 +37,14 @@ export interface ScrubCounters {
 const TELL_MS = 1000;
 /** The interval at which a pass returns to replicas that were not members. */
 const RETRY_MS = 1000;
-/** An unused rate is saved up for so long. */
-const CREDIT_SECONDS_MAX = 0.5;
+/** Only a tick ends a pause, so the scrubber reads ahead of its rate by the time between two ticks. */
+const READ_AHEAD_MS = 100;
 
 /** Starts the search of a shard. */
 export function startScrubber(host: ShardHost): ShardService {
   const { clock, logger, drivers, settings: { scrub } } = host;
-  const bytesPerSecond = shareOf(scrub.bytesPerSecond, host);
   const chance = crypto.getRandomValues(new Uint32Array(1))[0]!;
-  return new Scrubber({ ...scrub, bytesPerSecond, clock, logger, drivers, chance });
+  return new Scrubber({ ...scrub, paceMemory: host.paces?.scrubs, clock, logger, drivers, chance });
 }
 
 /** See the file comment. */
@@ -52,7 +54,7 @@ export class Scrubber implements ShardService {
   readonly #found = new WeakMap<Engine, string>();
   /** Damaged engines that were spoken of. */
   readonly #told = new WeakSet<Engine>();
-  readonly #credit: TokenBucket;
+  readonly #rate: BytePace;
   #restUntil = 0;
   #tellAt = 0;
   /** Lets the pass go on. */
@@ -62,9 +64,7 @@ export class Scrubber implements ShardService {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
-    const perSecond = options.bytesPerSecond;
-    const capacity = perSecond * CREDIT_SECONDS_MAX;
-    this.#credit = new TokenBucket({ perSecond, capacity }, options.clock.now().mono);
+    this.#rate = new BytePace(options.bytesPerSecond, options.paceMemory);
   }
 
   /** Call it every 20 to 100 ms. */
@@ -76,9 +76,8 @@ export class Scrubber implements ShardService {
       this.#tellAt = now + TELL_MS;
     }
     if (rate === 0 || this.#closed) return;
-    this.#credit.refill(now);
     this.#running ??= this.#run();
-    if (this.#credit.tokens < 0 || now < this.#restUntil) return;
+    if (now < this.#restUntil) return;
     this.#wake?.();
     this.#wake = undefined;
   }
@@ -134,7 +133,7 @@ export class Scrubber implements ShardService {
       do {
         const retryAt = skipped.length === 0 ? Infinity : clock.now().mono + RETRY_MS;
         this.#restUntil = Math.min(nextAt, retryAt);
-        await this.#pace(0);
+        await this.#rest();
         if (clock.now().mono >= nextAt) break;
         skipped = await this.#scrubMembers(skipped);
       } while (!this.#closed);
@@ -159,7 +158,14 @@ export class Scrubber implements ShardService {
 
   /** Waits until so many bytes more may be read. */
   async #pace(bytes: number): Promise<void> {
-    this.#credit.take(bytes);
+    const now = this.#options.clock.now();
+    const waitMs = this.#rate.take(bytes, machineWall(now)) - READ_AHEAD_MS;
+    if (waitMs <= 0) return;
+    this.#restUntil = now.mono + waitMs;
+    await this.#rest();
+  }
+
+  async #rest(): Promise<void> {
     if (!this.#closed) await new Promise<void>((resolve) => this.#wake = resolve);
   }
 

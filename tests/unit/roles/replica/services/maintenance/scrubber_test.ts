@@ -42,7 +42,7 @@ class Story {
   constructor(settings = { bytesPerSecond: RATE, intervalMs: 3_600_000 }) {
     this.scrubber = new Scrubber({
       ...settings,
-      clock: { now: () => ({ mono: this.#mono, wall: 0 }) },
+      clock: { now: () => ({ mono: this.#mono, wall: this.#mono }) },
       logger: SILENT,
       drivers: this.drivers,
       chance: 7,
@@ -180,5 +180,17 @@ Deno.test("The last copy serves what is whole of it, and an error for the rest",
   assert.equal(fromUtf8((await get("sound")).response!.value!), "the value of sound");
   assert.equal((await get("damaged")).error, Err.INVALID_STATE);
   await shard.close();
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("Scrubber reads as much between two ticks as its rate allows", async () => {
+  const dir = Deno.makeTempDirSync();
+  const engine = await makeEngine(dir);
+  const story = new Story({ bytesPerSecond: 20 * bytesOf(engine), intervalMs: 3_600_000 });
+  story.add(1, engine);
+  story.scrubber.tick();
+  await waitFor("the pass ends without another tick", () => story.scrubber.counters.passes === 1);
+  await story.scrubber.close();
+  await engine.close();
   Deno.removeSync(dir, { recursive: true });
 });
