@@ -1,0 +1,149 @@
+// `deno task bench:large`: operations on a replica of the recommended size, beside a verifying client.
+// docs/reference/benchmarks.md, "Large replicas".
+
+import { tmpdir } from "node:os";
+import { resolve } from "node:path";
+import { EndSignals } from "../../../roles/tools/bench/end_signals.ts";
+import { describeMachine } from "../../../roles/tools/bench/report.ts";
+import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
+import { diskFiles } from "../../../storage/fs/disk_files.ts";
+import { diskSpaceOf } from "../../../storage/fs/disk_space.ts";
+import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
+import { printHeader, printRow } from "../headline/rounds.ts";
+import { Dataset, SHAPES } from "./dataset.ts";
+import { watchResources } from "./resources.ts";
+import { Rig } from "./rig.ts";
+import { type Step, STEPS } from "./steps.ts";
+
+const NAMES = STEPS.map(({ name }) => name);
+/** A run needs this many times the replica's size, besides the loaded data. */
+const SPACE_FACTOR = 3;
+
+const USAGE: Usage = {
+  task: "bench:large",
+  summary:
+    "Measures operations on one large replica with default settings. Run it on an idle machine.",
+  flags: {
+    "--gigabytes": { value: "M", help: "size of the replica on disk (8)" },
+    "--rows": { value: "A,B", help: "json for values of 1 kB, small for 100 bytes (json)" },
+    "--only": { value: "A,B", help: `some of the steps ${NAMES.join(", ")} (all)` },
+    "--rate": { value: "N", help: "writes per second, with as many reads (312)" },
+    "--seconds": { value: "M", help: "duration of the baseline (30)" },
+    "--absence": { value: "M", help: "seconds for which a rebooting server is down (300)" },
+    "--timeout": { value: "M", help: "seconds after which a client request fails (5)" },
+    "--dir": { value: "DIR", help: "work here, and keep the loaded data for later runs" },
+    "--json": { value: "", help: "print one JSON object per step" },
+  },
+  exitCodes:
+    "Exit codes: 0 measured; 1 a step or request failed, or the disk is too small; 2 wrong flags; 130 interrupted.",
+};
+
+const given = flagsOrExit(USAGE);
+const number = (flag: string, fallback: number): number =>
+  Number(given.flags.get(flag) ?? fallback);
+const shapes = given.flags.has("--rows")
+  ? namesOf(USAGE, given, "--rows", Object.keys(SHAPES))
+  : ["json"];
+const wanted = namesOf(USAGE, given, "--only", NAMES);
+const bytes = Math.round(number("--gigabytes", 8) * 1e9);
+const isJson = given.flags.has("--json");
+const root = resolve(given.flags.get("--dir") ?? `${tmpdir()}/pegasus-large-${Deno.pid}`);
+const { signal } = new EndSignals();
+const mb = (count: number): string => Math.round(count / 1e6).toLocaleString("en-US");
+
+async function measure(rig: Rig, shape: string, step: Step): Promise<void> {
+  await step.prepare?.(rig);
+  const startedAt = performance.now();
+  let seconds = 0;
+  const isOver = (): boolean => seconds > 0;
+  const [used, client] = await Promise.all([
+    watchResources(rig.servers, isOver),
+    step.isOffline ? undefined : rig.verifier.run(isOver),
+    step.run(rig).finally(() => seconds = (performance.now() - startedAt) / 1000),
+  ]);
+  await step.cleanUp?.(rig);
+  const errors = client && client.errors + client.wrongValues;
+  if (errors) Deno.exitCode = 1;
+  if (isJson) {
+    return console.log(
+      JSON.stringify({ rows: shape, step: step.name, seconds, ...used, ...client }),
+    );
+  }
+  const sizes = [used.written, used.peakDisk, used.peakMemory].map(mb);
+  const seen = [errors, client?.p99Ms.toFixed(1), client?.maxMs.toFixed(0)].map((cell) =>
+    String(cell ?? "")
+  );
+  printRow(
+    shape,
+    step.name,
+    seconds.toFixed(1),
+    step.movesData ? mb(bytes / seconds) : "",
+    ...sizes,
+    ...seen,
+  );
+}
+
+async function load(data: Dataset): Promise<void> {
+  const startedAt = performance.now();
+  let notedAt = startedAt;
+  await data.load(signal, (done) => {
+    if (performance.now() - notedAt < 10_000 && done < bytes) return;
+    notedAt = performance.now();
+    console.error(
+      `Loaded ${mb(done)} of ${mb(bytes)} MB in ${((notedAt - startedAt) / 1000).toFixed(1)} s`,
+    );
+  });
+}
+
+async function run(shape: string, data: Dataset, dir: string): Promise<void> {
+  await using rig = new Rig({
+    ...{ dir, data, signal },
+    writesPerSecond: number("--rate", 312),
+    baselineSeconds: number("--seconds", 30),
+    absenceSeconds: number("--absence", 300),
+    timeoutMs: 1000 * number("--timeout", 5),
+  });
+  await rig.start();
+  const warmAt = performance.now() + 1000 * rig.options.baselineSeconds / 3;
+  const warmUp = await rig.verifier.run(() => performance.now() > warmAt || signal.aborted);
+  if (warmUp.errors + warmUp.wrongValues > 0) {
+    throw new Error("Requests failed before the first step");
+  }
+  for (const step of STEPS) if (wanted.includes(step.name)) await measure(rig, shape, step);
+}
+
+diskFiles.makeDir(root);
+const datasets = shapes.map((shape) => new Dataset(root, shape, bytes));
+let dir = "";
+try {
+  const needed = (SPACE_FACTOR + datasets.filter(({ rows }) => rows === 0).length) * bytes + 1e9;
+  const { freeBytes } = diskSpaceOf(root);
+  if (freeBytes < needed) {
+    throw new Error(
+      `The run needs ${mb(needed)} MB, but ${root} has ${
+        mb(freeBytes)
+      } MB free; change --dir or --gigabytes`,
+    );
+  }
+  await buildAddonIfPossible();
+  console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], bytes }));
+  for (const data of datasets) if (data.rows === 0) await load(data);
+  const sizes = ["Written, MB", "Extra disk, MB", "Memory, MB"];
+  if (!isJson) {
+    printHeader(["Rows", "Step"], ["Time, s", "MB/s", ...sizes, "Errors", "P99, ms", "Max, ms"]);
+  }
+  for (const [i, data] of datasets.entries()) {
+    dir = Deno.makeTempDirSync({ dir: root, prefix: "cluster-" });
+    await run(shapes[i]!, data, dir);
+    diskFiles.remove(dir);
+  }
+} catch (error) {
+  if (!signal.aborted && dir !== "") {
+    console.error(error, `\nThe servers' data and logs are kept in ${dir}`);
+    Deno.exit(1);
+  }
+  if (!signal.aborted) console.error(String(error));
+  if (dir !== "") diskFiles.remove(dir);
+  Deno.exitCode = signal.reason?.exitCode ?? 1;
+}
+if (!given.flags.has("--dir")) diskFiles.remove(root);

@@ -1,0 +1,131 @@
+// The cluster of `bench:large`: one partition with three replicas and a spare server, all with default settings.
+
+import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
+import { planServers } from "../../../roles/tools/onebox/state.ts";
+import { sleep } from "../../../src/base/async.ts";
+import type { PartitionId } from "../../../src/base/ids.ts";
+import { type Cluster, openCluster } from "../../../src/client/mod.ts";
+import { reserveAddress } from "../../support/ports.ts";
+import { MAIN } from "../../support/program.ts";
+import type { Dataset } from "./dataset.ts";
+import { Verifier } from "./verifier.ts";
+
+export const TABLE = "large";
+const SERVERS = ["r1", "r2", "r3", "r4"];
+
+export interface RigOptions {
+  readonly dir: string;
+  readonly data: Dataset;
+  readonly writesPerSecond: number;
+  readonly baselineSeconds: number;
+  readonly absenceSeconds: number;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** See the file comment. */
+export class Rig {
+  readonly options: RigOptions;
+  readonly servers: LocalCluster;
+  readonly client: Cluster;
+  readonly verifier: Verifier;
+  partition: PartitionId = 0;
+  /** The secondary that the steps stop and rebuild. */
+  victim = "";
+
+  constructor(options: RigOptions) {
+    const { dir, data, timeoutMs, writesPerSecond } = options;
+    this.options = options;
+    this.servers = new LocalCluster({ dir, cluster: "large", main: MAIN });
+    this.servers.plan(
+      planServers(1, SERVERS.length, 0).map((one) => ({ ...one, address: reserveAddress() })),
+    );
+    this.client = openCluster({ meta: this.servers.metas, timeoutMs });
+    this.verifier = new Verifier(this.client.table(TABLE), data, writesPerSecond);
+  }
+
+  async start(): Promise<void> {
+    const { servers, client: { admin } } = this;
+    await servers.startAll();
+    await this.until(async () => (await admin.listNodes()).length === SERVERS.length);
+    await admin.createTable(TABLE, { partitionCount: 1, replicaCount: 3 });
+    this.partition = (await admin.tableConfig(TABLE)).partitions[0]!.partition;
+    const members = await this.settle();
+    await servers.stopAll();
+    for (const name of members) await this.options.data.plant(this.dataDirOf(name), this.partition);
+    await servers.startAll();
+    this.victim = (await this.settle()).at(-1)!;
+  }
+
+  dataDirOf(name: string): string {
+    return pathsOf(this.servers.dir, name).dataDir;
+  }
+
+  /** The names of the partition's members, the primary first. */
+  async members(): Promise<string[]> {
+    const { primary, secondaries } = (await this.client.admin.tableConfig(TABLE)).partitions[0]!;
+    const { replicas } = this.servers;
+    return [primary, ...secondaries].flatMap((node) => SERVERS[replicas.indexOf(node)] ?? []);
+  }
+
+  untilMembers(count: number): Promise<void> {
+    return this.until(async () => (await this.members()).length === count);
+  }
+
+  /** Waits until three members have applied the same mutations, and returns them. */
+  async settle(): Promise<string[]> {
+    await this.until(async () => {
+      const states = await Promise.all(
+        (await this.members()).map((name) => this.command(name, "replicas")),
+      );
+      const applied = states.map((state) =>
+        /(?:primary|secondary).* applied ([1-9]\d*)/.exec(state)?.[1]
+      );
+      return applied.length === 3 &&
+        applied.every((one) => one !== undefined && one === applied[0]);
+    });
+    return await this.members();
+  }
+
+  command(name: string, command: string, ...args: string[]): Promise<string> {
+    return this.client.admin.remoteCommand(this.servers.entry(name).address, command, args);
+  }
+
+  /** Changes a setting on all running replica servers. */
+  async configure(setting: string, value: string): Promise<void> {
+    for (const name of this.servers.running().filter((name) => SERVERS.includes(name))) {
+      await this.command(name, "config-set", setting, value);
+    }
+  }
+
+  /** The number of snapshots that learners have requested so far. */
+  get snapshots(): number {
+    const logs = SERVERS.map((name) =>
+      Deno.readTextFileSync(pathsOf(this.servers.dir, name).outputFile)
+    );
+    return logs.join().split("source=image").length - 1;
+  }
+
+  /** Waits for a condition, for as long as moving the data at 1 MB/s would take. An error counts as "not yet". */
+  async until(isDone: () => Promise<boolean>): Promise<void> {
+    const deadline = performance.now() + 120_000 + this.options.data.bytes / 1000;
+    let cause: unknown;
+    while (!await isDone().catch((error) => void (cause = error))) {
+      if (performance.now() > deadline) {
+        throw new Error(`Timed out waiting for ${isDone}`, { cause });
+      }
+      await this.pause(0.1);
+    }
+  }
+
+  async pause(seconds: number): Promise<void> {
+    await sleep(1000 * seconds, this.options.signal);
+    this.options.signal.throwIfAborted();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.client.close();
+    await this.servers.killAll();
+  }
+}
