@@ -17,7 +17,7 @@ import { listAll, lookAt } from "./shelf.ts";
 
 /** By the store's clock: an object, and the first look that found it useless, are at least so old. */
 const AGE_MS = 86_400_000;
-/** Objects that one sweep remembers, and removes in one request. */
+/** The objects in one of the lists that a sweep stores, and in one removal request. */
 const LIST_MAX = 50_000;
 const REMOVE_MAX = 100;
 /** Parts that are read at the same time. */
@@ -149,7 +149,7 @@ function findUseless(
   inTurn(FOLDERS, (folder, next) =>
     listAll(s, own.store, folder, (listed) => {
       for (const object of listed) {
-        if (useless.length < LIST_MAX && !own.needed.has(object.name)) useless.push(object);
+        if (!own.needed.has(object.name)) useless.push(object);
       }
       next();
     }, own.failed), () => done(useless));
@@ -162,12 +162,10 @@ function compare(
   useless: readonly ListedName[],
   done: (twice: readonly string[]) => void,
 ): void {
-  const names = useless.map(({ name }) => name);
-  const { store, failed, archiveBefore } = own;
-  const record: SweepList = { version: BACKUP_VERSION, requires: [], names, archiveBefore };
+  const { store, failed } = own;
   const now = String(Math.floor(s.now.wall)).padStart(13, "0");
   const list = `${LISTS}${now}.${s.reign!.epoch}`;
-  atStore(s, store, { op: "put", name: list, record }, () =>
+  writeLists(s, own, list, useless, () =>
     listAll(s, store, LISTS, (lists) => {
       const at = lists.find(({ name }) => name === list)?.modifiedAt;
       if (at === undefined) {
@@ -183,17 +181,53 @@ function compare(
         own.archiveBefore = 0;
         return done([]);
       }
-      atStore(s, store, { op: "get", name: old[0].name }, (earlier) => {
-        const then = earlier as SweepList;
-        const before = new Set(then.names);
-        own.archiveBefore = Math.min(archiveBefore, then.archiveBefore ?? 0);
+      const newest = sweepOf(old[0].name);
+      const names = old.map(({ name }) => name);
+      readLists(s, own, names.filter((name) => sweepOf(name) === newest), (before) => {
         const twice = useless.filter((object) => before.has(object.name) && isOld(object));
-        const gone = old.slice(1).map(({ name }) => name);
+        const gone = names.filter((name) => sweepOf(name) !== newest);
         atStore(s, store, { op: "remove", names: gone }, () => {
           done(twice.map(({ name }) => name));
         }, failed);
-      }, failed);
-    }, failed), failed);
+      });
+    }, failed));
+}
+
+/** Returns what the names of the lists of one sweep have in common. */
+function sweepOf(list: string): string {
+  return list.split(".", 2).join(".");
+}
+
+/** Each list is valid by itself, so one that is missing only delays the removal of its objects. */
+function writeLists(
+  s: BackupState,
+  { store, failed, archiveBefore }: Sweep,
+  first: string,
+  useless: readonly ListedName[],
+  done: () => void,
+): void {
+  const length = Math.max(1, Math.ceil(useless.length / LIST_MAX));
+  inTurn(Array.from({ length }, (_, i) => i), (i, next) => {
+    const names = useless.slice(i * LIST_MAX, (i + 1) * LIST_MAX).map(({ name }) => name);
+    const record: SweepList = { version: BACKUP_VERSION, requires: [], names, archiveBefore };
+    atStore(s, store, { op: "put", name: i === 0 ? first : `${first}.${i}`, record }, next, failed);
+  }, done);
+}
+
+function readLists(
+  s: BackupState,
+  own: Sweep,
+  lists: readonly string[],
+  done: (names: ReadonlySet<string>) => void,
+): void {
+  const names = new Set<string>();
+  inTurn(lists, (name, next) =>
+    atStore(s, own.store, { op: "get", name }, (record) => {
+      const list = record as SweepList;
+      for (const object of list.names) names.add(object);
+      own.archiveBefore = Math.min(own.archiveBefore, list.archiveBefore ?? 0);
+      next();
+    }, own.failed), () => done(names));
 }
 
 /** Removes objects, until a backup is to be made. */

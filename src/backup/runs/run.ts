@@ -45,7 +45,10 @@ export function advance(s: BackupState, run: Run): void {
   if (run.phase === "releasing") return release(s, run);
   if (run.phase !== "sealing" && run.ending === undefined) {
     if (s.now.mono - run.since > s.settings.runMaxMs) {
-      run.ending = { state: "failed", detail: `timed out: ${run.detail}` };
+      run.ending = {
+        state: "failed",
+        detail: `timed out: ${run.detail}; raise backup-run-max or backup-bytes-per-second`,
+      };
     }
   }
   if (run.ending !== undefined) return end(s, run, run.ending);

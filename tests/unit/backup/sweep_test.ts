@@ -1,0 +1,41 @@
+// The sweep of a repository that has more unused SST files than one of its lists holds.
+
+import assert from "node:assert/strict";
+import { sweep } from "../../../src/backup/sweep.ts";
+
+const DAY_MS = 86_400_000;
+
+/** Sweeps a repository without backups. @returns The number of removed objects, and the problem. */
+function sweepAt(objects, wall) {
+  const maps = ["removals", "runs", "over", "policies", "shelves", "pending"];
+  const reign = Object.fromEntries(maps.map((name) => [name, new Map()]));
+  Object.assign(reign, { unreadable: "", epoch: 1, parents: new Set() });
+  const s = { reign, now: { wall, mono: wall }, view: { tables: [] }, out: [], lastNumber: 0 };
+  let sorted;
+  const operations = {
+    get: ({ name }) => objects.get(name)?.record,
+    put: ({ name, record }) => sorted = void objects.set(name, { name, record, modifiedAt: wall }),
+    remove: ({ names }) => sorted = names.forEach((name) => objects.delete(name)),
+    list: ({ prefix, after, max }) =>
+      (sorted ??= [...objects.keys()].sort()).values()
+        .filter((name) => name > after && name.startsWith(prefix)).take(max)
+        .map((name) => objects.get(name)).toArray(),
+  };
+  let result;
+  sweep(s, "store", (...ended) => result = ended);
+  for (const { number, what } of s.out) {
+    reign.pending.get(number).done(operations[what?.op]?.(what) ?? []);
+  }
+  return result;
+}
+
+Deno.test("A sweep removes every file that was unused a day earlier, however many there are", () => {
+  const objects = new Map();
+  const add = (name) => objects.set(name, { name, modifiedAt: 0 });
+  for (let i = 0; i < 60_000; i++) add(`tables/${i}`);
+  assert.deepEqual(sweepAt(objects, 10 * DAY_MS), [0, ""]);
+  add("tables/unused only now");
+  assert.deepEqual(sweepAt(objects, 11 * DAY_MS), [60_000, ""]);
+  assert.deepEqual(sweepAt(objects, 12 * DAY_MS), [1, ""]);
+  assert.equal(objects.size, 3, "only the lists of the last two sweeps remain");
+});
