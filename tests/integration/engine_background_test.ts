@@ -58,7 +58,10 @@ Deno.test(
     const source = new URL("../support/faults/held_sync.c", import.meta.url).pathname;
     const args = ["-shared", "-fPIC", "-o", LD_PRELOAD, source];
     assert((await new Deno.Command("cc", { args }).output()).success);
-    const run = { args: ["run", "-A", import.meta.url], env: { LD_PRELOAD } };
+    const run = {
+      args: ["run", "-A", import.meta.url],
+      env: { LD_PRELOAD: `${Deno.env.get("LD_PRELOAD") ?? ""} ${LD_PRELOAD}` },
+    };
     const { success, stderr } = await new Deno.Command(Deno.execPath(), run).output();
     Deno.removeSync(LD_PRELOAD);
     assert(success, new TextDecoder().decode(stderr));

@@ -106,11 +106,11 @@ async function loadError(path: string, target: string): Promise<string | undefin
   if (target !== Deno.build.target || Deno.build.standalone) return undefined;
   const script = `import process from "node:process";
     try { process.dlopen({ exports: {} }, Deno.args[0]); }
-    catch (error) { console.log(error.message); Deno.exit(1); }`;
+    catch (error) { console.error(error.message); Deno.exit(1); }`;
   const args = ["eval", "--no-config", script, path];
-  const { success, signal, stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: "/" })
+  const { success, signal, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: "/" })
     .output();
-  return success ? undefined : signal ?? new TextDecoder().decode(stdout).trim();
+  return success ? undefined : signal ?? new TextDecoder().decode(stderr).trim();
 }
 
 /**
