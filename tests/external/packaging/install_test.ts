@@ -131,6 +131,18 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   }
   assert.match(await run(node, ...command, "help", "replica"), /--data-dir/);
   assert.match(await run(node, ...command, "spark", "adapter"), /^class PegasusDataSource/m);
+  await run(
+    dir,
+    "npm",
+    "install",
+    ...QUIET,
+    "--global",
+    `--prefix=${dir}/global`,
+    `git+file://${repository}`,
+  );
+  for (const program of [line, 'console.log(typeof require("@pegasus/client/geo").GeoTable)']) {
+    assert.equal(await run(`${dir}/global/lib`, "node", "--eval", program), "function\n");
+  }
   Deno.mkdirSync(`${dir}/deno`);
   const own = `file://${repository}/src/client`;
   const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)

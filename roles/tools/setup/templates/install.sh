@@ -84,7 +84,7 @@ elif [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
   echo "Warning: backups are off until a shared file system is mounted at $backups and this script is run again." >&2
 else
   # Servers take a directory without this marker for one that is not mounted.
-  runuser -u pegasus -- sh -c 'touch "$0" && sync -f "$0"' "$backups/pegasus-store" ||
+  runuser -u pegasus -- sh -c 'touch "$0" && sync "$0"' "$backups/pegasus-store" ||
     echo "Warning: the user pegasus cannot write to $backups." >&2
   if [ -f "$backups/pegasus-store" ] && [ "$(stat -c %u "$backups/pegasus-store")" != "$(id -u pegasus)" ]; then
     echo "Warning: $backups/pegasus-store belongs to another user ID. The user pegasus needs the same ID on all hosts." >&2

@@ -6,9 +6,9 @@ import { openRows } from "../../../../roles/rows/read_rows.ts";
 
 const fixture = (name) => Deno.readFileSync(new URL(`./spark_files/${name}`, import.meta.url));
 
-async function read(bytes) {
+async function read(bytes, options = {}) {
   const file = { size: bytes.length, read: async (at, length) => bytes.slice(at, at + length) };
-  const { records } = await openRows(ReadableStream.from([bytes]), {}, file);
+  const { records } = await openRows(ReadableStream.from([bytes]), options, file);
   return await Array.fromAsync(
     records,
     ({ rows: [row], problem }) => problem || [row.hashKey, row.sortKey, row.value].map(fromUtf8),
@@ -42,4 +42,10 @@ Deno.test("a CSV file may start with the letters ORC", async () => {
     "s",
     "2",
   ]]);
+});
+
+Deno.test("an INT96 timestamp of the year 290000 is refused, with or without a time of day", async () => {
+  const [first, second, valid] = await read(fixture("int96_overflow.parquet"), { key: "id" });
+  for (const problem of [first, second]) assert.match(problem, /outside the range of INT96/);
+  assert.deepEqual(valid, ["3", "t", "1970-01-01T00:00:00.000005Z"]);
 });

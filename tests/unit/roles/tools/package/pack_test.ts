@@ -19,6 +19,8 @@ class Package {
     const archive = `${this.dir}/content.tar.gz`;
     const args = ["czf", archive, "-C", content, "deno", "app"];
     assert.ok(new Deno.Command("tar", { args }).outputSync().success);
+    // The real one would flush the files of every other test. tools_power_cut_test.ts covers durability.
+    writeProgram(`${this.dir}/sync`, "");
     writeProgram(this.#file, "");
     Deno.writeTextFileSync(this.#file, launcher(KEY));
     Deno.writeFileSync(this.#file, Deno.readFileSync(archive), { append: true });
@@ -29,7 +31,7 @@ class Package {
     const { code, stdout, stderr } = new Deno.Command("sh", {
       args: [this.#file],
       clearEnv: true,
-      env: { PATH: Deno.env.get("PATH")!, TMPDIR: this.dir, ...env },
+      env: { PATH: `${this.dir}:${Deno.env.get("PATH")}`, TMPDIR: this.dir, ...env },
     }).outputSync();
     const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes).trim();
     return { code, ran: text(stdout), said: text(stderr) };
