@@ -4,12 +4,10 @@ import { withTimeout } from "../../src/base/async.ts";
 import { findCommand, needCommand } from "./commands/all.ts";
 import { meantLine, redisAdvice, tableOption, typedOptions } from "./commands/habits.ts";
 import type { Connections } from "./connections.ts";
+import type { ShellState } from "./context.ts";
 import { type Args, type Command, parseArgs } from "./declare.ts";
 import { layoutOf } from "./redis/key_reader.ts";
 import { parseLine, UsageProblem, type Word } from "./words.ts";
-
-/** How long a usage error waits for the settings of the table. */
-const SETTINGS_TIMEOUT_MS = 3000;
 
 /** The values of a call. @throws {UsageProblem} With the line that users of other shells mean by these words */
 export function argsOf(command: Command, words: readonly Word[]): Args {
@@ -79,13 +77,13 @@ export function refuseCutJson(
 export async function withRedisAdvice(
   error: unknown,
   words: readonly Word[],
-  selected: string | undefined,
+  { tableName, timeoutMs }: ShellState,
   connections: Connections,
 ): Promise<unknown> {
-  const table = tableOption(words) ?? selected;
+  const table = tableOption(words) ?? tableName;
   const advice = redisAdvice(words);
   if (table === undefined || advice === undefined) return error;
-  const layout = await withTimeout(layoutOf(connections.cluster, table), SETTINGS_TIMEOUT_MS)
+  const layout = await withTimeout(layoutOf(connections.cluster, table), timeoutMs)
     .catch(() => undefined);
   return layout === undefined ? error : new UsageProblem(`"${table}" is a Redis table; ${advice}`);
 }

@@ -224,7 +224,7 @@ export class Runner {
       return await this.#watch(call, everyMs, signal);
     } catch (error) {
       const explained = call === undefined
-        ? await withRedisAdvice(error, words, this.state.tableName, this.#connections)
+        ? await withRedisAdvice(error, words, this.state, this.#connections)
         : error;
       return this.#report(explained, command, { json, hasAnswered: false });
     }

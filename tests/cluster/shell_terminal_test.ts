@@ -234,7 +234,9 @@ Deno.test("Pasted mistakes change nothing, and suggested commands have the inten
       new Conversation(box.dir, `${SHELL} --meta=${box.meta} --table temp --timeout 60000`),
     );
     const follow = async (table: string, typed: string): Promise<string> => {
-      const error = await box.paste(`pegasus shell --table ${table} ${typed} || true`);
+      const error = await box.paste(
+        `pegasus shell --timeout 60000 --table ${table} ${typed} || true`,
+      );
       const LINE = /(?:you mean|equivalent is): (.*)/.exec(error)![1]!;
       return await box.paste(`pegasus shell --table ${table} --yes -e "$LINE"`, { LINE });
     };
