@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { partitionIndexOfKey } from "../../src/schema/key_format.ts";
+import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { openOffline, rowsIn } from "../../roles/offline/offline.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { SERVERS } from "../support/stored_rows.ts";
@@ -141,7 +142,7 @@ Deno.test("A table is split while it is written and servers die: each increment 
       for (let index = 0; index < COUNT; index++) {
         const engine = await openOffline(placeOf(cluster, index));
         try {
-          for await (const [key] of rowsIn(engine, () => true)) {
+          for await (const [key] of rowsIn(engine, () => true, new WriteBatch())) {
             assert.equal(partitionIndexOfKey(key, COUNT), index);
           }
         } finally {
