@@ -11,13 +11,17 @@ import { diskSpaceOf } from "../../../storage/fs/disk_space.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
 import { Dataset, SHAPES } from "./dataset.ts";
+import { MAINTENANCE_STEPS } from "./maintenance_steps.ts";
 import { watchResources } from "./resources.ts";
 import { Rig } from "./rig.ts";
 import { type Step, STEPS } from "./steps.ts";
 
-const NAMES = STEPS.map(({ name }) => name);
+const ALL_STEPS = [...STEPS, ...MAINTENANCE_STEPS];
+const NAMES = ALL_STEPS.map(({ name }) => name);
 /** A run needs this many times the replica's size, besides the loaded data. */
 const SPACE_FACTOR = 3;
+/** Maintenance rewrites all three replicas, and adds a backup and other tables. */
+const MAINTENANCE_SPACE_FACTOR = 8;
 
 const USAGE: Usage = {
   task: "bench:large",
@@ -26,7 +30,7 @@ const USAGE: Usage = {
   flags: {
     "--gigabytes": { value: "M", help: "size of the replica on disk (8)" },
     "--rows": { value: "A,B", help: "json for values of 1 kB, small for 100 bytes (json)" },
-    "--only": { value: "A,B", help: `some of the steps ${NAMES.join(", ")} (all)` },
+    "--only": { value: "A,B", help: `some of the steps ${NAMES.join(", ")} (those up to compare)` },
     "--rate": { value: "N", help: "writes per second, with as many reads (312)" },
     "--seconds": { value: "M", help: "duration of the baseline (30)" },
     "--absence": { value: "M", help: "seconds for which a rebooting server is down (300)" },
@@ -44,7 +48,9 @@ const number = (flag: string, fallback: number): number =>
 const shapes = given.flags.has("--rows")
   ? namesOf(USAGE, given, "--rows", Object.keys(SHAPES))
   : ["json"];
-const wanted = namesOf(USAGE, given, "--only", NAMES);
+const wanted = given.flags.has("--only")
+  ? namesOf(USAGE, given, "--only", NAMES)
+  : NAMES.slice(0, STEPS.length);
 const bytes = Math.round(number("--gigabytes", 8) * 1e9);
 const isJson = given.flags.has("--json");
 const root = resolve(given.flags.get("--dir") ?? `${tmpdir()}/pegasus-large-${Deno.pid}`);
@@ -52,6 +58,7 @@ const { signal } = new EndSignals();
 const mb = (count: number): string => Math.round(count / 1e6).toLocaleString("en-US");
 
 async function measure(rig: Rig, shape: string, step: Step): Promise<void> {
+  if (rig.servers.running().length === 0) await rig.servers.startAll().then(() => rig.settle());
   await step.prepare?.(rig);
   const startedAt = performance.now();
   let seconds = 0;
@@ -109,14 +116,16 @@ async function run(shape: string, data: Dataset, dir: string): Promise<void> {
   if (warmUp.errors + warmUp.wrongValues > 0) {
     throw new Error("Requests failed before the first step");
   }
-  for (const step of STEPS) if (wanted.includes(step.name)) await measure(rig, shape, step);
+  for (const step of ALL_STEPS) if (wanted.includes(step.name)) await measure(rig, shape, step);
 }
 
 diskFiles.makeDir(root);
 const datasets = shapes.map((shape) => new Dataset(root, shape, bytes));
 let dir = "";
 try {
-  const needed = (SPACE_FACTOR + datasets.filter(({ rows }) => rows === 0).length) * bytes + 1e9;
+  const maintains = MAINTENANCE_STEPS.some(({ name }) => wanted.includes(name));
+  const factor = maintains ? MAINTENANCE_SPACE_FACTOR : SPACE_FACTOR;
+  const needed = (factor + datasets.filter(({ rows }) => rows === 0).length) * bytes + 1e9;
   const { freeBytes } = diskSpaceOf(root);
   if (freeBytes < needed) {
     throw new Error(

@@ -6,6 +6,10 @@ import { planServers } from "../../../roles/tools/onebox/state.ts";
 import { sleep } from "../../../src/base/async.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
+import { fromUtf8 } from "../../../src/base/bytes.ts";
+import { diskFiles } from "../../../storage/fs/disk_files.ts";
+import { MARK } from "../../../storage/objects/directory_store.ts";
+import { replicaPath } from "../../../storage/replicas/replica_dir.ts";
 import { reserveAddress } from "../../support/ports.ts";
 import { MAIN } from "../../support/program.ts";
 import type { Dataset } from "./dataset.ts";
@@ -24,6 +28,20 @@ export interface RigOptions {
   readonly signal: AbortSignal;
 }
 
+/** A cluster whose servers have two data directories, and the backup repository `local`. */
+export function planCluster(dir: string, servers: number): LocalCluster {
+  diskFiles.makeDir(`${dir}/backup`);
+  Deno.writeTextFileSync(`${dir}/backup/${MARK}`, "");
+  Deno.writeTextFileSync(`${dir}/stores.toml`, `[local]\nurl = "file://${dir}/backup"\n`);
+  const cluster = new LocalCluster({
+    ...{ dir, cluster: "large", main: MAIN },
+    flagsOf: () => [`--backup-stores=${dir}/stores.toml`],
+    moreDirs: (name) => SERVERS.includes(name) ? [`${dir}/${name}/disk2`] : [],
+  });
+  cluster.plan(planServers(1, servers, 0).map((one) => ({ ...one, address: reserveAddress() })));
+  return cluster;
+}
+
 /** See the file comment. */
 export class Rig {
   readonly options: RigOptions;
@@ -37,10 +55,7 @@ export class Rig {
   constructor(options: RigOptions) {
     const { dir, data, timeoutMs, writesPerSecond } = options;
     this.options = options;
-    this.servers = new LocalCluster({ dir, cluster: "large", main: MAIN });
-    this.servers.plan(
-      planServers(1, SERVERS.length, 0).map((one) => ({ ...one, address: reserveAddress() })),
-    );
+    this.servers = planCluster(dir, SERVERS.length);
     this.client = openCluster({ meta: this.servers.metas, timeoutMs });
     this.verifier = new Verifier(this.client.table(TABLE), data, writesPerSecond);
   }
@@ -58,8 +73,12 @@ export class Rig {
     this.victim = (await this.settle()).at(-1)!;
   }
 
+  /** The data directory in which a server has the replica. */
   dataDirOf(name: string): string {
-    return pathsOf(this.servers.dir, name).dataDir;
+    const { dir } = this.servers;
+    return [pathsOf(dir, name).dataDir, `${dir}/${name}/disk2`].find((path) =>
+      diskFiles.exists(replicaPath(path, this.partition))
+    )!;
   }
 
   /** The names of the partition's members, the primary first. */
@@ -90,6 +109,16 @@ export class Rig {
 
   command(name: string, command: string, ...args: string[]): Promise<string> {
     return this.client.admin.remoteCommand(this.servers.entry(name).address, command, args);
+  }
+
+  /** Runs a shell command. @throws {Error} If it fails. */
+  async shell(line: string): Promise<void> {
+    const args = ["run", "-A", MAIN, "shell", `--meta=${this.servers.metas[0]}`, "-e", line];
+    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+      args,
+      signal: this.options.signal,
+    }).output();
+    if (!success) throw new Error(`${line}: ${fromUtf8(stdout)}${fromUtf8(stderr)}`);
   }
 
   /** Changes a setting on all running replica servers. */
