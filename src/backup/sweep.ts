@@ -8,6 +8,7 @@ import {
   type BackupManifest,
   type BackupPart,
   type SweepList,
+  tailsOf,
 } from "../schema/backup_records.ts";
 import { archiveLimit, findOldArchive } from "./archive_sweep.ts";
 import { atStore, type BackupState, inTurn, type Shelf } from "./backup_state.ts";
@@ -123,10 +124,10 @@ function readParts(s: BackupState, own: Sweep, parts: readonly string[], done: (
     const name = parts[at++];
     if (name === undefined || isOver) return;
     atStore(s, own.store, { op: "get", name }, (record) => {
-      const { files, tail } = record as BackupPart;
+      const part = record as BackupPart;
       own.needed.add(name);
-      if (tail !== undefined) own.needed.add(tail.object);
-      for (const file of files) own.needed.add(`tables/${file.name.slice(0, 2)}/${file.name}`);
+      for (const tail of tailsOf(part)) own.needed.add(tail.object);
+      for (const file of part.files) own.needed.add(`tables/${file.name.slice(0, 2)}/${file.name}`);
       if (--left === 0) done();
       else next();
     }, (trouble) => {

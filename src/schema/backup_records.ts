@@ -55,7 +55,17 @@ export interface BackupPart extends Versioned {
   readonly timestampUs: number;
   /** Absent if the tables hold everything. */
   readonly tail?: ObjectRef;
+  /** The pieces of a long tail that come before `tail`. Such a part requires {@link TAIL_PIECES}. */
+  readonly earlierTails?: readonly ObjectRef[];
   readonly files: readonly BackupTableFile[];
+}
+
+/** A reader without this feature would not restore `earlierTails`, and its sweep would delete them. */
+export const TAIL_PIECES = "tail-pieces";
+
+/** The objects of a part's tail, in decree order. */
+export function tailsOf({ earlierTails = [], tail }: BackupPart): ObjectRef[] {
+  return tail === undefined ? [] : [...earlierTails, tail];
 }
 
 /** Mutations of one partition in a bundle of the archive. */

@@ -12,6 +12,7 @@ import {
   type BackupTableFile,
   type ObjectRef,
   tableObject,
+  tailsOf,
 } from "../../src/schema/backup_records.ts";
 import { encodeKey, nextKey, ownsKey, USER_KEYS_END } from "../../src/schema/key_format.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
@@ -287,6 +288,20 @@ async function writeManifest(
   await diskFiles.writeFileAtomic(`${dir}/CURRENT`, utf8(`${name}\n`));
 }
 
+async function applyTail(
+  store: PartOrder["store"],
+  part: BackupPart,
+  applier: Applier,
+): Promise<void> {
+  let next = part.tablesDecree + 1;
+  for (const { object, sha256 } of tailsOf(part)) {
+    for (const mutation of mutationsIn(await fetchObject(store, object, sha256), object, next)) {
+      if (!await applier.take(mutation)) return;
+      next++;
+    }
+  }
+}
+
 /** Applies the tail, and what is behind it. @returns Up to when everything is there, Unix ms; Infinity = as was wanted */
 async function bringForward(
   engine: Engine,
@@ -316,13 +331,7 @@ async function bringForward(
     stops: splitsOf(part.partition),
     untilUs: end === 0 ? endOf(part.partition) : untilUs,
   });
-  if (part.tail !== undefined && has < part.decree) {
-    const { object, sha256 } = part.tail;
-    const tail = await fetchObject(store, object, sha256);
-    for (const mutation of mutationsIn(tail, object, part.tablesDecree + 1)) {
-      if (!await applier.take(mutation)) break;
-    }
-  }
+  if (has < part.decree) await applyTail(store, part, applier);
   if (!applier.isThere && applier.decree < part.decree) {
     refuse(`ends at ${applier.decree}, not at ${part.decree}`);
   }

@@ -3,11 +3,11 @@
 
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { BACKUP_VERSION, type Versioned } from "../../src/schema/backup_records.ts";
+import { BACKUP_VERSION, TAIL_PIECES, type Versioned } from "../../src/schema/backup_records.ts";
 import { checkName, StoreProblem } from "./object_store.ts";
 
 /** Things that records may require and this program knows. */
-const KNOWN: ReadonlySet<string> = new Set();
+const KNOWN: ReadonlySet<string> = new Set([TAIL_PIECES]);
 
 /** SHA-256 in hex, as objects are declared and named. */
 export function sha256Hex(body: Uint8Array): string {

@@ -4,7 +4,12 @@
 
 import { messageOf } from "../../../../src/base/errors.ts";
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
-import { BACKUP_VERSION, type BackupPart } from "../../../../src/schema/backup_records.ts";
+import {
+  BACKUP_VERSION,
+  type BackupPart,
+  type ObjectRef,
+  TAIL_PIECES,
+} from "../../../../src/schema/backup_records.ts";
 import type { BackupPartition } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { ingestIn } from "../../../../src/schema/ingest_body.ts";
@@ -37,10 +42,11 @@ export type OwnFolder = Pick<PartFolder, keyof PartFolder>;
 const LOOK_MS = 20;
 /** A checkpoint that takes longer will not come. */
 const CHECKPOINT_MS = 60_000;
-/** Written since the freeze, so many bytes make another one worth its while. */
-const REFREEZE_BYTES = 64 * 1024 * 1024;
-/** A tail is one object, and once in memory. */
-const TAIL_BYTES_MAX = 256 * 1024 * 1024;
+/** A tail is stored in objects of about this size, because each is in memory as a whole. */
+const TAIL_PIECE_BYTES = 64 * 1024 * 1024;
+/** An attempt fails if it finds its log deleted more often. Each new freeze uploads only the files that have changed. */
+const LOST_LOGS_MAX = 2;
+const LOG_ADVICE = "raise backup-log-bytes-max or backup-bytes-per-second";
 const READ_BYTES = 256 * 1024;
 const READ_MUTATIONS = 1000;
 
@@ -73,6 +79,9 @@ export class PartSource implements Job {
   #isOver = false;
   /** Of the replica's log when its tables were linked. */
   #logBytes = 0;
+  /** What was logged from then until they were uploaded. */
+  #loggedInUpload = 0;
+  #lostLogs = 0;
 
   /** @param before Nothing of an earlier attempt runs any more */
   constructor(host: SourceHost, name: FolderName, order: Order, before = Promise.resolve()) {
@@ -198,6 +207,9 @@ export class PartSource implements Job {
 
   /** @param isLate What was linked before is too old. */
   async #copy({ previous }: Order, isLate: boolean): Promise<void> {
+    if (isLate && this.#isLogLost() && ++this.#lostLogs > LOST_LOGS_MAX) {
+      throw new Problem(`More is written during an upload than the log retains: ${LOG_ADVICE}`);
+    }
     if (this.#frozen === undefined || isLate) await this.#freeze();
     const { tables, store } = this.#frozen!;
     const stored = [...this.#folder.storedNames().values()];
@@ -215,6 +227,7 @@ export class PartSource implements Job {
       this.#folder.stored(byNumber.get(table.number)!, table.name);
     });
     this.#folder.remember(new Map(tables.map((t) => [t.file, this.#names.get(t.number)!])));
+    this.#loggedInUpload = this.#loggedBytes;
     this.#state = "copied";
     this.#detail = "";
   }
@@ -249,9 +262,21 @@ export class PartSource implements Job {
     this.#detail = "";
   }
 
-  /** Much was written since the freeze: the cut would need a long tail. */
+  /** Whether another freeze is needed, or is cheaper than the tail although as much will be logged during its upload. */
   #isLongAgo(): boolean {
-    return this.#hasTakenIn() || (this.#store?.logBytes ?? 0) - this.#logBytes > REFREEZE_BYTES;
+    const saved = this.#loggedBytes - this.#loggedInUpload;
+    const isCheaper = saved > Math.max(TAIL_PIECE_BYTES, this.#progress.bytesAll);
+    return this.#hasTakenIn() || this.#isLogLost() || isCheaper;
+  }
+
+  get #loggedBytes(): number {
+    return (this.#store?.logBytes ?? 0) - this.#logBytes;
+  }
+
+  #isLogLost(): boolean {
+    const driver = this.#host.driver(this.#order.partition);
+    const first = this.#frozen!.tablesDecree + 1;
+    return driver !== undefined && first <= driver.core.applied && first < driver.store.firstDecree;
   }
 
   /** Tables from outside are in no log: what was linked before them cannot be led up to the cut (replication.md, §20). */
@@ -262,6 +287,7 @@ export class PartSource implements Job {
 
   /** Runs a job in the thread. */
   async #run(job: Upload, onStored: (table: StoredTable) => void = () => {}) {
+    if (this.#isOver || this.#state === "failed") throw new Problem("The copy was abandoned");
     const abort = new AbortController();
     this.#cancel = () => abort.abort();
     const progress = (table: StoredTable) => {
@@ -326,12 +352,10 @@ export class PartSource implements Job {
       throw new Problem("A bulk load was ingested after the replica was copied");
     }
     const name = `${backup}/${formatPartition(partition)}.${attempt}`;
-    const { timestampUs, bytes: tailBytes } = decree === tablesDecree
-      ? { timestampUs: this.#frozen!.timestampUs, bytes: 0 }
-      : await this.#writeTail(tablesDecree + 1, decree);
+    const { tails, timestampUs } = await this.#storeTail(name, decree);
     const part: BackupPart = {
       version: BACKUP_VERSION,
-      requires: [],
+      requires: tails.length > 1 ? [TAIL_PIECES] : [],
       partition: formatPartition(partition),
       count: count || this.#member().guard.count,
       engine: "leveldb",
@@ -343,34 +367,54 @@ export class PartSource implements Job {
       files: tables.map(({ level, number, bytes, smallest, largest }) => {
         return { level, number, bytes, name: this.#names.get(number)!, smallest, largest };
       }),
+      ...(tails.length > 0 ? { tail: tails.at(-1)! } : {}),
+      ...(tails.length > 1 ? { earlierTails: tails.slice(0, -1) } : {}),
     };
-    const tail = decree === tablesDecree
-      ? undefined
-      : { object: `tails/${name}`, path: this.#folder.tailPath, bytes: tailBytes };
-    const ref = await this.#run({ kind: "part", store, object: `parts/${name}`, part, tail });
-    const { bytesAll, bytesDone, bytesNew } = this.#progress;
-    this.#progress = {
-      bytesAll: bytesAll + tailBytes,
-      bytesDone: bytesDone + tailBytes,
-      bytesNew: bytesNew + tailBytes,
-    };
-    this.#frozen = { ...this.#frozen!, ref: ref!, decree, tailBytes };
+    const ref = await this.#run({ kind: "part", store, object: `parts/${name}`, part });
+    this.#frozen = { ...this.#frozen!, ref: ref!, decree, tailBytes: sumOf(tails) };
     this.#folder.clear();
     await this.#folder.save(this.#frozen);
     this.#state = "finished";
     this.keepLog();
   }
 
-  /** @returns Timestamp of the last mutation, and what the tail takes. */
-  async #writeTail(first: Decree, last: Decree): Promise<{ timestampUs: number; bytes: number }> {
+  /** Uploads the log from the tables' decree to `last`. @returns Its pieces, and the timestamp of that mutation. */
+  async #storeTail(
+    name: string,
+    last: Decree,
+  ): Promise<{ tails: ObjectRef[]; timestampUs: number }> {
+    const { store, tablesDecree } = this.#frozen!;
+    const tails: ObjectRef[] = [];
+    let piece = { timestampUs: this.#frozen!.timestampUs, bytes: 0, next: tablesDecree + 1 };
+    while (piece.next <= last) {
+      const { bytes } = piece = await this.#writeTail(piece.next, last);
+      const object = piece.next > last ? `tails/${name}` : `tails/${name}.${tails.length}`;
+      tails.push(
+        (await this.#run({ kind: "tail", store, object, path: this.#folder.tailPath, bytes }))!,
+      );
+      this.#progress.bytesAll += bytes;
+      this.#progress.bytesDone += bytes;
+      this.#progress.bytesNew += bytes;
+    }
+    return { tails, timestampUs: piece.timestampUs };
+  }
+
+  /** Writes one piece of the tail. @returns The timestamp of its last mutation, its size, and the decree after it. */
+  async #writeTail(
+    first: Decree,
+    last: Decree,
+  ): Promise<{ timestampUs: number; bytes: number; next: Decree }> {
     using file = await this.#folder.openTail();
     let timestampUs = 0;
     let bytes = 0;
-    for (let next = first; next <= last;) {
+    let next = first;
+    while (next <= last && bytes < TAIL_PIECE_BYTES) {
       const to = Math.min(last, next + READ_MUTATIONS - 1);
       const found = await this.#member().store.readMutations(next, to, READ_BYTES);
       if (found === undefined || found.length === 0) {
-        throw new Problem(`The log does not reach back to mutation ${next} any more`);
+        throw new Problem(
+          `The log does not reach back to mutation ${next} any more: ${LOG_ADVICE}`,
+        );
       }
       for (const encoded of found) {
         const mutation = decodeMutation(encoded)!;
@@ -385,11 +429,8 @@ export class PartSource implements Job {
         bytes += frame.length;
       }
       next += found.length;
-      if (bytes > TAIL_BYTES_MAX) {
-        throw new Problem("Too much was written after the replica's files were copied");
-      }
     }
-    return { timestampUs, bytes };
+    return { timestampUs, bytes, next };
   }
 }
 

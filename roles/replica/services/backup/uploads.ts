@@ -44,11 +44,16 @@ export interface PartJob {
   readonly kind: "part";
   readonly store: string;
   readonly object: string;
-  /** Without its tail. */
   readonly part: BackupPart;
-  readonly tail:
-    | { readonly object: string; readonly path: string; readonly bytes: number }
-    | undefined;
+}
+
+/** Stores a tail, or a piece of one. */
+interface TailJob {
+  readonly kind: "tail";
+  readonly store: string;
+  readonly object: string;
+  readonly path: string;
+  readonly bytes: number;
 }
 
 /** Stores some bytes. */
@@ -88,7 +93,7 @@ export function uploadThread(plan: UploadPlan): UploadThread {
   });
 }
 
-export type Job = TablesJob | PartJob | BytesJob;
+export type Job = TablesJob | TailJob | PartJob | BytesJob;
 
 /** A table that is in the store now. */
 export interface StoredTable {
@@ -169,17 +174,14 @@ export class Uploads {
     const store = this.#guarded(job.store, await this.#options.open(job.store));
     if (job.kind === "tables") return void await this.#tables(store, job, signal, onStored);
     if (job.kind === "bytes") return await this.#put(store, job.object, job.body);
-    let tail: ObjectRef | undefined;
-    if (job.tail !== undefined) {
-      const { object, path, bytes } = job.tail;
-      tail = await store.hold(bytes, async () => {
+    if (job.kind === "tail") {
+      return await store.hold(job.bytes, async () => {
         signal.throwIfAborted();
-        return await this.#put(store, object, await this.#files.tail(path));
+        return await this.#put(store, job.object, await this.#files.tail(job.path));
       });
     }
     signal.throwIfAborted();
-    const part = tail === undefined ? job.part : { ...job.part, tail };
-    return await this.#put(store, job.object, recordText(part));
+    return await this.#put(store, job.object, recordText(job.part));
   }
 
   async #tables(

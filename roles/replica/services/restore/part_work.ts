@@ -8,6 +8,7 @@ import {
   type BackupPart,
   type ObjectRef,
   tableObject,
+  tailsOf,
 } from "../../../../src/schema/backup_records.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { RestorePartition } from "../../../../src/schema/messages/backup_rpc.ts";
@@ -102,7 +103,7 @@ class PartWork {
     const tables = part.files.map(({ name, bytes }) => {
       return { object: tableObject(name), sha256: name, bytes, isTable: true };
     });
-    const tail = part.tail === undefined ? [] : [{ ...part.tail, isTable: false }];
+    const tail = tailsOf(part).map((ref) => ({ ...ref, isTable: false }));
     const refs = [...tables, ...tail];
     const width = reads ? READS : LOOKS;
     this.#progress.bytesAll = refs.reduce((sum, { bytes }) => sum + bytes, 0);

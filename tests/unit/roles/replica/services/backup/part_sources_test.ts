@@ -17,7 +17,7 @@ import { waitFor } from "../../../../../support/wait.ts";
 type Order = RequestOf<typeof BackupPartition>;
 type Report = ResponseOf<typeof BackupPartition>;
 
-const LOG_BYTES_MAX = 64 * 1024 * 1024;
+const LOG_BYTES_MAX = 128 * 1024 * 1024;
 
 /** One server that leads the partition, and a store. */
 class Story {
@@ -212,4 +212,22 @@ Deno.test("A damaged table is not backed up, and its replica hears of it", () =>
     await assert.rejects(story.must("copied"), /corrupt/);
     const { damage } = core as { readonly damage?: string };
     assert.match(damage ?? "", /corrupt/);
+  }));
+
+Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
+  withStory(async (story) => {
+    await story.write(0, 10, "old");
+    await story.must("copied");
+    await story.write(0, 1, "first piece");
+    for (let i = 0; i < 70; i++) await story.cluster.put(0, "large", "x".repeat(1_000_000));
+    await story.write(1, 1, "last piece");
+    const report = await story.must("finished", { step: "finish", decree: story.committed });
+    const { earlierTails, requires } = await story.partOf(report);
+    assert.deepEqual([earlierTails?.length, requires], [1, ["tail-pieces"]]);
+    const rows = await story.rowsOf(report);
+    assert.deepEqual(["k0", "k1", "k2"].map((key) => rows.get(key)), [
+      "first piece",
+      "last piece",
+      "old",
+    ]);
   }));
