@@ -6,11 +6,19 @@ file_sizes() (
   cd "$1" && LC_ALL=C xargs -0 -n 500 wc -c < files | cksum
 ) 2> /dev/null
 
+# Minimal images lack some of these programs. Only the runtime is checked there.
+can_check_sizes() {
+  for program in find xargs wc cksum cat; do command -v "$program" > /dev/null || return 1; done
+}
+
 is_intact() {
-  [ -x "$1/deno" ] && [ -s "$1/deno" ] && [ -s "$1/sizes" ] && [ "$(file_sizes "$1")" = "$(cat "$1/sizes")" ]
+  [ -x "$1/deno" ] && [ -s "$1/deno" ] || return 1
+  can_check_sizes || return 0
+  [ -s "$1/sizes" ] && [ "$(file_sizes "$1")" = "$(cat "$1/sizes")" ]
 }
 
 sync_file_systems() {
+  command -v sync > /dev/null || return 0
   sync -f "$@" 2> /dev/null || sync
 }
 
@@ -35,9 +43,12 @@ prepare_cache() {
   rm -rf "$part" "$part.old"
   mkdir "$part"
   "$2"
-  # Deno may rewrite its lock file and hidden files, and it never loads type declarations or source maps.
-  (cd "$part" && find deno app -type f ! -name '.*' ! -name deno.lock ! -name '*.d.ts' ! -name '*.map' -print0 > files) || true
-  file_sizes "$part" > "$part/sizes"
+  if can_check_sizes; then
+    # Deno may rewrite its lock file and hidden files, and it never loads type declarations or source maps.
+    (cd "$part" && find deno app -type f ! -name '.*' ! -name deno.lock ! -name '*.d.ts' ! -name '*.map' -print0 > files)
+    file_sizes "$part" > "$part/sizes"
+  fi
+  command -v sync > /dev/null || echo "pegasus: without the sync command, a power loss may corrupt $dir" >&2
   sync_file_systems "$part" "$self"
   publish_cache 9< "$base"
   rm -rf "$part" "$part.old"

@@ -132,3 +132,19 @@ Deno.test("the self-extracting file runs without a usable home, but reports an u
     assert.deepEqual(made.start({ PEGASUS_HOME: unusable }), { code: 1, ran: "", said });
   });
 });
+
+Deno.test("the self-extracting file needs only the programs that unpack it", () => {
+  withPackage((made) => {
+    const env = { PATH: `${made.dir}/bin`, PEGASUS_HOME: `${made.dir}/home` };
+    const script =
+      'mkdir "$0"; for p in sh readlink mkdir tail tar gzip mv rm; do ln -s "$(command -v $p)" "$0"; done';
+    assert.ok(new Deno.Command("sh", { args: ["-c", script, env.PATH] }).outputSync().success);
+    const ran = `${env.PEGASUS_HOME}/${KEY}/deno`;
+    const first = made.start(env);
+    assert.deepEqual([first.code, first.ran], [0, ran]);
+    assert.match(first.said, /without the sync command/);
+    assert.deepEqual(made.start(env), { code: 0, ran, said: "" });
+    Deno.truncateSync(ran);
+    assert.equal(made.start(env).ran, ran);
+  });
+});
