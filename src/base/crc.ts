@@ -118,20 +118,22 @@ for (let k = 1; k < 8; k++) {
     TABLES_32C[k]![i] = TABLES_32C[0]![before & 0xff]! ^ (before >>> 8);
   }
 }
-const [T0, T1, T2, T3, T4, T5, T6, T7] = TABLES_32C;
+const JOINED_32C = Int32Array.from(TABLES_32C.flatMap((table) => [...table]));
 
 /** CRC-32C (Castagnoli) of `bytes`, unsigned: what LevelDB's own files carry. */
 export function crc32c(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const t = JOINED_32C;
   const sliced = bytes.length & ~7;
   let crc = -1;
   let i = 0;
   for (; i < sliced; i += 8) {
     const low = crc ^ view.getInt32(i, true);
     const high = view.getInt32(i + 4, true);
-    crc = T3![high & 0xff]! ^ T2![(high >>> 8) & 0xff]! ^ T1![(high >>> 16) & 0xff]! ^
-      T0![high >>> 24]! ^
-      T7![low & 0xff]! ^ T6![(low >>> 8) & 0xff]! ^ T5![(low >>> 16) & 0xff]! ^ T4![low >>> 24]!;
+    crc = t[0x300 + (high & 0xff)]! ^ t[0x200 + ((high >>> 8) & 0xff)]! ^
+      t[0x100 + ((high >>> 16) & 0xff)]! ^ t[high >>> 24]! ^
+      t[0x700 + (low & 0xff)]! ^ t[0x600 + ((low >>> 8) & 0xff)]! ^
+      t[0x500 + ((low >>> 16) & 0xff)]! ^ t[0x400 + (low >>> 24)]!;
   }
   for (; i < bytes.length; i++) crc = nextCrc32c(crc, bytes[i]!);
   return ~crc >>> 0;
