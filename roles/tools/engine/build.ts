@@ -13,6 +13,7 @@ import {
   PUBLISHED_ADDON,
   readBinding,
   readPatch,
+  sonameOf,
 } from "../../../storage/leveldb/addon/built_addon.ts";
 import { patchSources, readSources } from "./sources.ts";
 
@@ -139,7 +140,7 @@ export async function buildAddon(options: BuildOptions): Promise<string> {
       report(`Compiled ${objects.push(`unit${i}.o`)} of ${UNITS.length} parts`);
     });
     // The library is never unloaded, because its threads outlive the workers that use it.
-    const link = ["-shared", "-pthread", "-Wl,-z,nodelete", "-o", part];
+    const link = ["-shared", "-pthread", `-Wl,-z,nodelete,-soname,${sonameOf(path)}`, "-o", part];
     await output([...compiler, ...link, ...objects.sort()], { cwd, signal });
     using file = Deno.openSync(part);
     file.syncSync();

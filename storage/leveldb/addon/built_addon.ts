@@ -2,6 +2,7 @@
 // build of another version is never loaded. docs/internals/storage.md, "The two addons".
 
 import { createHash } from "node:crypto";
+import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
@@ -13,6 +14,11 @@ export const COMPILER_FLAGS: readonly string[] = [
   ...["-DSNAPPY=1", "-DHAVE_CONFIG_H=1", "-DLEVELDB_PLATFORM_POSIX=1", "-DOS_LINUX=1"],
   "-DLEVELDB_ATOMIC_PRESENT=1",
 ];
+
+/** Returns an addon's soname. No file has that path, but the dynamic linker finds a loaded instance by it. */
+export function sonameOf(path: string): string {
+  return `/nonexistent/${basename(path)}`;
+}
 
 /** The directory of built addons, relative to the project's root. */
 export const ADDON_DIRECTORY = "dist/engine";

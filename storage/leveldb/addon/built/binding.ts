@@ -2,9 +2,10 @@
 // thread pools and caches. docs/internals/storage.md, "The built addon".
 
 import { existsSync } from "node:fs";
-import { createRequire } from "node:module";
+import process from "node:process";
 import { messageOf } from "../../../../src/base/errors.ts";
-import { builtAddonPath } from "../built_addon.ts";
+import { builtAddonPath, sonameOf } from "../built_addon.ts";
+import { withPrivateCopy } from "../private_copy.ts";
 
 type Bytes = Uint8Array;
 
@@ -78,6 +79,26 @@ export interface Binding {
 /** Connections and logs need the other descriptors. */
 const DESCRIPTORS_PART = 1 / 4;
 
+function open(path: string): Binding {
+  const module = { exports: {} };
+  process.dlopen(module, path);
+  return module.exports as Binding;
+}
+
+/** A compiled executable would unpack the file under a predictable name and leave it behind, so a private copy is preferred. */
+function openShared(path: string): Binding {
+  try {
+    return open(sonameOf(path));
+  } catch {
+    // No other thread has loaded it.
+  }
+  try {
+    return withPrivateCopy(path, open);
+  } catch {
+    return open(path);
+  }
+}
+
 /** @returns The addon, or the reason why it is not used. */
 function load(): Binding | string {
   if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") {
@@ -86,7 +107,7 @@ function load(): Binding | string {
   try {
     const path = builtAddonPath();
     if (!existsSync(path)) return "The storage engine has not been built";
-    const addon = createRequire(import.meta.url)(path) as Binding;
+    const addon = openShared(path);
     // Reads and flushes mostly wait for disks. Writes and compactions use the CPU, and leave half of it to requests.
     const half = Math.ceil(navigator.hardwareConcurrency / 2);
     const files = Math.floor(DESCRIPTORS_PART * addon.descriptorLimit());

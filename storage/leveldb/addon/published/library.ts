@@ -5,33 +5,26 @@ import type * as Level from "classic-level";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { messageOf } from "../../../../src/base/errors.ts";
+import { withPrivateCopy } from "../private_copy.ts";
 import { disableMapping } from "./memory_mapping.ts";
 
 const ENTRY = import.meta.resolve("classic-level");
 const require = createRequire(ENTRY);
 
 /** Makes the package use a new copy of its addon, by way of this thread's module cache. */
-function installCopy(original: string): void {
-  const directory = Deno.makeTempDirSync({ prefix: "pegasus-addons-" });
-  try {
-    const copy = `${Deno.realPathSync(directory)}/classic-level.node`;
-    // A compiled executable can read its embedded files, but not copy them.
-    Deno.writeFileSync(copy, Deno.readFileSync(original), { createNew: true });
-    const addon: unknown = require(copy);
-    const binding = require.resolve("./binding.js");
-    require.cache[binding] = require.cache[require.resolve(copy)];
-    if (require(binding) !== addon) throw new Error("The package loaded another file");
-    disableMapping(copy);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
+function install(copy: string): void {
+  const addon: unknown = require(copy);
+  const binding = require.resolve("./binding.js");
+  require.cache[binding] = require.cache[require.resolve(copy)];
+  if (require(binding) !== addon) throw new Error("The package loaded another file");
+  disableMapping(copy);
 }
 
 /** Without a copy, the package loads its own file, which maps table files. @returns Why that happened. */
 function load(): string | undefined {
   try {
     const builds = require("node-gyp-build") as { path(directory: string): string };
-    installCopy(builds.path(fileURLToPath(new URL(".", ENTRY))));
+    withPrivateCopy(builds.path(fileURLToPath(new URL(".", ENTRY))), install);
     return undefined;
   } catch (error) {
     return `${messageOf(error)}. TMPDIR must name a writable directory that is not mounted noexec`;

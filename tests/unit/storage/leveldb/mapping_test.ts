@@ -42,7 +42,9 @@ Deno.test(
   needs(builtAddon),
   async () => {
     const shared = { isFound: true, isMapped: false, libraries: 1, isReported: false };
-    assert.deepEqual(await run("missing", "built"), [shared, shared, shared]);
+    for (const tmp of ["tmp", "missing"]) {
+      assert.deepEqual(await run(tmp, "built"), [shared, shared, shared]);
+    }
   },
 );
 
