@@ -2,6 +2,7 @@
 // one at the next start, whatever only the shared logs of the old number hold.
 
 import assert from "node:assert/strict";
+import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Writer } from "../support/writer.ts";
@@ -52,7 +53,8 @@ Deno.test("Another number of shards at every start loses nothing, also after kil
 Deno.test("Servers with several shards answer as one, and stop cleanly", async () => {
   const settings = { shards: 2, http: "127.0.0.1:0", "engine-cache-bytes": "8GiB" };
   await withCluster({ settings }, async (cluster) => {
-    assert.match(cluster.outputOf("r1"), /WARN.*is limited to 4 GiB; engine-cache-bytes/i);
+    const isLimited = /WARN.*is limited to 4 GiB; engine-cache-bytes/i.test(cluster.outputOf("r1"));
+    assert.equal(isLimited, !isBuiltAddon);
     await cluster.createTable(TABLE, 8, 3);
     const writer = await Writer.open(cluster.metas, TABLE);
     try {
