@@ -159,3 +159,17 @@ Deno.test(
     Deno.removeSync(root, { recursive: true });
   },
 );
+
+Deno.test("A full level gives up the file that is cheapest to merge", BUILT, async () => {
+  const dir = Deno.makeTempDirSync();
+  const engine = await openLevelEngine(dir, SMALL);
+  const flush = (row, bytes) => put(engine, row, bytes).then(() => engine.flush());
+  // The first version of each row goes to level 2, and the second to level 1, which holds 10 MiB.
+  await flush(0, 1e6);
+  const [large] = engine.tableFiles();
+  for (const [row, bytes] of [[0, 10], [1, 10], [1, 11e6]]) await flush(row, bytes);
+  await waitFor("the compaction", () => engine.activity().backlogBytes === 0);
+  assert.deepEqual([engine.tableFiles().length, engine.tableFiles().includes(large)], [3, true]);
+  await engine.close();
+  Deno.removeSync(dir, { recursive: true });
+});

@@ -1,6 +1,8 @@
 // Runs one compaction of a database. LevelDB selects the input files. Its own merge is not used,
 // because that cannot be interrupted or run beside a flush.
 
+#include <algorithm>
+
 #include "database.h"
 #include "db/filename.h"
 #include "db/table_cache.h"
@@ -132,8 +134,39 @@ Status Database::RunCompaction(bool may_move, Pick pick) {
   return status;
 }
 
+// Returns the index of the file that overlaps the fewest bytes below it, relative to its size.
+static size_t CheapestFile(const std::vector<FileMetaData*>& files,
+                           const std::vector<FileMetaData*>& below) {
+  const auto precedes = [](const FileMetaData* a, const FileMetaData* b) {
+    return a->largest.user_key().compare(b->smallest.user_key()) < 0;
+  };
+  std::vector<double> costs;
+  auto first = below.begin();
+  for (const FileMetaData* file : files) {
+    while (first != below.end() && precedes(*first, file)) ++first;
+    double bytes = 0;
+    for (auto other = first; other != below.end() && !precedes(file, *other); ++other) {
+      bytes += (*other)->file_size;
+    }
+    costs.push_back(bytes / file->file_size);
+  }
+  return std::min_element(costs.begin(), costs.end()) - costs.begin();
+}
+
 Status Database::Compact() {
-  return RunCompaction(true, [this] { return db_->versions_->PickCompaction(); });
+  return RunCompaction(true, [this] {
+    const Version* version = db_->versions_->current();
+    const int level = version->compaction_level_;
+    // LevelDB takes the file after its pointer. In key order, 60 MB of random writes after a
+    // sequential load rewrote 3 GB, because small files each overlapped ten large ones.
+    if (level > 0 && version->compaction_score_ >= 1) {
+      const Files& files = version->files_[level];
+      const size_t index = CheapestFile(files, version->files_[level + 1]);
+      db_->versions_->compact_pointer_[level] =
+          index == 0 ? "" : files[index - 1]->largest.Encode().ToString();
+    }
+    return db_->versions_->PickCompaction();
+  });
 }
 
 Database::Files Database::FilesIn(Version* version, int level, const FileRange& range) {

@@ -76,7 +76,7 @@ class Database {
   // Makes the frozen memtable durable. After a failure it stays readable.
   Status Flush();
 
-  // Runs the compaction that LevelDB considers most urgent, if any.
+  // Runs the cheapest compaction of the level that LevelDB considers most urgent, if any.
   Status Compact();
   // Merges the first files of a range into the next level, or rewrites its first old file in place.
   // `last_key` receives the largest key of those files, unless there are none.
