@@ -289,7 +289,7 @@ Deno.test(
         const book = new TlsBook({ cert: "", key: "", ca });
         dial(`127.0.0.1:${port}`, () => failed("connected"), failed, book);
       });
-      assert.match(reason, /^The server's certificate, "db1", expired \w+ \d+ .*: renew it$/);
+      assert.match(reason, /^The server's certificate, "db1", expired \w+ +\d+ .*: renew it$/);
       await new Promise((closed) => server.close(closed));
     });
   },
