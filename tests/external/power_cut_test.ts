@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { pathsOf } from "../../roles/tools/onebox/processes.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
+import { ClassicLevel } from "../../storage/leveldb/addon/published/library.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { DEFAULT_TIMINGS, withCluster } from "../support/harness.ts";
 import { powerCutMissing, VolatileDisk } from "../support/power_cut.ts";
 import { needs } from "../support/requirements.ts";
@@ -79,6 +81,28 @@ Deno.test("Power cuts lose no acknowledged write, with either addon", NEEDS, asy
     name === "r1" && ++starts % 4 === 3 ? ["env", "PEGASUS_ENGINE_ADDON=published"] : [];
   assert.deepEqual(await lostKeys(rounds(5), SETTINGS, through), []);
 });
+
+Deno.test(
+  "A flush without writes keeps the rows that were recovered from LevelDB's log",
+  NEEDS,
+  async () => {
+    const dir = Deno.makeTempDirSync();
+    {
+      using disk = new VolatileDisk(dir, 64);
+      const db = new ClassicLevel(dir);
+      await db.put("key", "value");
+      await db.close();
+      const engine = await openLevelEngine(dir);
+      await engine.flush();
+      disk.cut();
+      await engine.close();
+      disk.restore();
+      await db.open();
+      assert.equal(await db.get("key").finally(() => db.close()), "value");
+    }
+    Deno.removeSync(dir);
+  },
+);
 
 Deno.test("Control: the same cuts lose writes of a server that does not sync", NEEDS, async () => {
   assert.notDeepEqual(await lostKeys(5, { ...SETTINGS, "fsync": "none" }), []);

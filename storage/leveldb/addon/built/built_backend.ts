@@ -14,7 +14,7 @@ import {
   type Cursor,
   type PinnedVersion,
 } from "../../backend.ts";
-import { engineError } from "../../level_errors.ts";
+import { engineError, fileErrorKind } from "../../level_errors.ts";
 import { tableFileName, versionOf } from "../../level_manifest.ts";
 import { measure, native, newHandle } from "./binding.ts";
 import { type CompactedDatabase, Compactions } from "./compactions.ts";
@@ -159,9 +159,22 @@ class BuiltBackend implements Backend, CompactedDatabase {
   }
 
   async flush(): Promise<void> {
+    if (this.#writes === 0 && !this.#isClosing) await this.#syncOpening();
     for (const writes = this.#writes;; await (this.#inserting ?? this.#flushOldest())) {
       if (this.failure !== undefined) throw this.failure;
       if (this.#durableWrites >= writes) return void this.tick();
+    }
+  }
+
+  /** Opening renames CURRENT without a sync, and the rows that it has recovered from LevelDB's log depend on that. */
+  async #syncOpening(): Promise<void> {
+    try {
+      using directory = await Deno.open(this.#dir);
+      await directory.sync();
+    } catch (cause) {
+      throw new EngineError(fileErrorKind(cause), `Cannot flush "${this.#dir}": ${cause}`, {
+        cause,
+      });
     }
   }
 
