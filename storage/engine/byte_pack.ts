@@ -1,4 +1,4 @@
-// Byte strings one after the other in one array, which is used again. What LevelDB's addon returns is an array of its
+// Byte strings one after the other in one array, which is used again. What the published addon returns is an array of its
 // own per key and value, each with memory that V8 does not see: thousands that live as long as a chunk waits for its
 // learner outlive young collections, and a server grew by up to 60 MB while another one learned from it.
 

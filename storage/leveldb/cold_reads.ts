@@ -1,7 +1,7 @@
 // Which way a row is read: at once, while the rows of a database are in memory, because that costs a twentieth; beside the
 // event loop, while many of them must come from the disk, because the loop would wait for each of them. The times of
 // lookups, and what the process reads from disks, tell which it is. A row that was read beside the loop is kept until its
-// request looks it up: the database would have the loop wait for its lock, under which it removes tables after a compaction.
+// request looks it up: the published addon would have the loop wait for its lock, under which it removes tables after a compaction.
 // Invariant: what is kept is what the database would answer, so an answer is of the moment in which it is given, behind the
 // checks of that moment.
 // docs/internals/storage.md, "Reads beyond memory".

@@ -1,4 +1,4 @@
-// A checksum behind every row that LevelDB stores. LevelDB hands blocks out without looking at their own checksums
+// A checksum behind every row that LevelDB stores. The published addon hands blocks out without looking at their own checksums
 // and merges damaged ones into new tables, so only what stands in the row itself proves, whenever it is read, that
 // these bytes were written under this key. Costs 0.3 us of 2.0 us for a point read, 0.2 us for a row of a batch
 // (2 cores, rows of 116 bytes). Page: docs/internals/storage.md, "Engine".

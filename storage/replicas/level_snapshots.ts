@@ -33,5 +33,5 @@ async function read(path: string, offset: number, length: number): Promise<Uint8
   return bytes.subarray(0, await file.read(bytes) ?? 0);
 }
 
-/** See the file comment. */
+/** The snapshot format of real servers, for either addon. */
 export const LEVEL_SNAPSHOTS: SnapshotFormat = { freeze, read, corruptionOf, install: freezeLevel };

@@ -21,7 +21,7 @@ export interface SnapshotFormat {
   install(from: string, to: string): Promise<void>;
 }
 
-/** See the file comment. */
+/** Gives access to a snapshot's files, and refuses names outside of its directory. */
 export class SnapshotDir {
   readonly #files: Files;
   readonly #format: SnapshotFormat;

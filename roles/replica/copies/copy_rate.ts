@@ -11,7 +11,7 @@ const CHUNKS_PER_SECOND_MIN = 20;
 
 type Settings = Pick<ReplicaSettings, "copyBytesPerSecond">;
 
-/** See the file comment. */
+/** Chooses the size of chunks and the pauses between them. */
 export class CopyRate {
   readonly #clock: Clock;
   readonly #settings: Settings;

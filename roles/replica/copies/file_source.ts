@@ -55,7 +55,7 @@ function needsRowCopy({ store, core }: ReplicaDriver): boolean {
   return isUnsealed || damage !== undefined || store.isScarce;
 }
 
-/** See the file comment. One per shard. */
+/** Serves file snapshots to learners, and deletes abandoned ones. One per shard. */
 export class FileSource {
   readonly #options: Options;
   readonly #served = new Set<Served>();

@@ -10,7 +10,7 @@ interface Mark {
   readonly bytesDone: number;
 }
 
-/** See the file comment. */
+/** Tracks the progress of a learner's copy. */
 export class CopyProgress {
   readonly #now: () => number;
   readonly #onRestart: (discardedBytes: number) => void;

@@ -45,7 +45,7 @@ export function hashKeyOf(index: number): string {
   return `k${String(index).padStart(KEY_DIGITS, "0")}`;
 }
 
-/** See the file comment. */
+/** A database of generated rows whose values can be recomputed. */
 export class Dataset {
   readonly path: string;
   readonly bytes: number;

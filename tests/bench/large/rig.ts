@@ -42,7 +42,7 @@ export function planCluster(dir: string, servers: number): LocalCluster {
   return cluster;
 }
 
-/** See the file comment. */
+/** The cluster and the client on which the steps run. */
 export class Rig {
   readonly options: RigOptions;
   readonly servers: LocalCluster;

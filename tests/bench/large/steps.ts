@@ -108,7 +108,7 @@ const compare: Step = {
   },
 };
 
-/** See the file comment. */
+/** The steps that measure rebuilds and reboots. */
 export const STEPS: readonly Step[] = [
   { name: "baseline", run: (rig) => rig.pause(rig.options.baselineSeconds) },
   rebuild("rebuild", DEFAULT_RATE),

@@ -17,7 +17,7 @@ export interface ClientResult {
   readonly maxMs: number;
 }
 
-/** See the file comment. */
+/** Writes and reads at a fixed rate, and counts errors and wrong values. */
 export class Verifier {
   readonly #table: Table;
   readonly #data: Dataset;
