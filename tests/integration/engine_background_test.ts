@@ -20,7 +20,7 @@ const filesIn = (dir, pattern) => readdirSync(dir).filter((name) => pattern.test
 const put = (engine, row, bytes = 10) =>
   engine.write(WriteBatch.from([{ key: keyOf(row), value: new Uint8Array(bytes) }]));
 
-/** Runs in a process of its own, in which one compaction occupies the only compaction thread. */
+/** Runs in a process of its own, in which one compaction occupies the only thread for routine compactions. */
 async function besideStuckCompaction() {
   native.configure(2, 1, 1, 1, 100);
   await using stuck = await CorruptibleLevel.create();
@@ -39,19 +39,17 @@ async function besideStuckCompaction() {
   }));
 
   await using busy = await CorruptibleLevel.create();
-  const writes = (async () => {
-    for (let i = 0; i < 30; i++) await put(busy.engine, 0).then(() => busy.engine.flush());
-  })();
-  await waitFor("a counted stall", () => busy.engine.activity().stalledMs > 50);
+  for (let i = 0; i < 40; i++) await put(busy.engine, 0).then(() => busy.engine.flush());
+  assert(busy.engine.activity().stalledMs > 0, "A full level 0 must stall a write");
   assert(busy.engine.tableFiles().length < 20);
   Deno.removeSync(`${stuck.dir}/hold`);
-  await Promise.all([compaction, writes]);
+  await compaction;
 }
 
 if (import.meta.main) await besideStuckCompaction();
 
 Deno.test(
-  "A stuck compaction blocks no flush, range or close of other databases",
+  "A stuck compaction blocks no write, flush, range or close of other databases",
   needs(builtAddon, "cc"),
   async () => {
     const LD_PRELOAD = Deno.makeTempFileSync({ suffix: ".so" });

@@ -17,13 +17,15 @@ export type FileRange = [start: Bytes, end: Bytes, firstNewFile: number];
  * native/database.h describes the steps, and asserts which of them may overlap.
  */
 export interface Binding {
-  /** Sets the process's limits for the four thread pools and for open SST files. */
+  /** Sets the process's limits for its thread pools and for open SST files. Each of the two compaction pools gets `merges`. */
   configure(reads: number, writes: number, flushes: number, merges: number, files: number): void;
   descriptorLimit(): number;
   /** Sets this thread's contribution to the capacities of the shared caches. */
   setShare(blockBytes: number, indexBytes: number, descriptors: number): void;
   /** Returns the fields of `CacheUsage` as doubles. */
   measureCaches(): ArrayBuffer;
+  /** Uses the processor's CRC-32C instruction, if it has one. */
+  crc32c(bytes: Bytes): number;
   /** The handle must be closed even if this fails. */
   open(
     db: number,
@@ -68,6 +70,8 @@ export interface Binding {
     db: number,
     ...step: [...FileRange, level: number, isInPlace: boolean]
   ): Promise<[lastKey?: ArrayBuffer]>;
+  /** Moves the queued compaction, if there is one, to the pool of urgent compactions. */
+  expedite(db: number): void;
   /** Makes the queued or running compaction resolve early, without effect. */
   interrupt(db: number): void;
   /** Returns two doubles: the deepest level of a range, and the bytes of its old files. */

@@ -17,12 +17,10 @@ import {
 import { engineError, fileErrorKind } from "../../level_errors.ts";
 import { tableFileName, versionOf } from "../../level_manifest.ts";
 import { measure, native, newHandle } from "./binding.ts";
-import { type CompactedDatabase, Compactions } from "./compactions.ts";
+import { type CompactedDatabase, Compactions, LEVEL_0_FILES_MAX } from "./compactions.ts";
 import { PackedCursor } from "./packed_cursor.ts";
 import { contribute } from "./shared_caches.ts";
 
-/** Every read searches all files of level 0, so writes wait for a compaction from this many on. */
-const LEVEL_0_FILES_MAX = 16;
 /** The index cache that a database outside of a memory budget brings. Tools and restores mostly read in key order. */
 const OWN_INDEX_BYTES = 8 * 1024 * 1024;
 

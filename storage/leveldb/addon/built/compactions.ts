@@ -6,6 +6,9 @@ import { compareBytes, successor } from "../../../../src/base/bytes.ts";
 import { closedError, type CompactionControl, type EngineError } from "../../../engine/engine.ts";
 import { type FileRange, measure, native } from "./binding.ts";
 
+/** Every read searches all files of level 0, so writes wait for a compaction from this many on. */
+export const LEVEL_0_FILES_MAX = 16;
+
 /** The database whose files are compacted. */
 export interface CompactedDatabase {
   readonly handle: number;
@@ -35,7 +38,10 @@ export class Compactions {
 
   /** Starts the steps that are due. @returns The current one, whose failure may be ignored. */
   startDue(): Promise<void> | undefined {
-    if (this.#automatic !== undefined) return this.#automatic;
+    if (this.#automatic !== undefined) {
+      this.#expediteIfStalled();
+      return this.#automatic;
+    }
     if (this.#isStopped || this.#db.failure !== undefined) return undefined;
     const { handle } = this.#db;
     const { needsCompaction, manifestBytes } = measure(handle);
@@ -101,10 +107,18 @@ export class Compactions {
   #step<T>(run: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#turns.run(() => {
       this.#check(signal);
-      return run().catch((error) => {
+      const running = run();
+      this.#expediteIfStalled();
+      return running.catch((error) => {
         throw this.#db.failed("Cannot compact", error);
       });
     });
+  }
+
+  /** A stalled write, and the flush behind it, must not wait for the routine compactions of other databases. */
+  #expediteIfStalled(): void {
+    const { handle } = this.#db;
+    if (measure(handle).level0Files >= LEVEL_0_FILES_MAX) native.expedite(handle);
   }
 
   #check(signal: AbortSignal | undefined): void {

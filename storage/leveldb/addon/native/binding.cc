@@ -7,6 +7,7 @@
 
 #include "js_thread.h"
 #include "reader.h"
+#include "util/crc32c.h"
 
 namespace pegasus {
 namespace {
@@ -62,6 +63,7 @@ napi_value Configure(const Call& call) {
   pools.writes.SetLimit(call.Number(1));
   pools.flushes.SetLimit(call.Number(2));
   pools.compactions.SetLimit(call.Number(3));
+  pools.urgent.SetLimit(call.Number(3));
   descriptors_max = call.Number(4);
   return nullptr;
 }
@@ -82,6 +84,11 @@ napi_value MeasureCaches(const Call& call) {
                               caches.descriptors.usage(), caches.index_misses,
                               caches.indexes.evictions()};
   return NewDoubles(call.env, {std::begin(numbers), std::end(numbers)});
+}
+
+napi_value Crc32c(const Call& call) {
+  const Slice bytes = call.Bytes(0);
+  return NewNumber(call.env, leveldb::crc32c::Value(bytes.data(), bytes.size()));
 }
 
 napi_value Open(const Call& call) {
@@ -228,10 +235,17 @@ napi_value CompactRange(const Call& call) {
   });
 }
 
+napi_value Expedite(const Call& call) {
+  ThreadPool::Job job = pools.compactions.Withdraw(call.database().get());
+  if (job) pools.urgent.Submit(std::move(job), call.database().get());
+  return nullptr;
+}
+
 napi_value Interrupt(const Call& call) {
   call.database()->is_interrupted = true;
   // A queued compaction now has nothing to do, and must not wait for those of other databases.
   ThreadPool::Job job = pools.compactions.Withdraw(call.database().get());
+  if (!job) job = pools.urgent.Withdraw(call.database().get());
   if (job) job();
   return nullptr;
 }
@@ -261,6 +275,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
     {"descriptorLimit", Entry<DescriptorLimit>},
     {"setShare", Entry<SetShare>},
     {"measureCaches", Entry<MeasureCaches>},
+    {"crc32c", Entry<Crc32c>},
     {"open", Entry<Open>},
     {"close", Entry<Close>},
     {"get", Entry<Get>},
@@ -279,6 +294,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
     {"flush", Entry<Flush>},
     {"compact", Entry<Compact>},
     {"compactRange", Entry<CompactRange>},
+    {"expedite", Entry<Expedite>},
     {"interrupt", Entry<Interrupt>},
     {"survey", Entry<Survey>},
     {"renewManifest", Entry<RenewManifest>},

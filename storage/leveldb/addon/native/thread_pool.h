@@ -98,6 +98,8 @@ struct Pools {
   ThreadPool writes{"engine-write"};
   ThreadPool flushes{"engine-flush"};
   ThreadPool compactions{"engine-compact"};
+  // The compactions that a write is waiting for.
+  ThreadPool urgent{"engine-urgent"};
 };
 
 // It is never destroyed, because its threads still run while the process exits.
