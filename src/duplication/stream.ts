@@ -192,6 +192,8 @@ export class DupStream {
   #isReading = false;
   /** A message is on its way; its answer is `void` if the stream has begun anew since. */
   #sending: "no" | "yes" | "void" = "no";
+  /** The last message was a batch from the log. */
+  #hasJustShipped = false;
   readonly #size = new MessageSize();
   /** Of rows, in the message that is on its way. */
   #sentBytes = 0;
@@ -330,6 +332,7 @@ export class DupStream {
 
   #send(effect: StreamEffect, out: StreamEffect[]): void {
     this.#sending = "yes";
+    this.#hasJustShipped = effect.kind === "ship";
     this.#sentBytes = "rows" in effect ? bytesOf(effect.rows) : 0;
     out.push(effect);
   }
@@ -355,12 +358,15 @@ export class DupStream {
     // Two that wait for each other would go on for ever, as fast as they can.
     const isAwaited = this.#isAwaited && now >= this.#emptyAt + EMPTY_MS;
     const isWorth = next.passed >= (isAwaited ? 1 : PASSED_BYTES);
-    if (next.rows.size > 0 || isWorth) return this.#ship(now, out);
-    // Shipping goes first: rows that are compared may come late.
+    // A full batch goes first, so that the log is not lost. Otherwise the two take turns, because under steady writes there
+    // is always something to ship.
+    if (next.bytes >= this.#batchBytes) return this.#ship(now, out);
+    const ships = next.rows.size > 0 || isWorth;
     const effect = this.#walk.next(this.#size.bytes);
-    if (effect?.kind === "compare") this.#send(effect, out);
-    else if (effect !== undefined) out.push(effect);
-    else if (!this.#isBehind && now >= this.#heardAt + ASK_MS) {
+    if (effect?.kind === "readRange") out.push(effect);
+    if (effect?.kind === "compare" && (!ships || this.#hasJustShipped)) this.#send(effect, out);
+    else if (ships) this.#ship(now, out);
+    else if (effect === undefined && !this.#isBehind && now >= this.#heardAt + ASK_MS) {
       this.#heardAt = now;
       this.#send({ kind: "ask" }, out);
     }

@@ -11,6 +11,7 @@ import {
   type TargetState,
 } from "../../../src/duplication/stream.ts";
 import { hasLost, isAnother } from "../../../src/duplication/target.ts";
+import { toRange } from "../../../src/duplication/walk.ts";
 import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../src/schema/mutation_body.ts";
@@ -241,4 +242,35 @@ Deno.test("isAnother() takes a partition of which nothing was heard for the one 
   // Clocks were set back: its time is an earlier one.
   const known = { timestampUs: 5000, keepsUs: 0, sinceUs: 4000 };
   assert.deepEqual([since, 4000].map((sinceUs) => isAnother(sinceUs, known)), [true, false]);
+});
+
+Deno.test("The first copy takes turns with writes that arrive during every round trip", () => {
+  const bench = new Bench();
+  const copying = (decree) => stands(decree, { isComparing: true, walk: 1 });
+  const sent = [];
+  const deliver = (event) => {
+    for (const effect of bench.step(event)) {
+      const { kind, after } = effect;
+      if (kind === "read") deliver({ kind: "mutations", mutations: [mutation(after.decree + 1)] });
+      else if (kind !== "readRange") sent.push(effect);
+      else {
+        const range = toRange([], {
+          after,
+          until: utf8(`${sent.length}`),
+          nowSeconds: 0,
+          seen: [],
+        });
+        deliver({ kind: "range", range });
+      }
+    }
+  };
+  deliver({ kind: "committed", decree: 1 });
+  deliver({ kind: "stands", target: copying(1), committed: 1 });
+  for (let decree = 2; decree < 7; decree++) {
+    const { kind, upTo } = sent.at(-1);
+    deliver({ kind: "committed", decree });
+    if (kind === "ship") deliver({ kind: "shipped", state: "taken", target: copying(upTo.decree) });
+    else deliver({ kind: "compared", isEqual: true, dropped: 0, target: copying(1) });
+  }
+  assert.equal(sent.map(({ kind }) => kind).join(), "ask,compare,ship,compare,ship,compare,ship");
 });

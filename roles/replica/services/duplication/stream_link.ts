@@ -96,7 +96,7 @@ export interface DupCounters {
 }
 
 const LOG_READ = { bytesMax: 1024 * 1024, mutationsMax: 1000 };
-/** Comparing takes this part of the time at most, so that clients hardly notice. */
+/** Reading ranges takes this part of the time at most, so that clients hardly notice. */
 const WALK_SHARE = 1 / 4;
 /** Rows that are looked at together: most ranges are equal, and cost a message each. */
 const LOOK_ROWS = 10_000;
@@ -130,6 +130,8 @@ export class StreamLink {
   readonly #first: number;
   #isStepping = false;
   #beatAt = 0;
+  /** When the next range may be read, monotonic ms. The round trip of the previous one counts toward the pause. */
+  #readRangeAt = 0;
   #isClosed = false;
   /** When the target partition first logged a role, as it last reported. A recreated partition has another time. */
   #targetSinceUs = 0;
@@ -186,6 +188,7 @@ export class StreamLink {
     after: Uint8Array,
     end: Uint8Array,
   ): Promise<{ until: Uint8Array; rows: number; differing: DifferingRow[] }> {
+    await this.#pauseBeforeRange();
     const { confirmed, state, detail } = this.view;
     if (confirmed === undefined || state !== "following") {
       const why = detail === "" ? "" : `: ${detail}`;
@@ -438,6 +441,7 @@ export class StreamLink {
   async #readRange(
     { after, rowsMax, bytesMax }: Extract<StreamEffect, { kind: "readRange" }>,
   ): Promise<StreamEvent> {
+    await this.#pauseBeforeRange();
     const own = readRoleRow(this.#engine);
     const range = await this.#readRows(after, EMPTY, rowsMax, bytesMax);
     // A forced switch removes such rows here, and a target that had got them would keep them.
@@ -447,6 +451,11 @@ export class StreamLink {
     return { kind: "range", range };
   }
 
+  #pauseBeforeRange(): Promise<void> {
+    const { clock, pause } = this.#options;
+    return pause(Math.max(0, this.#readRangeAt - clock.now().mono));
+  }
+
   /** Rows for the target among the next ones behind a key, or among all up to another one. */
   async #readRows(
     after: Uint8Array,
@@ -454,7 +463,7 @@ export class StreamLink {
     rowsMax: number,
     bytesMax: number,
   ): Promise<Range> {
-    const { driver, clock, to, isFirst, pause, source: { count: ownCount } } = this.#options;
+    const { driver, clock, to, isFirst, source: { count: ownCount } } = this.#options;
     const { index, count } = this.#options.stream;
     const engine = this.#engine;
     const since = clock.now().mono;
@@ -489,7 +498,7 @@ export class StreamLink {
     }
     // Half of the rows have become another partition's: the target would take them for deleted.
     if (driver.guard.count !== ownCount) throw new StoreError(Err.INVALID_STATE);
-    await pause((clock.now().mono - since) * (1 / WALK_SHARE - 1));
+    this.#readRangeAt = since + (clock.now().mono - since) / WALK_SHARE;
     return toRange(rows, { after, until, seen, nowSeconds, ...origin && { origin } });
   }
 }
