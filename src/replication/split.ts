@@ -15,8 +15,8 @@ import { note, type ReplicaState } from "./state.ts";
 
 /** Cuts of one ballot have names above ballot * this. */
 const CUTS_PER_BALLOT = 1 << 20;
-/** Making ready holds no write up: links to all tables of a large partition, or copies of them, ms. */
-const PREPARE_MS_MAX = 60_000;
+/** The first timeout for linking all SST files, during which writes continue. It grows with each retry, because a file system without hard links has to copy them. */
+const PREPARE_MS = 60_000;
 /** New locks are refused for at most this long while a split waits for those that it would divide, ms. */
 const DRAIN_MS_MAX = 3000;
 /** The refusal outlasts the interval between two ticks, ms. */
@@ -61,7 +61,8 @@ function nextCut(s: ReplicaState, decree: Decree): void {
 export function continueSplit(s: ReplicaState): void {
   const split = s.primary?.split;
   if (split === undefined) return;
-  const limitMs = split.phase === "preparing" ? PREPARE_MS_MAX : s.settings.splitPauseMs;
+  const prepareMs = PREPARE_MS * (1 + s.splitRetryMs / RETRY_MS_MIN);
+  const limitMs = split.phase === "preparing" ? prepareMs : s.settings.splitPauseMs;
   if (s.now - split.since > limitMs) {
     const advice = split.phase === "preparing" ? "" : "; if this repeats, raise split-pause";
     return giveUp(s, waitingFor(s) + advice);

@@ -26,6 +26,9 @@ export interface ServerPaces {
   readonly bulkLoads: SharedArrayBuffer;
   readonly scrubs: SharedArrayBuffer;
   readonly duplication: SharedArrayBuffer;
+  readonly sweeps: SharedArrayBuffer;
+  readonly rules: SharedArrayBuffer;
+  readonly splitCleanups: SharedArrayBuffer;
 }
 
 /** Creates them, once for each server. */
@@ -37,6 +40,9 @@ export function makePaces(): ServerPaces {
     bulkLoads: paceMemory(),
     scrubs: paceMemory(),
     duplication: paceMemory(),
+    sweeps: paceMemory(),
+    rules: paceMemory(),
+    splitCleanups: paceMemory(),
   };
 }
 

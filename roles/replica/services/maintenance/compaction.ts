@@ -54,7 +54,7 @@ interface Job {
 /** Starts the compactions of a shard: operators ask for them, and variables of tables do. */
 export function startCompactions(host: ShardHost): ShardService {
   const { clock, logger, drivers, tables, settings: { rowRules } } = host;
-  const rules = new RulePasses(walkIn(host, rowRules.ruleRowsPerSecond), {
+  const rules = new RulePasses(walkIn(host, rowRules.ruleRowsPerSecond, host.paces?.rules), {
     timesTold: (table) => tables.timesTold(table),
     ask: () => host.requestConfigSync(),
   });

@@ -27,15 +27,13 @@ interface Pass {
   compactFrom: Uint8Array;
 }
 
-/** Mutations on their way from which on a replica counts as busy. */
-const BUSY_MUTATIONS = 8;
 /** Each compaction also rewrites level 0 and the files at its edges, so its range must be much larger than those. */
 const COMPACT_BYTES = 256 * 1024 * 1024;
 
 /** Starts the removal of a shard. */
 export function startForeignRows(host: ShardHost): ShardService {
   const { splitRemoveRowsPerSecond } = host.settings.splits;
-  return new ForeignRows(walkIn(host, splitRemoveRowsPerSecond));
+  return new ForeignRows(walkIn(host, splitRemoveRowsPerSecond, host.paces?.splitCleanups));
 }
 
 /** See the file comment. One per shard. */
@@ -44,6 +42,7 @@ class ForeignRows implements ShardService {
   readonly #passes = new Map<PartitionId, Pass | undefined>();
   readonly #budget: RowBudget;
   #step: Promise<void> | undefined;
+  #visited = 0;
   readonly #closing = new AbortController();
 
   constructor(options: WalkOptions) {
@@ -59,18 +58,28 @@ class ForeignRows implements ShardService {
   /** Does what the rate allows, in the background. Call it every 20 to 100 ms. */
   tick(): void {
     const { rowsPerSecond, clock } = this.#options;
-    if (rowsPerSecond === 0 || this.#closing.signal.aborted) return;
+    if (rowsPerSecond === 0) return;
     this.#budget.earn(clock.now().mono);
+    this.#startStep();
+  }
+
+  /** Steps follow each other while the budget lasts, because one per tick would be limited to 10 MB/s. */
+  #startStep(): void {
     const { rows } = this.#budget;
-    if (this.#step !== undefined || rows === 0) return;
+    if (this.#step !== undefined || rows === 0 || this.#closing.signal.aborted) return;
     const driver = this.#next();
     if (driver === undefined) return;
+    const visited = this.#visited;
     this.#step = this.#take(driver, rows).catch((error) => {
       // The next config sync starts the pass again.
       const partition = formatPartition(driver.partition);
       reportFailure("remove_foreign_rows", error, [isClosedOrFull], { partition });
       this.#passes.delete(driver.partition);
-    }).finally(() => this.#step = undefined);
+    }).finally(() => {
+      this.#step = undefined;
+      // A step that has visited no row waits for the next tick.
+      if (this.#visited > visited) this.#startStep();
+    });
   }
 
   /** Begins nothing more; resolves when nothing runs. */
@@ -79,7 +88,7 @@ class ForeignRows implements ShardService {
     await this.#step;
   }
 
-  /** The replica in turn that is a member and not busy. */
+  /** The next member in turn. A busy one is not skipped, because under steady writes it would never finish. */
   #next(): Replica | undefined {
     for (const [partition, pass] of [...this.#passes]) {
       const driver = this.#options.drivers.get(partition);
@@ -88,10 +97,10 @@ class ForeignRows implements ShardService {
       this.#passes.delete(partition);
       if (!isOurs) continue;
       this.#passes.set(partition, pass);
-      const { maxPrepared, applied, durable } = driver.core.report();
+      const { durable } = driver.core.report();
       // A start could apply earlier writes again.
       const waits = durable < (driver.core.splitDecree ?? 0);
-      if (!waits && maxPrepared - applied < BUSY_MUTATIONS) return driver;
+      if (!waits) return driver;
     }
     return undefined;
   }
@@ -116,6 +125,7 @@ class ForeignRows implements ShardService {
     else {
       const foreign = new WriteBatch();
       const last = await this.#budget.step(pass.engine, pass.after, rows, (key, stored) => {
+        this.#visited++;
         pass.uncompacted += key.length + stored.length;
         if (!guard.ownsKey(key)) foreign.delete(key);
       });

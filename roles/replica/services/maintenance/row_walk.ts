@@ -1,17 +1,20 @@
-// What walks over all rows of a partition have in common: a budget of rows per second for all partitions of a shard, and
+// What walks over all rows of a partition have in common: a budget of rows per second for all partitions of a server, and
 // steps in key order that hold up no request.
 
-import type { Clock } from "../../../../src/base/clock.ts";
+import { BytePace } from "../../../../src/base/byte_pace.ts";
+import { type Clock, machineWall } from "../../../../src/base/clock.ts";
 import { TokenBucket } from "../../../../src/base/token_bucket.ts";
 import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
-import { type ShardHost, shareOf } from "../../service.ts";
+import type { ShardHost } from "../../service.ts";
 
 /** What a walker is made from. */
 export interface WalkOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
-  /** Rows looked at per second, over all partitions of the shard, see {@link ROW_BYTES}; 0 = none ever. */
+  /** Rows looked at per second, over all partitions of the server, see {@link ROW_BYTES}; 0 = none ever. */
   readonly rowsPerSecond: number;
+  /** Shares that rate with the other shards. */
+  readonly paceMemory?: SharedArrayBuffer | undefined;
   /** Whether writes may be proposed now: the lease holds, nothing stops. */
   readonly mayWrite: () => boolean;
 }
@@ -23,10 +26,15 @@ type WalkHost = Pick<
 >;
 
 /** For a walker in a shard. @param rowsPerSecond Of the whole server */
-export function walkIn(host: WalkHost, rowsPerSecond: number): WalkOptions {
+export function walkIn(
+  host: WalkHost,
+  rowsPerSecond: number,
+  paceMemory?: SharedArrayBuffer,
+): WalkOptions {
   const { clock, logger, drivers, lease } = host;
   return {
-    rowsPerSecond: shareOf(rowsPerSecond, host),
+    rowsPerSecond,
+    paceMemory: host.shardCount > 1 ? paceMemory : undefined,
     clock,
     logger,
     drivers,
@@ -49,30 +57,47 @@ export const WALK_WRITE_BYTES = 64 * 1024;
 /** What a key costs beyond its bytes. */
 export const KEY_OVERHEAD_BYTES = 16;
 
-/** Rows that may be looked at, saved up for a second at most. */
+/** Rows that may be looked at, saved up for a second at most. A shard has the whole rate, and pauses for what others use. */
 export class RowBudget {
   readonly #clock: Clock;
   readonly #bucket: TokenBucket;
+  readonly #shared: BytePace | undefined;
+  /** The rows that were spent but not yet charged to the shared rate. */
+  #uncharged = 0;
+  #pausedUntil = -Infinity;
+  #isPaused = false;
 
-  constructor({ rowsPerSecond: perSecond, clock }: Pick<WalkOptions, "rowsPerSecond" | "clock">) {
+  constructor(options: Pick<WalkOptions, "rowsPerSecond" | "paceMemory" | "clock">) {
+    const { rowsPerSecond: perSecond, paceMemory, clock } = options;
     this.#clock = clock;
-    this.#bucket = new TokenBucket({ perSecond, capacity: perSecond }, clock.now().mono);
+    this.#shared = paceMemory && new BytePace(perSecond, paceMemory);
+    // Shards are charged afterward, so each saves up less to keep their combined burst small.
+    const capacity = paceMemory ? Math.max(STEP_ROWS_MIN, perSecond / 5) : perSecond;
+    this.#bucket = new TokenBucket({ perSecond, capacity }, clock.now().mono);
   }
 
   /** Time has passed. */
   earn(mono: number): void {
     this.#bucket.refill(mono);
+    if (this.#shared !== undefined && this.#uncharged > 0) {
+      this.#pausedUntil = mono + this.#shared.take(this.#uncharged, machineWall(this.#clock.now()));
+    }
+    this.#uncharged = 0;
+    this.#isPaused = mono < this.#pausedUntil;
   }
 
   /** Rows the next step may look at; 0 = it is not worth one yet. */
   get rows(): number {
+    if (this.#isPaused) return 0;
     const rows = Math.min(Math.floor(this.#bucket.tokens), STEP_ROWS_MAX);
     return rows < Math.min(STEP_ROWS_MIN, this.#bucket.perSecond) ? 0 : rows;
   }
 
   /** A row was looked at. @param share Of what a row costs. */
   spend(stored: Uint8Array, share = 1): void {
-    this.#bucket.take(share * Math.max(1, Math.ceil(stored.length / ROW_BYTES)));
+    const rows = share * Math.max(1, Math.ceil(stored.length / ROW_BYTES));
+    this.#bucket.take(rows);
+    this.#uncharged += rows;
   }
 
   /**

@@ -94,7 +94,7 @@ export function startSweeper(
     return space?.totalBytes ? space.freeBytes : Infinity;
   };
   return new Sweeper({
-    ...walkIn(host, host.settings.expiry.sweepRowsPerSecond),
+    ...walkIn(host, host.settings.expiry.sweepRowsPerSecond, host.paces?.sweeps),
     clock: deletionClock(host.clock),
     freeBytes,
     retention,

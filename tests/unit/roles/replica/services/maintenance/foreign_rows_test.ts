@@ -9,6 +9,7 @@ import { startForeignRows } from "../../../../../../roles/replica/services/maint
 import type { ShardHost } from "../../../../../../roles/replica/service.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
+import { makePaces } from "../../../../../../roles/replica/link/shared_memory.ts";
 import { waitFor } from "../../../../../support/wait.ts";
 
 const PARTITION = partitionId(1, 0);
@@ -82,4 +83,39 @@ Deno.test("The cleanup of small rows compacts a small replica once, and a shutdo
   await waitFor("the compaction", () => (mono += 100, removal.tick(), isCompacting));
   assert.equal(engine.get(keys.at(-1)), undefined);
   await removal.close();
+});
+
+Deno.test("The cleanup of busy replicas reaches the server's rate, on one shard or on several", async () => {
+  const [rate, seconds, value] = [20_000, 6, new Uint8Array(16 * 1024)];
+  const rows = Array.from({ length: 64 }, () => [keyOf("own"), value]);
+  const page = (count, bytes) => rows.slice(0, Math.min(count, Math.ceil(bytes / value.length)));
+  const engine = { range: () => ({ next: page, close() {} }) };
+  for (const busyShards of [1, 4]) {
+    const [paces, kibibytes] = [makePaces(), Array(busyShards).fill(0)];
+    let mono = 0;
+    const removals = kibibytes.map((_, shard) => {
+      const guard = {
+        hasForeignRows: true,
+        count: 2,
+        ownsKey: () => (kibibytes[shard] += 16, true),
+      };
+      const core = { report: () => ({ maxPrepared: 50, applied: 5, durable: 5 }) };
+      const driver = { partition: PARTITION, isMember: true, guard, core, store: { engine } };
+      return startForeignRows({
+        ...{ logger: SILENT, shardCount: 8, lease: { held: true }, paces },
+        clock: { now: () => ({ mono, wall: mono }) },
+        drivers: new Map([[PARTITION, driver]]),
+        settings: { splits: { splitRemoveRowsPerSecond: rate } },
+      });
+    });
+    for (const removal of removals) removal.command({ kind: "spareHalf", partition: PARTITION });
+    while (mono < 1000 * seconds) {
+      mono += 100;
+      for (const removal of removals) removal.tick();
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+    for (const removal of removals) await removal.close();
+    const shares = kibibytes.map((count) => count * busyShards / (rate * seconds));
+    assert.ok(shares.every((share) => share > 0.7 && share < 1.3), `${shares}`);
+  }
 });
