@@ -171,7 +171,7 @@ export interface BackupSettings {
   /** A source without progress for so long is replaced. */
   readonly stallMs: number;
   /** A run that takes longer fails. */
-  readonly runMaxMs: number;
+  readonly runMaxMs: number | "auto";
   /** From one restore point to the next; 0 = only those that a user asks for. */
   readonly pointMs: number;
 }
@@ -180,7 +180,7 @@ export interface BackupSettings {
 export const BACKUP_DEFAULTS: BackupSettings = {
   parallel: 2,
   stallMs: 120_000,
-  runMaxMs: 86_400_000,
+  runMaxMs: "auto",
   pointMs: 60_000,
 };
 

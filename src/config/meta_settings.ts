@@ -73,12 +73,12 @@ export const BACKUP_RUNS = group("Backup runs", ["meta"], {
     max: "1h",
     doc: "Time without progress after which a partition's backup is reassigned to another server",
   }),
-  runMaxMs: duration({
+  runMaxMs: orAuto(duration({
     default: "1d",
     min: "1m",
     max: "30d",
-    doc: "Timeout for a whole backup",
-  }),
+    doc: "Timeout for a whole backup; auto fails a backup only after a day without progress",
+  })),
 }, "backup");
 
 /** Moments of archived tables (docs/internals/backup-format.md, "Restore points"). */

@@ -400,13 +400,13 @@ export const BACKUP_SOURCE = group("Backup uploads", ["replica"], {
     max: "64GiB",
     doc: "Rate limit for reading and uploading backup data, per server",
   }),
-  backupLogBytesMax: bytes({
+  backupLogBytesMax: orAuto(bytes({
     default: "1GiB",
     min: "1MiB",
     max: "1TiB",
     doc: "Maximum private log that each replica retains for backups and the log archive; above " +
-      "it, they start over",
-  }),
+      "it, they start over. auto is 1GiB, or for a backup the size of the replica if that is more",
+  })),
   archiveIntervalMs: duration({
     default: "10s",
     min: "100ms",
@@ -485,3 +485,8 @@ export const TRACES = group("Request tracing", ["replica"], {
     doc: "Also trace one in N requests that are not slow; 0 disables sampling",
   }),
 });
+
+/** Resolves `backup-log-bytes-max`. A backup keeps each replica's log until all are uploaded, which takes hours on a full server. */
+export function backupLogBytes(setting: number | "auto", replicaBytes: number = 0): number {
+  return setting === "auto" ? Math.max(2 ** 30, replicaBytes) : setting;
+}

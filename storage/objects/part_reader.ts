@@ -269,6 +269,9 @@ async function fetchTable({ store, dir }: PartOrder, file: BackupTableFile): Pro
   if (diskFiles.exists(path) && sha256Hex(await Deno.readFile(path)) === file.name) return;
   const body = await fetchObject(store, tableObject(file.name), file.name);
   await Deno.writeFile(`${path}.part`, body, { mode: 0o600 });
+  // Otherwise the kernel writes gigabytes back in one burst, behind which the syncs of the shared log would wait.
+  using written = await Deno.open(`${path}.part`);
+  await written.syncData();
   diskFiles.rename(`${path}.part`, path);
 }
 

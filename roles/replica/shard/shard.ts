@@ -3,6 +3,7 @@
 // Stopping goes the other way round, and every engine is closed before its thread may end.
 // Pages: docs/internals/storage.md, docs/internals/replication.md, "Restart".
 
+import { backupLogBytes } from "../../../src/config/replica_settings.ts";
 import { detectorTimings } from "../../../src/config/settings.ts";
 import { inParallel, sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -204,7 +205,7 @@ export class Shard implements ShardLink {
       },
       privateSegmentBytes: logs.privateLogSegmentBytes,
       privateReserveBytes: logs.privateLogReserveBytes,
-      keptLogBytesMax: backupSource.backupLogBytesMax,
+      keptLogBytesMax: backupLogBytes(backupSource.backupLogBytesMax),
       isScarce: (path) => this.#room.of(path).isScarce,
       reserveSpace: (path, bytes) => this.#reserveForCheckpoint(path, bytes),
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },

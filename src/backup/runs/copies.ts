@@ -103,6 +103,7 @@ function askSource(s: BackupState, run: Run, part: Part): void {
   ask(s, s.view.address(node, partition), BackupPartition, request, ANSWER_MS, (answer) => {
     if (!isCurrent()) return;
     wait();
+    if (answer.bytesDone > part.bytesDone) run.advancedAt = s.now.mono;
     take(s, part, answer);
     if (answer.state === "failed") part.broken = `${node}: ${answer.detail}`;
   }, ({ detail }) => {

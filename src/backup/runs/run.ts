@@ -38,13 +38,17 @@ const ROUNDS_MAX = 3;
 const CUT_PAUSES_MS = [1000, 5000, 30_000];
 /** Sources that are gone are not waited for, ms. */
 const RELEASE_MS = 30_000;
+/** Without a `backup-run-max`, a run fails after so long without progress. */
+const IDLE_MS_MAX = 86_400_000;
 
 /** What is due now. */
 export function advance(s: BackupState, run: Run): void {
   if (run.isStoring) return;
   if (run.phase === "releasing") return release(s, run);
   if (run.phase !== "sealing" && run.ending === undefined) {
-    if (s.now.mono - run.since > s.settings.runMaxMs) {
+    const { runMaxMs } = s.settings;
+    const deadline = runMaxMs === "auto" ? run.advancedAt + IDLE_MS_MAX : run.since + runMaxMs;
+    if (s.now.mono > deadline) {
       run.ending = {
         state: "failed",
         detail: `timed out: ${run.detail}; raise backup-run-max or backup-bytes-per-second`,

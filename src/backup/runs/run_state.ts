@@ -72,6 +72,8 @@ export interface Run {
   voids: number;
   /** When this leader took it up, monotonic ms. */
   readonly since: number;
+  /** When a source last reported more uploaded bytes, monotonic ms. */
+  advancedAt: number;
   /** 0 to 1000; never less than before. */
   progress: number;
   /** How it will end, as soon as that is stored. */
@@ -107,6 +109,7 @@ export function newRun(record: RunRecord, version: number, since: number): Run {
     copiedSince: undefined,
     voids: 0,
     since,
+    advancedAt: since,
     progress: 0,
     ending: undefined,
     kept: [],

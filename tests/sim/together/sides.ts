@@ -162,6 +162,8 @@ export function openServerSide(
     ...common,
     driver: (partition) => drivers.get(partition),
     pause,
+    pace: () => 0,
+    logBytesMax: () => 0,
     openFolder: ({ backup, partition }) =>
       new MemoryFolder(`/${backup}/${partition}`, disk, files, known),
     dataDirOf: () => "/",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { askSources, chooseSource, releaseSources } from "../../../src/backup/runs/copies.ts";
-import { manifestOf } from "../../../src/backup/runs/run.ts";
+import { advance, manifestOf } from "../../../src/backup/runs/run.ts";
 import type { BackupState } from "../../../src/backup/backup_state.ts";
 import { BACKUP_DEFAULTS } from "../../../src/backup/io.ts";
 import { newPart, newRun, startOver } from "../../../src/backup/runs/run_state.ts";
@@ -125,4 +125,30 @@ Deno.test("A manifest needs every part, and tells what was dropped", () => {
     bytes: { all: 10, new: 3 },
     cut: "all",
   });
+});
+
+Deno.test("A backup times out after a day without progress, or after a configured time", () => {
+  const HOUR = 3_600_000;
+  const hoursUntilTimeout = (runMaxMs) => {
+    const [run, part, pending] = [newRun(RECORD, 0, 0), newPart(1, 0, 65536), new Map()];
+    run.parts.set(65536, Object.assign(part, { node: "a", attempt: 1 }));
+    run.nextAt = Infinity;
+    const state = {
+      ...{ settings: { ...BACKUP_DEFAULTS, stallMs: Infinity, runMaxMs }, out: [], lastNumber: 0 },
+      view: { isAlive: () => true, address: (node) => node },
+      reign: { runs: new Map([[RECORD.backup, run]]), pending },
+    };
+    for (let hour = 1; hour < 100; hour++) {
+      state.now = { mono: hour * HOUR, wall: 0 };
+      askSources(state, run);
+      [...pending.values()].at(-1).done({
+        state: "working",
+        bytesAll: 99,
+        bytesDone: Math.min(hour, 30),
+      });
+      advance(state, run);
+      if (run.ending?.state === "failed") return hour;
+    }
+  };
+  assert.deepEqual([BACKUP_DEFAULTS.runMaxMs, 5 * HOUR].map(hoursUntilTimeout), [55, 6]);
 });

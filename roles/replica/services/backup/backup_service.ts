@@ -1,6 +1,9 @@
 // What a shard does for backups, put together: copies of its partitions, and the archive of what is written to them. Both use
 // one thread. docs/internals/backup-format.md.
 
+import { BytePace } from "../../../../src/base/byte_pace.ts";
+import { machineWall } from "../../../../src/base/clock.ts";
+import { backupLogBytes } from "../../../../src/config/replica_settings.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { Archiver } from "./archiver.ts";
 import { PartSources } from "./part_sources.ts";
@@ -25,15 +28,18 @@ export function startBackups(host: ShardHost): ShardService {
     drivers,
     uploads,
     intervalMs: backupSource.archiveIntervalMs,
-    logBytesMax: backupSource.backupLogBytesMax,
+    logBytesMax: backupLogBytes(backupSource.backupLogBytesMax),
     tableOf: (partition) => tables.of(partition),
     isLeased: (core) => lease.covers(core),
   });
+  const pace = new BytePace(bytesPerSecond, host.paces?.backups);
   const copies = new PartSources({
     clock,
     logger,
     uploads,
     pause,
+    pace: (bytes) => pace.take(bytes, machineWall(clock.now())),
+    logBytesMax: (bytes) => backupLogBytes(backupSource.backupLogBytesMax, bytes),
     driver: (partition) => drivers.get(partition),
     dataDirOf: (partition) => disks.dirOf(partition),
     dataDirs: () => disks.paths(),

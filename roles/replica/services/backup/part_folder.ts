@@ -106,7 +106,7 @@ export class PartFolder {
     generation: number,
     { attempt, store }: Pick<FrozenPart, "attempt" | "store">,
   ): Promise<FrozenPart> {
-    this.clear();
+    await this.clear();
     diskFiles.makeDir(this.path);
     const version = await linkTables(enginePath, this.path);
     const { lastSequence, nextFile } = version;
@@ -201,14 +201,17 @@ export class PartFolder {
     Deno.writeTextFileSync(this.#known, lines.join(""), OWN_FILE);
   }
 
-  /** Links and notes of an attempt go; what is stored stays known. */
-  clear(): void {
+  /** Links and notes of an attempt go; what is stored stays known. The links may hold gigabytes, so a thread deletes them. */
+  async clear(): Promise<void> {
+    // A restart must not resume an attempt that lacks some of its links.
+    diskFiles.remove(`${this.path}/source`);
     for (const name of diskFiles.list(this.path)) {
-      if (name !== "stored") diskFiles.remove(`${this.path}/${name}`);
+      if (name !== "stored") await diskFiles.discard(`${this.path}/${name}`);
     }
   }
 
-  remove(): void {
+  async remove(): Promise<void> {
+    await this.clear();
     diskFiles.remove(this.path);
     if (diskFiles.list(this.#parent).length === 0) diskFiles.remove(this.#parent);
   }

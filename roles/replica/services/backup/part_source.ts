@@ -2,8 +2,10 @@
 // is committed; tables and tail meet without a gap; whatever a store does costs the attempt and nothing else. Rules:
 // docs/internals/backup-format.md, "The source of a partition".
 
+import { concatBytes } from "../../../../src/base/bytes.ts";
 import { messageOf } from "../../../../src/base/errors.ts";
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
+import { background } from "../../../../src/observe/background.ts";
 import {
   BACKUP_VERSION,
   type BackupPart,
@@ -31,6 +33,10 @@ export interface SourceHost {
   readonly uploads: UploadThread;
   /** Resolves after `ms`. */
   readonly pause: (ms: number) => Promise<void>;
+  /** Charges bytes of a tail to `backup-bytes-per-second`, and returns the pause before them in ms. */
+  readonly pace: (bytes: number) => number;
+  /** The most log that a replica of this size keeps for a backup. */
+  readonly logBytesMax: (replicaBytes: number) => number;
   /** What is kept of a partition meanwhile. @default a folder on disk */
   readonly openFolder?: (name: FolderName) => OwnFolder;
 }
@@ -159,7 +165,12 @@ export class PartSource implements Job {
   keepLog(): void {
     const isDone = this.#state === "failed" || this.#state === "finished";
     if (isDone) this.#store?.keepLog(this.#who, Infinity);
-    else if (this.#frozen) this.#store?.keepLog(this.#who, this.#frozen.tablesDecree + 1);
+    else if (this.#frozen) this.#keepLogAfter(this.#frozen.tablesDecree);
+  }
+
+  #keepLogAfter(decree: Decree): void {
+    const driver = this.#host.driver(this.#order.partition);
+    driver?.store.keepLog(this.#who, decree + 1, this.#host.logBytesMax(driver.bytes));
   }
 
   async stop(isWanted: boolean): Promise<void> {
@@ -167,7 +178,7 @@ export class PartSource implements Job {
     this.#cancel();
     if (!isWanted) this.#store?.keepLog(this.#who, Infinity);
     await this.#working;
-    if (!isWanted) this.#folder.remove();
+    if (!isWanted) await this.#folder.remove();
   }
 
   /** The attempt ends without a part. */
@@ -176,7 +187,7 @@ export class PartSource implements Job {
     this.#detail = reason;
     this.#cancel();
     this.keepLog();
-    if (this.#working === undefined) this.#folder.clear();
+    this.#working ??= this.#endWork();
   }
 
   get #store() {
@@ -189,10 +200,14 @@ export class PartSource implements Job {
       if (this.#isOver || this.#state === "failed") return;
       if (error instanceof EngineError && error.kind === "corruption") this.#damaged(error.message);
       this.fail(messageOf(error));
-    }).finally(() => {
-      this.#working = undefined;
-      if (this.#state === "failed") this.#folder.clear();
-    });
+    }).finally(() => this.#endWork());
+  }
+
+  async #endWork(): Promise<void> {
+    if (this.#state === "failed") {
+      await background("remove_old_files", () => this.#folder.clear(), []);
+    }
+    this.#working = undefined;
   }
 
   /** The member that is copied. @throws {Problem} It is none any more. */
@@ -236,7 +251,7 @@ export class PartSource implements Job {
     const driver = this.#member();
     const { store, core } = driver;
     const { generation, enginePath } = store;
-    store.keepLog(this.#who, core.applied + 1);
+    this.#keepLogAfter(core.applied);
     this.#logBytes = store.logBytes;
     await this.#checkpoint(core.applied);
     await store.engine.makeFiles();
@@ -372,7 +387,7 @@ export class PartSource implements Job {
     };
     const ref = await this.#run({ kind: "part", store, object: `parts/${name}`, part });
     this.#frozen = { ...this.#frozen!, ref: ref!, decree, tailBytes: sumOf(tails) };
-    this.#folder.clear();
+    await this.#folder.clear();
     await this.#folder.save(this.#frozen);
     this.#state = "finished";
     this.keepLog();
@@ -392,7 +407,6 @@ export class PartSource implements Job {
       tails.push(
         (await this.#run({ kind: "tail", store, object, path: this.#folder.tailPath, bytes }))!,
       );
-      this.#progress.bytesAll += bytes;
       this.#progress.bytesDone += bytes;
       this.#progress.bytesNew += bytes;
     }
@@ -416,7 +430,7 @@ export class PartSource implements Job {
           `The log does not reach back to mutation ${next} any more: ${LOG_ADVICE}`,
         );
       }
-      for (const encoded of found) {
+      const frames = concatBytes(found.map((encoded) => {
         const mutation = decodeMutation(encoded)!;
         // Its rows are in no log (replication.md, "§20 Bulk load").
         if (ingestIn(mutation.body) !== undefined) {
@@ -424,10 +438,13 @@ export class PartSource implements Job {
         }
         timestampUs = mutation.timestampUs;
         // From every writer, under every ballot: the same bytes.
-        const frame = mutationFrame({ ...mutation, ballot: 0, lastCommitted: 0 });
-        for (let at = 0; at < frame.length;) at += await file.write(frame.subarray(at));
-        bytes += frame.length;
-      }
+        return mutationFrame({ ...mutation, ballot: 0, lastCommitted: 0 });
+      }));
+      const waitMs = this.#host.pace(frames.length);
+      if (waitMs > 0) await this.#host.pause(waitMs);
+      for (let at = 0; at < frames.length;) at += await file.write(frames.subarray(at));
+      bytes += frames.length;
+      this.#progress.bytesAll += frames.length;
       next += found.length;
     }
     return { timestampUs, bytes, next };

@@ -223,7 +223,7 @@ export class Uploads {
       const body = await this.#files.table(file);
       const name = sha256Hex(body);
       const isNew = !names.has(name) || !await this.#isStored(store, name, body.length);
-      if (isNew) await this.#put(store, tableObject(name), body);
+      if (isNew) await store.put(tableObject(name), body, name);
       return { name, isNew };
     });
   }
