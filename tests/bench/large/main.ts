@@ -21,7 +21,7 @@ const NAMES = ALL_STEPS.map(({ name }) => name);
 /** A run needs this many times the replica's size, besides the loaded data. */
 const SPACE_FACTOR = 3;
 /** Maintenance rewrites all three replicas, and adds a backup and other tables. */
-const MAINTENANCE_SPACE_FACTOR = 8;
+const MAINTENANCE_SPACE_FACTOR = 6;
 
 const USAGE: Usage = {
   task: "bench:large",

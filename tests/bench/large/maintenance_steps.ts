@@ -4,12 +4,26 @@ import assert from "node:assert/strict";
 import { SETS_FOLDER } from "../../../roles/process/backup_stores.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { openCluster } from "../../../src/client/mod.ts";
+import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { makeSet, type SetRow } from "../../support/bulk_set.ts";
 import { hashKeyOf } from "./dataset.ts";
 import { planCluster, type Rig, TABLE } from "./rig.ts";
 import type { Step } from "./steps.ts";
 
 const backUp = (rig: Rig): Promise<void> => rig.shell(`backup_app ${TABLE} -b local`);
+
+/** The primary is killed and restarted at once. The step ends when it is a member again. */
+const crash: Step = {
+  name: "crash",
+  async run(rig) {
+    const [before, [primary]] = [rig.snapshots, await rig.members()];
+    await rig.servers.kill(primary!);
+    await rig.servers.start(primary!);
+    await rig.until(async () => /primary|secondary/.test(await rig.command(primary!, "replicas")));
+    await rig.untilMembers(3);
+    assert.equal(rig.snapshots, before, "A restart must take no snapshot");
+  },
+};
 
 const restore: Step = {
   name: "restore",
@@ -19,7 +33,10 @@ const restore: Step = {
     await rig.shell(`restore_app ${TABLE} -b local -n restored --replica_count 1`);
     assert.ok(await rig.client.table("restored").get(hashKeyOf(rig.options.data.rows - 1), ""));
   },
-  cleanUp: async ({ client }) => void await client.admin.dropTable("restored"),
+  async cleanUp({ client, options }) {
+    await client.admin.dropTable("restored");
+    await diskFiles.discard(`${options.dir}/backup/large`);
+  },
 };
 
 const diskMigration: Step = {
@@ -30,9 +47,11 @@ const diskMigration: Step = {
     const [from, { address }] = [rig.dataDirOf(name), rig.servers.entry(name)];
     const { stats } = (await rig.client.admin.listNodes()).find(({ node }) => node === address)!;
     const { tag } = stats!.disks.find(({ path }) => path !== from)!;
+    const before = rig.snapshots;
     await rig.shell(`disk_migrate ${formatPartition(rig.partition)} ${address} ${tag}`);
     await rig.untilMembers(3);
     assert.notEqual(rig.dataDirOf(name), from);
+    assert.equal(rig.snapshots, before, "No other server may copy the replica meanwhile");
   },
 };
 
@@ -40,11 +59,7 @@ const diskMigration: Step = {
 const scrub: Step = {
   name: "scrub",
   movesData: true,
-  async prepare(rig) {
-    await rig.servers.stop(rig.victim);
-    await rig.servers.start(rig.victim);
-    await rig.settle();
-  },
+  prepare: (rig) => rig.restart(rig.victim, "--scrub-bytes-per-second=64MiB"),
   async run(rig) {
     const scrubbed = async (): Promise<number> =>
       Number((await rig.command(rig.victim, "metrics", "scrub_bytes_total")).split(" ").at(-1));
@@ -92,16 +107,23 @@ const duplication: Step = {
       await rig.until(async () =>
         (await regions.status(TABLE))[0]!.streams[0]!.state === "following"
       );
+      assert.ok(await remote.table(TABLE).get(hashKeyOf(rig.options.data.rows - 1), ""));
     } finally {
       await other.killAll();
     }
   },
+  cleanUp: ({ options }) => diskFiles.discard(`${options.dir}/other`),
 };
 
 /** Includes the cleanup, but not the ten minutes for which that waits by default. */
 const split: Step = {
   name: "split",
-  prepare: async (rig) => void await rig.command("m1", "config-set", "garbage-delay", "1s"),
+  async prepare(rig) {
+    await rig.command("m1", "config-set", "garbage-delay", "1s");
+    for (const name of await rig.members()) {
+      await rig.restart(name, "--split-remove-rows-per-second=100000");
+    }
+  },
   async run(rig) {
     await rig.client.admin.splitTable(TABLE, "start");
     await rig.until(async () => {
@@ -116,6 +138,7 @@ const split: Step = {
 
 /** They run in this order, after the other steps. */
 export const MAINTENANCE_STEPS: readonly Step[] = [
+  crash,
   { name: "backup", movesData: true, run: backUp },
   restore,
   diskMigration,

@@ -29,13 +29,17 @@ export interface RigOptions {
 }
 
 /** A cluster whose servers have two data directories, and the backup repository `local`. */
-export function planCluster(dir: string, servers: number): LocalCluster {
+export function planCluster(
+  dir: string,
+  servers: number,
+  flagsOf: (name: string) => string[] = () => [],
+): LocalCluster {
   diskFiles.makeDir(`${dir}/backup`);
   Deno.writeTextFileSync(`${dir}/backup/${MARK}`, "");
   Deno.writeTextFileSync(`${dir}/stores.toml`, `[local]\nurl = "file://${dir}/backup"\n`);
   const cluster = new LocalCluster({
     ...{ dir, cluster: "large", main: MAIN },
-    flagsOf: () => [`--backup-stores=${dir}/stores.toml`],
+    flagsOf: (name) => [`--backup-stores=${dir}/stores.toml`, ...flagsOf(name)],
     moreDirs: (name) => SERVERS.includes(name) ? [`${dir}/${name}/disk2`] : [],
   });
   cluster.plan(planServers(1, servers, 0).map((one) => ({ ...one, address: reserveAddress() })));
@@ -51,11 +55,12 @@ export class Rig {
   partition: PartitionId = 0;
   /** The secondary that the steps stop and rebuild. */
   victim = "";
+  readonly #flags = new Map<string, string[]>();
 
   constructor(options: RigOptions) {
     const { dir, data, timeoutMs, writesPerSecond } = options;
     this.options = options;
-    this.servers = planCluster(dir, SERVERS.length);
+    this.servers = planCluster(dir, SERVERS.length, (name) => this.#flags.get(name) ?? []);
     this.client = openCluster({ meta: this.servers.metas, timeoutMs });
     this.verifier = new Verifier(this.client.table(TABLE), data, writesPerSecond);
   }
@@ -71,6 +76,15 @@ export class Rig {
     for (const name of members) await this.options.data.plant(this.dataDirOf(name), this.partition);
     await servers.startAll();
     this.victim = (await this.settle()).at(-1)!;
+  }
+
+  /** Restarts a member with other flags, for settings that cannot be changed at run time. */
+  async restart(name: string, ...flags: string[]): Promise<void> {
+    await this.servers.stop(name);
+    this.#flags.set(name, flags);
+    await this.servers.start(name);
+    this.#flags.delete(name);
+    await this.settle();
   }
 
   /** The data directory in which a server has the replica. */
