@@ -21,7 +21,7 @@ export class UnsettledCopyError extends Error {
 /**
  * Copies the replica; engine and log must be closed. The source is removed, as far as its disk allows.
  *
- * @param onBytes Hears how much more was copied.
+ * @param onBytes Called after each chunk. The copy waits for it, and is abandoned if it throws.
  * @returns Why the source could not be removed, which costs nothing but space; `undefined` = it is gone.
  * @throws {FilesError} If copying failed: the source is what it was.
  * @throws {LayoutError} If the source cannot be used.
@@ -31,12 +31,12 @@ export async function copyReplica(
   files: Files,
   partition: PartitionId,
   dirs: { readonly from: string; readonly to: string },
-  onBytes: (bytes: number) => void = () => {},
+  onBytes: (bytes: number) => Promise<void> = () => Promise.resolve(),
 ): Promise<unknown> {
   const source = ReplicaDir.open(files, dirs.from, partition);
   const target = replicaPath(dirs.to, partition);
   const unborn = `${target}.new`;
-  files.remove(unborn);
+  await files.discard(unborn);
   try {
     const parts = files.list(source.path).filter(isPart).map((name) => `${source.path}/${name}`);
     const older = [source.olderLogPath].filter((path) => files.exists(path));
@@ -46,7 +46,7 @@ export async function copyReplica(
     await source.writeCopy(unborn);
     files.rename(unborn, target);
   } catch (error) {
-    files.remove(unborn);
+    await files.discard(unborn);
     throw error;
   }
   try {
@@ -73,7 +73,7 @@ async function copyDir(
   files: Files,
   from: string,
   to: string,
-  onBytes: (bytes: number) => void,
+  onBytes: (bytes: number) => Promise<void>,
 ): Promise<void> {
   await makeDirDurable(files, to);
   const chunk = new Uint8Array(CHUNK_BYTES);
@@ -98,15 +98,15 @@ async function copyFile(
   source: FileHandle,
   target: FileHandle,
   chunk: Uint8Array,
-  onBytes: (bytes: number) => void,
+  onBytes: (bytes: number) => Promise<void>,
 ): Promise<void> {
   for (let position = 0;;) {
     const read = source.read(chunk, position);
     if (read === 0) return;
     target.write(chunk.subarray(0, read), position);
     position += read;
-    onBytes(read);
     // Others get their turn, and the disk is not handed more than it can take at once.
     await target.sync();
+    await onBytes(read);
   }
 }

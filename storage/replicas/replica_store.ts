@@ -217,9 +217,14 @@ export interface ReplicaStores {
    * Moves a closed replica to another data directory. If it fails, the replica is where it was, or not located any
    * more.
    *
+   * @param onBytes Called after each chunk. The copy waits for it, and is abandoned if it throws.
    * @returns What was copied, and why the source is still there.
    */
-  move(partition: PartitionId, tag: string): Promise<{ bytes: number; leftover?: string }>;
+  move(
+    partition: PartitionId,
+    tag: string,
+    onBytes: (bytes: number) => Promise<void>,
+  ): Promise<{ bytes: number; leftover?: string }>;
   /** Gives a data directory up. @returns The partitions whose replicas were in it. */
   drop(tag: string): PartitionId[];
   /**

@@ -305,6 +305,7 @@ export class StoredReplicas implements ReplicaStores {
   async move(
     partition: PartitionId,
     tag: string,
+    onBytes: (bytes: number) => Promise<void>,
   ): Promise<{ bytes: number; leftover?: string }> {
     const { files, disks } = this.#options;
     const [from, to] = [disks.locate(partition), disks.byTag(tag)];
@@ -316,7 +317,10 @@ export class StoredReplicas implements ReplicaStores {
     const dirs = { from: from.path, to: to.path };
     let leftover: unknown;
     try {
-      leftover = await copyReplica(files, partition, dirs, (more) => bytes += more);
+      leftover = await copyReplica(files, partition, dirs, (more) => {
+        bytes += more;
+        return onBytes(more);
+      });
     } catch (error) {
       if (error instanceof UnsettledCopyError) {
         await this.moveAside(partition, "err", to.path).catch(() => {});

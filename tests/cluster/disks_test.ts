@@ -78,7 +78,6 @@ async function moveOne(story: Story): Promise<void> {
     const moved = (await story.replicasOf("r1")).find((r) => r.partition === partition);
     return moved?.disk === "data2" && moved.status === "secondary";
   }, { intervalMs: 200 });
-  assert.equal(await admin.remoteCommand(node, "disk-moves", []), "");
   await story.check();
 }
 

@@ -70,6 +70,45 @@ Deno.test("A throttled copy shows its progress, keeps its log, and follows a new
     for (const other of rows.slice(1)) assert.deepEqual(other, rows[0]);
   }));
 
+Deno.test("A slow disk move shows its progress, and starts no copy on another server", () => {
+  const settings = { ...DEFAULT_TIMINGS, "copy-bytes-per-second": "256KiB" };
+  return withCluster({ replicas: 4, disks: 2, settings }, async (cluster) => {
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+    const { admin } = client;
+    await cluster.createTable("t", 1, 3);
+    for (let i = 0; i < 40; i++) {
+      await client.table("t").set(
+        "h",
+        `${i}`,
+        createHash("shake128", { outputLength: 50_000 }).update(`${i}`).digest(),
+      );
+    }
+    for (const setting of [["proposal-give-up", "2s"], ["replica-assign-delay", "5s"]]) {
+      await admin.remoteCommand(cluster.metas[0], "config-set", setting);
+    }
+    const secondaries = async () =>
+      (await admin.tableConfig("t")).partitions[0].secondaries.toSorted();
+    const before = await secondaries();
+    const { partition, disk } = JSON.parse(
+      await admin.remoteCommand(before[0], "disk-replicas", []),
+    );
+    const line = `disk_migrate ${partition} ${before[0]} ${disk === "data1" ? "data2" : "data1"}`;
+    let isOver = false;
+    const moved = run(MAIN, "shell", `--meta=${cluster.metas[0]}`, "-e", line).finally(() =>
+      isOver = true
+    );
+    const seen = [];
+    await waitFor("the move", async () => {
+      seen.push(...(await admin.balance("status")).copies ?? []);
+      return isOver;
+    }, { timeoutMs: 120_000, intervalMs: 200 });
+    assert.match(await moved, /OK/);
+    assert.ok(seen.some(({ bytesDone }) => bytesDone > 0));
+    assert.deepEqual([...new Set(seen.map(({ to }) => to))], [before[0]]);
+    assert.deepEqual(await secondaries(), before);
+  });
+});
+
 Deno.test("A small model of bench:large passes its own checks", async () => {
   const steps = ["baseline", "rebuild", "reboot", "compare"];
   const flags =

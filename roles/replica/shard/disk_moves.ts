@@ -30,10 +30,6 @@ export class DiskMoves implements ShardService {
       // What is no partition is refused by the first shard.
       run: (words) => this.#isOurs(parsePartition(words[0] ?? "") ?? 0) ? this.start(words) : "",
     },
-    "disk-moves": {
-      brief: "List the replicas that are being copied to another data directory",
-      run: () => Array.from(this.#replicas.moving, formatPartition).join("\n"),
-    },
   };
   readonly #isOurs: (partition: PartitionId) => boolean;
   readonly #replicas: ShardReplicas;

@@ -152,8 +152,8 @@ export function registerCommands(server: RpcServer, run: RunRemote): void {
 }
 
 /** For programs: where a replica is, as a line of JSON. */
-function diskLine({ partition, status, disk, bytes }: ReplicaReport): string {
-  return JSON.stringify({ partition: formatPartition(partition), status, disk, bytes });
+function diskLine({ partition, status, disk, bytes, copy }: ReplicaReport): string {
+  return JSON.stringify({ partition: formatPartition(partition), status, disk, bytes, copy });
 }
 
 /** For programs: a line of JSON per table that has a replica here. */

@@ -183,6 +183,7 @@ export class ShardInbox implements ReplicaDriverHost {
       onTrouble: (tag) => options.report({ kind: "diskSuspect", tag }),
       pause: this.#hooks.pause,
       now: () => this.clock.now().mono,
+      paceCopy: (bytes) => this.#copies.receiveRate.take(bytes),
       scheduler: schedulerOf(this.clock),
     });
     this.#drivers = this.replicas.drivers;

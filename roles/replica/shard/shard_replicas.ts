@@ -22,6 +22,7 @@ import {
   isIoError,
   type LogRepair,
 } from "../../../storage/replicas/repair_logs.ts";
+import { type MoveHost, MovingReplica } from "./moving_replica.ts";
 import { NEW, ReplicaTurns, STORED } from "./replica_turns.ts";
 import { newestTables } from "../link/control_link.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
@@ -29,7 +30,7 @@ import { UnopenedChildError } from "../../../storage/replicas/child_dir.ts";
 import { reportOfManifest, tableOfManifest } from "../../../storage/replicas/stored_info.ts";
 
 /** What the replicas of a shard need of it. */
-export interface ShardReplicasOptions {
+export interface ShardReplicasOptions extends MoveHost {
   readonly stores: ReplicaStores;
   readonly logger: Logger;
   /** Builds the driver of an opened replica. */
@@ -40,10 +41,6 @@ export interface ShardReplicasOptions {
   readonly onChange: () => void;
   /** Something in a data directory failed: is it still good? */
   readonly onTrouble?: (tag: string) => void;
-  /** Resolves after `ms`. */
-  readonly pause: (ms: number) => Promise<void>;
-  /** Monotonic ms. */
-  readonly now: () => number;
   readonly scheduler: Scheduler;
 }
 
@@ -89,8 +86,8 @@ const OPENING_EVENTS_MAX = 16;
 
 /** See the file comment. */
 export class ShardReplicas {
-  /** The replicas that are being copied to another data directory. */
-  readonly moving = new Set<PartitionId>();
+  /** The replicas that are being copied to another data directory. They also count as closing. */
+  readonly #moving = new Map<PartitionId, MovingReplica>();
   readonly #options: ShardReplicasOptions;
   readonly #open = new Map<PartitionId, ReplicaDriver>();
   /** What replicas that are being opened shall hear first, and when each is open, or is not. */
@@ -521,20 +518,19 @@ export class ShardReplicas {
     if (driver === undefined && closed === undefined) return false;
     const stored: Closed = closed ??
       {
-        report: { ...driver!.core.report(), status: "inactive", bytes: 0 },
+        report: { ...driver!.core.report(), status: "inactive", bytes: driver!.bytes },
         ...lifeOf(driver!),
       };
     const { report } = stored;
     if (report.ballot > 0) this.#begun.set(partition, report.committed);
     this.#open.delete(partition);
     this.#closed.delete(partition);
-    this.moving.add(partition);
     const moving = this.#move(partition, tag, report, driver).then(() => {
       // Moved or not: whatever is located is whole.
       const isStored = this.#options.stores.locate(partition) !== "";
       if (isStored && !this.#stuck.has(partition)) this.#closed.set(partition, stored);
     }).finally(() => {
-      this.moving.delete(partition);
+      this.#moving.delete(partition);
       this.#closing.delete(partition);
       this.#options.onChange();
     });
@@ -550,18 +546,25 @@ export class ShardReplicas {
   ): Promise<void> {
     const { stores, logger } = this.#options;
     const details = { ...nameOf(partition), from: stores.locate(partition), to: tag };
+    const logBytes = driver?.store.logBytes ?? 0;
     const end = driver === undefined ? "closed" : await this.#shut(driver, report);
     if (end === "ioError") return this.#keepFailed(driver!, report);
     if (end === "damaged") return await this.#moveAside(partition, "err");
     if (end === "unsaved") return;
+    const moving = new MovingReplica(this.#options, report, report.bytes + logBytes);
+    this.#closed.delete(partition);
+    this.#moving.set(partition, moving);
+    this.#options.onChange();
     try {
-      const { bytes, leftover } = await stores.move(partition, tag);
+      const advance = (bytes: number): Promise<void> => moving.advance(bytes, () => this.#stopping);
+      const { bytes, leftover } = await stores.move(partition, tag, advance);
       logger.info("Replica moved to another disk", { ...details, bytes });
       if (leftover !== undefined) {
         logger.warn("Cannot remove the old copy of a moved replica", { ...details, leftover });
       }
     } catch (error) {
       logger.error("Cannot move a replica to another disk", { ...details, error: String(error) });
+      if (this.#stopping) return;
       this.#suspect(details.from);
       this.#suspect(tag);
     }
@@ -598,7 +601,8 @@ export class ShardReplicas {
       return { ...core.report(), bytes, foreignRows: guard.hasForeignRows, ...(copy && { copy }) };
     });
     const gone = this.givenUp.reports.filter(({ partition }) => !this.holds(partition));
-    return [...closed, ...open, ...gone].map((report) => {
+    const moving = [...this.#moving.values()].flatMap(({ report }) => report ?? []);
+    return [...closed, ...open, ...moving, ...gone].map((report) => {
       return { foreignRows: false, ...report, disk: this.stores.locate(report.partition) };
     });
   }
@@ -616,6 +620,8 @@ export class ShardReplicas {
     if (givenUp !== undefined) return givenUp;
     const driver = this.#open.get(partition);
     if (driver !== undefined) return driver.store.covered(generation);
+    // Its own log is complete, and the copy takes minutes, for which the shared log must not grow.
+    if (this.#moving.has(partition)) return Infinity;
     // Cleanly closed, moved aside or never here: nothing is needed. On its way: everything is.
     const isNeeded = this.#opening.has(partition) || this.#closing.has(partition) ||
       this.#stuck.has(partition);

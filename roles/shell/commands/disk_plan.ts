@@ -1,7 +1,7 @@
 // Plans the moves of disk_balance. A disk's load is the share that its replicas take of the space available to them, so that
 // unequal disks, and disks with other data, fill up at the same time.
 
-import type { DiskInfo } from "../../../src/schema/types.ts";
+import type { CopyReport, DiskInfo } from "../../../src/schema/types.ts";
 
 /** One replica as its server reports it. */
 export interface StoredReplica {
@@ -9,6 +9,7 @@ export interface StoredReplica {
   readonly status: string;
   readonly disk: string;
   readonly bytes: number;
+  readonly copy?: CopyReport;
 }
 
 interface DiskMove {

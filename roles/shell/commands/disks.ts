@@ -10,7 +10,7 @@ import type { Context } from "../context.ts";
 import { argument, type Command, eitherText, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { Json } from "../render.ts";
-import { Err, StoreError } from "../../../src/base/errors.ts";
+import { copyWatcher } from "./replica_copies.ts";
 import { evenOut, type StoredReplica } from "./disk_plan.ts";
 import { outputLines } from "./targets.ts";
 import { alternative, NODE, partitionOf } from "./common.ts";
@@ -170,12 +170,14 @@ async function migrate(
   if (response?.startsWith(DISK_MOVE_BLOCKED)) {
     await admin.propose(partition, "DOWNGRADE_TO_INACTIVE", { target: "", node });
   }
+  const showCopies = copyWatcher(context);
   let shown = "";
   for (let changedAt = performance.now(); performance.now() - changedAt < STILL_MS;) {
     const replica = await look();
+    showCopies(replica?.copy && !context.signal.aborted ? [replica.copy] : []);
     const isBack = replica?.status === before?.status || replica?.status === "secondary";
     if (replica?.disk === to && isBack) return true;
-    const text = replica === undefined
+    const text = replica === undefined || (replica.status === "learner" && replica.disk !== to)
       ? `${name}: moving`
       : `${name}: ${replica.status} on ${replica.disk}`;
     if (text !== shown) {
@@ -183,24 +185,12 @@ async function migrate(
       changedAt = performance.now();
     }
     shown = text;
-    // Copying a large replica and catching up take much longer than the timeout.
-    if (
-      replica === undefined ? await isCopying(context, node, name) : replica.status === "learner"
-    ) changedAt = performance.now();
+    // The replica is reported as a learner for as long as its copy makes progress.
+    if (replica?.status === "learner") changedAt = performance.now();
     if (context.signal.aborted) return false;
     await sleep(POLL_MS);
   }
   return false;
-}
-
-async function isCopying({ admin }: Context, node: string, partition: string): Promise<boolean> {
-  try {
-    return outputLines(await admin.remoteCommand(node, "disk-moves", [])).includes(partition);
-  } catch (error) {
-    // A server of an earlier build does not know the command.
-    if (error instanceof StoreError && error.code === Err.INVALID_ARGUMENT) return false;
-    throw error;
-  }
 }
 
 const diskBalance: Command = {

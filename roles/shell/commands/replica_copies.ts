@@ -1,8 +1,9 @@
-// Shows the progress of replica copies, for app -d, balance and drain. docs/operate/scaling.md, "Replica copies".
+// Shows the progress of replica copies, for app -d, balance, drain and disk moves. docs/operate/scaling.md, "Replica copies".
 
 import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { ReplicaCopy } from "../../../src/schema/messages/meta_rpc.ts";
+import type { CopyReport } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
 import { formatBytes, formatSeconds, type Json } from "../render.ts";
 
@@ -21,7 +22,7 @@ export function copyRow(context: Context, copy: ReplicaCopy, learner: string): J
   return [formatPartition(partition), learner, phase, ...sizes, left];
 }
 
-function summaryOf(copies: readonly ReplicaCopy[]): string {
+function summaryOf(copies: readonly CopyReport[]): string {
   if (copies.length === 0) return "";
   const sum = (key: "bytesDone" | "bytesAll" | "bytesPerSecond"): number =>
     copies.reduce((total, copy) => total + copy[key], 0);
@@ -35,7 +36,7 @@ function summaryOf(copies: readonly ReplicaCopy[]): string {
 }
 
 /** Returns a function that shows the running copies as the progress line of a terminal or of a dashboard task. */
-export function copyWatcher(context: Context): (copies?: readonly ReplicaCopy[]) => void {
+export function copyWatcher(context: Context): (copies?: readonly CopyReport[]) => void {
   const write = context.output.progress();
   let notedAt = performance.now();
   let shown = "";

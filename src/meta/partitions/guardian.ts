@@ -674,7 +674,8 @@ export function returnedMember(
   if (repair.replaces !== undefined || dropped.length === 0) return undefined;
   const { logStart = Infinity } = reports.get(config.primary) ?? {};
   const needsOnlyLog = (node: NodeId): boolean => {
-    const { status, maxPrepared = 0 } = reports.get(node) ?? {};
+    const { status, copy, maxPrepared = 0 } = reports.get(node) ?? {};
+    if (copy?.phase === "snapshot") return false;
     return status !== "error" && maxPrepared > 0 && maxPrepared + 1 >= logStart;
   };
   if (needsOnlyLog(repair.node)) return undefined;

@@ -191,13 +191,11 @@ Deno.test("disk_migrate waits for as long as the server copies the replica", asy
       const start = cluster.start.bind(cluster);
       let looks = 0;
       cluster.start = (address, rpc, request, timeoutMs, done) => {
-        if (request.command === "disk-moves") {
-          return done(Err.OK, { output: isCopying ? "shard 0: 1.2" : "" }, "");
-        }
         if (request.command !== "disk-replicas" || cluster.wanted.size === 0 || looks++ >= 2) {
           return start(address, rpc, request, timeoutMs, done);
         }
-        done(Err.OK, { output: "" }, "");
+        const moving = { partition: "1.2", status: "learner", disk: "data1", bytes: 1 };
+        done(Err.OK, { output: isCopying ? JSON.stringify(moving) : "" }, "");
         skippedMs += 61_000;
       };
       assert.equal((await run(cluster, "disk_migrate 1.2 n1:1 data2"))[0], isCopying ? 0 : 1);

@@ -35,6 +35,7 @@ class ReplicasWorld {
   /** What is in a directory that fails. */
   dropped: number[] = [];
   isFull = false;
+  copy = (_onBytes) => {};
   keepLogs = keepAll;
   repairOutcome = "repaired";
   create: () => Promise<OpenedReplica> = () => Promise.reject(new Error("Not expected"));
@@ -61,7 +62,8 @@ class ReplicasWorld {
         refusal: () => undefined,
         ...NO_CHILDREN,
         bear: () => this.bear(),
-        move: async (_partition, tag) => {
+        move: async (_partition, tag, onBytes) => {
+          await this.copy(onBytes);
           this.moved.push(tag);
           return { bytes: 1 };
         },
@@ -75,6 +77,7 @@ class ReplicasWorld {
       build: () => this.world.driver,
       opened() {},
       onChange: () => void this.told++,
+      paceCopy: (bytes) => bytes,
       now: () => this.now,
       pause: () => new Promise((resolve) => this.#pauses.push(resolve)),
     });
@@ -399,3 +402,21 @@ for (const kind of ["io", "noSpace"]) {
     assert.deepEqual([replicas.drivers.has(partition), shard.aside], [true, []]);
   });
 }
+
+Deno.test("A moving replica is reported until it stalls, needs no shared log, and stays in place at a shutdown", async () => {
+  const shard = new ReplicasWorld();
+  const reported = () =>
+    shard.replicas.reports().map(({ status, copy }) => [status, copy?.bytesDone]);
+  shard.copy = async (onBytes) => {
+    for (let i = 0; i < 100; i++) await onBytes(10);
+  };
+  shard.replicas.move(shard.partition, "data2");
+  await shard.retry();
+  assert.deepEqual([reported(), shard.covered], [[["learner", 20]], Infinity]);
+  shard.now += 61_000;
+  assert.deepEqual(reported(), []);
+  await shard.retry();
+  assert.deepEqual(reported(), [["learner", 30]]);
+  await Promise.all([shard.replicas.closeAll(), shard.retry()]);
+  assert.deepEqual([reported(), shard.moved], [[["inactive", undefined]], []]);
+});
