@@ -2,11 +2,12 @@
 // emptied and taken back, a user gets a right. Each is checked in the cluster itself.
 
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import type { Page } from "playwright-core";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { withBrowser } from "../../support/browser.ts";
-import { type TestCluster, withCluster } from "../../support/harness.ts";
+import { DEFAULT_TIMINGS, type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 
@@ -126,4 +127,53 @@ Deno.test(
       Deno.removeSync(store.dir, { recursive: true });
     }
   },
+);
+
+Deno.test(
+  "dashboard: the tasks of a rebalancing and a drain show bytes, rate and time left",
+  needs("chromium"),
+  () =>
+    withCluster({ replicas: 2, settings: DEFAULT_TIMINGS }, async (cluster) => {
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+      const nodes = ["r1", "r2"].map((name) => cluster.addressOf(name));
+      const setRate = (rate) =>
+        Promise.all(
+          nodes.map((node) =>
+            client.admin.remoteCommand(node, "config-set", ["copy-bytes-per-second", rate])
+          ),
+        );
+      await client.admin.blackList("add", nodes[1]);
+      await cluster.createTable("notes", 2, 1);
+      await client.admin.blackList("remove", nodes[1]);
+      for (let i = 0; i < 200; i++) {
+        await client.table("notes").set(
+          `${i}`,
+          "",
+          createHash("shake128", { outputLength: 100_000 }).update(`${i}`).digest(),
+        );
+      }
+      await withBrowser(async (openPage) => {
+        const { page, problems } = await openPage();
+        const desk = { page, client, server: `http://${cluster.httpOf("m1")}` };
+        const progress = /Copying 1 replica: .+ of .+\/s, about .+ left/;
+        for (
+          const [place, button, task] of [["", "Balance now…", "balance"], [
+            `server/${nodes[0]}`,
+            "Drain…",
+            "drain",
+          ]]
+        ) {
+          await setRate("128KiB");
+          await open(desk, place);
+          await fill(desk, button, {});
+          await dialog(page).getByText(progress).waitFor();
+          await open(desk, "tasks");
+          const row = page.getByRole("row", { name: new RegExp(`^${task}`) }).first();
+          await row.getByText(progress).waitFor();
+          await setRate("0B");
+          await row.getByText("done", { exact: true }).waitFor();
+        }
+        assert.deepEqual(problems, []);
+      });
+    }),
 );

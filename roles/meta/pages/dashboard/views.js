@@ -374,7 +374,7 @@ const MOVES = {
 };
 
 /** The same one all the time: it keeps the focus. */
-const balanceNow = formButton("Balance now…", "balance", { preset: { no_wait: true } });
+const balanceNow = formButton("Balance now…", "balance");
 
 /** What moves, and what would move next. */
 export function showBalance({ balance, level }) {

@@ -88,7 +88,7 @@ export async function show(holder, [node = ""]) {
 function toolsOf(node, again) {
   return element("div", { className: "tools" }, [
     formButton("Drain…", "drain", {
-      preset: { node, no_wait: true },
+      preset: { node },
       done: again,
     }),
     actionButton("Undrain", "undrain", { node }, { done: again }),
