@@ -1,6 +1,7 @@
 // File snapshots of LevelDB, made of the hard-link copies and the block verification that backups and splits use.
 // docs/internals/storage.md, "File snapshots".
 
+import { BLOCK_BYTES, blocks } from "../../src/base/block_pool.ts";
 import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
 import { EngineError } from "../engine/engine.ts";
 import { diskFiles } from "../fs/disk_files.ts";
@@ -29,7 +30,9 @@ async function freeze(from: string, to: string): Promise<SnapshotFile[]> {
 async function read(path: string, offset: number, length: number): Promise<Uint8Array> {
   using file = await Deno.open(path);
   file.seekSync(offset, Deno.SeekMode.Start);
-  const bytes = new Uint8Array(length);
+  const bytes = length > BLOCK_BYTES
+    ? blocks.take(length).subarray(0, length)
+    : new Uint8Array(length);
   return bytes.subarray(0, await file.read(bytes) ?? 0);
 }
 

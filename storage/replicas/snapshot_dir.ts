@@ -13,7 +13,7 @@ export interface SnapshotFormat {
    * @throws {EngineError} `corruption` if the rows come from a corrupt file that is no longer in use.
    */
   freeze(from: string, to: string): Promise<SnapshotFile[]>;
-  /** Reads without blocking the event loop. It returns fewer bytes at the end of the file. */
+  /** Reads without blocking the event loop. It returns fewer bytes at the end of the file, possibly in a block of the pool. */
   read(path: string, offset: number, length: number): Promise<Uint8Array>;
   /** Verifies every block of an SST file, and returns what is corrupt in it, if anything. */
   corruptionOf(path: string): Promise<string | undefined>;

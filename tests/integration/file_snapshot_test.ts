@@ -24,7 +24,7 @@ import { LEVEL_SNAPSHOTS } from "../../storage/replicas/level_snapshots.ts";
 import { SnapshotDir } from "../../storage/replicas/snapshot_dir.ts";
 import { applyOps, readApplied, readSessions } from "../../storage/rows/apply.ts";
 
-const ROW_BYTES = 700_000;
+const ROW_BYTES = 400_000;
 const keyOf = (decree: number): Uint8Array => encodeKey(utf8(`row${decree}`), EMPTY);
 
 /** A primary with two SST files, and its learner. */

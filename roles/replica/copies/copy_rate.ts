@@ -4,8 +4,8 @@ import { BytePace } from "../../../src/base/byte_pace.ts";
 import { type Clock, machineWall } from "../../../src/base/clock.ts";
 import type { ReplicaSettings } from "../../../src/replication/io.ts";
 
-/** Either end handles a chunk in one event-loop iteration. */
-const CHUNK_BYTES_MAX = 512 * 1024;
+/** Either end handles a chunk in one event-loop iteration. With its header it fits into 256 KiB, which a receiver allocates at once. */
+const CHUNK_BYTES_MAX = 252 * 1024;
 /** At a low rate chunks are smaller, so that pauses stay short and a new setting applies soon. */
 const CHUNKS_PER_SECOND_MIN = 20;
 

@@ -30,7 +30,7 @@ import type { StageEngine } from "../driver/replica_driver.ts";
 import { pullLog, type PullOptions, throttle, withRetries } from "./transfer_pull.ts";
 
 /** Files that are received at a time, so that the network, the disk and the verification overlap. */
-const FILES_AT_ONCE = 3;
+const FILES_AT_ONCE = 6;
 /** The syncs of the shared log wait behind at most this much of each file. */
 const SYNC_BYTES = 1024 * 1024;
 /** A copy that lacks more than this stops on a nearly full disk, instead of using up the space of the other replicas. */

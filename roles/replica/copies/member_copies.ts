@@ -1,6 +1,7 @@
 // What members of a partition copy from each other, both ends: images and logs for learners, and log from before an image.
 // Rules: docs/internals/replication.md, "Learning" (§11).
 
+import { BLOCK_BYTES, blocks } from "../../../src/base/block_pool.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
@@ -88,7 +89,11 @@ export class MemberCopies {
     });
     server.handle(SnapshotRead, (request, call) => {
       const driver = admission.find(request.partition, refusable(call), SnapshotRead.rights);
-      if (driver !== undefined) this.#respond(call, this.#files.read(driver, request));
+      if (driver === undefined) return;
+      // A new buffer for each chunk would cause a full garbage collection every 64 MiB.
+      this.#respond(call, this.#files.read(driver, request), ({ data }) => {
+        if (data.length > BLOCK_BYTES) blocks.give(new Uint8Array(data.buffer));
+      });
     });
     server.handle(SnapshotClose, (request, call) => {
       const driver = admission.find(request.partition, refusable(call), SnapshotClose.rights);
@@ -101,8 +106,11 @@ export class MemberCopies {
     });
   }
 
-  #respond<T>(call: IncomingCall<T>, response: Promise<T>): void {
-    response.then((ready) => call.reply(ready), (error) => {
+  #respond<T>(call: IncomingCall<T>, response: Promise<T>, onEncoded?: (ready: T) => void): void {
+    response.then((ready) => {
+      call.reply(ready);
+      onEncoded?.(ready);
+    }, (error) => {
       if (error instanceof StoreError) return call.fail(error.code);
       this.#options.logger.warn("Cannot serve a learner", { error: messageOf(error) });
       call.fail(Err.LEARN_SOURCE_LOST);

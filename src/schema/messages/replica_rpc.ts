@@ -364,6 +364,7 @@ export const SnapshotRead = defineRpc({
     /** The pause that the primary's rate limit requires. The learner waits, so that no request times out because of it. */
     pauseMs: u53,
   },
+  direct: { response: "generated" },
 });
 
 /** Deletes that snapshot. `corrupt` names a file that failed the learner's verification, or is empty. */
