@@ -71,19 +71,19 @@ Deno.test("A throttled copy shows its progress, keeps its log, and follows a new
   }));
 
 Deno.test("A slow disk move shows its progress, and starts no copy on another server", () => {
-  const settings = { ...DEFAULT_TIMINGS, "copy-bytes-per-second": "256KiB" };
+  const settings = { ...DEFAULT_TIMINGS, "copy-bytes-per-second": "512KiB" };
   return withCluster({ replicas: 4, disks: 2, settings }, async (cluster) => {
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
     const { admin } = client;
     await cluster.createTable("t", 1, 3);
-    for (let i = 0; i < 40; i++) {
+    for (let i = 0; i < 160; i++) {
       await client.table("t").set(
         "h",
         `${i}`,
         createHash("shake128", { outputLength: 50_000 }).update(`${i}`).digest(),
       );
     }
-    for (const setting of [["proposal-give-up", "2s"], ["replica-assign-delay", "5s"]]) {
+    for (const setting of [["proposal-give-up", "3s"], ["replica-assign-delay", "5s"]]) {
       await admin.remoteCommand(cluster.metas[0], "config-set", setting);
     }
     const secondaries = async () =>
@@ -106,6 +106,7 @@ Deno.test("A slow disk move shows its progress, and starts no copy on another se
     assert.ok(seen.some(({ bytesDone }) => bytesDone > 0));
     assert.deepEqual([...new Set(seen.map(({ to }) => to))], [before[0]]);
     assert.deepEqual(await secondaries(), before);
+    assert.doesNotMatch(cluster.outputOf("m1"), /Proposal had no effect/);
   });
 });
 

@@ -7,11 +7,15 @@ import { CopyProgress } from "../driver/copy_progress.ts";
 const STALL_MS = 60_000;
 /** A shutdown is noticed after at most this much of a pause. */
 const PAUSE_MS_MAX = 500;
+/** The interval of progress reports to the meta server. */
+const REPORT_MS = 2000;
 
 type Report = Omit<ReplicaReport, "disk" | "foreignRows">;
 
 /** What a move needs of its shard. */
 export interface MoveHost {
+  /** Sends the reports of the replicas to the meta server. */
+  readonly onChange: () => void;
   /** Resolves after `ms`. */
   readonly pause: (ms: number) => Promise<void>;
   /** Monotonic ms. */
@@ -26,6 +30,7 @@ export class MovingReplica {
   readonly #report: Report;
   readonly #progress: CopyProgress;
   #activeAt: number;
+  #reportedAt = -Infinity;
 
   /** @param bytes An estimate of what has to be copied. */
   constructor(host: MoveHost, report: Report, bytes: number) {
@@ -46,8 +51,12 @@ export class MovingReplica {
 
   /** Records a chunk, and waits until the next one may be copied. @throws {Error} If the server is stopping. */
   async advance(bytes: number, isStopping: () => boolean): Promise<void> {
-    const { now, paceCopy, pause } = this.#host;
+    const { now, onChange, paceCopy, pause } = this.#host;
     this.#progress.add(bytes);
+    if (now() - this.#reportedAt >= REPORT_MS) {
+      this.#reportedAt = now();
+      onChange();
+    }
     for (let leftMs = paceCopy(bytes); !isStopping(); leftMs -= PAUSE_MS_MAX) {
       this.#activeAt = now();
       if (leftMs <= 0) return;

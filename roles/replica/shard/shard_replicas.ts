@@ -37,8 +37,6 @@ export interface ShardReplicasOptions extends MoveHost {
   readonly build: (opened: OpenedReplica) => ReplicaDriver;
   /** Called when it is in its place, before it hears anything else. */
   readonly opened: (driver: ReplicaDriver) => void;
-  /** The set of stored replicas changed: meta should know. */
-  readonly onChange: () => void;
   /** Something in a data directory failed: is it still good? */
   readonly onTrouble?: (tag: string) => void;
   readonly scheduler: Scheduler;
@@ -554,7 +552,6 @@ export class ShardReplicas {
     const moving = new MovingReplica(this.#options, report, report.bytes + logBytes);
     this.#closed.delete(partition);
     this.#moving.set(partition, moving);
-    this.#options.onChange();
     try {
       const advance = (bytes: number): Promise<void> => moving.advance(bytes, () => this.#stopping);
       const { bytes, leftover } = await stores.move(partition, tag, advance);

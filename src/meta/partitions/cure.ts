@@ -353,7 +353,13 @@ function continueActions(
   }
   const returned = returnedMember(context, partition, head);
   if (returned !== undefined) {
-    const action = { ...head, node: returned, replaces: head.node, since: s.now.mono };
+    const action = {
+      ...head,
+      node: returned,
+      replaces: head.node,
+      since: s.now.mono,
+      copied: undefined,
+    };
     startActions(s, reign, table, partition, [action]);
     return true;
   }
@@ -397,8 +403,14 @@ function isHopeless(
   // An excluded server may be a learner that never finishes, while a healthy one could take the replica.
   const isLastResort = action.source === "cure" && isExcluded(reign, action.node);
   if (!isAdd || isLastResort) return waited > s.settings.proposalGiveUpMs;
-  if (partition.reports.get(action.node)?.status === "learner") return false;
-  return waited > s.settings.proposalGiveUpMs * ADD_PATIENCE;
+  const { status, copy } = partition.reports.get(action.node) ?? {};
+  if (copy !== undefined && copy.bytesDone > (action.copied?.bytes ?? 0)) {
+    action.copied = { bytes: copy.bytesDone, at: s.now.mono };
+  }
+  if (status === "learner") return false;
+  // A long copy is not thrown away because its replica is briefly inactive, as it is at the end of a disk move.
+  return s.now.mono - (action.copied?.at ?? action.since) >
+    s.settings.proposalGiveUpMs * ADD_PATIENCE;
 }
 
 /** Sends the head of the list. */

@@ -43,6 +43,8 @@ export interface Action {
   /** Monotonic ms of its first proposal. */
   readonly since: number;
   sentAt: number;
+  /** The most that its learner has reported as copied, and when, monotonic ms. */
+  copied?: { readonly bytes: number; readonly at: number } | undefined;
 }
 
 /** A write of this partition's configuration that the store has not confirmed. */
