@@ -23,19 +23,27 @@ const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
  * Links the tables that a database has now into `to`, so that {@link freezeLevel} has little left to do. What is compacted
  * away meanwhile stays there until the copy is opened. The copy also gets the links of compacted files that are corrupt or
  * not verified yet, because it has their rows.
+ *
+ * @param there The names in `to`, which is updated. A caller that keeps it saves the listing of thousands of files.
  */
-export async function linkTables(from: string, to: string): Promise<LevelVersion> {
-  const there = new Set(diskFiles.list(to));
+export async function linkTables(
+  from: string,
+  to: string,
+  there: Set<string> = new Set(diskFiles.list(to)),
+): Promise<LevelVersion> {
+  const isRepeated = there.values().some((name) => name.endsWith(".ldb"));
   for (let look = 0; look < LOOKS_MAX; look++) {
     const { version, release } = pinVersion(from);
     const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
       !there.has(name)
     );
     try {
-      const compacted = compactedLinks(diskFiles.list(from), version.tables).filter((name) =>
+      // A database that can pin its files makes no links, so an earlier call has seen them all.
+      const names = release !== undefined && isRepeated ? [] : diskFiles.list(from);
+      const compacted = compactedLinks(names, version.tables).filter((name) =>
         !there.has(name) && parseInt(name) < version.nextFile
       );
-      await inParallel([...missing, ...compacted], LINKS_AT_ONCE, async (name) => {
+      await inParallel([...compacted, ...missing], LINKS_AT_ONCE, async (name) => {
         if (await linkTable(from, to, name)) there.add(name);
       });
     } finally {
@@ -47,8 +55,8 @@ export async function linkTables(from: string, to: string): Promise<LevelVersion
 }
 
 /** Completes the copy of a database that holds everything in tables. When it resolves, the copy survives power loss. */
-export async function freezeLevel(from: string, to: string): Promise<void> {
-  await writeVersion(to, await linkTables(from, to));
+export async function freezeLevel(from: string, to: string, there?: Set<string>): Promise<void> {
+  await writeVersion(to, await linkTables(from, to, there));
 }
 
 /** Makes tables that are in `dir` a database. When it resolves, the database survives power loss. */

@@ -94,6 +94,23 @@ export async function makeShallow({ path, engine }: OldTables): Promise<void> {
 }
 
 /**
+ * Does most of the work of {@link joinAnyTables} while writes continue: it frees one level for the run and one for the last
+ * flush, and links the SST files into `to`.
+ */
+export async function prepareJoin({ path, engine }: OldTables, to: string): Promise<void> {
+  await engine.flush();
+  for (const intoLevel of [1, 2]) {
+    const runs = runsOf(currentVersion(path));
+    if (runs.length <= LEVEL_MAX - 2) break;
+    const newest = userKey(runs[0]![0]!.smallest);
+    const [start, end] = intoLevel === 1 ? [newest, newest] : ALL;
+    await engine.compact(start, end, { intoLevel });
+  }
+  await linkTables(path, to);
+  await diskFiles.syncDir(to);
+}
+
+/**
  * Makes a database of tables that another one holds, and of a run that counts above all of them.
  *
  * @param from Flushed; it goes on. `undefined` = the run is everything.

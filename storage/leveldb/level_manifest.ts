@@ -4,8 +4,8 @@
 
 import { readFileSync } from "node:fs";
 import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { crc32c } from "../../src/base/crc.ts";
 import { encodeVarints, varint } from "../../src/base/varint.ts";
+import { crc32c } from "./file_checksum.ts";
 
 const BLOCK_BYTES = 32 * 1024;
 /** Checksum, length and type in front of each piece of a record. */
@@ -75,7 +75,7 @@ export function readLevelTable(entry: Uint8Array): LevelTable {
   ];
   const key = () => {
     const length = varint(entry, cursor);
-    return entry.slice(cursor.at, cursor.at += length);
+    return entry.subarray(cursor.at, cursor.at += length);
   };
   return { level, number, bytes, smallest: key(), largest: key() };
 }
@@ -144,7 +144,8 @@ export function manifestOf(
     encodeVarints(TAG.LOG, 0, TAG.PREVIOUS_LOG, 0),
     encodeVarints(TAG.NEXT_FILE, nextFile + 1, TAG.LAST_SEQUENCE, lastSequence),
   ];
-  for (const table of tables.values()) parts.push(new Uint8Array([TAG.NEW_TABLE]), table);
+  const tag = Uint8Array.of(TAG.NEW_TABLE);
+  for (const table of tables.values()) parts.push(tag, table);
   const name = `MANIFEST-${String(nextFile).padStart(6, "0")}`;
   return { name, bytes: logOf(concatBytes(parts)) };
 }
@@ -248,7 +249,7 @@ function takeEdit(edit: Uint8Array, version: LevelVersion): void {
         varint(edit, cursor);
         skipText();
         skipText();
-        version.tables.set(number, edit.slice(start, cursor.at));
+        version.tables.set(number, edit.subarray(start, cursor.at));
         break;
       }
       default:

@@ -2,9 +2,8 @@
 // docs/internals/storage.md, "Corruption detection".
 
 import { blocks } from "../../src/base/block_pool.ts";
-import { crc32c } from "../../src/base/crc.ts";
 import { type Cursor, varint } from "../../src/base/varint.ts";
-import { loadFailure, native } from "./addon/built/binding.ts";
+import { crc32c } from "./file_checksum.ts";
 import { maskedCrc } from "./level_manifest.ts";
 
 /** The last bytes of a table: two handles, padding, and LevelDB's magic number. */
@@ -15,11 +14,6 @@ export const TRAILER_BYTES = 5;
 const SNAPPY = 1;
 /** Bytes of rows that a synchronous check reads at a time. */
 export const BLOCK_READ_BYTES = 256 * 1024;
-
-/** Checksums are most of the work of verifying a file, and the addon computes them several times faster. */
-const checksumOf: (bytes: Uint8Array) => number = loadFailure === undefined
-  ? native.crc32c
-  : crc32c;
 
 /** Where a block stands in its table. */
 export interface Handle {
@@ -156,7 +150,7 @@ function* piecesOf(handles: Iterable<Handle>, pieceBytes: number): Generator<Han
 /** @param block With its trailer. @throws {Damage} If it is not what its checksum says. */
 function checkBlock(block: Uint8Array, offset: number): void {
   const size = block.length - TRAILER_BYTES;
-  const crc = checksumOf(block.subarray(0, size + 1));
+  const crc = crc32c(block.subarray(0, size + 1));
   const stored = new DataView(block.buffer, block.byteOffset).getUint32(size + 1, true);
   if (maskedCrc(crc) !== stored) throw new Damage(`wrong checksum of the block at ${offset}`);
 }

@@ -42,8 +42,13 @@ const SUFFIX = ".child";
 /** Holds the exactly-once window of the cut until the child is opened for the first time. */
 const BORN = "born";
 
-/** Copies a database, or what of it can be copied while it is written. */
-export type CopyEngine = (from: string, to: string, isLast: boolean) => Promise<void>;
+/** Copies a database, or what of it can be copied while it is written. It records the copied files in `copied`. */
+export type CopyEngine = (
+  from: string,
+  to: string,
+  isLast: boolean,
+  copied: Set<string>,
+) => Promise<void>;
 
 /** What a parent is asked for; as the effect of its core. */
 export interface ChildCut {
@@ -72,7 +77,9 @@ export class ChildMaker {
   readonly #copy: CopyEngine;
   readonly #generations: GenerationSource;
   /** What is being made ready: where, and under which generation. */
-  #stage: { readonly path: string; readonly generation: number } | undefined;
+  #stage:
+    | { readonly path: string; readonly generation: number; readonly copied: Set<string> }
+    | undefined;
   readonly #working = new Semaphore(1);
 
   constructor(files: Files, copy: CopyEngine, generations: GenerationSource) {
@@ -95,10 +102,11 @@ export class ChildMaker {
     const to = enginePath(stage.path, stage.generation);
     if (cut.decree === 0) {
       await engine.makeFiles();
-      await this.#copy(parent.enginePath, to, false);
+      await this.#copy(parent.enginePath, to, false, stage.copied);
+      await files.syncDir(to);
       // The cut, during which writes pause, then flushes and links only what is written from now on.
       await engine.flush();
-      return await this.#copy(parent.enginePath, to, false);
+      return await this.#copy(parent.enginePath, to, false, stage.copied);
     }
     const birth = {
       decree: cut.decree + CHILD_DECREE_GAP,
@@ -120,7 +128,7 @@ export class ChildMaker {
       copies: 0,
       ...(boot === undefined ? {} : { boot }),
     };
-    const copied = engine.flush().then(() => this.#copy(parent.enginePath, to, true));
+    const copied = engine.flush().then(() => this.#copy(parent.enginePath, to, true, stage.copied));
     // Writes wait for all of it, and disks sync several files in the time of one.
     await Promise.all([
       copied,
@@ -141,7 +149,7 @@ export class ChildMaker {
     this.#files.remove(path);
     await makeDirDurable(this.#files, enginePath(path, generation));
     await makeDirDurable(this.#files, logPath(path, generation));
-    return this.#stage = { path, generation };
+    return this.#stage = { path, generation, copied: new Set<string>() };
   }
 
   /** Forgets what is being made ready. */

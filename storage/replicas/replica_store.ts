@@ -141,6 +141,8 @@ export interface ReplicaStore {
    * @throws {Error} The replica must be opened anew.
    */
   takeIn(at: TakeIn, release: () => Promise<void>): Promise<void>;
+  /** Starts the work of an additive {@link takeIn} that needs no pause. @returns Whether that has ended. */
+  prepareTakeIn?(): boolean;
   /** Removes parts that will not be taken in. @param goes Of which loads */
   dropParts(goes: (load: number) => boolean): Promise<void>;
   /** Creates a directory for a file snapshot; `undefined` if the engine has none. The caller discards it. */

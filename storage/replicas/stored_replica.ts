@@ -22,6 +22,7 @@ import { type ChildCut, ChildMaker, type CopyEngine } from "./child_dir.ts";
 import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
 import type { GenerationSource, Manifest, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
+import { PreparedJoin, type PrepareJoin } from "./prepared_join.ts";
 import { SnapshotDir, type SnapshotFormat } from "./snapshot_dir.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
@@ -52,6 +53,8 @@ export interface StoredReplicaOptions {
   readonly privateSegmentBytes: number;
   /** Copies databases for children. @default Nothing is split */
   readonly copyEngine?: CopyEngine;
+  /** Shortens the pause of an additive bulk load. @default Nothing is prepared */
+  readonly prepareJoin?: PrepareJoin;
   /** @default Learners copy rows */
   readonly snapshots?: SnapshotFormat | undefined;
   /** Lays tables from outside over a database. @default Nothing is taken in */
@@ -146,6 +149,7 @@ export class StoredReplica implements ReplicaStore {
   #count: number;
   readonly #children: ChildMaker;
   #snapshotDirs = 0;
+  #prepared: PreparedJoin | undefined;
   /** From where on the log is wanted, by the follower's name. */
   readonly #wanted = new Map<string, { readonly from: Decree; readonly bytesMax: number }>();
   #reserve: ReserveLimits = { from: 0, bytesMax: Infinity };
@@ -480,11 +484,33 @@ export class StoredReplica implements ReplicaStore {
     return this.#dir.path;
   }
 
+  prepareTakeIn(): boolean {
+    const { files, prepareJoin } = this.#options;
+    if (prepareJoin === undefined || !files.exists(this.path)) return true;
+    const old = { path: this.enginePath, engine: this.#engine };
+    this.#prepared ??= new PreparedJoin(
+      files,
+      prepareJoin,
+      old,
+      `${this.path}/copy.${++this.#snapshotDirs}`,
+    );
+    return this.#prepared.isDone;
+  }
+
+  async #dropPrepared(): Promise<void> {
+    const prepared = this.#prepared;
+    this.#prepared = undefined;
+    await prepared?.discard();
+  }
+
   async takeIn(at: TakeIn, release: () => Promise<void>): Promise<void> {
     const { files, openEngine, generations } = this.#options;
-    const joinEngine = this.#options.joinEngine ??
-      (() => Promise.reject(new Error("Nothing is taken in here")));
-    const openJoined = (path: string) => openEngine(path, "stored");
+    const joinEngine: JoinEngine = async (old, part, to) => {
+      if (this.#options.joinEngine === undefined) throw new Error("Nothing is taken in here");
+      await this.#prepared?.moveTo(to, old?.engine);
+      await this.#options.joinEngine(old, part, to);
+    };
+    const openJoined = (path: string) => openEngine(path, "inUse");
     const how = { files, openEngine: openJoined, joinEngine };
     // What was made ready of a child has links to the old engine, whose numbers the new one uses for other tables.
     await this.#children.drop();
@@ -499,8 +525,8 @@ export class StoredReplica implements ReplicaStore {
     });
   }
 
-  dropParts(goes: (load: number) => boolean): Promise<void> {
-    return dropParts(this.#options.files, this.#dir.path, goes);
+  async dropParts(goes: (load: number) => boolean): Promise<void> {
+    await Promise.all([dropParts(this.#options.files, this.#dir.path, goes), this.#dropPrepared()]);
   }
 
   newSnapshotDir(): SnapshotDir | undefined {
@@ -582,6 +608,7 @@ export class StoredReplica implements ReplicaStore {
       throw error;
     } finally {
       await this.#engine.close();
+      await this.#dropPrepared();
     }
   }
 

@@ -13,7 +13,7 @@ import {
   type PartitionId,
 } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { defaultSettings } from "../../src/config/load.ts";
+import { defaultSettings } from "../support/default_settings.ts";
 import { loggerOf, type LogLevel } from "../../src/observe/logger.ts";
 import { NEW_REPLICA, type RecoveredState, type ReplicaEvent } from "../../src/replication/io.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
@@ -417,11 +417,11 @@ export class WholeProcess implements SimProcess, WholeHome {
       boot: storage.boot,
       wasUnsynced: !swarm.disk.fsync && !storage.wasClean,
       openEngine: (dir) => this.#openEngine(dir),
-      copyEngine: async (from, to) => {
-        await this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs);
-        this.disk.copyEngine(from, to);
-      },
+      copyEngine: (from, to) =>
+        this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs)
+          .then(() => this.disk.copyEngine(from, to)),
       snapshots: this.#snapshots(),
+      prepareJoin: ({ engine }) => engine.flush(),
       joinEngine: (old, { dir }, to) => this.#join(old?.path ?? "", dir, to),
       privateSegmentBytes,
       privateReserveBytes: swarm.disk.privateReserveBytes,

@@ -196,7 +196,9 @@ export class PartOrders {
     if (part === load) {
       const role = readRole(driver.engine);
       const isOurs = role === undefined || takesWrites(role);
-      if (step === "take" && isOurs) driver.deliver({ kind: "ingest", ingest: order });
+      const mayIngest = step === "take" && isOurs &&
+        (replacesAll(driver, order) || driver.store.prepareTakeIn?.() !== false);
+      if (mayIngest) driver.deliver({ kind: "ingest", ingest: order });
       return call.reply({ ...this.#orders.find(partition)?.report ?? WAITING, state: "ready" });
     }
     call.reply(this.#copy(driver, order));

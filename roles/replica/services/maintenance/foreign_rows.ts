@@ -27,8 +27,10 @@ interface Pass {
   compactFrom: Uint8Array;
 }
 
-/** Each compaction also rewrites level 0 and the files at its edges, so its range must be much larger than those. */
+/** Each compaction also rewrites the upper levels and the files at its edges, so its range must be much larger than those. */
 const COMPACT_BYTES = 256 * 1024 * 1024;
+/** The upper levels grow with the replica, so the range is at least this part of it. */
+const COMPACT_PART = 1 / 4;
 
 /** Starts the removal of a shard. */
 export function startForeignRows(host: ShardHost): ShardService {
@@ -120,8 +122,9 @@ class ForeignRows implements ShardService {
       };
       this.#passes.set(partition, pass);
     }
-    if (pass.uncompacted >= COMPACT_BYTES) await this.#compact(pass);
-    else if (pass.isOver) await this.#finish(driver, pass);
+    if (pass.uncompacted >= Math.max(COMPACT_BYTES, COMPACT_PART * driver.bytes)) {
+      await this.#compact(pass);
+    } else if (pass.isOver) await this.#finish(driver, pass);
     else {
       const foreign = new WriteBatch();
       const last = await this.#budget.step(pass.engine, pass.after, rows, (key, stored) => {

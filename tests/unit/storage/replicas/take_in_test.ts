@@ -9,7 +9,7 @@ import { encodeMutation, type Mutation } from "../../../../src/schema/mutation.t
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import { joinAnyTables } from "../../../../storage/leveldb/joined_tables.ts";
+import { joinAnyTables, prepareJoin } from "../../../../storage/leveldb/joined_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectSlowly } from "../../../../storage/leveldb/table_run.ts";
@@ -26,6 +26,7 @@ import {
   readRoleRow,
   ROLE_KEY,
 } from "../../../../storage/rows/dup_rows.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const PARTITION = partitionId(1, 0);
 const NONE = new Uint8Array(0);
@@ -66,6 +67,7 @@ function storesIn(dir: string, incarnation: number, step: (what: string) => void
       step(`open ${path}`);
       return openLevelEngine(path);
     },
+    prepareJoin,
     joinEngine: (old, part, to) => {
       step(`join ${to}`);
       return joinAnyTables(old, part, to);
@@ -231,4 +233,37 @@ Deno.test("A replacing load keeps the result rows", async () => {
   Deno.removeSync(dir, { recursive: true });
   assert.notEqual(old, "old");
   assert.equal(result, "popped");
+});
+
+Deno.test("An ingestion uses the links that were prepared for its engine, and has the writes since", async () => {
+  for (const isReplaced of [false, true]) {
+    const dir = Deno.makeTempDirSync();
+    Deno.mkdirSync(`${dir}/replicas`);
+    let linked = [];
+    const onStep = (what) =>
+      void (what.startsWith("join ") && (linked = diskFiles.list(what.slice(5))));
+    const { store } = await storesIn(dir, 1, onStep).create(PARTITION, undefined);
+    await put(store, mutationOf(1, "a", "old"));
+    await addPart(store, ["b"]);
+    await waitFor("the preparation", () => store.prepareTakeIn());
+    if (isReplaced) {
+      const staged = await store.stage();
+      await staged.engine.write(applyOps([mutationOf(1, "a", "new")], 0));
+      await staged.engine.flush();
+      await staged.commit(1, 1);
+      staged.activate(Promise.resolve());
+    }
+    await put(store, mutationOf(2, "c", "late"));
+    const at = { load: LOAD, replace: false, decree: 3, timestampUs: 30, sessions: NONE };
+    await store.takeIn(at, () => Promise.resolve());
+    assert.equal(linked.length === 0, isReplaced);
+    assert.deepEqual(["a", "b", "c"].map((name) => read(store, name)), [
+      isReplaced ? "new" : "old",
+      "set",
+      "late",
+    ]);
+    await store.close();
+    assert.deepEqual(diskFiles.list(store.path).filter((name) => /^copy/.test(name)), []);
+    Deno.removeSync(dir, { recursive: true });
+  }
 });
