@@ -264,11 +264,6 @@ const BY_CODE = new Map<number, { name: ErrorName } & Row>(
   (Object.entries(TABLE) as [ErrorName, Row][]).map(([name, row]) => [row.code, { name, ...row }]),
 );
 
-/** All rows in code order, for the generated documentation. */
-export function errorTable(): { name: ErrorName; code: number; advice: Advice; meaning: string }[] {
-  return [...BY_CODE.values()].sort((a, b) => a.code - b.code);
-}
-
 /** Returns the name of a numeric error code, or `"UNKNOWN_99"` for a code that only a newer version knows. */
 export function errorName(code: number): string {
   return BY_CODE.get(code)?.name ?? `UNKNOWN_${code}`;

@@ -63,11 +63,6 @@ export function loadSettings(
   return problems.length > 0 ? { kind: "invalid", problems } : { kind: "settings", settings };
 }
 
-/** All settings at their defaults: for tests and for processes that read no flags. */
-export function defaultSettings(): Settings {
-  return defaults() as unknown as Settings;
-}
-
 /** The tables and keys of a text in TOML. @throws {Error} With line and cause */
 export function readToml(text: string): Readonly<Record<string, unknown>> {
   try {

@@ -78,10 +78,6 @@ export class ExpiryRanges {
     return this.#ranges.every(({ isUnknown }) => !isUnknown);
   }
 
-  get rangeCount(): number {
-    return this.#ranges.length;
-  }
-
   /** Counts a row. With 0 bytes it causes a background scan, but never an urgent one. */
   add(row: ExpiringRow, now: number): void {
     const range = this.#ranges[this.#indexOf(row.key)]!;

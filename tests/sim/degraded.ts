@@ -2,7 +2,7 @@
 // timings. The world's own rules and its linearizability check apply as in any run. docs/internals/meta.md, "Degraded servers".
 
 import assert from "node:assert/strict";
-import { defaultSettings } from "../../src/config/load.ts";
+import { defaultSettings } from "../support/default_settings.ts";
 import { META_DEFAULTS } from "../../src/meta/state/io.ts";
 import { membersOf } from "../../src/meta/state/config_change.ts";
 import { NODE_DEFAULTS } from "../../src/replication/node/node_io.ts";

@@ -136,12 +136,10 @@ const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
   ["db.help", "help"],
 ];
 
-const LINES: ReadonlyMap<string, readonly string[]> = new Map(
+/** The suggested lines for each phrase. */
+export const LINES: ReadonlyMap<string, readonly string[]> = new Map(
   HABITS.flatMap(([phrases, ...lines]) => phrases.split("|").map((phrase) => [phrase, lines])),
 );
-
-/** All phrases that are known, for tests. */
-export const PHRASES: readonly string[] = [...LINES.keys()];
 
 /** Words of a phrase, however they are written: `move-leader`, `rs.status()`. */
 function plain({ text }: Word): string {

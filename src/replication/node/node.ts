@@ -106,11 +106,6 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     return this.#leaving;
   }
 
-  /** Monotonic deadline of the lease, for tests and status pages. */
-  get leaseDeadlineMono(): number {
-    return this.#lease.deadlineMono;
-  }
-
   step(event: NodeEvent, now: Now, out: NodeEffect[]): void {
     // Before anything else: after a pause the first event may be any, and the lease may be long over.
     this.#outage.check(now, out);

@@ -1,7 +1,7 @@
 // The generated pages of docs/, from the declarations they describe. `deno task docs` writes them;
 // tests/lint/rules_test.ts compares, so a page never tells something else than the code does.
 
-import { errorTable } from "../../../src/base/errors.ts";
+import { errorTable } from "../../support/error_table.ts";
 import { clientApiPage } from "./client_api_page.ts";
 import { configPage } from "./config_page.ts";
 import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";

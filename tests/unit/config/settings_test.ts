@@ -13,7 +13,8 @@ import {
 } from "../../../src/config/field.ts";
 import { configPage } from "../../tools/docs/config_page.ts";
 import { roleHelp } from "../../../src/config/help.ts";
-import { defaultSettings, loadSettings } from "../../../src/config/load.ts";
+import { loadSettings } from "../../../src/config/load.ts";
+import { defaultSettings } from "../../support/default_settings.ts";
 import { declaredSettings, detectorTimings } from "../../../src/config/settings.ts";
 import { nearest } from "../../../src/config/suggest.ts";
 import { META_DEFAULTS } from "../../../src/meta/state/io.ts";

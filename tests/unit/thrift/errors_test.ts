@@ -1,7 +1,8 @@
 // What clients of Apache Pegasus are told when something goes wrong.
 
 import assert from "node:assert/strict";
-import { adviceOf, Err, errorTable, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
+import { adviceOf, Err, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
+import { errorTable } from "../../support/error_table.ts";
 import {
   CopyRefusals,
   frameError,

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { adviceOf, Err, errorTable } from "../../../../src/base/errors.ts";
+import { adviceOf, Err } from "../../../../src/base/errors.ts";
+import { errorTable } from "../../../support/error_table.ts";
 import {
   type Action,
   ATTEMPT_MIN_MS,

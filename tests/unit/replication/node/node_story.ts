@@ -21,6 +21,8 @@ export class Story {
   mono = 0;
   wall = 1_000_000;
   effects: NodeEffect[] = [];
+  /** Of the last lease that the core has announced. */
+  leaseDeadlineMono = NaN;
 
   constructor(metas = ["m1", "m2"], settings = NODE_DEFAULTS) {
     this.core = new NodeCore({ self: "r1", incarnation: 7, metas, settings });
@@ -29,6 +31,7 @@ export class Story {
   step(event: NodeEvent): NodeEffect[] {
     this.effects = [];
     this.core.step(event, { mono: this.mono, wall: this.wall }, this.effects);
+    for (const { deadlineMono } of this.of("lease")) this.leaseDeadlineMono = deadlineMono;
     return this.effects;
   }
 

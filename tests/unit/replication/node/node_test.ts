@@ -69,7 +69,8 @@ Deno.test("NodeCore counts the lease from the send time, not from the answer", (
   story.mono += 650;
   story.wall += 650;
   story.ack(attempt);
-  assert.equal(story.core.leaseDeadlineMono, 4750);
+  story.sync();
+  assert.equal(story.leaseDeadlineMono, 4750);
 });
 
 Deno.test("NodeCore is not reconnected by an answer that took longer than the lease", () => {
@@ -88,7 +89,7 @@ Deno.test("NodeCore tells the replicas before the lease ends", () => {
   assert.equal(story.of("contact").length, 0);
   story.pass(1);
   assert.deepEqual(story.of("contact"), [{ kind: "contact", connected: false }]);
-  assert.ok(story.mono < story.core.leaseDeadlineMono);
+  assert.ok(story.mono < story.leaseDeadlineMono);
 });
 
 Deno.test("NodeCore expires by the wall clock alone and by the monotonic clock alone", () => {
@@ -153,7 +154,7 @@ Deno.test("NodeCore keeps the lease across a change of the leader and syncs with
     reply: undefined,
   });
   assert.equal(story.core.state, "connected");
-  assert.equal(story.core.leaseDeadlineMono, 4750);
+  assert.equal(story.leaseDeadlineMono, 4750);
   story.pass(NODE_DEFAULTS.metaSwitchMs);
   assert.equal(story.beacon().to, "m2");
   story.ack(story.beacon().attempt, { isLeader: false, leader: "m9" });
@@ -162,7 +163,7 @@ Deno.test("NodeCore keeps the lease across a change of the leader and syncs with
   assert.equal(story.of("contact").length, 0);
   story.ack(story.beacon().attempt);
   assert.equal(story.of("configSync")[0]?.to, "m9");
-  assert.equal(story.core.leaseDeadlineMono, 1400 + 4750);
+  assert.equal(story.leaseDeadlineMono, 1400 + 4750);
 });
 
 Deno.test("NodeCore tries the next meta when a beacon stays unanswered", () => {

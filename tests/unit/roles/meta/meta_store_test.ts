@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { openCoordinator } from "../../../../roles/meta/meta_store.ts";
-import { defaultSettings } from "../../../../src/config/load.ts";
+import { defaultSettings } from "../../../support/default_settings.ts";
 
 Deno.test("Meta's store, which holds password verifiers, is closed to other users, an older one too", async () => {
   const dataDir = Deno.makeTempDirSync({ prefix: "meta-store-" });

@@ -8,7 +8,7 @@ import { runRemote } from "../../../../roles/server/remote_commands.ts";
 import { applyUpdate, storesFileOf } from "../../../../roles/server/stored_config.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { LiveSettings } from "../../../../src/config/live.ts";
-import { defaultSettings } from "../../../../src/config/load.ts";
+import { defaultSettings } from "../../../support/default_settings.ts";
 
 const ROOT = "/mnt/b";
 const SECRET = "/etc/pegasus/backup/east";

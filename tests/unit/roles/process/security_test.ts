@@ -14,7 +14,8 @@ import { certificateEnds, endingSoon, readTls } from "../../../../roles/process/
 import { makeAuthority, makeCertificate } from "../../../../roles/tools/onebox/certificates.ts";
 import { tlsProblem } from "../../../../src/rpc/identity/certificates.ts";
 import { Err } from "../../../../src/base/errors.ts";
-import { defaultSettings, loadSettings } from "../../../../src/config/load.ts";
+import { loadSettings } from "../../../../src/config/load.ts";
+import { defaultSettings } from "../../../support/default_settings.ts";
 import { OPEN } from "../../../../src/rpc/identity/security.ts";
 import { openLog } from "../../../../src/observe/log.ts";
 import { loggerOf, SILENT } from "../../../../src/observe/logger.ts";

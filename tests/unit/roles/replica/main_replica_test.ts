@@ -6,7 +6,7 @@ import { Cluster, keyOf, P, REPLICATION, withCluster } from "./group_fixture.ts"
 import { Err, type StoreError } from "../../../../src/base/errors.ts";
 import { type Files, FilesError } from "../../../../src/base/files.ts";
 import { formatPartition } from "../../../../src/base/ids.ts";
-import { defaultSettings } from "../../../../src/config/load.ts";
+import { defaultSettings } from "../../../support/default_settings.ts";
 import { Get, Incr, incrResult, OpenSession } from "../../../../src/schema/messages/client_rpc.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";

@@ -1,6 +1,6 @@
 // What tests start replica servers with: the defaults, but nothing happens in the background, and nothing is kept for others.
 
-import { defaultSettings } from "../../../../src/config/load.ts";
+import { defaultSettings } from "../../../support/default_settings.ts";
 import type { Settings } from "../../../../src/config/settings.ts";
 
 /** One shard on a free port. @param dataDir The only data directory */

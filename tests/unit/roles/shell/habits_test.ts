@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { COMMANDS, needCommand } from "../../../../roles/shell/commands/all.ts";
-import { meantLine, PHRASES } from "../../../../roles/shell/commands/habits.ts";
+import { LINES, meantLine } from "../../../../roles/shell/commands/habits.ts";
 import { parseArgs } from "../../../../roles/shell/declare.ts";
 import { parseLine } from "../../../../roles/shell/words.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
@@ -51,7 +51,7 @@ Deno.test("What other shells call it leads to a line with the typed words in the
 
 Deno.test("Every line that is named can be typed", () => {
   const numbers = /\b(APP_ID|SECONDS|COPIES|INCREMENT)\b/g;
-  for (const phrase of PHRASES) {
+  for (const phrase of LINES.keys()) {
     for (
       const words of ["", " 1", " 1 2", " 1 2 3", " 1 2 3 4", " a b", " a b c", " a b c d", " **"]
     ) {

@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromHex, toHex, utf8 } from "../../../../src/base/bytes.ts";
-import { Err, errorTable } from "../../../../src/base/errors.ts";
+import { Err } from "../../../../src/base/errors.ts";
+import { errorTable } from "../../../support/error_table.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { ThriftReader } from "../../../../src/thrift/binary.ts";
 import { DUPLICATE } from "../../../../src/thrift/clusters/duplicate.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { AuditEntry } from "../../../../../roles/server/audit.ts";
 import { type HttpSide, startHttp } from "../../../../../roles/server/http/main_http.ts";
 import { LiveSettings } from "../../../../../src/config/live.ts";
-import { defaultSettings } from "../../../../../src/config/load.ts";
+import { defaultSettings } from "../../../../support/default_settings.ts";
 import { type Logger, loggerOf } from "../../../../../src/observe/logger.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
 import { assertNames } from "../../../../support/errors.ts";

@@ -2,7 +2,7 @@
 // said to be one.
 
 import assert from "node:assert/strict";
-import { defaultSettings } from "../../../../../../src/config/load.ts";
+import { defaultSettings } from "../../../../../support/default_settings.ts";
 import type { ArchiveHole } from "../../../../../../src/schema/backup_records.ts";
 import { loggerOf } from "../../../../../../src/observe/logger.ts";
 import { archivedIn } from "../../../../../../src/schema/log_hold.ts";

@@ -2,7 +2,7 @@
 // compared. Meta's orders come from the test.
 
 import assert from "node:assert/strict";
-import { defaultSettings } from "../../../../../../src/config/load.ts";
+import { defaultSettings } from "../../../../../support/default_settings.ts";
 import { fromUtf8 } from "../../../../../../src/base/bytes.ts";
 import type { BackupPart } from "../../../../../../src/schema/backup_records.ts";
 import { BackupPartition } from "../../../../../../src/schema/messages/backup_rpc.ts";

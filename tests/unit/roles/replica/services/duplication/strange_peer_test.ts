@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../../../src/base/bytes.ts";
-import { Err, errorTable, type StoreError } from "../../../../../../src/base/errors.ts";
+import { Err, type StoreError } from "../../../../../../src/base/errors.ts";
+import { errorTable } from "../../../../../support/error_table.ts";
 import type { Prng } from "../../../../../../src/base/prng.ts";
 import { TcpRpcServer } from "../../../../../../src/rpc/rpc_server.ts";
 import type { Field } from "../../../../../../src/schema/codec/field.ts";

@@ -15,7 +15,7 @@ import { partitionId } from "../../../../../../src/base/ids.ts";
 import { ListTables, type QueryConfig } from "../../../../../../src/schema/messages/meta_rpc.ts";
 import type { RequestOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { emptyConfig } from "../../../../../../src/schema/partition_config.ts";
-import { defaultSettings } from "../../../../../../src/config/load.ts";
+import { defaultSettings } from "../../../../../support/default_settings.ts";
 import { tableInfo } from "../../../../../support/table_info.ts";
 import { listAside } from "../../../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../../../sim/memory_files.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { startLogRetention } from "../../../../../../roles/replica/services/space/log_retention.ts";
-import { defaultSettings } from "../../../../../../src/config/load.ts";
+import { defaultSettings } from "../../../../../support/default_settings.ts";
 
 const MIB = 1024 * 1024;
 
