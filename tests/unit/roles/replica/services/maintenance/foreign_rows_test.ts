@@ -72,7 +72,7 @@ Deno.test("The cleanup of small rows compacts a small replica once, and a shutdo
   };
   const guard = { hasForeignRows: true, count: 2, ownsKey: () => false };
   const core = { report: () => ({ maxPrepared: 5, applied: 5, durable: 5 }) };
-  const driver = { partition: PARTITION, isMember: true, guard, core, store: { engine } };
+  const driver = { partition: PARTITION, bytes: 0, isMember: true, guard, core, store: { engine } };
   const removal = startForeignRows({
     ...{ logger: SILENT, shardCount: 1, lease: { held: true } },
     clock: { now: () => ({ mono, wall: mono }) },
@@ -100,7 +100,14 @@ Deno.test("The cleanup of busy replicas reaches the server's rate, on one shard 
         ownsKey: () => (kibibytes[shard] += 16, true),
       };
       const core = { report: () => ({ maxPrepared: 50, applied: 5, durable: 5 }) };
-      const driver = { partition: PARTITION, isMember: true, guard, core, store: { engine } };
+      const driver = {
+        partition: PARTITION,
+        bytes: 0,
+        isMember: true,
+        guard,
+        core,
+        store: { engine },
+      };
       return startForeignRows({
         ...{ logger: SILENT, shardCount: 8, lease: { held: true }, paces },
         clock: { now: () => ({ mono, wall: mono }) },
