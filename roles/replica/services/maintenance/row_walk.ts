@@ -80,7 +80,9 @@ export class RowBudget {
   earn(mono: number): void {
     this.#bucket.refill(mono);
     if (this.#shared !== undefined && this.#uncharged > 0) {
-      this.#pausedUntil = mono + this.#shared.take(this.#uncharged, machineWall(this.#clock.now()));
+      // The sweeper's own clock reads 0 while the cluster time is in doubt.
+      const wall = machineWall((this.#clock.machine ?? this.#clock).now());
+      this.#pausedUntil = mono + this.#shared.take(this.#uncharged, wall);
     }
     this.#uncharged = 0;
     this.#isPaused = mono < this.#pausedUntil;
