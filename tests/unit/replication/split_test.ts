@@ -202,3 +202,14 @@ Deno.test("A backup that waits for open transactions lets no write pass the cut 
   assert.deepEqual(cutsOf(group), [applied, applied, applied]);
   assert.equal(group.reply("child")?.error, Err.PARENT_PARTITION_MISUSED);
 });
+
+Deno.test("A retry of a split allows more time for its preparation", () => {
+  const group = stuck();
+  group.pass(group.settings.splitPauseMs + 1200);
+  group.member("C").cuts.length = 0;
+  ask(group);
+  group.pass(90_000);
+  endCut(group);
+  endCut(group);
+  assert.equal(group.config.count, COUNT);
+});

@@ -92,7 +92,7 @@ class Story {
   }
 }
 
-function withStory(story: (story: Story) => Promise<void>): Promise<void> {
+function withStory(story: (story: Story) => Promise<void>, settings = {}): Promise<void> {
   return withCluster(0, async (cluster) => {
     const own = new Story(cluster);
     Deno.mkdirSync(own.storeDir);
@@ -105,6 +105,7 @@ function withStory(story: (story: Story) => Promise<void>): Promise<void> {
         backupBytesPerSecond: 2 ** 30,
         backupLogBytesMax: LOG_BYTES_MAX,
         archiveIntervalMs: 100,
+        ...settings,
       },
       engine: { ...defaultSettings().engine, writeBufferBytes: 64 * 1024, tableBytes: 64 * 1024 },
     };
@@ -191,7 +192,7 @@ Deno.test("A store that is away fails the attempt with its cause, and the next a
     assert.ok(detail.includes(story.storeDir), detail);
     const folder = `${story.cluster.dir}/r0/backup/1797818400123/1.0`;
     const links = () => [...Deno.readDirSync(folder)].filter(({ name }) => name.endsWith(".ldb"));
-    assert.deepEqual(links(), [], "no link takes room");
+    await waitFor("the deletion of the links", () => links().length === 0);
     Deno.writeTextFileSync(mark, "");
     await story.must("copied", { attempt: 2 });
     const decree = story.committed;
@@ -231,3 +232,26 @@ Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
       "old",
     ]);
   }));
+
+Deno.test("A tail counts toward the rate limit", () =>
+  withStory(async (story) => {
+    await story.write(0, 1, "old");
+    await story.must("copied");
+    await story.write(0, 1000, "tail");
+    const startedAt = performance.now();
+    await story.must("finished", { step: "finish", decree: story.committed });
+    assert.ok(performance.now() - startedAt > 1000);
+  }, { backupBytesPerSecond: 700_000 }));
+
+Deno.test("By default, a backup keeps as much log as its replica is large", () =>
+  withStory(async (story) => {
+    await story.write(0, 1, "old");
+    await story.must("copied");
+    const driver = story.cluster.nodes[0]!.inbox.drivers.get(P)!;
+    let keptBytes = 0;
+    driver.store.keepLog = (who, _from, bytesMax) =>
+      void (who.startsWith("backup") && (keptBytes = bytesMax));
+    await waitFor("the limit of a small replica", () => keptBytes === 2 ** 30);
+    Object.defineProperty(driver, "bytes", { get: () => 1e10, set() {} });
+    await waitFor("the limit of a large replica", () => keptBytes === 1e10);
+  }, { backupLogBytesMax: "auto" }));
