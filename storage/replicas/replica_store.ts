@@ -78,7 +78,7 @@ export interface ReplicaStore {
    * A follower wants the private log from a decree on, beyond what recovery and learners need; Infinity = not any more. It is
    * kept until it is too large: then the oldest goes, although it is wanted.
    *
-   * @param bytesMax Absent = as much as backups may have.
+   * @param bytesMax May be omitted only when the log is released.
    */
   keepLog(who: string, from: Decree, bytesMax?: number): void;
   /**

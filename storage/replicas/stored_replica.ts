@@ -68,8 +68,6 @@ export interface StoredReplicaOptions {
   readonly wasUnsynced?: boolean;
   /** Private log kept for learners beyond what recovery needs, bytes. */
   readonly privateReserveBytes: number;
-  /** Private log kept for followers, bytes. @default none */
-  readonly keptLogBytesMax?: number;
   /** The disk of a path is about to refuse writes: no log is kept for others any more. @default Never */
   readonly isScarce?: (path: string) => boolean;
   /** See {@link ReplicaStore.reserveSpace}. @default There is none */
@@ -249,7 +247,7 @@ export class StoredReplica implements ReplicaStore {
     return this.#log.unsyncedBytes;
   }
 
-  keepLog(who: string, from: Decree, bytesMax = this.#options.keptLogBytesMax ?? 0): void {
+  keepLog(who: string, from: Decree, bytesMax = 0): void {
     if (from === Infinity) this.#wanted.delete(who);
     else this.#wanted.set(who, { from, bytesMax });
   }

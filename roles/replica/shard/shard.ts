@@ -3,7 +3,6 @@
 // Stopping goes the other way round, and every engine is closed before its thread may end.
 // Pages: docs/internals/storage.md, docs/internals/replication.md, "Restart".
 
-import { backupLogBytes } from "../../../src/config/replica_settings.ts";
 import { detectorTimings } from "../../../src/config/settings.ts";
 import { inParallel, sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -161,7 +160,7 @@ export class Shard implements ShardLink {
     this.#plan = plan;
     this.#around = around;
     const { files, clock, registry } = around;
-    const { logs, replicaServer, backupSource } = plan.settings;
+    const { logs, replicaServer } = plan.settings;
     const { clusterSecret, tls } = plan.security;
     const limitBytes = memoryLimit(plan.settings.memory.limit).bytes;
     threadMemory.configure({ limitBytes, threads: plan.shardCount, kind: "storage" });
@@ -206,7 +205,6 @@ export class Shard implements ShardLink {
       },
       privateSegmentBytes: logs.privateLogSegmentBytes,
       privateReserveBytes: logs.privateLogReserveBytes,
-      keptLogBytesMax: backupLogBytes(backupSource.backupLogBytesMax),
       isScarce: (path) => this.#room.of(path).isScarce,
       reserveSpace: (path, bytes) => this.#reserveForCheckpoint(path, bytes),
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
