@@ -24,5 +24,10 @@ export function unusedIn(root: string, target: string): string[] {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
+  // The compiler of Deno 2.9 overflows its stack on this test data.
+  const packages = `${root}/node_modules/.deno`;
+  for (const { name } of Deno.readDirSync(packages)) {
+    if (name.startsWith("bintrees@")) unused.push(`${packages}/${name}/node_modules/bintrees/test`);
+  }
   return unused;
 }
