@@ -12,6 +12,7 @@ import { probeMemoryLimit } from "./server/memory_limit.ts";
 import { isServerRole } from "./process/runtime_flags.ts";
 import { VERSION } from "./process/version.ts";
 import { taskDirectoryWarning } from "./process/task_directory.ts";
+import { programFingerprint } from "../storage/fs/program_files.ts";
 
 /** A role of the executable. */
 interface Role {
@@ -196,7 +197,10 @@ function programHelp(): string {
 if (import.meta.main) {
   const code = await main(Deno.args, (role) => {
     relaunchAs(role);
-    if (isServerRole(role)) probeMemoryLimit();
+    if (isServerRole(role)) {
+      probeMemoryLimit();
+      programFingerprint();
+    }
     if (role === "migrate") ignoreTerminalStops();
     const warning = ["backup", "bulk", "cluster"].includes(role)
       ? taskDirectoryWarning()

@@ -33,6 +33,7 @@ import { processCommands } from "../server/remote_commands.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { VERSION } from "../process/version.ts";
 import { collectClock } from "../server/clock_metrics.ts";
+import { importUnchanged } from "../../storage/fs/program_files.ts";
 
 const STATE_HELP =
   "With --export <file> or --import <file>, it exports the metadata or imports it into an empty " +
@@ -135,7 +136,7 @@ function serveApi(
 ): void {
   // With it comes the whole shell, which a meta server need not carry before the first request for it.
   const open = async () => {
-    const { AdminApi } = await import("./admin/api.ts");
+    const { AdminApi } = await importUnchanged(() => import("./admin/api.ts"));
     return new AdminApi({
       home: { ...inside, address: meta.address, core: meta.core },
       peers,

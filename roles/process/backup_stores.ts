@@ -5,13 +5,14 @@ import type { ObjectStore } from "../../storage/objects/object_store.ts";
 import type { StoreUse } from "../../storage/objects/stores.ts";
 import { existsSync } from "node:fs";
 import { readText } from "./saved_text.ts";
+import { importUnchanged } from "../../storage/fs/program_files.ts";
 
 /** Sets for bulk loads stand in this folder of a store, beside those of clusters: nothing binds them to one. */
 export const SETS_FOLDER = "bulk";
 
 /** Names of the stores in the operator's file. @param file Value of the setting. @throws {StoreProblem} */
 export async function storeNames(file: string): Promise<readonly string[]> {
-  const { Stores } = await import("../../storage/objects/stores.ts");
+  const { Stores } = await importUnchanged(() => import("../../storage/objects/stores.ts"));
   return new Stores(unlessUnwritten(file), readText).names;
 }
 
@@ -40,7 +41,7 @@ export async function openStore(
   cluster: string,
   act: StoreUse = "use",
 ): Promise<ObjectStore> {
-  const { Stores } = await import("../../storage/objects/stores.ts");
+  const { Stores } = await importUnchanged(() => import("../../storage/objects/stores.ts"));
   return await new Stores(unlessUnwritten(file), readText).open(name, cluster, act);
 }
 

@@ -4,6 +4,7 @@
 import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";
 import { certificatesOf, revocationKey } from "../../src/rpc/identity/certificates.ts";
+import { importUnchanged } from "../../storage/fs/program_files.ts";
 
 /** What a file of lists says. */
 export interface Revocations {
@@ -57,7 +58,7 @@ async function readList(der: Uint8Array, authorities: readonly X509Certificate[]
     throw new Error(`a CRL has ${der.length} bytes: expected at most ${LIST_BYTES_MAX}`);
   }
   // Here, because few have lists, and it takes 0.1 s.
-  const { asn1: { fromBER }, pki } = await import("./pki.ts");
+  const { asn1: { fromBER }, pki } = await importUnchanged(() => import("./pki.ts"));
   const { offset, result } = fromBER(Uint8Array.from(der), { maxNodes: NODES_MAX });
   if (offset !== der.length) throw new Error("a CRL is corrupt");
   const list = new pki.CertificateRevocationList({ schema: result });

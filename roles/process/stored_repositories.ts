@@ -6,6 +6,7 @@ import { normalize } from "node:path";
 import type { ReadText } from "../../storage/objects/stores.ts";
 import { absolutePath } from "./paths.ts";
 import { readText } from "./saved_text.ts";
+import { importUnchanged } from "../../storage/fs/program_files.ts";
 
 const SECRETS_DIR = "/etc/pegasus/backup";
 /** One address per line. It is a file and not a setting, so that the first backup to a service needs no restart. */
@@ -47,7 +48,7 @@ export async function checkStoredStore(
       throw new Error(`"${key}" must name a file in ${SECRETS_DIR}`);
     }
   }
-  const { Stores } = await import("../../storage/objects/stores.ts");
+  const { Stores } = await importUnchanged(() => import("../../storage/objects/stores.ts"));
   new Stores("the command", () => storesText({ [name]: entry }));
 
   const { url = "", endpoint = "" } = entry;

@@ -6,6 +6,7 @@
 import { stackOf } from "../../src/runtime/stack_trace.ts";
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
+import { programFingerprint, RESTART_NEEDED } from "../../storage/fs/program_files.ts";
 
 /** Functions for another thread. Arguments, answers and progress are plain data. */
 type Program<P> = { readonly [Name in keyof P]: (...args: never) => unknown };
@@ -56,6 +57,7 @@ interface Started {
 export class Thread<P extends Program<P>> implements Caller<P> {
   readonly program: P;
   readonly #options: ThreadOptions;
+  readonly #fingerprint: string = programFingerprint();
   #started: Started | undefined;
   #idle: ReturnType<typeof setTimeout> | undefined;
   /** Why nothing can be called any more. */
@@ -106,13 +108,18 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       line.fail(fault);
       return fault;
     };
-    const begin = { kind: "begin" as const, plan: plan(), givesWay };
+    const fingerprint = this.#fingerprint;
+    const begin = { kind: "begin" as const, plan: plan(), givesWay, fingerprint };
     const worker = new Promise<Worker>((resolve, reject) => {
       const loading = open();
       loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
-        if (data.kind === "loaded") resolve(loading);
-        else if (data.kind === "fault") fail(data);
-        else line.take(data);
+        if (data.kind === "fault") fail(data);
+        else if (data.kind !== "loaded") line.take(data);
+        else if (data.fingerprint === fingerprint) resolve(loading);
+        else {
+          loading.terminate();
+          reject(fail({ message: RESTART_NEEDED }));
+        }
       };
       loading.onerror = (event) => {
         event.preventDefault();
@@ -175,10 +182,12 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   const line = new Line((message) => scope.postMessage(message), program);
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
+    // The processes of builds up to 88cba0c5 do not check their threads.
+    if (data.fingerprint !== programFingerprint()) return plan.reject(new Error(RESTART_NEEDED));
     if (data.givesWay) giveWay();
     plan.resolve(data.plan as Plan);
   };
-  scope.postMessage({ kind: "loaded" });
+  scope.postMessage({ kind: "loaded", fingerprint: programFingerprint() });
 }
 
 /** As `nice`: a process asks for 10 unless told otherwise. */
@@ -225,12 +234,13 @@ type ToThread =
     readonly kind: "begin";
     readonly plan: unknown;
     readonly givesWay: boolean;
+    readonly fingerprint: string;
   }
   | Said;
 
 type FromThread =
   /** The first one: the program's modules are there. */
-  | { readonly kind: "loaded" }
+  | { readonly kind: "loaded"; readonly fingerprint: string }
   | { readonly kind: "fault"; readonly message: string }
   | Said;
 

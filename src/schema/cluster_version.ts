@@ -20,10 +20,12 @@ export const Version = {
   LARGE_SCRIPTS: 4,
   /** Rank indexes of Redis sets and hashes. */
   NAME_RANKS: 4,
+  /** Backup tails in several objects. Commit 88cba0c5 reads them too, but reports version 4. */
+  TAIL_PIECES: 5,
 } as const;
 
 /** The version of this build. */
-export const OWN_VERSION: number = Version.LARGE_SCRIPTS;
+export const OWN_VERSION: number = Version.TAIL_PIECES;
 
 /** The version of a replica group's member, by its response to a group check. */
 export function memberVersion(

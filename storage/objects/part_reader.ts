@@ -96,6 +96,16 @@ export async function readPart(
   return readRecord<BackupPart>(await fetchObject(store, ref.object, ref.sha256), ref.object);
 }
 
+/** @throws {StoreProblem} If a part's SST files end before its cut, and it lists no tail. */
+export function requireTail(part: BackupPart, object: string): void {
+  if (part.tail !== undefined || part.decree <= part.tablesDecree) return;
+  throw new StoreProblem(
+    "wrong",
+    `"${object}" lacks its log of mutations ${part.tablesDecree + 1} to ${part.decree}, and ` +
+      "cannot be restored; take a new backup",
+  );
+}
+
 /**
  * An object whose content is proven. What may have been a failure of the way is tried again.
  *
@@ -336,6 +346,7 @@ async function bringForward(
   });
   if (has < part.decree) await applyTail(store, part, applier);
   if (!applier.isThere && applier.decree < part.decree) {
+    requireTail(part, ref.object);
     refuse(`ends at ${applier.decree}, not at ${part.decree}`);
   }
   const goesOn = archive !== undefined && !applier.isThere;

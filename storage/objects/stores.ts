@@ -8,6 +8,7 @@ import { readToml } from "../../src/config/load.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { type ObjectStore, StoreProblem } from "./object_store.ts";
 import { BackupKey } from "./seal.ts";
+import { importUnchanged } from "../fs/program_files.ts";
 
 /** Reads a file that people wrote. */
 export type ReadText = (path: string) => string;
@@ -138,7 +139,7 @@ export class Stores {
     }
     const store = await open(entry, cluster, act, this.#readText);
     if (act === "read") return store;
-    const { PlainStore, SealedStore } = await import("./sealed_store.ts");
+    const { PlainStore, SealedStore } = await importUnchanged(() => import("./sealed_store.ts"));
     const files = entry.values[KEY_FILE] ?? [];
     if (files.length === 0) return new PlainStore(store);
     return new SealedStore(store, files.map((file) => readKey(file, this.#readText)));
@@ -163,12 +164,12 @@ async function open(
   readText: ReadText,
 ): Promise<ObjectStore> {
   if (scheme === "file") {
-    const { DirectoryStore } = await import("./directory_store.ts");
+    const { DirectoryStore } = await importUnchanged(() => import("./directory_store.ts"));
     return new DirectoryStore(place, cluster);
   }
   const one = (key: string) => values[key]?.[0] ?? "";
   if (scheme !== "s3") {
-    const { WebHdfsStore } = await import("./webhdfs_store.ts");
+    const { WebHdfsStore } = await importUnchanged(() => import("./webhdfs_store.ts"));
     const slash = place.indexOf("/");
     const file = one("token-file");
     return new WebHdfsStore({
@@ -180,7 +181,7 @@ async function open(
       isForeign: act === "read",
     });
   }
-  const { S3Store } = await import("./s3_store.ts");
+  const { S3Store } = await importUnchanged(() => import("./s3_store.ts"));
   const key = act === "remove" && "sweep-credentials-file" in values
     ? "sweep-credentials-file"
     : "credentials-file";

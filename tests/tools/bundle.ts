@@ -19,6 +19,8 @@ function sourcesIn(folder: string): string[] {
 /** Makes `import.meta.url` lead to the bundle where it names an entry point, and otherwise to the checkout. */
 function relocated(path: string, out: string): string {
   const source = pathToFileURL(ROOT + path);
+  // The bundle does not change when the checkout does.
+  if (path === "storage/fs/program_files.ts") return Deno.readTextFileSync(source);
   const bundled = pathToFileURL(out + path.slice("roles".length));
   return Deno.readTextFileSync(source)
     .replace(/(main|_worker)\.ts", import\.meta\.url/g, (_, name) => `${name}.js", "${bundled}"`)

@@ -30,6 +30,7 @@ import {
 import { starterOf, whyEnded } from "../starter.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import type { BulkSet } from "../../../src/schema/bulk_records.ts";
+import { importUnchanged } from "../../../storage/fs/program_files.ts";
 
 type Request = RequestOf<typeof BulkLoad>;
 
@@ -329,9 +330,15 @@ export interface FoundSet {
  * @throws {StoreProblem | Error}
  */
 export async function findSet(sets: ObjectStore, name: string, folder: string): Promise<FoundSet> {
-  const { readBulkSet, SET_FILE } = await import("../../../storage/objects/bulk_set.ts");
-  const { StoreProblem } = await import("../../../storage/objects/object_store.ts");
-  const { sha256Hex } = await import("../../../storage/objects/record_text.ts");
+  const { readBulkSet, SET_FILE } = await importUnchanged(() =>
+    import("../../../storage/objects/bulk_set.ts")
+  );
+  const { StoreProblem } = await importUnchanged(() =>
+    import("../../../storage/objects/object_store.ts")
+  );
+  const { sha256Hex } = await importUnchanged(() =>
+    import("../../../storage/objects/record_text.ts")
+  );
   let text: Uint8Array;
   try {
     text = await sets.get(`${folder}/${SET_FILE}`);
@@ -377,7 +384,9 @@ async function foldersIn(sets: ObjectStore): Promise<string[]> {
 
 /** @param wall Unix ms @returns Rows that have expired already @throws {Error} If none is left */
 export async function countExpired(set: BulkSet, wall: number): Promise<number> {
-  const { expiredRows } = await import("../../../storage/objects/bulk_set.ts");
+  const { expiredRows } = await importUnchanged(() =>
+    import("../../../storage/objects/bulk_set.ts")
+  );
   const expired = expiredRows(set, wall / 1000);
   if (expired === 0 || expired < set.rows) return expired;
   const [made, end] = [set.madeAt, set.lastEnd * 1000].map((ms) => new Date(ms).toISOString());

@@ -22,6 +22,7 @@ import {
   problem,
 } from "../../server/http/route.ts";
 import type { META_ROUTES } from "../../server/http/routes.ts";
+import { importUnchanged } from "../../../storage/fs/program_files.ts";
 
 /** What the paths need of their meta server. */
 export interface MetaPathOptions {
@@ -114,7 +115,7 @@ export function metaHandlers(options: MetaPathOptions): Handlers<typeof META_ROU
 /** What there is below /api/v1. */
 async function operations(): Promise<Answer> {
   // Loads the whole shell: only at the first request.
-  const { OPERATIONS } = await import("../admin/operations.ts");
+  const { OPERATIONS } = await importUnchanged(() => import("../admin/operations.ts"));
   const rows = [...OPERATIONS].map(([name, { command }]) => [name, command.brief]);
   return { json: { description: "/api/v1/openapi.json", operations: Object.fromEntries(rows) } };
 }

@@ -38,6 +38,7 @@ export function startBackups(host: ShardHost): ShardService {
     logger,
     uploads,
     pause,
+    clusterVersion: host.clusterVersion,
     pace: (bytes) => pace.take(bytes, machineWall(clock.now())),
     logBytesMax: (bytes) => backupLogBytes(backupSource.backupLogBytesMax, bytes),
     driver: (partition) => drivers.get(partition),

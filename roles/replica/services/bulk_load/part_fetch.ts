@@ -21,6 +21,7 @@ import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
 import { ownsKey } from "../../../../src/schema/key_format.ts";
 import type { RedisTarget } from "./redis_check.ts";
+import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
 /** What is fetched, and for which replica. */
 export interface PartJob {
@@ -285,7 +286,8 @@ async function inspect(
   redis?: RedisTarget,
 ): Promise<FetchedPart> {
   // Shards import this file too, and only the thread needs the check.
-  const check = redis && new (await import("./redis_check.ts")).RedisCheck(redis);
+  const check = redis &&
+    new (await importUnchanged(() => import("./redis_check.ts"))).RedisCheck(redis);
   const owns = (key: Uint8Array) => ownsKey(key, index, count);
   try {
     const run = await inspectSlowly(to, names, owns, () => signal.throwIfAborted(), check?.add);
@@ -318,7 +320,9 @@ async function made(
     return ownsKey(key, index, count);
   };
   // Shards import this file too, and rarely need the writer.
-  const { renewRun } = await import("../../../../storage/leveldb/run_writer.ts");
+  const { renewRun } = await importUnchanged(() =>
+    import("../../../../storage/leveldb/run_writer.ts")
+  );
   signal.throwIfAborted();
   const names = await renewRun(to, run, renewed, sequence, keeps);
   for (const { name } of run.tables) diskFiles.remove(`${to}/${name}`);

@@ -7,6 +7,7 @@ import { loadCommands, registerStructures } from "./structure_handlers.ts";
 import { keyFrom } from "../../../../src/redis/evaluator/formats/heads.ts";
 import type { ResumeEdit } from "../maintenance/sweeper.ts";
 import { EditRunner } from "./edit_runner.ts";
+import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
 /** Running requests get so long to end when the server stops, ms. */
 const CLOSE_GRACE_MS = 1000;
@@ -25,7 +26,7 @@ export function startRedis(host: ShardHost): ShardService | undefined {
   let front: ShardFront | undefined;
   return {
     async openFront() {
-      const { ShardFront } = await import("./shard_front.ts");
+      const { ShardFront } = await importUnchanged(() => import("./shard_front.ts"));
       front = new ShardFront(host);
       return await front.listen();
     },

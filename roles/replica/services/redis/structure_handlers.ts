@@ -70,6 +70,7 @@ import { ReadView } from "../../../../src/schema/read_view.ts";
 import { NEEDS_PAGING } from "../../../../src/redis/evaluator/view/row_budget.ts";
 import { KeyBusy } from "../../../../src/redis/evaluator/formats/marks.ts";
 import { EditRunner } from "./edit_runner.ts";
+import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
 const MIB = 1024 * 1024;
 
@@ -132,7 +133,9 @@ let known: Commands | undefined;
 
 /** The commands come with the first request: an idle server is 4 MB smaller without them. */
 export async function loadCommands(): Promise<Commands> {
-  return known = await import("../../../../src/redis/evaluator/commands/command_table.ts");
+  return known = await importUnchanged(() =>
+    import("../../../../src/redis/evaluator/commands/command_table.ts")
+  );
 }
 
 /** Registers the handlers. */
@@ -145,7 +148,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
       host.admission.flush();
     }).catch((error) => {
       host.logger.error("The first command on data structures failed", { error: String(error) });
-      call.fail(Err.INTERNAL);
+      call.fail(Err.INTERNAL, String(error));
     });
   };
   const desk = new StructureDesk(host);

@@ -23,6 +23,7 @@ import {
   type PartRow,
   readPart,
   rebuildPart,
+  requireTail,
 } from "../../../../storage/objects/part_reader.ts";
 import { hashKeysNamed, isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
 import { type RestoredBlock, RestoredRows } from "./restored_rows.ts";
@@ -92,6 +93,7 @@ class PartWork {
     const { work } = this.#order;
     if (work === "files" || work === "bytes") {
       const part = await readPart(this.#tools.store, this.#order);
+      requireTail(part, this.#order.object);
       await this.#look(part, work === "bytes");
       return new RowBlock();
     }

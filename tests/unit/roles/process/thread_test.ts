@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { getPriority } from "node:os";
 import { Thread, type ThreadOptions } from "../../../../roles/process/thread.ts";
 import type { TestProgram } from "./thread_program.ts";
+import { programFingerprint } from "../../../../storage/fs/program_files.ts";
 
 interface Program extends TestProgram {
   plan(): Promise<string>;
@@ -86,7 +87,7 @@ const FRAGILE = `
   self.onmessage = ({ data }) => {
     if (data.name === "bad") throw new Error("no memory");
   };
-  self.postMessage({ kind: "loaded" });
+  self.postMessage({ kind: "loaded", fingerprint: "${programFingerprint()}" });
 `;
 
 Deno.test("A thread that fails fails its calls, and the next call starts another one", async () => {

@@ -13,6 +13,7 @@ import { rebuildPart } from "../../../../../../storage/objects/part_reader.ts";
 import { readRecord } from "../../../../../../storage/objects/record_text.ts";
 import { type Cluster, P, withCluster } from "../../group_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
+import { Version } from "../../../../../../src/schema/cluster_version.ts";
 
 type Order = RequestOf<typeof BackupPartition>;
 type Report = ResponseOf<typeof BackupPartition>;
@@ -215,8 +216,9 @@ Deno.test("A damaged table is not backed up, and its replica hears of it", () =>
     assert.match(damage ?? "", /corrupt/);
   }));
 
-Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
+const longTail = (version: number, expected: unknown[]) =>
   withStory(async (story) => {
+    story.cluster.nodes[0]!.inbox.clusterVersion = version;
     await story.write(0, 10, "old");
     await story.must("copied");
     await story.write(0, 1, "first piece");
@@ -224,14 +226,20 @@ Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
     await story.write(1, 1, "last piece");
     const report = await story.must("finished", { step: "finish", decree: story.committed });
     const { earlierTails, requires } = await story.partOf(report);
-    assert.deepEqual([earlierTails?.length, requires], [1, ["tail-pieces"]]);
+    assert.deepEqual([earlierTails?.length, requires], expected);
     const rows = await story.rowsOf(report);
     assert.deepEqual(["k0", "k1", "k2"].map((key) => rows.get(key)), [
       "first piece",
       "last piece",
       "old",
     ]);
-  }));
+  });
+
+Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
+  longTail(Version.TAIL_PIECES, [1, ["tail-pieces"]]));
+
+Deno.test("A long tail is one object while some server cannot read pieces", () =>
+  longTail(Version.TAIL_PIECES - 1, [undefined, []]));
 
 Deno.test("A tail counts toward the rate limit", () =>
   withStory(async (story) => {

@@ -10,6 +10,11 @@ import {
 } from "../../../../../../roles/replica/services/restore/part_work.ts";
 import { ArchiveReader } from "../../../../../../storage/objects/archive_reader.ts";
 import { MapStore, mutationOf, storePart } from "../../../../storage/objects/part_fixture.ts";
+import {
+  readRecord,
+  recordText,
+  sha256Hex,
+} from "../../../../../../storage/objects/record_text.ts";
 
 const NOW = 1_000_000;
 
@@ -28,6 +33,7 @@ async function withPart(
   test: (
     run: (order: Partial<PartOrder>) => Promise<Map<string, BatchRow>>,
     store: MapStore,
+    object: string,
   ) => Promise<void>,
 ): Promise<void> {
   const dir = Deno.makeTempDirSync();
@@ -36,39 +42,43 @@ async function withPart(
     const from = { partition: "3.0", count: 1, mutations: MUTATIONS, inTables: 1 };
     const { object, sha256 } = await storePart(store, dir, from);
     let runs = 0;
-    await test(async (change) => {
-      const rows = new Map<string, BatchRow>();
-      const order: PartOrder = {
-        ...{ restore: 1, store: "here", cluster: "east", object, sha256, target: "t", decree: 0 },
-        ...{
-          untilUs: 0,
-          decreeUs: 0,
-          createdAt: 0,
-          hashKeys: [],
-          ttl: "keep",
-          shiftMs: 0,
-          work: "restore",
-        },
-        ...change,
-      };
-      const found = await doPart(order, {
-        store,
-        archive: new ArchiveReader(store),
-        dir: `${dir}/work${++runs}`,
-        roomBytes: 1e9,
-        write: async (batch) => {
-          for (const row of batch) rows.set(fromUtf8(row.hashKey as Uint8Array), row);
-        },
-        pace: () => 0,
-        signal: new AbortController().signal,
-        onProgress: () => {},
-        wall: () => (NOW + EPOCH_2016_SECONDS) * 1000,
-      });
-      for (const { key, value } of found.toArray()) {
-        rows.set(fromUtf8(key.subarray(2, 3)), { hashKey: "", sortKey: "", value: value! });
-      }
-      return rows;
-    }, store);
+    await test(
+      async (change) => {
+        const rows = new Map<string, BatchRow>();
+        const order: PartOrder = {
+          ...{ restore: 1, store: "here", cluster: "east", object, sha256, target: "t", decree: 0 },
+          ...{
+            untilUs: 0,
+            decreeUs: 0,
+            createdAt: 0,
+            hashKeys: [],
+            ttl: "keep",
+            shiftMs: 0,
+            work: "restore",
+          },
+          ...change,
+        };
+        const found = await doPart(order, {
+          store,
+          archive: new ArchiveReader(store),
+          dir: `${dir}/work${++runs}`,
+          roomBytes: 1e9,
+          write: async (batch) => {
+            for (const row of batch) rows.set(fromUtf8(row.hashKey as Uint8Array), row);
+          },
+          pace: () => 0,
+          signal: new AbortController().signal,
+          onProgress: () => {},
+          wall: () => (NOW + EPOCH_2016_SECONDS) * 1000,
+        });
+        for (const { key, value } of found.toArray()) {
+          rows.set(fromUtf8(key.subarray(2, 3)), { hashKey: "", sortKey: "", value: value! });
+        }
+        return rows;
+      },
+      store,
+      object,
+    );
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }
@@ -128,3 +138,14 @@ Deno.test("Looking at a part finds what is missing, reading it what is damaged",
     await assert.rejects(run({ work: "files" }), new RegExp(`"${table}" does not exist`));
   });
 });
+
+Deno.test("Every level of verification notices a part that lists no tail", () =>
+  withPart(async (run, store, original) => {
+    const { tail: _, ...part } = readRecord(await store.get(original), original);
+    const body = recordText(part);
+    const [object, sha256] = [`${original}0`, sha256Hex(body)];
+    await store.put(object, body, sha256);
+    for (const work of ["files", "bytes", "rows", "restore"]) {
+      await assert.rejects(run({ work, object, sha256 }), /lacks its log of mutations 2 to 2/);
+    }
+  }));
