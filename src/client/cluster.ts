@@ -288,6 +288,7 @@ export class Cluster {
     this.#closed = true;
     this.#meta.close();
     this.#executor.close();
+    for (const table of this.#tables.values()) this.#executor.closeSessions(table);
     await this.#rpc.close();
   }
 

@@ -205,6 +205,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
   }
   /** An operator wants what is applied now to survive power loss soon: the next checkpoint is due. */
   | { readonly kind: "checkpointDue" }
+  /** A client will not use its session again (§16.8). */
+  | { readonly kind: "sessionClosed"; readonly session: number; readonly user: string }
   /** Time passes. Every 20-100 ms. */
   | { readonly kind: "tick" }
   /** The server is stopping, and has given away what it led as far as it could: refuse new writes. */
@@ -466,6 +468,8 @@ export interface ReplicaSettings {
   readonly sessionResultsMax: number;
   /** Stores results of every size in rows, so that the small writes of a simulation use them. @default false */
   readonly storesAllResults?: boolean;
+  /** Replaces the idle time and the memory share of sessions, so that they expire during a simulation. */
+  readonly sessionExpiry?: { readonly idleMs: number; readonly shareBytes: number } | undefined;
 }
 
 /** The mutations that are prepared and not applied yet, which the evaluation of a write has to see. */

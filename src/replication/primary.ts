@@ -15,6 +15,8 @@ import {
   type SessionRecord,
 } from "../schema/mutation_body.ts";
 import type { PrepareAckMessage } from "../schema/messages/replica_rpc.ts";
+import { Version } from "../schema/cluster_version.ts";
+import { endRecord } from "../schema/session_lifetime.ts";
 import { isShortOfSpace } from "./full_members.ts";
 import { failQueue, startApply } from "./execution.ts";
 import type { WriteRequest } from "./io.ts";
@@ -40,7 +42,13 @@ import {
   vouched,
 } from "./state.ts";
 import { groupCheck, waiting } from "./group_check.ts";
-import { answeredFromWindow, refusal, remember, translated } from "./writes/write_evaluation.ts";
+import {
+  answeredFromWindow,
+  Group,
+  refusal,
+  remember,
+  translated,
+} from "./writes/write_evaluation.ts";
 import { noteAnswer, noteMissed, noteWait } from "./writes/write_times.ts";
 import { WriteBatch } from "../schema/write_batch.ts";
 
@@ -101,6 +109,7 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     window: new WriteWindow(WINDOW_MS, WINDOW_BYTES_MIN),
     isBackedUp: false,
     results: new ResultRetention(s.sessions, s.resultShareBytes, s.settings.storesAllResults),
+    endingSessions: undefined,
   };
   for (let decree = committed + 1; decree <= end; decree++) prepareAgain(s, decree);
   if (newReign) addBarrier(s);
@@ -332,13 +341,37 @@ function formOne(s: ReplicaState): boolean {
   return isLong;
 }
 
+/** Whether the group can take a mutation that no client has asked for. */
+function takesCleanup(s: ReplicaState): boolean {
+  const { handOverSince, readableFrom, secondaries, fullMembers } = s.primary!;
+  if (s.applied < readableFrom || handOverSince !== undefined || holdsWrites(s)) return false;
+  if (s.closing || s.readOnly || s.diskFull || fullMembers.size > 0) return false;
+  return secondaries.size + 1 >= minMembers(s);
+}
+
+/** Ends closed and idle sessions, with one mutation at a time (§16.8). */
+export function tickSessions(s: ReplicaState): void {
+  s.sessionExpiry.tick(s.now);
+  if (s.status !== "primary" || s.applied < (s.primary!.endingSessions?.decree ?? 0)) return;
+  s.primary!.endingSessions = undefined;
+  // An earlier build counts ended sessions toward `sessionsMax`, and would evict others than this one does.
+  if (s.clusterVersion() < Version.SESSION_EXPIRY || !takesCleanup(s)) return;
+  const shareBytes = s.settings.sessionExpiry?.shareBytes ?? s.resultShareBytes();
+  const ids = s.sessionExpiry.due(shareBytes, s.pendingSessions);
+  if (ids.length === 0) return;
+  if ((new Group(s, undefined).lowestVersion() ?? Version.UNKNOWN) < Version.SESSION_EXPIRY) return;
+  nextTimestamp(s);
+  assign(s, encodeBody(ids.map(endRecord), [], MUTATION_HEAD_BYTES), []);
+  s.primary!.endingSessions = { decree: s.list.maxPrepared, ids: new Set(ids) };
+  sendAll(s);
+  tryCommit(s);
+}
+
 /** Deletes unneeded result rows in a partition that has no writes to carry the deletions (§16.4). */
 export function tickResults(s: ReplicaState): void {
-  const { results, handOverSince, readableFrom, secondaries, fullMembers } = s.primary!;
+  const { results } = s.primary!;
   results.tick(s.now);
-  if (!results.hasGarbage || s.applied < Math.max(readableFrom, s.list.maxPrepared)) return;
-  if (handOverSince !== undefined || holdsWrites(s) || s.closing || s.readOnly) return;
-  if (s.diskFull || fullMembers.size > 0 || secondaries.size + 1 < minMembers(s)) return;
+  if (!results.hasGarbage || s.applied < s.list.maxPrepared || !takesCleanup(s)) return;
   const records: SessionRecord[] = [];
   const batch = new WriteBatch(s.translator.hashSeed);
   results.complete(s.list.maxPrepared + 1, records, batch);

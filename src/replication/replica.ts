@@ -77,12 +77,14 @@ import {
   resend,
   tickPrepares,
   tickResults,
+  tickSessions,
   tryCommit,
 } from "./primary.ts";
 import { onRejoin, onRejoinReply } from "./rejoin.ts";
 import { advanceAck, flushAck, flushDelayedAck, onGroupCheck, onPrepare } from "./secondary.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
 import { noteLogged } from "./writes/write_times.ts";
+import { SessionExpiry } from "./window/session_expiry.ts";
 import { SessionWindow } from "./window/session_window.ts";
 import { head, NO_RECONCILE_END, type ReplicaState, send } from "./state.ts";
 import { continueSplit, onChildCut, startCut, tickSplit } from "./split.ts";
@@ -113,8 +115,10 @@ export interface ReplicaOptions {
   readonly logFirstDecree?: () => Decree;
   /** This replica's part of the memory for applied mutations; it does not apply while a learner lags. @default no limit */
   readonly cacheShareBytes?: () => number;
-  /** This replica's part of the memory for the results of writes. @default no limit */
+  /** This replica's part of the memory for sessions and their results. @default no limit */
   readonly resultShareBytes?: () => number;
+  /** The lowest version of all servers, including those that are down. @default this build's */
+  readonly clusterVersion?: () => number;
   /** @default no group lease is ever valid */
   readonly lease?: LeaseTerms | undefined;
   /** @default not noted */
@@ -420,6 +424,8 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
     case "checkpointDue":
       if (s.applied > s.durable || s.applying !== 0) s.checkpointAt = -Infinity;
       return maybeCheckpoint(s);
+    case "sessionClosed":
+      return s.sessionExpiry.close(event.session, event.user);
     case "tick":
       return onTick(s);
     case "close":
@@ -531,6 +537,7 @@ function onTick(s: ReplicaState): void {
   if (s.status === "primary") tickPrepares(s);
   if (s.status === "primary") tickTeacher(s);
   if (s.status === "primary") tickResults(s);
+  tickSessions(s);
   tickSplit(s);
   continueHandOver(s);
   tickLearner(s);
@@ -580,8 +587,16 @@ function optionalInputs(options: ReplicaOptions, now: Now) {
     logFirstDecree: options.logFirstDecree ?? (() => Infinity),
     resultShareBytes: options.resultShareBytes ?? (() => Infinity),
     cacheShareBytes: options.cacheShareBytes ?? (() => Infinity),
+    clusterVersion: options.clusterVersion ?? (() => OWN_VERSION),
     timing: options.timing ?? NOBODY_ASKS,
   };
+}
+
+function initialSessions(
+  { settings }: ReplicaOptions,
+): Pick<ReplicaState, "sessions" | "sessionExpiry"> {
+  const sessions = new SessionWindow(settings.sessionsMax, settings.sessionResultsMax);
+  return { sessions, sessionExpiry: new SessionExpiry(sessions, settings.sessionExpiry?.idleMs) };
 }
 
 function initialState(options: ReplicaOptions, now: Now): ReplicaState {
@@ -614,7 +629,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     adoptedCommitted: committedBefore(recovered),
     reigning: false,
     list: new PrepareList(recovered.applied, recovered.mutationBallot ?? 0),
-    sessions: new SessionWindow(settings.sessionsMax, settings.sessionResultsMax),
+    ...initialSessions(options),
     commitTarget: recovered.applied,
     applied: recovered.applied,
     freshAt: NEVER_FRESH,

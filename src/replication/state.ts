@@ -20,6 +20,7 @@ import type {
   WriteTranslator,
   WriteWait,
 } from "./io.ts";
+import type { SessionExpiry } from "./window/session_expiry.ts";
 import type { ResultRetention } from "./writes/result_retention.ts";
 import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
 import type { WriteWindow } from "../base/write_window.ts";
@@ -142,6 +143,8 @@ export interface PrimaryState {
   /** Writes wait in the queue because the window is full. */
   isBackedUp: boolean;
   readonly results: ResultRetention;
+  /** The mutation in flight that ends sessions (§16.8). */
+  endingSessions: { readonly decree: Decree; readonly ids: ReadonlySet<number> } | undefined;
 }
 
 /** What a member says with each answer to a group check, of one life of its process. */
@@ -278,6 +281,7 @@ export interface ReplicaState {
   readonly cacheShareBytes: () => number;
   /** This replica's part of the memory for the results of writes. */
   readonly resultShareBytes: () => number;
+  readonly clusterVersion: () => number;
   readonly timing: Timing;
 
   status: ReplicaStatus;
@@ -348,6 +352,7 @@ export interface ReplicaState {
 
   list: PrepareList;
   sessions: SessionWindow;
+  readonly sessionExpiry: SessionExpiry;
   /** Highest decree known to be committed by a primary; the own commit point follows as far as the log goes. */
   commitTarget: Decree;
   applied: Decree;

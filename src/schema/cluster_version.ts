@@ -22,6 +22,8 @@ export const Version = {
   NAME_RANKS: 4,
   /** Backup tails in several objects. Commit 88cba0c5 reads them too, but reports version 4. */
   TAIL_PIECES: 5,
+  /** Sessions that are closed by their clients, or expire. */
+  SESSION_EXPIRY: 5,
 } as const;
 
 /** The version of this build. */

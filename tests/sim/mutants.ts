@@ -278,6 +278,14 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [["  if (op.maybeDone) return finish(op, Err.SESSION_EXPIRED);\n", ""]],
   },
   {
+    name: "M33b a write of an ended session is applied",
+    file: "src/replication/window/session_window.ts",
+    edits: [[
+      "if (session.floor === ALL_ANSWERED) this.#remove(session);",
+      "if (session.floor === ALL_ANSWERED) session.floor = 1;",
+    ]],
+  },
+  {
     name: "M40 a write is taken before the one it follows",
     file: "src/replication/writes/write_evaluation.ts",
     edits: [[

@@ -16,7 +16,7 @@ import {
 } from "../../src/client/calls/operation.ts";
 import { type OrderedWrite, WriteOrder } from "../../src/client/calls/write_order.ts";
 import { type RouteMap, updateRoutes } from "../../src/client/routes/route_map.ts";
-import { OpenSession } from "../../src/schema/messages/client_rpc.ts";
+import { CloseSession, OpenSession } from "../../src/schema/messages/client_rpc.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import type { Env } from "./env.ts";
@@ -318,6 +318,15 @@ export class SimClient {
     });
   }
 
+  /** Even while other writes of the session are in flight. Every second client is of an earlier build, and closes none. */
+  #maybeCloseSession({ partition, session }: Running): void {
+    if (this.#env.swarm.replica.sessionExpiry === undefined || this.#number % 2 === 1) return;
+    if (session === undefined || !this.#chance.chance(0.1)) return;
+    this.#sessions.delete(partition);
+    const request = { partition, session: session.id };
+    this.#rpc.start(this.#primary(partition), CloseSession, request, 1000, () => {});
+  }
+
   #take(running: Running, session: Session): void {
     running.session?.open.delete(running.sequence);
     running.session = session;
@@ -363,6 +372,7 @@ export class SimClient {
     this.#think();
     const { machine, op, hashKey } = running;
     running.session?.open.delete(running.sequence);
+    this.#maybeCloseSession(running);
     const done = machine.error === Err.OK;
     running.isHeld = false;
     if (isOrdered(running)) {

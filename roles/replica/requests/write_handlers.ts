@@ -14,6 +14,7 @@ import {
   CHECK_TYPES,
   CheckAndMutate,
   CheckAndSet,
+  CloseSession,
   Expire,
   Incr,
   MultiPut,
@@ -35,7 +36,7 @@ import {
   WRITE_BYTES_MAX,
 } from "../../../src/schema/messages/write_size.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
-import { userOf } from "./admission.ts";
+import { type Admission, userOf } from "./admission.ts";
 
 /** Estimated bytes that a write costs beyond its keys and values. */
 const WRITE_OVERHEAD_BYTES = 64;
@@ -118,6 +119,16 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
   write(Expire, decodeExpire);
   write(CheckAndSet, decodeCheckAndSet);
   write(CheckAndMutate, decodeCheckAndMutate);
+}
+
+/** Registers the handler of `close_session`, which writes nothing itself. */
+export function registerCloseSession(server: RpcServer, admission: Admission): void {
+  server.handle(CloseSession, ({ partition, session }, call) => {
+    const driver = admission.find(partition, call, CloseSession.rights | OR_GUEST);
+    if (driver === undefined) return;
+    driver.deliver({ kind: "sessionClosed", session, user: userOf(call) });
+    call.reply({});
+  });
 }
 
 function invalid(detail: string): Decoded {

@@ -59,7 +59,7 @@ import { awaitsOlderLog } from "../copies/changes.ts";
 import { MemberCopies } from "../copies/member_copies.ts";
 import type { ServerPaces } from "../link/shared_memory.ts";
 import { TouchedReplicas } from "./touched_replicas.ts";
-import { registerWrites } from "../requests/write_handlers.ts";
+import { registerCloseSession, registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
@@ -317,6 +317,7 @@ export class ShardInbox implements ReplicaDriverHost {
       lease: this.#leaseTerms(),
       logFirstDecree: () => store.ownFirstDecree,
       resultShareBytes: () => threadMemory.accounts.sessions.limitBytes / this.#drivers.size,
+      clusterVersion: () => this.clusterVersion,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
     }, this.clock.now());
@@ -572,6 +573,7 @@ export class ShardInbox implements ReplicaDriverHost {
     const { clock, logger } = this;
     const admission = this.#admission;
     registerWrites(server, (...write) => admission.write(...write));
+    registerCloseSession(server, admission);
     server.onBatchEnd = () => this.#touched.batchEnd();
     server.onDisconnect = (peer) => {
       for (const driver of this.#drivers.values()) driver.scans.disconnected(peer);

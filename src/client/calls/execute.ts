@@ -14,14 +14,15 @@ import {
 } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import type { CallDone, RpcClient } from "../../rpc/contract.ts";
-import { Get, OpenSession } from "../../schema/messages/client_rpc.ts";
+import { CloseSession, Get, OpenSession } from "../../schema/messages/client_rpc.ts";
+import { Version } from "../../schema/cluster_version.ts";
 import { copyText } from "../../schema/dup_records.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
 import { onAbort } from "../abort.ts";
 import { rejectAtCaller } from "../failures.ts";
 import { Attempts } from "./attempts.ts";
-import type { AnyCall, Call, RequestHead, SessionSlot } from "./call.ts";
+import type { AnyCall, Call, RequestHead, SessionSlot, TableState } from "./call.ts";
 import { GetLane } from "./get_lane.ts";
 import { Hedges } from "./hedge.ts";
 import type { RouteListener } from "../routes/resolver.ts";
@@ -188,7 +189,7 @@ export class Executor {
           break;
         }
         case "session":
-          if (!this.#takeSession(call)) return this.#awaitSession(call);
+          if (!this.#takeSession(call, now)) return this.#awaitSession(call);
           action = step(call, "session", Err.OK, now);
           break;
         case "turn":
@@ -386,9 +387,34 @@ export class Executor {
 
   // ---- sessions -------------------------------------------------------------------------------------
 
-  #takeSession(call: AnyCall): boolean {
+  /** Lets the primaries of a table free this client's sessions. */
+  closeSessions(table: TableState): void {
+    const { map } = table.resolver;
+    if (map === undefined) return;
+    for (const [partition, slot] of table.slotsAfter(map.moves)) {
+      this.#closeSession(map, partition, slot);
+    }
+  }
+
+  /** Nothing waits for the response, because the session expires if the request is lost. Earlier servers would keep it, so it stays in use. */
+  #closeSession(map: RouteMap, partition: PartitionId, slot: SessionSlot): void {
+    const { routes, clusterVersion = Version.UNKNOWN } = map;
+    if (slot.session === undefined || clusterVersion < Version.SESSION_EXPIRY) return;
+    const request = { partition, session: slot.session.id };
+    slot.session = undefined;
+    const route = routes[indexOf(partition)];
+    if (route?.partition !== partition || route.primary === NO_NODE) return;
+    this.#rpc.start(route.primary, CloseSession, request, OPEN_SESSION_MS, () => {});
+  }
+
+  #takeSession(call: AnyCall, now: number): boolean {
     this.#releaseSession(call);
-    const session = this.#slot(call).session;
+    const slot = this.#slot(call);
+    if (slot.session?.needsRenewal(now) === true) {
+      const map = mapOf(call);
+      if (map?.moves === call.moves) this.#closeSession(map, call.partition, slot);
+    }
+    const { session } = slot;
     if (session === undefined) return false;
     call.session = session;
     call.sequence = session.take();
@@ -423,7 +449,7 @@ export class Executor {
     const timeoutMs = Math.min(attemptMs(call, this.now()), OPEN_SESSION_MS);
     this.#rpc.start(call.address, OpenSession, request, timeoutMs, (code, response, detail) => {
       slot.isOpening = false;
-      if (code === Err.OK) slot.session = new Session(response!.decree);
+      if (code === Err.OK) slot.session = new Session(response!.decree, this.now());
       const { waiters } = slot;
       slot.waiters = [];
       for (const waiter of waiters) this.#onSession(waiter.call, waiter.waitId, code, detail);
@@ -513,6 +539,7 @@ export class Executor {
     if (code === Err.OK) {
       budgetOf(call).succeeded(call.partition);
       call.response = response;
+      if (call.session !== undefined) call.session.usedAt = call.startedAt;
       return this.#perform(call, step(call, "answer", Err.OK, 0), 0);
     }
     call.detail = detail;

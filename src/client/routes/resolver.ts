@@ -277,12 +277,14 @@ export class Resolver {
   }
 
   /** Takes a response that confirms the table's name. Its settings may have changed. */
-  #renew(map: RouteMap, { revision, redisPolicy }: RouteAnswer, askedAt: number): void {
+  #renew(map: RouteMap, answer: RouteAnswer, askedAt: number): void {
+    const { revision, redisPolicy, clusterVersion = 0 } = answer;
     this.#confirmedAt = askedAt;
     this.#revision = revision;
     if (!isSamePolicy(map.redisPolicy, redisPolicy)) {
       this.#map = { ...map, redisPolicy, colocation: redisPolicy?.colocation };
     }
+    if (clusterVersion > (map.clusterVersion ?? 0)) this.#map = { ...this.#map!, clusterVersion };
   }
 
   /** Looks for a leader that was away. No operation waits for this, and it runs beside other queries. */

@@ -19,6 +19,7 @@ import { mayContinue } from "../../schema/access.ts";
 import { type Ingested, ingestIn, NOTHING_INGESTED } from "../../schema/ingest_body.ts";
 import { readBody, type SessionRecord } from "../../schema/mutation_body.ts";
 import { isInRow, isRowDeleted, ROW_DELETED, type WriteId } from "../../schema/result_rows.ts";
+import { ALL_ANSWERED } from "../../schema/session_lifetime.ts";
 import { Packer } from "../../schema/codec/pack.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { Decree } from "../../base/ids.ts";
@@ -38,6 +39,8 @@ interface Session {
   readonly owner: string;
   /** Sequences below this are answered or forgotten. */
   floor: number;
+  /** The last mutation that used it, or the decree of the image that it was loaded from. Not replicated. */
+  usedAt: Decree;
   /** Outcomes at or above the floor, ascending by time of execution. */
   readonly outcomes: Map<number, Outcome>;
 }
@@ -132,6 +135,29 @@ export class SessionWindow {
     return this.#resultBytes + this.#results * OUTCOME_BYTES + this.#sessions.size * SESSION_BYTES;
   }
 
+  /** The part of {@link heldBytes} that one session holds; 0 if it is unknown. */
+  bytesOf(session: number): number {
+    const held = this.#sessions.get(session);
+    if (held === undefined) return 0;
+    let bytes = SESSION_BYTES;
+    for (const { result } of held.outcomes.values()) bytes += OUTCOME_BYTES + (result?.length ?? 0);
+    return bytes;
+  }
+
+  /** The sessions that no mutation after `decree` has used, least recently used first. */
+  *unusedAfter(decree: Decree): Iterable<number> {
+    for (const { id, usedAt } of this.#sessions.values()) {
+      if (usedAt > decree) return;
+      yield id;
+    }
+  }
+
+  /** Whether the session exists and `user` may use it. */
+  isOpenTo(session: number, user: string): boolean {
+    const held = this.#sessions.get(session);
+    return held !== undefined && mayContinue(held.owner, user);
+  }
+
   /** At most `count` result rows that no retry can ask for, or that were written up to decree `expiredThrough`. */
   unneededRows(expiredThrough: Decree, count: number): readonly WriteId[] {
     if (this.#orphans.size + this.#rows.size === 0) return NO_ROWS;
@@ -177,7 +203,7 @@ export class SessionWindow {
     if (record.sequence === 0) {
       if (session === undefined) {
         const owner = record.result === undefined ? "" : fromUtf8(record.result);
-        this.#newest = { id: record.session, owner, floor: 1, outcomes: new Map() };
+        this.#newest = { id: record.session, owner, floor: 1, usedAt: decree, outcomes: new Map() };
         this.#sessions.set(record.session, this.#newest);
       }
     } else {
@@ -187,6 +213,7 @@ export class SessionWindow {
         this.#sessions.delete(record.session);
         this.#sessions.set(record.session, this.#newest = session);
       }
+      session.usedAt = decree;
       this.#forgetBelow(session, record.answeredBelow);
       if (record.sequence >= session.floor && !session.outcomes.has(record.sequence)) {
         // The result is a view into the mutation: copy it, the mutation will go.
@@ -194,8 +221,11 @@ export class SessionWindow {
         const { error, fingerprint } = record;
         this.#remember(session, record.sequence, { decree, error, result, fingerprint });
       } else this.#orphan(record.session, record.sequence, record);
+      if (session.floor === ALL_ANSWERED) this.#remove(session);
     }
-    while (this.#sessions.size > this.#sessionsMax) this.#evictSession();
+    while (this.#sessions.size > this.#sessionsMax) {
+      this.#remove(this.#sessions.values().next().value!);
+    }
     while (this.#results > this.#resultsMax || this.#resultBytes > RESULT_BYTES_MAX) {
       this.#evictOutcome();
     }
@@ -234,11 +264,9 @@ export class SessionWindow {
     session.floor = floor;
   }
 
-  #evictSession(): void {
-    const first = this.#sessions.entries().next().value;
-    if (first === undefined) return;
-    this.#forgetBelow(first[1], Infinity);
-    this.#sessions.delete(first[0]);
+  #remove(session: Session): void {
+    this.#forgetBelow(session, Infinity);
+    this.#sessions.delete(session.id);
   }
 
   /** Forgets the oldest outcome of the least recently used session that has any. */
@@ -320,7 +348,15 @@ export class SessionWindow {
     this.#decree = value.decree;
     this.#ingested = value.ingested;
     for (const { session, owner, floor, outcomes } of value.sessions) {
-      const held: Session = { id: session, owner, floor, outcomes: new Map() };
+      // An earlier build has applied the end of this session.
+      if (floor === ALL_ANSWERED) continue;
+      const held: Session = {
+        id: session,
+        owner,
+        floor,
+        usedAt: value.decree,
+        outcomes: new Map(),
+      };
       for (const { sequence, result, ...rest } of outcomes) {
         this.#remember(held, sequence, { ...rest, result: result && new Uint8Array(result) });
       }

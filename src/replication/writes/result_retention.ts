@@ -6,13 +6,14 @@ import { Err, type ErrorCode } from "../../base/errors.ts";
 import type { Decree } from "../../base/ids.ts";
 import type { SessionRecord } from "../../schema/mutation_body.ts";
 import { IN_ROW, resultKey, ROW_DELETED } from "../../schema/result_rows.ts";
+import { RETRY_WINDOW_MS } from "../../schema/session_lifetime.ts";
 import { RESULT_BYTES_MAX, type SessionWindow } from "../window/session_window.ts";
 import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** A row would save no memory for these. The default number of outcomes of this size fills half of the window. */
 const SMALL_RESULT_BYTES = 64;
 /** A row whose client never confirms the response is deleted after one to two periods of this length. */
-export const RESULT_RETENTION_MS = 600_000;
+export const RESULT_RETENTION_MS: number = RETRY_WINDOW_MS;
 /** The number of rows that one mutation deletes at most. */
 const DELETIONS_MAX = 1000;
 /** Retries arrive together after a failover. One event stops loading their results at this size. */

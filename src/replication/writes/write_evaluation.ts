@@ -20,7 +20,7 @@ import { groupCheck } from "../group_check.ts";
 import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** See {@link GroupView}. */
-class Group implements GroupView {
+export class Group implements GroupView {
   constructor(readonly s: ReplicaState, readonly reserve: WriteRequest["reserve"]) {}
 
   get isDraining(): boolean {
@@ -119,6 +119,11 @@ export function answeredFromWindow(
     return true;
   }
   const known = s.sessions.find(request.session, request.sequence, user, fingerprint);
+  // Its outcome would not be remembered. The session has not expired yet either, because its end may never commit.
+  if (known.kind === "new" && s.primary!.endingSessions?.ids.has(request.session) === true) {
+    s.out.push(refusal(request, Err.TRY_AGAIN));
+    return true;
+  }
   if (known.kind === "new" && !isEarly(s, request)) return false;
   if (known.kind === "new") {
     s.out.push(refusal(request, Err.OUT_OF_ORDER));

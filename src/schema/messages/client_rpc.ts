@@ -53,6 +53,15 @@ export const OpenSession = defineRpc({
   response: writeResponse,
 });
 
+/** Reports that a session will not be used again, so that its primary may end it early. Needs `Version.SESSION_EXPIRY`. */
+export const CloseSession = defineRpc({
+  code: 182,
+  name: "close_session",
+  access: "write",
+  request: { partition: u53, session: u53 },
+  response: {},
+});
+
 export const Put = defineRpc({
   code: 101,
   name: "put",

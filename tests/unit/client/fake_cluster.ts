@@ -88,6 +88,7 @@ export class FakeCluster implements RpcClient {
   fault: (call: SeenCall) => Fate | undefined = () => undefined;
   onPeer = (): void => {};
   onTick: (() => void) | undefined;
+  clusterVersion: number | undefined;
   scanBatch = 1000;
   multiGetRows = Infinity;
   nextContext = 1;

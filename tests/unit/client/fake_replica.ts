@@ -60,6 +60,7 @@ export function answerData(cluster: FakeCluster, call: SeenCall): unknown {
   const p = cluster.partition(request.partition);
   if (p === undefined) throw new Refusal(Err.OBJECT_NOT_FOUND);
   if (p.primary !== address && request.stale !== true) throw new Refusal(Err.INVALID_STATE);
+  if (name === "close_session") return p.sessions.delete(request.session), {};
   if (name === "open_session") {
     p.sessions.set(++p.decree, new Map());
     return { decree: p.decree, result: undefined };

@@ -6,6 +6,9 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
+import { sleep } from "../../../src/base/async.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
+import { SESSION_RENEWAL_MS } from "../../../src/schema/session_lifetime.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { virtualTest } from "../../support/virtual_time.ts";
 
@@ -397,3 +400,23 @@ virtualTest("Cluster does not depend on its log: operations end although it thro
   assert.equal(lines, 3);
   await cluster.close();
 });
+
+virtualTest(
+  "A client replaces an idle session and closes its last one, once the servers can end them",
+  async () => {
+    const { table, fake, cluster } = open();
+    const sessionCalls = () => fake.takeNames().filter((name) => name.endsWith("_session"));
+    const writeAfter = async (ms: number) => {
+      await sleep(ms);
+      await table.set("h", "s", "v");
+      return sessionCalls();
+    };
+    assert.deepEqual(await writeAfter(0), ["open_session"]);
+    assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS), []);
+    fake.clusterVersion = Version.SESSION_EXPIRY;
+    for (let i = 0; i < 3; i++) assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS / 2), []);
+    assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS), ["close_session", "open_session"]);
+    await cluster.close();
+    assert.deepEqual(sessionCalls(), ["close_session"]);
+  },
+);
