@@ -63,7 +63,7 @@ export async function joinAnyTables(
       const renewed = `${part.dir}/renewed`;
       diskFiles.remove(renewed);
       diskFiles.makeDir(renewed);
-      const names = await renewRun(dir, run, renewed, problem.lastSequence);
+      const names = await renewRun(part.dir, part.run, renewed, problem.lastSequence);
       [dir, run] = [renewed, await inspectSlowly(renewed, names, () => true)];
     }
   }

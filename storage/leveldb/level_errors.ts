@@ -1,6 +1,6 @@
 // What LevelDB and its addon throw, as errors of an engine.
 
-import { RAISE_FILE_LIMIT } from "../../src/base/files.ts";
+import { FilesError, RAISE_FILE_LIMIT } from "../../src/base/files.ts";
 import { EngineError, type EngineErrorKind } from "../engine/engine.ts";
 
 /** What LevelDB says, as an error of an engine. @param what Says what failed. */
@@ -25,6 +25,7 @@ const DAMAGE =
 /** Why a database does not open. @param error What the addon threw. */
 export function openError(dir: string, error: unknown): EngineError {
   if (error instanceof EngineError) return error;
+  if (error instanceof FilesError) return openError(dir, error.cause);
   // It has the reason as the cause of "not open".
   const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
   const failure = engineError(`Cannot open the database in "${dir}"`, cause);
@@ -50,6 +51,7 @@ function kindOf(code: string, message: string): EngineErrorKind {
   if (/No space left on device|Disk quota exceeded/.test(message)) return "noSpace";
   if (/too many open files/i.test(message)) return "noFile";
   if (code === "LEVEL_IO_ERROR" || message.startsWith("IO error")) return "io";
+  if (/^E[A-Z]+$/.test(code)) return "io";
   if (code.endsWith("_NOT_OPEN")) return "closed";
   return "other";
 }

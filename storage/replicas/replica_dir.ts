@@ -467,9 +467,15 @@ export function enginePath(path: string, generation: number): string {
 
 /** Whether a replica has no database yet: it gets one with the first row of a user, or the first checkpoint. */
 export function lacksEngine(files: Files, dir: string, durable: Decree): boolean {
-  // An end of the process in the middle of that leaves files without rows.
-  return durable === 0 && files.exists(dir) &&
-    files.list(dir).every((name) => /^(LOCK|LOG.*|MANIFEST-.*|.*\.dbtmp)$/.test(name));
+  if (durable > 0 || !files.exists(dir)) return false;
+  // An interrupted creation leaves files without rows, and no CURRENT or one that names the first manifest.
+  const text = (name: string): string => fromUtf8(files.readFile(`${dir}/${name}`));
+  const names = files.list(dir);
+  if (names.includes("CURRENT") && text("CURRENT") !== "MANIFEST-000001\n") return false;
+  return names.every((name) =>
+    /^(LOCK|LOG.*|CURRENT|MANIFEST-.*|.*tmp)$/.test(name) ||
+    (/\.log$/.test(name) && text(name) === "")
+  );
 }
 
 /** Directory of the private log of a generation. */

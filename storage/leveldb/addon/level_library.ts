@@ -2,10 +2,10 @@
 // only then. docs/internals/storage.md, "Loading the addon".
 
 import { existsSync, readdirSync } from "node:fs";
-import { mkdir } from "node:fs/promises";
 import type { Backend, BackendOptions } from "../backend.ts";
 import { refusalToOpen } from "../level_errors.ts";
 import { inventoryOf } from "../level_inventory.ts";
+import { createIfMissing } from "../new_database.ts";
 import { LINK_SUFFIX } from "../table_links.ts";
 import { loadFailure } from "./built/binding.ts";
 import { openBuilt } from "./built/built_backend.ts";
@@ -23,10 +23,9 @@ export const mappingError: string | undefined = published?.mappingError;
 
 /** Checks the files of a database, and opens it. */
 export async function openBackend(dir: string, options: BackendOptions): Promise<Backend> {
+  if (options.createIfMissing) await createIfMissing(dir);
   if (published !== undefined) return await published.openPublished(dir, options);
-  if (!existsSync(dir)) {
-    if (options.createIfMissing) await mkdir(dir, { recursive: true });
-  } else if (!options.isInUse) {
+  if (!options.isInUse && existsSync(dir)) {
     const { problem } = inventoryOf(dir);
     if (problem !== "") throw refusalToOpen(dir, problem);
   }

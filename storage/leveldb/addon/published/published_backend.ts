@@ -77,7 +77,7 @@ export async function openPublished(dir: string, options: BackendOptions): Promi
     maxFileSize: options.tableBytes,
     maxOpenFiles: options.openFilesMax,
     compression: options.compression,
-    createIfMissing: options.createIfMissing,
+    createIfMissing: false,
   });
   await db.open();
   return new PublishedBackend(db, dir, options, links);

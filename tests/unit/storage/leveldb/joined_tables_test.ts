@@ -11,6 +11,7 @@ import {
   makeShallow,
 } from "../../../../storage/leveldb/joined_tables.ts";
 import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
+import { freezeLevel } from "../../../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
@@ -230,3 +231,29 @@ Deno.test("Damaged, misplaced and foreign rows are found, and the table is named
     refused(names, /Table \d+\.ldb: /);
   });
 });
+
+Deno.test("A run is renewed again if the database overtakes its sequence numbers again", () =>
+  inDir(async (dir) => {
+    const path = `${dir}/old`;
+    const engine = await openLevelEngine(path, OPTIONS);
+    const write = () =>
+      engine.write(WriteBatch.from(rows([0, 1], "old"))).then(() => engine.flush());
+    await write();
+    const run = await makeRun(`${dir}/part`, 0, rows([1], "new"));
+    const earlier = `${dir}/earlier`;
+    Deno.mkdirSync(earlier);
+    await freezeLevel(path, earlier);
+    await write();
+    const paths = [earlier];
+    const old = {
+      engine,
+      get path() {
+        return paths.shift() ?? path;
+      },
+    };
+    Deno.mkdirSync(`${dir}/joined`);
+    await joinAnyTables(old, { dir: `${dir}/part`, run }, `${dir}/joined`);
+    const joined = await openLevelEngine(`${dir}/joined`, OPTIONS);
+    assert.deepEqual([...(await contentOf(joined)).values()], ["old", "new"]);
+    await Promise.all([engine.close(), joined.close()]);
+  }));
