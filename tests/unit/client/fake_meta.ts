@@ -116,9 +116,10 @@ function answerCluster(cluster: FakeCluster, name: string, request: any): unknow
   throw new Refusal(Err.HANDLER_NOT_FOUND, name);
 }
 
-function routes({ store }: FakeCluster, table: FakeTable) {
+function routes({ store, clusterVersion }: FakeCluster, table: FakeTable) {
   return {
     store,
+    clusterVersion,
     isSlotted: false,
     writesGoTo: table.writesGoTo,
     otherNamedAt: table.otherNamedAt,
