@@ -159,15 +159,22 @@ export async function main(
 
 /** The note goes to standard error, because programs parse the version. */
 async function printAddonNote(): Promise<void> {
-  const needed = ["read", "env"] as const;
-  if (needed.some((name) => Deno.permissions.querySync({ name }).state !== "granted")) return;
-  const { ADDON_REMEDY, builtAddonPath, PUBLISHED_ADDON } = await import(
+  const has = (name: "read" | "env" | "write" | "ffi"): boolean =>
+    Deno.permissions.querySync({ name }).state === "granted";
+  if (!has("read") || !has("env")) return;
+  const { addonRemedy, builtAddonPath, PUBLISHED_ADDON } = await import(
     "../storage/leveldb/addon/built_addon.ts"
   );
   if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") {
     console.error(`Note: PEGASUS_ENGINE_ADDON selects ${PUBLISHED_ADDON}.`);
   } else if (!await Deno.stat(builtAddonPath()).catch(() => false)) {
-    console.error(`Note: this installation has only ${PUBLISHED_ADDON}; ${ADDON_REMEDY}.`);
+    console.error(`Note: this installation has only ${PUBLISHED_ADDON}; ${addonRemedy()}.`);
+  } else if (has("write") && has("ffi")) {
+    const { loadFailure } = await import("../storage/leveldb/addon/built/binding.ts");
+    if (loadFailure === undefined) return;
+    console.error(
+      `Warning: ${loadFailure}\nServers will use ${PUBLISHED_ADDON}; ${addonRemedy()}.`,
+    );
   }
 }
 

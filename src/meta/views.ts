@@ -255,7 +255,7 @@ function engineDetails({ detector }: Reign): [string, string][] {
   const names = listNames(nodes.map(({ node }) => node).sort());
   return [[
     "storage_engine",
-    `not built on ${names}; install g++, run "pegasus engine" and restart`,
+    `not built on ${names}; run "pegasus engine" there, or follow its advice, and restart`,
   ]];
 }
 

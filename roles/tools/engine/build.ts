@@ -10,12 +10,16 @@ import { messageOf } from "../../../src/base/errors.ts";
 import {
   builtAddonPath,
   COMPILER_FLAGS,
+  COMPILERS,
+  hasEngineSources,
+  PACKAGE_REMEDY,
   PUBLISHED_ADDON,
   readBinding,
   readPatch,
   sonameOf,
 } from "../../../storage/leveldb/addon/built_addon.ts";
 import { patchSources, readSources } from "./sources.ts";
+import { missingVersions, RELEASE_BASELINE } from "./symbol_versions.ts";
 
 const LEVELDB = "deps/leveldb/leveldb-1.20";
 const SNAPPY = "deps/snappy";
@@ -56,6 +60,8 @@ const UNITS: readonly Unit[] = [
 export interface BuildOptions {
   /** A target triple. @default This machine's */
   readonly target?: string;
+  /** The addon must load on the oldest distribution that releases support. @default false */
+  readonly isPortable?: boolean;
   /** Receives a line of progress at a time. */
   readonly report: (line: string) => void;
   readonly signal?: AbortSignal;
@@ -72,18 +78,47 @@ async function output(command: readonly string[], options: Deno.CommandOptions):
 }
 
 /** Returns the command of the first compiler that produces code for the target's processor. */
-async function findCompiler(target: string): Promise<string[]> {
+async function findCompiler(target: string, isPortable: boolean): Promise<string[]> {
   const [processor, , system] = target.split("-");
   if (system !== "linux") throw new Error("The engine can only be built for Linux");
   const chosen = Deno.env.get("CXX")?.trim();
-  const names = chosen ? [chosen] : ["c++", "g++", "clang++", `${processor}-linux-gnu-g++`];
+  const usual = [...COMPILERS, `${processor}-linux-gnu-g++`];
+  const conda = `${processor}-conda-linux-gnu-g++`;
+  const names = chosen ? [chosen] : isPortable ? [conda, ...usual] : [...usual, conda];
   for (const command of names.map((name) => name.split(/\s+/))) {
     const machine = await output([...command, "-dumpmachine"], {}).catch(() => "");
     if (machine.startsWith(`${processor}-`)) return command;
   }
-  throw new Error(
-    `Found no C++ compiler for ${processor} (tried ${names.join(", ")}); install g++, or set CXX`,
-  );
+  const suffix = target === Deno.build.target ? "" : `-${processor!.replace("_", "-")}-linux-gnu`;
+  const remedy = isPortable ? portableRemedy(target) : `install g++${suffix}, or set CXX`;
+  throw new Error(`Found no C++ compiler for ${processor} (tried ${names.join(", ")}); ${remedy}`);
+}
+
+function portableRemedy(target: string): string {
+  const platform = target.startsWith("x86_64") ? "linux-64" : "linux-aarch64";
+  return `run "micromamba create -p DIR -c conda-forge gxx_impl_${platform} ` +
+    `sysroot_${platform}=${RELEASE_BASELINE.GLIBC}", and add DIR/bin to PATH`;
+}
+
+/** Returns why an addon cannot go into a release. */
+function portabilityError(path: string, target: string): string | undefined {
+  const missing = missingVersions(Deno.readFileSync(path), RELEASE_BASELINE);
+  if (missing.length === 0) return undefined;
+  return `A release must load on glibc ${RELEASE_BASELINE.GLIBC}, but its engine would need ` +
+    `${missing.join(", ")}; ${portableRemedy(target)}`;
+}
+
+/** Returns the linker flags for conda-forge's GCC, whose C++ library is newer than that of the distributions. */
+async function condaLinkFlags(compiler: readonly string[], cwd: string): Promise<string[]> {
+  if (!(await output([...compiler, "-dumpmachine"], {})).includes("-conda-")) return [];
+  // Unlike the built-in specs, the installed ones make the addon search the compiler's directory for libraries.
+  Deno.writeTextFileSync(`${cwd}/builtin.specs`, await output([...compiler, "-dumpspecs"], {}));
+  return [
+    "-specs=builtin.specs",
+    "-static-libstdc++",
+    "-static-libgcc",
+    "-Wl,--exclude-libs,ALL,-Bsymbolic,--strip-debug",
+  ];
 }
 
 /** Writes the patched sources into `dir`. @returns The flags that find their headers. */
@@ -103,15 +138,16 @@ function prepare(dir: string): string[] {
 
 /** Loads an addon in another process, because a damaged one can crash it. @returns Why that fails. */
 async function loadError(path: string, target: string): Promise<string | undefined> {
-  // A compiled executable runs no scripts, and its addon was checked when it was compiled.
-  if (target !== Deno.build.target || Deno.build.standalone) return undefined;
+  if (target !== Deno.build.target) return undefined;
   const script = `import process from "node:process";
     try { process.dlopen({ exports: {} }, Deno.args[0]); }
     catch (error) { console.error(error.message); Deno.exit(1); }`;
-  const args = ["eval", "--no-config", script, path];
+  // A compiled executable runs no scripts, but its `version` command loads the addon.
+  const args = Deno.build.standalone ? ["version"] : ["eval", "--no-config", script, path];
   const { success, signal, stderr } = await new Deno.Command(Deno.execPath(), { args, cwd: "/" })
     .output();
-  return success ? undefined : signal ?? new TextDecoder().decode(stderr).trim();
+  const text = new TextDecoder().decode(stderr).trim();
+  return success && !(Deno.build.standalone && text !== "") ? undefined : signal ?? text;
 }
 
 /**
@@ -123,8 +159,13 @@ async function loadError(path: string, target: string): Promise<string | undefin
 export async function buildAddon(options: BuildOptions): Promise<string> {
   const { target = Deno.build.target, report, signal = new AbortController().signal } = options;
   const path = builtAddonPath(target);
-  if (existsSync(path) && await loadError(path, target) === undefined) return path;
-  const compiler = await findCompiler(target);
+  const { isPortable = false } = options;
+  const isSuitable = existsSync(path) && !(isPortable && portabilityError(path, target));
+  if (isSuitable && await loadError(path, target) === undefined) return path;
+  if (!hasEngineSources()) {
+    throw new Error(`This installation lacks the engine's sources; ${PACKAGE_REMEDY}`);
+  }
+  const compiler = await findCompiler(target, isPortable);
   const cwd = Deno.makeTempDirSync({ prefix: "pegasus-engine-" });
   const part = `${path}.${Deno.pid}.part`;
   try {
@@ -141,7 +182,10 @@ export async function buildAddon(options: BuildOptions): Promise<string> {
     });
     // The library is never unloaded, because its threads outlive the workers that use it.
     const link = ["-shared", "-pthread", `-Wl,-z,nodelete,-soname,${sonameOf(path)}`, "-o", part];
+    link.push(...await condaLinkFlags(compiler, cwd));
     await output([...compiler, ...link, ...objects.sort()], { cwd, signal });
+    const refusal = isPortable ? portabilityError(part, target) : undefined;
+    if (refusal !== undefined) throw new Error(refusal);
     using file = Deno.openSync(part);
     file.syncSync();
     Deno.renameSync(part, path);
@@ -159,9 +203,9 @@ export async function buildAddon(options: BuildOptions): Promise<string> {
  *
  * @returns Its path, or `undefined` after a warning.
  */
-export async function buildAddonIfPossible(target?: string): Promise<string | undefined> {
+export async function buildAddonIfPossible(): Promise<string | undefined> {
   try {
-    return await buildAddon({ target: target ?? Deno.build.target, report: console.error });
+    return await buildAddon({ report: console.error });
   } catch (error) {
     console.error(`Warning: ${messageOf(error)}\nContinuing with ${PUBLISHED_ADDON}.`);
     return undefined;

@@ -10,22 +10,14 @@ export type Sources = ReadonlyMap<string, string>;
 /** The line of the patch that names the sources for which it was written. */
 const SOURCES_HASH = /^Sources: sha256 ([0-9a-f]{64})$/m;
 
-/** @throws {Error} If the package was installed without its sources. */
+/** Returns the C++ files of the package. */
 export function readSources(packageDir: string): Sources {
-  try {
-    const names = readdirSync(`${packageDir}/deps`, { recursive: true, encoding: "utf8" });
-    const paths = ["binding.cc", ...names.map((name) => `deps/${name}`)];
-    return new Map(
-      paths.filter((path) => /\.(cc|h)$/.test(path)).sort()
-        .map((path) => [path, Deno.readTextFileSync(`${packageDir}/${path}`)]),
-    );
-  } catch (error) {
-    if ((error as { readonly code?: unknown }).code !== "ENOENT") throw error;
-    throw new Error(
-      "This installation lacks the engine's sources; build its executable or image again, " +
-        "on a machine with a C++ compiler",
-    );
-  }
+  const names = readdirSync(`${packageDir}/deps`, { recursive: true, encoding: "utf8" });
+  const paths = ["binding.cc", ...names.map((name) => `deps/${name}`)];
+  return new Map(
+    paths.filter((path) => /\.(cc|h)$/.test(path)).sort()
+      .map((path) => [path, Deno.readTextFileSync(`${packageDir}/${path}`)]),
+  );
 }
 
 /** @throws {Error} If the patch was written for other sources, or does not apply exactly. */

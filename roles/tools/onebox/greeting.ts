@@ -5,7 +5,7 @@ import type { Probe } from "./probe.ts";
 import { selfName } from "./processes.ts";
 import { frontHint } from "./redis_front.ts";
 import { loginHint, securedAs, shellFlags, shellWord } from "./secured.ts";
-import { ADDON_REMEDY, PUBLISHED_ADDON } from "../../../storage/leveldb/addon/built_addon.ts";
+import { addonRemedy } from "../../../storage/leveldb/addon/built_addon.ts";
 
 /** Where a browser finds the dashboard; "" if the servers do not answer HTTP. */
 export async function dashboardOf(probe: Probe, cluster: LocalCluster): Promise<string> {
@@ -18,7 +18,10 @@ export async function dashboardOf(probe: Probe, cluster: LocalCluster): Promise<
 /** Says so if the servers lack the built storage engine. A start does not fail for want of this note. */
 export async function printAddonNote(probe: Probe): Promise<void> {
   if (!await probe.usesPublishedAddon().catch(() => false)) return;
-  console.error(`Note: the servers use ${PUBLISHED_ADDON}.\nTo change that, ${ADDON_REMEDY}.`);
+  console.error(
+    "Note: the servers use the published LevelDB addon, which is fine for a trial; " +
+      `for production, ${addonRemedy(selfName())}.`,
+  );
 }
 
 /** The text. */

@@ -6,7 +6,7 @@ import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
 import { refuseWords, runCommand } from "../../process/command_line.ts";
 import { V8_FLAGS } from "../../process/runtime_flags.ts";
-import { buildAddonIfPossible } from "../engine/build.ts";
+import { buildAddon, buildAddonIfPossible } from "../engine/build.ts";
 import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
 import { TARGETS, unusedIn } from "./targets.ts";
 import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
@@ -81,20 +81,33 @@ function compilerArgs(root: string, target: string, output: string, addon?: stri
   ];
 }
 
+/** An executable for another processor is not tried here, so it lacks the engine only on request. */
+async function addonFor(target: string): Promise<string | undefined> {
+  if (target === Deno.build.target) return await buildAddonIfPossible();
+  if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") return undefined;
+  return await buildAddon({ target, report: console.error });
+}
+
 /**
  * Compiles the program in `root`.
  *
  * @param root Absolute path of the project; its packages must be installed.
  * @param output Absolute path of the executable.
+ * @param addon The engine to include. By default, it is built.
  * @throws {Error} If it cannot be compiled or does not start; with what the compiler said.
  */
-export async function compile(root: string, target: string, output: string): Promise<void> {
+export async function compile(
+  root: string,
+  target: string,
+  output: string,
+  addon?: string,
+): Promise<void> {
   const stub = Deno.env.get("DENORT_BIN");
   if (stub !== undefined) checkStub(stub, target);
   createDirectory(dirname(output));
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
-  const addon = await buildAddonIfPossible(target);
+  addon ??= await addonFor(target);
   const compiler = [Deno.execPath(), ...compilerArgs(root, target, part, addon)];
   await withCommit(root, () => run(compiler, { cwd: root, env }, (said) => explain(said, target)));
   if (target === Deno.build.target) {

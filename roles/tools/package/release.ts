@@ -9,6 +9,7 @@ import { compile, isTarget } from "./compile.ts";
 import { buildPackage } from "./npm.ts";
 import { ROOT, run, sha256, withCommit } from "./steps.ts";
 import { createDirectory, replaceFile, syncPath } from "../../../storage/fs/durable_file.ts";
+import { buildAddon } from "../engine/build.ts";
 
 /** What the Dockerfile copies, and the file itself. */
 const IMAGE_PARTS = [
@@ -29,7 +30,8 @@ async function release(root: string, targets: readonly string[], dir: string): P
   const names: string[] = [];
   for (const target of targets) {
     const name = `pegasus-${VERSION}-${target}`;
-    await compile(root, target, `${dir}/${name}`);
+    const addon = await buildAddon({ target, isPortable: true, report: console.error });
+    await compile(root, target, `${dir}/${name}`, addon);
     names.push(name);
   }
   names.push((await buildPackage(root, dir)).slice(dir.length + 1), await packImage(root, dir));

@@ -7,8 +7,8 @@ import { normalize } from "node:path";
 import { text, type Values } from "../../../src/config/field.ts";
 import { loadSettings } from "../../../src/config/load.ts";
 import {
-  ADDON_REMEDY,
   builtAddonPath,
+  PACKAGE_REMEDY,
   PUBLISHED_ADDON,
 } from "../../../storage/leveldb/addon/built_addon.ts";
 import { pack } from "../package/pack.ts";
@@ -222,7 +222,7 @@ async function writeExecutable(target: string, given: string): Promise<void> {
     return await pack(ROOT, target);
   }
   if (given === "" && !existsSync(builtAddonPath())) {
-    console.error(`Warning: this executable has only ${PUBLISHED_ADDON}; ${ADDON_REMEDY}.`);
+    console.error(`Warning: this executable has only ${PUBLISHED_ADDON}; ${PACKAGE_REMEDY}.`);
   }
   Deno.copyFileSync(source, `${target}.part`);
   Deno.chmodSync(`${target}.part`, 0o755);

@@ -2,6 +2,7 @@
 // build of another version is never loaded. docs/internals/storage.md, "The two addons".
 
 import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -48,6 +49,29 @@ export function builtAddonPath(target: string = Deno.build.target): string {
 export const PUBLISHED_ADDON =
   "the published LevelDB addon, which is slower beyond memory and does not verify every read";
 
-/** Tells how to get the built addon. */
-export const ADDON_REMEDY =
-  'install g++ and run "pegasus engine" ("deno task engine" in a checkout), or build the executable again';
+/** The C++ compilers that a build tries, unless `CXX` names one. */
+export const COMPILERS: readonly string[] = ["c++", "g++", "clang++"];
+
+/** The remedy for executables and images, which cannot build their own engine. */
+export const PACKAGE_REMEDY =
+  "use a release, or build this executable again with g++ on a distribution no newer than this one";
+
+/** Whether this installation has LevelDB's sources. */
+export function hasEngineSources(): boolean {
+  return !Deno.build.standalone &&
+    existsSync(new URL("deps", import.meta.resolve("classic-level")));
+}
+
+/** Tells how this installation gets the built addon on this machine. @param program How the user runs this program, if known */
+export function addonRemedy(program?: string): string {
+  if (Deno.build.os !== "linux") return "use Linux or the container image";
+  if (!hasEngineSources()) return PACKAGE_REMEDY;
+  // Without this permission, the search would prompt on a terminal.
+  const maySearch = Deno.permissions.querySync({ name: "read" }).state === "granted";
+  const hasCompiler = Deno.env.has("CXX") || maySearch && (Deno.env.get("PATH") ?? "").split(":")
+        .some((dir) => COMPILERS.some((name) => existsSync(`${dir}/${name}`)));
+  const command = program === undefined
+    ? '"pegasus engine" ("deno task engine" in a checkout)'
+    : `"${program} engine"`;
+  return `${hasCompiler ? "" : "install g++ and "}run ${command}`;
+}

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { unmet } from "../../support/requirements.ts";
+import { existsSync } from "node:fs";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const STUB_SCRIPT = Deno.env.get("DENORT_STUB") ?? `${ROOT}/../shared/bin/denort-stub`;
@@ -44,6 +45,8 @@ async function build(
   env: Record<string, string>,
 ): Promise<Said> {
   const parts = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage"];
+  // The checkout's engine is reused. install_test.ts builds one from nothing.
+  if (existsSync(`${ROOT}/dist/engine`)) parts.push("dist/engine");
   const copied = await run(["cp", "-r", "--parents", ...parts, dir], {
     cwd: ROOT,
   });
@@ -103,6 +106,17 @@ Deno.test("the compiled executable runs every role with nothing beside it", asyn
   assert.equal(compiled.code, 0, compiled.err);
   // The onebox looks at its processes with this one.
   await tryOut(places, ["cat"]);
+});
+
+Deno.test("the pinned Deno compiles the program", async () => {
+  const places = makePlaces();
+  // Deno itself stands in for its runtime stub, so the result is not the program and cannot be run as one.
+  const env = { NO_COLOR: "1", DENORT_BIN: Deno.execPath() };
+  const { code, err } = await build(places.build, "compile", [Deno.execPath()], env);
+  assert(code === 0 || err.includes("The executable does not start"), err);
+  const { size } = Deno.statSync(`${places.build}/dist/pegasus${code === 0 ? "" : ".part"}`);
+  assert(size > Deno.statSync(Deno.execPath()).size);
+  Deno.removeSync(places.dir, { recursive: true });
 });
 
 Deno.test("the self-extracting file runs every role with nothing beside it", async () => {

@@ -40,6 +40,21 @@ if ! id pegasus > /dev/null 2>&1 && getent passwd $uid > /dev/null; then
   exit 1
 fi
 
+add_user pegasus --uid $uid -K SYS_UID_MAX=$uid
+
+# An executable that does not run here must not replace one that does. It warns by itself if its storage engine does not load.
+trial=$(mktemp -d /var/lib/pegasus-trial.XXXXXX)
+candidate=/usr/local/bin/.pegasus.trial
+trap 'rm -rf "$trial" $candidate' EXIT
+install -m 755 pegasus $candidate
+chown pegasus "$trial"
+if ! (cd "$trial" && runuser -u pegasus -- env PEGASUS_HOME="$trial" $candidate --version < /dev/null); then
+  echo "The executable does not run on this machine ($(uname -m)), so it was not installed. Build one for this machine, and" \
+    'pass it to "pegasus init --executable".' >&2
+  exit 1
+fi
+rm -rf "$trial" $candidate
+
 if [ -d zookeeper ]; then
   if [ ! -f /usr/share/java/zookeeper.jar ] || [ ! -f /usr/share/java/slf4j-simple.jar ] || [ ! -x /usr/bin/java ]; then
     if ! command -v apt-get > /dev/null; then
@@ -64,7 +79,6 @@ if [ -d zookeeper ]; then
   replace_file pegasus-zookeeper 600 /var/lib/pegasus-zookeeper zookeeper/myid
 fi
 
-add_user pegasus --uid $uid -K SYS_UID_MAX=$uid
 replace_file root 755 /usr/local/bin pegasus
 install -d -m 755 /etc/pegasus
 for file in etc/*; do
