@@ -2,11 +2,11 @@
 # storage engine; the second holds only the runtime files, and runs as an unprivileged user.
 #
 #   docker build -t pegasus .        # or: docker build -t pegasus - < dist/pegasus-VERSION-image.tar.gz
-#   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --http=0.0.0.0:34900
+#   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --advertise=127.0.0.1:34601 --http=0.0.0.0:34900
 #
 # A replica server has a port per shard: --listen=HOST:34801 --shard-port=34802 selects the ones exposed below.
 # Data is below /data. Give servers PEGASUS_HTTP=0.0.0.0:34900: the health check queries that
-# address, or 127.0.0.1:34900 without the variable. For a trial cluster, see docs/deploy/compose.yaml.
+# address, or 127.0.0.1:34900 without the variable. For a trial cluster, see docs/operate/deploy-docker.md.
 
 FROM node:20-bookworm-slim AS build
 WORKDIR /app
@@ -18,7 +18,10 @@ COPY src src
 COPY storage storage
 COPY roles roles
 # Test tools and the sources of native addons are left out.
-RUN deno install --frozen --entrypoint roles/main.ts \
+RUN deno install --frozen \
+  && deno remove fast-check ioredis node-zookeeper-client playwright-core \
+  && rm -rf node_modules \
+  && deno install --frozen --entrypoint roles/main.ts \
   && deno run --no-prompt --cached-only -A roles/main.ts engine \
   && rm -rf node_modules/.deno/classic-level@*/node_modules/classic-level/deps /deno/npm \
   && deno run --no-prompt --cached-only -A roles/main.ts --version
@@ -32,17 +35,15 @@ RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin --home-dir /d
 COPY --from=build /usr/local/bin/deno-runtime /usr/local/bin/deno
 COPY --from=build /deno /deno
 COPY --from=build /app /app
-RUN printf '%s\n' '#!/bin/sh' \
-  'exec deno run --quiet --no-prompt --cached-only --allow-all /app/roles/main.ts "$@"' \
-  > /usr/local/bin/pegasus && chmod 755 /usr/local/bin/pegasus
+RUN install -m 755 /app/roles/tools/package/image.sh /usr/local/bin/pegasus
 ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1 OTEL_EXPORTER_OTLP_TIMEOUT=2000
 USER pegasus
 # Relative defaults such as data/replica are then below /data.
 WORKDIR /
 VOLUME /data
-EXPOSE 34601 34801 34802 34803 34804 34805 34806 34807 34808 34900
+EXPOSE 34601 34801 34802 34803 34804 34805 34806 34807 34808 34900 34901 6379
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
-  CMD ["pegasus", "health"]
+  CMD if [ -f /data/onebox/onebox.json ]; then pegasus onebox status; else pegasus health; fi
 ENTRYPOINT ["pegasus"]
 CMD ["--help"]

@@ -176,6 +176,9 @@ function warnOfExposure(
   const server = serverOf(role, settings);
   const http = { listen, hasToken: adminTokenFile !== "" };
   const found = exposures(security, server.listen, http);
+  if (settings.process.httpTrustRemote && security.auth !== "required") {
+    found.push(`Anyone who can reach HTTP at ${listen} is an administrator (--http-trust-remote)`);
+  }
   found.push(
     ...[adminTokenFile, clusterSecretFile, alternateSecretFile, tlsKey, kerberosKeytab].map(
       looseMode,
@@ -214,7 +217,8 @@ async function openHttp(
   }
   const logger = log.logger(`${role}.http`);
   const identity = { role, cluster: clusterOf(role, settings), version: VERSION };
-  const http = await startHttp({ ...parts, ...identity, listen, adminToken, logger });
+  const access = { adminToken, trustsRemote: settings.process.httpTrustRemote };
+  const http = await startHttp({ ...parts, ...identity, ...access, listen, logger });
   logger.info("HTTP server started", { address: http.address, readOnly: adminToken === "" });
   return http;
 }

@@ -70,6 +70,11 @@ export const PROCESS = group("Process", EVERY, {
     doc: "File that contains the token for changes and profiling over HTTP; if empty, those " +
       "endpoints are disabled",
   }),
+  httpTrustRemote: bool({
+    default: false,
+    doc: "Unless authentication is required, let other machines use the dashboard and the admin " +
+      "API without the admin token; for a container whose ports are published on loopback",
+  }),
   thrift: bool({
     default: false,
     doc: "Also serve Apache Pegasus clients on the same port (docs/develop/pegasus-clients.md)",

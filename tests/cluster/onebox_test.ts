@@ -311,3 +311,23 @@ Deno.test("onebox starts again with an excluded server", async () => {
     await cluster.table("temp").set("h", "s", "v");
   });
 });
+
+Deno.test("A onebox is found from another directory, and stops when its command is killed", async () => {
+  await inPlace(async (place) => {
+    const child = place.command("start", ...SMALL.slice(1), "--dir", place.dir).spawn();
+    await waitFor("the start", () => {
+      const state = readState(place.dir);
+      return state !== undefined && !state.isUnserved;
+    });
+    const port = readState(place.dir)!.servers[0]!.address.split(":")[1];
+    for (const words of [["stop"], ["start", "--detach", `--port-base=${port}`]]) {
+      const { code, err } = await place.onebox(...words);
+      assert.equal(code, 1);
+      assertNames(err, `onebox stop --dir '${place.dir}'`);
+    }
+    assert.equal(place.servers().length, 2);
+    child.kill("SIGKILL");
+    await child.output();
+    await waitFor("the servers to stop", () => place.servers().length === 0);
+  }, "a box");
+});

@@ -50,10 +50,12 @@ interface Session {
 export class Gate {
   readonly #login: HttpLogin;
   readonly #audit: (ask: HttpAsk) => void;
+  readonly #trustsRemote: boolean;
   readonly #sessions = new Map<string, Session>();
 
-  constructor(login: HttpLogin, audit: (ask: HttpAsk) => void) {
+  constructor(login: HttpLogin, audit: (ask: HttpAsk) => void, trustsRemote: boolean = false) {
     this.#login = login;
+    this.#trustsRemote = trustsRemote;
     this.#audit = audit;
   }
 
@@ -82,7 +84,8 @@ export class Gate {
     const session = authorization === "" ? this.#sessionOf(visit) : undefined;
     const who = session && this.#guestOf(session, visit).who();
     if (who !== undefined && typeof who !== "string") return who;
-    const isMisled = isOfThisMachine(visit) && !isAtHome(visit.url.hostname);
+    const isMisled = (this.#trustsRemote || isOfThisMachine(visit)) &&
+      !isAtHome(visit.url.hostname);
     return isMisled && this.#login.isUnproven(authorization) ? MISLED : undefined;
   }
 
@@ -134,7 +137,7 @@ export class Gate {
 
   /** A caller that shows nothing: without authentication this machine's users may do everything. */
   #unasked(visit: Visit): Guest | Answer {
-    const isHere = isDirect(visit) && isAtHome(visit.url.hostname);
+    const isHere = (this.#trustsRemote || isDirect(visit)) && isAtHome(visit.url.hostname);
     if (this.#login.isOpen && isHere) {
       return { key: "here", from: fromOf(visit), csrfToken: "", who: () => TRUSTED };
     }

@@ -26,6 +26,8 @@ export interface HttpOptions {
   readonly adminToken: string;
   /** Whether callers have to log in. @default they need not */
   readonly auth?: AuthMode;
+  /** The setting `http-trust-remote`. @default false */
+  readonly trustsRemote?: boolean;
   /** Who there is. */
   readonly book?: AccessBook;
   readonly role: string;
@@ -82,7 +84,7 @@ export async function startHttp(options: HttpOptions): Promise<HttpSide> {
   const login = new HttpLogin(adminToken, options.auth, options.book);
   const keep = httpAudit(audit);
   const router = new Router(login, keep);
-  const gate = new Gate(login, keep);
+  const gate = new Gate(login, keep, options.trustsRemote);
   const areas = new Map<string, Area>();
   const runningMax = new Map<string, number>();
   let readiness: Readiness = () => "The server is starting";

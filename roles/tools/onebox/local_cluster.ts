@@ -33,6 +33,10 @@ export interface LocalClusterOptions {
   readonly moreDirs?: (name: string) => readonly string[];
   /** Absolute command and its words that a server is started by, as "ip netns exec"; it must become the server. @default none */
   readonly through?: (name: string) => readonly string[];
+  /** Meta and replica servers listen on all interfaces, but keep their loopback addresses as names. @default false */
+  readonly isExposed?: boolean;
+  /** The servers stop when this process exits, even if it is killed. @default false */
+  readonly isAttached?: boolean;
   /** The main module that servers run. @default this program */
   readonly main?: string;
   /** Takes a line for people when something takes long. @default no line is shown */
@@ -54,6 +58,8 @@ export class LocalCluster {
   readonly #moreDirs: (name: string) => readonly string[];
   readonly #through: (name: string) => readonly string[];
   readonly #main: string | undefined;
+  readonly #isExposed: boolean;
+  readonly #isAttached: boolean;
   readonly #flags: Flags;
   readonly #note: (line: string) => void;
   /** Process ids of servers that are about to end: the state has forgotten them. */
@@ -70,6 +76,8 @@ export class LocalCluster {
     this.#moreDirs = options.moreDirs ?? (() => []);
     this.#through = options.through ?? (() => []);
     this.#main = options.main;
+    this.#isExposed = options.isExposed ?? false;
+    this.#isAttached = options.isAttached ?? false;
     this.#note = options.note ?? (() => {});
     this.#flags = { meta: [], replica: [], redis: [], ...options.flags };
   }
@@ -163,11 +171,10 @@ export class LocalCluster {
     const paths = pathsOf(this.dir, name);
     const flags = [
       `--cluster=${this.cluster}`,
-      `--listen=${entry.address}`,
+      ...this.#addressFlags(entry),
       entry.role === "redis"
         ? `--config=${paths.dataDir}/${FRONT_SETTINGS}`
         : `--data-dir=${this.#dataDirs(entry).join(",")}`,
-      ...(entry.http === undefined ? [] : [`--http=${entry.http}`]),
       ...(entry.role === "meta" ? this.#storeFlags() : [`--meta=${this.metas.join(",")}`]),
       ...this.#flags[entry.role],
       ...this.#flagsOf(name),
@@ -176,7 +183,12 @@ export class LocalCluster {
     const { pid, outputStart, hasExited } = await launch(
       paths,
       [entry.role, ...flags],
-      { env: this.#envOf(name), through: this.#through(name), main: this.#main },
+      {
+        env: this.#envOf(name),
+        through: this.#through(name),
+        main: this.#main,
+        isAttached: this.#isAttached,
+      },
       (pid) => this.#update(name, { pid }),
     );
     this.#children.set(pid, hasExited);
@@ -188,6 +200,7 @@ export class LocalCluster {
       return address !== undefined || gone || isGivenUp();
     }, START_MS);
     if (address !== undefined) {
+      if (entry.role !== "redis") address = reachable(address);
       this.#update(name, { address });
       if (entry.role === "replica") spread(pid, this.replicas.indexOf(address));
       return;
@@ -252,6 +265,18 @@ export class LocalCluster {
     }
   }
 
+  #addressFlags({ role, address, http }: ServerEntry): string[] {
+    const isExposed = this.#isExposed && role !== "redis";
+    const bound = (name: string): string => isExposed ? name.replace(/^.*:/, "0.0.0.0:") : name;
+    const listen = bound(address);
+    return [
+      `--listen=${listen}`,
+      ...(listen.startsWith("0.0.0.0:") ? [`--advertise=${reachable(listen)}`] : []),
+      ...(http === undefined ? [] : [`--http=${bound(http)}`]),
+      ...(isExposed && role === "meta" ? ["--http-trust-remote=true"] : []),
+    ];
+  }
+
   /** Of a replica server a list. */
   #dataDirs({ name, role }: ServerEntry): string[] {
     const { dataDir } = pathsOf(this.dir, name);
@@ -285,4 +310,9 @@ export class LocalCluster {
 export function readyAddress(output: string): string | undefined {
   const text = /^pegasus \w+ ready at (\S+)\n/m.exec(output)?.[1];
   return text ?? /^\{"ready":"\w+","address":"([^"]+)"\}\n/m.exec(output)?.[1];
+}
+
+/** Returns the address at which this machine reaches a listener. */
+export function reachable(listen: string): string {
+  return listen.replace(/^0\.0\.0\.0:/, "127.0.0.1:");
 }

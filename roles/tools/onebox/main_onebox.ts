@@ -15,10 +15,11 @@ import { dashboardOf, greeting, printAddonNote } from "./greeting.ts";
 import { Probe } from "./probe.ts";
 import { recoverStore, waitForServers } from "./recover.ts";
 import { ensureAdmin, ownDial, secure, securityFlags } from "./secured.ts";
-import { addOwnStore, storeFlags } from "./own_store.ts";
+import { addOwnStore, hasSetting, storeFlags } from "./own_store.ts";
 import { nameOf, readState, type ServerEntry } from "./state.ts";
 import { createFrontTables, writeFrontSettings } from "./redis_front.ts";
 import { type Foreground, INTERRUPTED, runForeground } from "./supervise.ts";
+import { runningElsewhere } from "./elsewhere.ts";
 
 interface Command {
   readonly brief: string;
@@ -120,7 +121,7 @@ function oneboxHelp(): string {
 }
 
 /** @throws {Error} If the directory has another cluster than the one that the command names. */
-function clusterAt(options: Options): LocalCluster {
+function clusterAt(options: Options, isAttached: boolean = false): LocalCluster {
   const state = readState(options.dir);
   const name = state === undefined ? options.cluster : state.cluster ?? FLAGS.cluster.default;
   if (options.given.has("cluster") && options.cluster !== name) {
@@ -131,13 +132,17 @@ function clusterAt(options: Options): LocalCluster {
   }
   const flags = options.config === "" ? [] : [`--config=${options.config}`];
   flags.push(`--thrift=${options.thrift}`);
+  const isExposed = options.listen !== FLAGS.listen.default;
+  const shards = `--shards=${isExposed ? 1 : options.shards}`;
   return new LocalCluster({
+    isExposed,
+    isAttached,
     dir: options.dir,
     cluster: name,
     flags: {
       meta: flags,
       // Without the flag it is what the file says, or the server's own choice.
-      replica: options.given.has("shards") ? [...flags, `--shards=${options.shards}`] : flags,
+      replica: isExposed || options.given.has("shards") ? [...flags, shards] : flags,
     },
     flagsOf: (name) => [
       ...securityFlags(options.dir, name),
@@ -151,7 +156,8 @@ function clusterAt(options: Options): LocalCluster {
 /** The cluster of an existing onebox. @throws {Error} If there is none. */
 function existing(options: Options): LocalCluster {
   if (readState(options.dir) !== undefined) return clusterAt(options);
-  throw new Error(`There is no onebox in "${options.dir}": start one with "onebox start"`);
+  const others = options.given.has("dir") ? "" : runningElsewhere();
+  throw new Error(`There is no onebox in "${options.dir}": start one with "onebox start"${others}`);
 }
 
 /** A command that holds the lock of the directory while it runs. */
@@ -171,8 +177,13 @@ async function start(options: Options): Promise<number> {
   {
     using _lock = await lockDirectory(options.dir, "start");
     removeUnserved(options.dir);
-    const cluster = clusterAt(options);
+    const cluster = clusterAt(options, !options.detach);
     refuseRunning(cluster);
+    if (hasSetting(options.config, "listen")) {
+      console.error(
+        'Warning: a onebox ignores "listen" in its --config file; use --listen and --port-base',
+      );
+    }
     const before = cluster.state.servers;
     foreground = runForeground(cluster);
     try {
@@ -246,7 +257,10 @@ async function stop(options: Options): Promise<number> {
   const cluster = existing(options);
   const running = cluster.running();
   await cluster.stopAll();
-  const text = running.length === 0 ? "Nothing was running" : `Stopped ${running.join(", ")}`;
+  const others = running.length > 0 || options.given.has("dir") ? "" : runningElsewhere();
+  const text = running.length === 0
+    ? `Nothing was running${others}`
+    : `Stopped ${running.join(", ")}`;
   tell(options, text, describe(cluster));
   return 0;
 }

@@ -3,6 +3,7 @@
 import {
   type AnySetting,
   bool,
+  choice,
   hostPort,
   int,
   type Parsed,
@@ -30,6 +31,11 @@ export const FLAGS = {
     max: 65_000,
     doc: "Port of the first meta server; replica servers start 200 above it, and each server's " +
       "HTTP port is 300 above its own; 0 picks free ports",
+  }),
+  listen: choice(["127.0.0.1", "0.0.0.0"], {
+    default: "127.0.0.1",
+    doc: "Interface of the meta and replica servers; 0.0.0.0 is for a container whose ports are " +
+      "published on 127.0.0.1 with the same numbers, and gives each server one shard",
   }),
   config: path({ default: "", doc: "TOML file with settings for all servers" }),
   auth: bool({
@@ -65,6 +71,7 @@ export interface Options {
   readonly metas: number;
   readonly coordinator: string;
   readonly portBase: number;
+  readonly listen: string;
   /** Absolute path, or "". */
   readonly config: string;
   readonly thrift: boolean;
@@ -80,7 +87,7 @@ export interface Options {
 }
 
 /** Flags that servers are started with. */
-const FOR_SERVERS = ["config", "thrift", "shards"] as const;
+const FOR_SERVERS = ["config", "thrift", "shards", "listen"] as const;
 
 /** The flags for servers that were given, as text. */
 export function forServers({ given, ...options }: Options): Record<string, string> {
@@ -108,6 +115,9 @@ export function readOptions(given: ReadonlyMap<string, string>, problems: string
     else {problems.push(
         `Invalid value for --${name}: got "${written}", expected ${parsed.expected}`,
       );}
+  }
+  if (values["listen"] === "0.0.0.0" && Number(values["shards"]) > 1) {
+    problems.push("--listen 0.0.0.0 allows only one shard, because the others have no fixed ports");
   }
   const portBase = values["port-base"];
   const dir = realPath(String(values["dir"]));

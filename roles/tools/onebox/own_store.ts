@@ -64,7 +64,8 @@ export function removeEmptyStore(dir: string): string {
   return "";
 }
 
-function hasSetting(config: string, key: string): boolean {
+/** Whether the file of `--config` has a setting. */
+export function hasSetting(config: string, key: string): boolean {
   try {
     return config !== "" && key in readToml(readText(config));
   } catch {

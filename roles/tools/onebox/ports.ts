@@ -4,6 +4,7 @@
 import { probe } from "../../../src/rpc/tcp_transport.ts";
 import type { ServerEntry } from "./state.ts";
 import { waitFor } from "./processes.ts";
+import { runningElsewhere } from "./elsewhere.ts";
 
 /** How long an address may stay taken, and who asks. */
 export interface Patience {
@@ -56,7 +57,8 @@ async function awaitPort(name: string, address: string, patience: Patience): Pro
     ? "a connection has that port, and no program listens there; stop the program it belongs to"
     : "stop the program that listens there";
   throw new Error(
-    `Cannot start "${name}": ${address} is in use; ${holder}, or choose another --dir and --port-base`,
+    `Cannot start "${name}": ${address} is in use; ${holder}, or choose another --dir and --port-base` +
+      runningElsewhere(address),
   );
 }
 

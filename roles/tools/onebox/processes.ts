@@ -38,9 +38,11 @@ const APPEAR_MS = 5000;
 
 /**
  * Becomes the server when it reads a line. The starting command writes that once the process id is recorded; if the
- * command ends before, by whatever signal, there is nothing to read and no server.
+ * command ends before, by whatever signal, there is nothing to read and no server. The line "attached" also leaves a
+ * watcher in the server's process group, which signals that group when the pipe closes.
  */
-const GATE = 'read -r _ && exec "$0" "$@" </dev/null';
+const GATE = "read -r mode || exit; exec 3<&0 </dev/null; " +
+  `[ "$mode" != attached ] || { /bin/sh -c 'read -r _; kill 0' <&3 & }; exec "$0" "$@" 3<&-`;
 
 /** Set by the self-extracting file (roles/tools/package/pack.ts): its own path. */
 const PACKAGE_VARIABLE = "PEGASUS_PACKAGE";
@@ -88,6 +90,8 @@ export async function launch(
     readonly env?: Readonly<Record<string, string>>;
     readonly through?: readonly string[];
     readonly main?: string | undefined;
+    /** The server stops when this process exits. */
+    readonly isAttached?: boolean;
   },
   record: (pid: number) => void,
 ): Promise<{ pid: number; outputStart: number; hasExited: () => boolean }> {
@@ -112,20 +116,27 @@ export async function launch(
       env: { ...serverEnvironment(args[0]!), ...how.env },
     });
     let hasExited = false;
-    child.once("exit", () => hasExited = true);
+    child.once("exit", () => {
+      hasExited = true;
+      child.stdin?.destroy();
+    });
     const spawned = new Promise<void>((resolve, reject) => {
       child.once("spawn", resolve);
       child.once("error", reject);
     });
+    let keepsPipe = false;
     try {
       if (child.pid !== undefined) record(child.pid);
       await spawned;
       // It may have been killed already; the wait for the server tells that.
       await new Promise<void>((resolve) => {
-        child.stdin!.once("error", () => resolve()).end("\n", () => resolve());
+        const input = child.stdin!.once("error", () => resolve());
+        if (how.isAttached) input.write("attached\n", () => resolve());
+        else input.end("\n", () => resolve());
       });
+      keepsPipe = how.isAttached === true;
     } finally {
-      child.stdin?.destroy();
+      if (!keepsPipe) child.stdin?.destroy();
     }
     const pid = child.pid!;
     // For a moment a new program has no command line yet, and would pass for a foreign one.
@@ -148,12 +159,29 @@ export function isRunning(pid: number, dataDir: string): boolean {
 
 // Deno itself reads /proc only for processes that may do everything, hence the two small programs (2 ms).
 function commandLine(pid: number): string[] {
-  const isLinux = Deno.build.os === "linux";
-  const command = isLinux
-    ? new Deno.Command("cat", { args: [`/proc/${pid}/cmdline`] })
-    : new Deno.Command("ps", { args: ["-o", "command=", "-p", String(pid)] });
-  const text = new TextDecoder().decode(command.outputSync().stdout);
-  return isLinux ? text.split("\0") : text.trim().split(" ");
+  return Deno.build.os === "linux"
+    ? outputOf("cat", `/proc/${pid}/cmdline`).split("\0")
+    : flagsIn(outputOf("ps", "-ww", "-o", "command=", "-p", String(pid)));
+}
+
+function outputOf(command: string, ...args: string[]): string {
+  return new TextDecoder().decode(new Deno.Command(command, { args }).outputSync().stdout);
+}
+
+/** Splits the output of `ps` before each flag. It joins arguments with spaces, which paths may contain too. */
+export function flagsIn(output: string): string[] {
+  return output.trim().split(/\n| (?=--[a-z-]+=)/);
+}
+
+/** Returns the directories of the oneboxes whose servers run on this machine. */
+export function runningDirectories(): string[] {
+  const words = Deno.build.os === "linux"
+    ? outputOf("/bin/sh", "-c", "cat /proc/[0-9]*/cmdline").split("\0")
+    : flagsIn(outputOf("ps", "-axww", "-o", "command="));
+  const found = words.flatMap((word) =>
+    /^--data-dir=(.*?)\/[mr]\d+\/data(,|$)/.exec(word)?.[1] ?? []
+  );
+  return [...new Set(found)];
 }
 
 /** Sends a signal if the process is still ours. @returns Whether it was sent. */

@@ -4,7 +4,7 @@
 import { readToml } from "../../../src/config/load.ts";
 import { REDIS_CLIENTS } from "../../../src/config/redis_settings.ts";
 import { readText } from "../../process/saved_text.ts";
-import { FRONT_SETTINGS, type LocalCluster } from "./local_cluster.ts";
+import { FRONT_SETTINGS, type LocalCluster, reachable } from "./local_cluster.ts";
 import type { Probe } from "./probe.ts";
 import { pathsOf } from "./processes.ts";
 import { securedAs } from "./secured.ts";
@@ -81,7 +81,7 @@ export async function createFrontTables(
 export function frontHint(cluster: LocalCluster): string[] {
   const front = frontOf(cluster.state.servers);
   if (front === undefined) return [];
-  const [host, port] = front.address.split(":");
+  const [host, port] = reachable(front.address).split(":");
   const { auth, tls } = securedAs(cluster.dir);
   const ca = `${cluster.dir}/security/ca.pem`;
   const flags = (tls ? ` --tls --cacert ${ca}` : "") + (auth ? " --user admin --askpass" : "");

@@ -168,3 +168,15 @@ Deno.test("A session expires after 12 hours even if the system clock steps back"
   using _later = shiftClock(performance, 12 * 3_600_000);
   assert.equal(gate.reader(shown), undefined);
 });
+
+Deno.test("http-trust-remote admits other machines, but keeps the other checks", async () => {
+  const enter = async (auth: AuthMode, ...args: Parameters<typeof visit>) => {
+    const gate = new Gate(new HttpLogin(TOKEN, auth, open(auth).book), () => {}, true);
+    return outcome(await gate.enter(visit(...args)));
+  };
+  assert.equal(await enter("off", AWAY, {}, "POST"), "a local user");
+  assert.equal(await enter("off", AWAY, {}, "GET", "other.example:34901"), "401");
+  assert.equal(await enter("off", AWAY, { origin: "http://other.example" }, "POST"), "403");
+  assert.equal(await enter("required", AWAY), "401");
+  assert.equal(await enter("required", AWAY, ada), "403");
+});

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { asStarted, forServers, readOptions } from "../../../../../roles/tools/onebox/options.ts";
 import { LocalCluster, readyAddress } from "../../../../../roles/tools/onebox/local_cluster.ts";
-import { isRunning } from "../../../../../roles/tools/onebox/processes.ts";
+import { flagsIn, isRunning } from "../../../../../roles/tools/onebox/processes.ts";
 import {
   nameOf,
   parseState,
@@ -113,4 +113,9 @@ Deno.test("a server that is started alone gets the flags of the last start, but 
   const alone = asStarted(given({}), started);
   assert.deepEqual([alone.config, alone.shards, alone.given.has("shards")], ["/a/x.toml", 2, true]);
   assert.equal(asStarted(given({ shards: "3" }), started).shards, 3);
+});
+
+Deno.test("A path with spaces stays one flag in the output of ps", () => {
+  const flag = "--data-dir=/Users/ada/My Projects/.onebox/m1/data";
+  assert(flagsIn(`deno run main.ts meta --cluster=onebox ${flag} --thrift=true\n`).includes(flag));
 });
