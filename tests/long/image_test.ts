@@ -1,0 +1,24 @@
+// Builds the Dockerfile with Buildah, and runs the README's container in a network namespace (image/inside.ts).
+
+import assert from "node:assert/strict";
+import { ROOT, run } from "../../roles/tools/package/steps.ts";
+import { hostsForbidden, runInside } from "../support/faults/sandbox.ts";
+import { findProgram, needs } from "../support/requirements.ts";
+
+/** These are not among the programs that CI installs, because only this nightly test needs them. */
+function buildersMissing(): string | undefined {
+  if (findProgram("buildah") && findProgram("debootstrap")) return undefined;
+  return "Install the image builders with: apt-get install -y buildah debootstrap";
+}
+
+Deno.test(
+  "The README's container serves the host's clients, and keeps its data",
+  needs(buildersMissing, "namespaces", "redis", "chromium", hostsForbidden),
+  async () => {
+    const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-image-" }));
+    await run(["sh", `${import.meta.dirname}/image/build.sh`, dir], { cwd: ROOT });
+    const args = ["run", "-A", `${import.meta.dirname}/image/inside.ts`, dir];
+    assert.equal(await runInside(Deno.execPath(), args), 0, `The logs are in ${dir}/volume`);
+    Deno.removeSync(dir, { recursive: true });
+  },
+);
