@@ -168,11 +168,7 @@ export function drawSwarm(chance: Chance): Swarm {
     tickMs: between(draw, 20, 80),
     priorityMs: draw.chance(1 / 4) ? logUniform(draw, 0.5, 40) : 0,
     priorityChanges: integerBetween(draw, 0, 3),
-    replica: {
-      ...drawReplica(draw),
-      storesAllResults: chance.stream("swarm.results").chance(0.3),
-      sessionExpiry: drawSessionExpiry(chance),
-    },
+    replica: { ...drawReplica(draw), ...drawRetention(chance) },
     // One virtual second of lease instead of five: failovers are as frequent as everything else.
     server: {
       beaconIntervalMs: 200,
@@ -241,10 +237,15 @@ function drawMeta(draw: Prng): MetaSettings {
 }
 
 /** Idle times far below the clients' timeouts, as if the servers' clocks were racing, so that retries meet expired sessions. */
-function drawSessionExpiry(chance: Chance): ReplicaSettings["sessionExpiry"] {
+function drawRetention(chance: Chance): Partial<ReplicaSettings> {
+  const storesAllResults = chance.stream("swarm.results").chance(0.3);
   const draw = chance.stream("swarm.sessions");
-  if (!draw.chance(0.25)) return undefined;
-  return { idleMs: logUniform(draw, 100, 3000), shareBytes: draw.pick([0, 0, 1000]) };
+  if (!draw.chance(0.25)) return { storesAllResults };
+  const sessionExpiry = {
+    idleMs: logUniform(draw, 100, 3000),
+    shareBytes: draw.pick([0, 0, 1000]),
+  };
+  return { storesAllResults, sessionExpiry };
 }
 
 function drawReplica(draw: Prng): ReplicaSettings {
