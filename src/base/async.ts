@@ -1,5 +1,6 @@
 // Waiting and bounded concurrency, for drivers. Pure cores do not use this file: they receive the time as a value.
 
+import { realTime, type Timer } from "./real_time.ts";
 import { compareBytes } from "./bytes.ts";
 
 /** Resolves after `ms`, or as soon as `signal` is aborted. It never rejects. */
@@ -7,11 +8,11 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
     const wake = () => {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       signal?.removeEventListener("abort", wake);
       resolve();
     };
-    const timer = setTimeout(wake, Math.max(0, ms));
+    const timer = realTime.setTimeout(wake, Math.max(0, ms));
     signal?.addEventListener("abort", wake);
   });
 }
@@ -42,8 +43,8 @@ export async function retry<T>(
 /** Settles like `work`, or resolves to `undefined` after `ms`. The work is not cancelled, and no timer is left behind. */
 export function withTimeout<T>(work: Promise<T>, ms: number): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => resolve(undefined), Math.max(0, ms));
-    work.finally(() => clearTimeout(timer)).then(resolve, reject);
+    const timer = realTime.setTimeout(() => resolve(undefined), Math.max(0, ms));
+    work.finally(() => realTime.clearTimeout(timer)).then(resolve, reject);
   });
 }
 
@@ -55,11 +56,11 @@ export function unlessAborted<T>(
   error: () => Error,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const stop = () => timer = setTimeout(() => reject(error()), graceMs);
+    let timer: Timer | undefined;
+    const stop = () => timer = realTime.setTimeout(() => reject(error()), graceMs);
     signal.addEventListener("abort", stop, { once: true });
     work.then(resolve, reject).finally(() => {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
       signal.removeEventListener("abort", stop);
     });
   });

@@ -1,5 +1,7 @@
 // The only way code below `roles/` learns the time: as a value that its caller passes in.
 
+import { realTime } from "./real_time.ts";
+
 /** One reading of both clocks, taken together by a driver and handed to a pure core. */
 export interface Now {
   /** Monotonic milliseconds since an arbitrary point; never steps, may stop during suspend. */
@@ -91,8 +93,8 @@ export function countSuspends(source: (mono: number) => number): void {
 /** The clocks of the operating system. */
 export const systemClock: Clock = {
   now: () => {
-    const mono = performance.now();
-    return { mono, wall: Date.now(), suspended: suspendedAt?.(mono) };
+    const mono = realTime.mono();
+    return { mono, wall: realTime.wall(), suspended: suspendedAt?.(mono) };
   },
-  mono: () => performance.now(),
+  mono: () => realTime.mono(),
 };

@@ -335,6 +335,21 @@ export class StoreError extends Error {
   }
 }
 
+shareAcrossCopies(StoreError, "StoreError");
+
+/** Makes `instanceof` recognize the instances of another copy of the library, of which a bundler may load several. */
+export function shareAcrossCopies(type: { readonly prototype: object }, name: string): void {
+  const brand = Symbol.for(`pegasus.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      // Subclasses inherit this method.
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && brand in value;
+    },
+  });
+}
+
 /** The message of a caught value, which need not be an Error. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -1,6 +1,7 @@
 // One cluster as seen by an application: hands out tables and the administration, owns what they share.
 // It works with any RpcClient; mod.ts gives it the real one.
 
+import { sleep } from "../base/async.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { RpcClient } from "../rpc/contract.ts";
@@ -28,6 +29,7 @@ import { ZstdValues } from "./zstd_values.ts";
 import type { TransactionPart } from "../schema/messages/transaction_records.ts";
 
 const TIMEOUT_MS = 5000;
+const DRAIN_POLL_MS = 5;
 
 /** Options of a cluster other than its security settings. */
 export interface ClusterOptions {
@@ -56,6 +58,17 @@ export const CLUSTER_OPTIONS: NamesOf<ClusterOptions> = {
   log: true,
   trace: true,
 };
+
+/** Options of `close`. */
+export interface CloseOptions {
+  /**
+   * How long to wait for pending reads, writes and transactions, in milliseconds. Calls are still accepted meanwhile. Scans,
+   * change feeds and administration are not awaited. @default 0
+   */
+  readonly graceMs?: number | undefined;
+}
+
+const CLOSE_OPTIONS: NamesOf<CloseOptions> = { graceMs: true };
 
 /** Options of one table. */
 export interface TableOptions {
@@ -192,6 +205,7 @@ export class Cluster {
       timeoutMs,
       exactlyOnce: options.exactlyOnce ?? this.#options.exactlyOnce ?? true,
       hedgeAfterMs: toHedgeMs(options.hedgeAfterMs ?? 0),
+      warn: (message: string) => this.#warn(message),
     };
     const zstd = toZstd(options.compression ?? "none");
     const table = new Table(this, this.#executor, this.#apart, state, defaults, zstd);
@@ -206,6 +220,12 @@ export class Cluster {
     }
     if (keys !== undefined) throw invalidArgument("keys", 'requires the option "codec"');
     return table;
+  }
+
+  /** Reports a probable mistake in the application, also if it has no `log`. */
+  #warn(message: string): void {
+    if (this.#options.log === undefined) console.warn(`pegasus: ${message}`);
+    else this.#log("warn", message, {});
   }
 
   #state(name: string): TableState {
@@ -228,7 +248,7 @@ export class Cluster {
     act: (transaction: transactions.Transaction) => Promise<T> | T,
     options?: transactions.TransactionOptions,
   ): Promise<T> {
-    return transactions.transact(this.#transactions(), act, options);
+    return this.#executor.track(transactions.transact(this.#transactions(), act, options));
   }
 
   /**
@@ -241,7 +261,7 @@ export class Cluster {
     writes: readonly TransactionWrite[],
     options?: transactions.TransactionOptions,
   ): Promise<void> {
-    await transactions.write(this.#transactions(), writes, options);
+    await this.#executor.track(transactions.write(this.#transactions(), writes, options));
   }
 
   /**
@@ -265,7 +285,7 @@ export class Cluster {
     rows: readonly TransactionRows[],
     options?: transactions.TransactionOptions,
   ): Promise<(Uint8Array | undefined)[][]> {
-    return await transactions.read(this.#transactions(), rows, options);
+    return await this.#executor.track(transactions.read(this.#transactions(), rows, options));
   }
 
   #transactions(): transactions.TransactionHome {
@@ -280,10 +300,16 @@ export class Cluster {
   }
 
   /**
-   * Closes all connections. Pending calls fail, and their `outcome` states whether they may have
+   * Closes all connections. Calls that are still pending after `graceMs` fail, and their `outcome` states whether they may have
    * been applied. `await using` calls it at the end of the block.
    */
-  async close(): Promise<void> {
+  async close(options?: CloseOptions): Promise<void> {
+    const deadline = this.#executor.now() + graceOf(options);
+    // Polling from a timer also sees a call that follows an awaited one.
+    while (!this.#closed && this.#executor.now() < deadline) {
+      await sleep(DRAIN_POLL_MS);
+      if (!this.#executor.isBusy) break;
+    }
     if (this.#closed) return;
     this.#closed = true;
     this.#meta.close();
@@ -296,6 +322,15 @@ export class Cluster {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** A bound `close` may be an event listener or a test hook, so an argument without `graceMs` is ignored. */
+function graceOf(options: CloseOptions | undefined): number {
+  if (options?.graceMs === undefined) return 0;
+  checkOptions("close", options, CLOSE_OPTIONS);
+  const { graceMs } = options;
+  if (typeof graceMs === "number" && graceMs >= 0) return graceMs;
+  throw invalidArgument("graceMs", `is ${graceMs}, expected a number of milliseconds from 0`);
 }
 
 /** @throws {StoreError} INVALID_ARGUMENT if it is another form, or one that this runtime does not have */

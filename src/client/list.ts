@@ -50,11 +50,11 @@ export const LIST_OPTIONS: NamesOf<ListOptions> = {
   ...READ_OPTIONS,
 };
 
-/** One page of `list`. */
+/** One page of `list` or `listAll`. */
 export interface Page<Row> {
   /** The rows, in the requested order. Every page but the last has `limit` rows. */
   readonly rows: Row[];
-  /** Pass it to `list` to get the next page. It is `undefined` on the last page. */
+  /** Pass it as `cursor` to get the next page. It is `undefined` on the last page. */
   readonly cursor: string | undefined;
 }
 
@@ -77,10 +77,8 @@ export async function listPage(
   clock: { now(): number },
   read: (range: MultiGetRange) => Promise<MultiGetResult>,
 ): Promise<Page<SortKeyRow>> {
-  const { limit = DEFAULT_LIMIT, reverse = false, prefix, start, end, cursor, ...how } = options;
-  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_MAX) {
-    throw invalidArgument("limit", `is ${limit}, expected a whole number from 1 to ${LIST_MAX}`);
-  }
+  const { limit: wanted, reverse = false, prefix, start, end, cursor, ...how } = options;
+  const limit = toLimit(wanted);
   if (typeof reverse !== "boolean") throw invalidArgument("reverse", "must be true or false");
   let range: KeyRange = {
     low: start === undefined ? EMPTY : bytesOf("start", start),
@@ -116,6 +114,14 @@ export async function listPage(
   if (rows.length <= limit) return { rows, cursor: undefined };
   rows.length = limit;
   return { rows, cursor: encodeCursor(rows.at(-1)!.sortKey, hashKey, reverse) };
+}
+
+/** @throws {StoreError} INVALID_ARGUMENT */
+export function toLimit(limit: number = DEFAULT_LIMIT): number {
+  if (!Number.isInteger(limit) || limit < 1 || limit > LIST_MAX) {
+    throw invalidArgument("limit", `is ${limit}, expected a whole number from 1 to ${LIST_MAX}`);
+  }
+  return limit;
 }
 
 function intersect(a: KeyRange, b: KeyRange): KeyRange {

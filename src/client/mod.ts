@@ -1,16 +1,20 @@
 // The public door of the client library, for Deno and Node. Everything an application may use is exported
 // here; the rest of src/client may change without notice. Documentation: docs/develop/client-typescript.md.
 
+import { realTime } from "../base/real_time.ts";
+import { fromUtf8 } from "../base/bytes.ts";
 import { systemClock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { TcpRpcClient } from "../rpc/rpc_client.ts";
 import { clientDialSecurity } from "../rpc/identity/security.ts";
 import { tlsProblem } from "../rpc/identity/certificates.ts";
 import { Cluster, CLUSTER_OPTIONS, type ClusterOptions } from "./cluster.ts";
+import { invalidArgument, typeName } from "./failures.ts";
 import { ticketProver } from "./kerberos.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
 
 export {
+  type CloseOptions,
   Cluster,
   type ClusterOptions,
   type TableOptions,
@@ -37,6 +41,7 @@ export type {
   TypedFilter,
   TypedFullScanOptions,
   TypedKey,
+  TypedListAllOptions,
   TypedMultiGetRange,
   TypedMutate,
   TypedOutcome,
@@ -70,6 +75,7 @@ export type {
   RowWritten,
 } from "./feed/changes.ts";
 export type { ListOptions, Page } from "./list.ts";
+export type { ListAllOptions } from "./list_all.ts";
 export type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 export type {
   Admin,
@@ -111,7 +117,7 @@ export type { FunctionLevel, NodeInfo } from "../schema/messages/meta_rpc.ts";
 export type { PartitionConfig, TableInfo, TableStatus } from "../schema/types.ts";
 
 /**
- * Authentication and encryption. Certificates are given as PEM text, because the library reads no
+ * Authentication and encryption. Certificates are given as PEM text or its bytes, because the library reads no
  * files.
  */
 export interface ClientSecurityOptions {
@@ -129,10 +135,10 @@ export interface ClientSecurityOptions {
   /** Encrypts connections. `{}` trusts the system's CAs. @default no encryption */
   readonly tls?: {
     /** PEM text: the authority of the servers. */
-    readonly ca?: string;
+    readonly ca?: string | Uint8Array | undefined;
     /** PEM texts: a certificate that says who we are, and its key. */
-    readonly cert?: string;
-    readonly key?: string;
+    readonly cert?: string | Uint8Array | undefined;
+    readonly key?: string | Uint8Array | undefined;
   };
 }
 
@@ -183,14 +189,25 @@ export function openCluster(options: OpenOptions): Cluster {
   const { cluster = "", role = "client", auth, kerberos } = options;
   checkOptions('The option "auth"', auth, AUTH);
   checkOptions('The option "kerberos"', kerberos, KERBEROS);
+  // Without a user the client is anonymous, as when both come from unset environment variables.
+  if (auth?.user !== undefined) {
+    needString("auth.user", auth.user);
+    needString("auth.password", auth.password);
+  }
+  if (kerberos !== undefined) needString("kerberos.service", kerberos.service);
   if (auth !== undefined && kerberos !== undefined) {
     const problem = 'The options "auth" and "kerberos" are mutually exclusive';
     throw new StoreError(Err.INVALID_ARGUMENT, problem, { argument: "kerberos" });
   }
   checkOptions('The option "tls"', options.tls, TLS);
-  const tls = options.tls && { cert: "", key: "", ca: "", ...options.tls };
+  const tls = options.tls &&
+    {
+      cert: pemOf("tls.cert", options.tls.cert),
+      key: pemOf("tls.key", options.tls.key),
+      ca: pemOf("tls.ca", options.tls.ca),
+    };
   if (tls !== undefined) {
-    const problem = tlsProblem(tls, Date.now());
+    const problem = tlsProblem(tls, realTime.wall());
     if (problem !== undefined) {
       throw new StoreError(Err.INVALID_ARGUMENT, `The certificates cannot be used: ${problem}`, {
         argument: "tls",
@@ -200,4 +217,16 @@ export function openCluster(options: OpenOptions): Cluster {
   const dial = clientDialSecurity(kerberos === undefined ? auth : ticketProver(kerberos), tls);
   const rpc = new TcpRpcClient({ identity: { cluster, node: "", role }, dial });
   return new Cluster(rpc, options, systemClock);
+}
+
+function needString(argument: string, value: unknown): asserts value is string {
+  if (typeof value !== "string") {
+    throw invalidArgument(argument, `must be a string, got ${typeName(value)}`);
+  }
+}
+
+function pemOf(argument: string, pem: string | Uint8Array = ""): string {
+  if (ArrayBuffer.isView(pem)) return fromUtf8(pem);
+  needString(argument, pem);
+  return pem;
 }

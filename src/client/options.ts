@@ -136,6 +136,8 @@ export const SET_OPTIONS: NamesOf<SetOptions> = { ttl: true, ...WRITE_OPTIONS };
 
 /** Defaults of a table's operations. */
 export interface TableDefaults {
+  /** Reports a probable mistake in the application. */
+  readonly warn?: (message: string) => void;
   readonly timeoutMs: number;
   readonly exactlyOnce: boolean;
   /** After this many ms without an answer a single read also asks another replica; 0 = never. */

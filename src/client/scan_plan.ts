@@ -72,7 +72,7 @@ export interface FullScanOptions extends ScanOptions {
   readonly sortKeyFilter?: KeyFilter;
   /** Indexes of the partitions to read. @default all */
   readonly partitions?: readonly number[];
-  /** Continues after this row, in the order of rows inside a partition. */
+  /** Starts after this key in every partition. To page through a table, use `listAll`. */
   readonly after?: { readonly hashKey: Uint8Array; readonly sortKey: Uint8Array };
 }
 

@@ -7,7 +7,7 @@ import type { KeyTransfer } from "../redis/evaluator/commands/keys.ts";
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
-import { toSignal } from "./abort.ts";
+import { abortable, toSignal } from "./abort.ts";
 import { batchGet } from "./batch_get.ts";
 import { TRANSACTION_BYTES_MAX, WRITE_BYTES_MAX } from "../schema/messages/write_size.ts";
 import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
@@ -19,6 +19,7 @@ import type { TableCall, TableWatch } from "./redis/table_set.ts";
 import type { Reply } from "./redis/structures.ts";
 import { invalidArgument } from "./failures.ts";
 import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
+import { LIST_ALL_OPTIONS, type ListAllOptions, listTablePage } from "./list_all.ts";
 import { checkOptions, needOptions } from "./option_names.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { ANY_AGE, type Data, type MultiGetResult, type StaleHead } from "./options.ts";
@@ -328,6 +329,26 @@ export class Table extends StructureTable {
   }
 
   /**
+   * Reads one page of the rows of the whole table, in a stable but arbitrary order.
+   *
+   * @returns The rows, and a cursor if more rows follow. The cursor holds no server state, so it stays valid across
+   * failovers, splits and processes.
+   */
+  async listAll(options: ListAllOptions = {}): Promise<Page<TableRow>> {
+    needOptions("listAll", options, LIST_ALL_OPTIONS);
+    checkFullScan(options);
+    const [timeoutMs, signal] = [this.#timeoutMs(options), toSignal(options.signal)];
+    const partitionCount = async (isFresh: boolean): Promise<number> => {
+      const load = () => this.#state.resolver.load(this.#executor.now() + timeoutMs, isFresh);
+      return (await abortable(signal, load)).partitionCount;
+    };
+    const scan = (how: FullScanOptions): Scan => this.scanKnownPartitions({ ...how, timeoutMs });
+    return await this.#executor.track(
+      listTablePage({ name: this.name, partitionCount, scan }, options),
+    );
+  }
+
+  /**
    * Returns the sort keys of a range in ascending order, without their values. `complete` is false
    * if a limit stopped the read.
    */
@@ -406,6 +427,14 @@ export class Table extends StructureTable {
   ): Promise<number> {
     needOptions("The range of multiDelRange", range, SORT_KEY_RANGE);
     checkOptions("multiDelRange", options, MULTI_DEL_RANGE_OPTIONS);
+    return await this.#executor.track(this.#multiDelRange(hashKey, range, options));
+  }
+
+  async #multiDelRange(
+    hashKey: Data,
+    range: SortKeyRange,
+    options?: MultiDelRangeOptions,
+  ): Promise<number> {
     let removed = 0;
     const target = requests.groupTarget(hashKey);
     const timeout = options?.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs };
@@ -524,14 +553,14 @@ export class Table extends StructureTable {
   ): Promise<TableRow[]> {
     checkOptions("batchGet", options, ROW_READ_OPTIONS);
     return this.#unpacked(
-      await batchGet(this.#executor, this.#state, {
+      await this.#executor.track(batchGet(this.#executor, this.#state, {
         keys: keys.map((k) => encodeKey(toHashKey(k.hashKey), bytesOf("sortKey", k.sortKey))),
         timeoutMs: this.#timeoutMs(options),
         traceparent: options?.traceparent,
         signal: toSignal(options?.signal),
         head: toStaleHead(options?.stale),
         returnExpireTs: options?.returnExpireTs === true,
-      }),
+      })),
     );
   }
 
@@ -544,7 +573,7 @@ export class Table extends StructureTable {
    */
   async batchSet(rows: readonly BatchRow[], options?: WriteOptions): Promise<void> {
     checkOptions("batchSet", options, WRITE_OPTIONS);
-    await this.#batchSet(rows, options);
+    await this.#executor.track(this.#batchSet(rows, options));
   }
 
   /**
@@ -689,13 +718,27 @@ export class Table extends StructureTable {
   fullScan(options: FullScanOptions = {}): Scan {
     needOptions("fullScan", options, FULL_SCAN_OPTIONS);
     checkFullScan(options);
+    const plan = (partitionCount: number): ScanPart[] => {
+      const parts = fullScanParts(partitionCount, options);
+      if (options.after !== undefined && parts.length > 1) this.#warnOfAfter();
+      return parts;
+    };
     return new Scan(
       this.#executor,
       this.#state,
       options,
-      (partitionCount) => fullScanParts(partitionCount, options),
+      plan,
       options.parallel ?? PARALLEL,
       this.#zstd,
+    );
+  }
+
+  #warnOfAfter(): void {
+    if (this.#state.hasWarnedOfAfter) return;
+    this.#state.hasWarnedOfAfter = true;
+    this.#defaults.warn?.(
+      `fullScan({ after }) skips the rows up to that key in every partition of table "${this.name}". ` +
+        "To page through a table, use listAll({ limit, cursor })",
     );
   }
 

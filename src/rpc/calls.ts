@@ -6,7 +6,7 @@
 
 import { Err } from "../base/errors.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
-import type { CallDone, CallTrace } from "./contract.ts";
+import type { CallDone, CallTrace, ClusterIdentity } from "./contract.ts";
 
 /** A call that was started. */
 export interface Call {
@@ -16,6 +16,7 @@ export interface Call {
   // deno-lint-ignore no-explicit-any
   readonly done: CallDone<any>;
   readonly trace?: CallTrace | undefined;
+  readonly expected?: ClusterIdentity | undefined;
   /** Its request has not left yet: it waits for the server's clock. */
   isHeld?: boolean;
 }

@@ -6,12 +6,15 @@
 
 import { Err } from "../base/errors.ts";
 import { fromUtf8 } from "../base/bytes.ts";
+import { inMicrotask } from "../base/real_time.ts";
 import { Right } from "../schema/access.ts";
 import { decode, encodeShared } from "../schema/codec/codec.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
 import type { Call } from "./calls.ts";
 import { ClientConnection, type ConnectionUser } from "./client_connection.ts";
 import type { Connection } from "./connection.ts";
+import type { ClusterIdentity } from "./contract.ts";
+import { otherCluster } from "./identity/hello.ts";
 import { FrameKind, type FrameParser, HEADER_BYTES } from "./frame.ts";
 import type { RpcContext } from "./options.ts";
 import { dial } from "./tcp_transport.ts";
@@ -35,6 +38,8 @@ interface Waiting {
 export interface PeerEvents {
   /** The number of unfinished calls to all addresses. */
   inFlight(): number;
+  /** For how long before this tick the sockets may not have been read. */
+  unreadMs(): number;
   /** Runs the call's `done`, now. */
   finish(call: Call, code: number, response: unknown, detail: string): void;
   /** Runs it after the current call into the client has returned. */
@@ -91,6 +96,11 @@ export class ClientPeer implements ConnectionUser {
     });
   }
 
+  /** The cluster of the connected server. */
+  get cluster(): ClusterIdentity | undefined {
+    return this.#current?.connection.peerCluster;
+  }
+
   /**
    * Sends a call, or a message if `done` is absent. `request` is encoded only if it will be taken, or
    * is encoded already.
@@ -102,10 +112,13 @@ export class ClientPeer implements ConnectionUser {
     timeoutMs: number,
     done: Call["done"] | undefined,
     trace?: Call["trace"],
+    expected?: ClusterIdentity,
   ): void {
     const now = this.#context.timers.now();
     const wholeMs = Math.min(U32_MAX, Math.max(1, Math.ceil(timeoutMs)));
-    const call = done === undefined ? undefined : { rpc, deadline: now + wholeMs, done, trace };
+    const call = done === undefined
+      ? undefined
+      : { rpc, deadline: now + wholeMs, done, trace, expected };
     const refusal = this.#refusal(now);
     if (refusal !== undefined) return this.#refuse(call, refusal.code, refusal.reason);
     const bytes = isEncoded ? request as Uint8Array : encodeShared(rpc.request, request);
@@ -137,12 +150,13 @@ export class ClientPeer implements ConnectionUser {
   tick(now: number): void {
     const late = (call: Call, code: number, detail: string) =>
       this.#events.finish(call, code, undefined, detail);
+    const readAt = now - this.#events.unreadMs();
     for (const retired of [...this.#retired]) {
-      retired.calls.expire(now, late);
+      retired.calls.expire(readAt, late);
       retired.leaveIfIdle();
       retired.connection.tick(now);
     }
-    this.#current?.calls.expire(now, late);
+    this.#current?.calls.expire(readAt, late);
     this.#current?.connection.tick(now);
     this.#opinion.look(this.#current?.connection, now);
     if (now >= this.#dialBy) {
@@ -300,7 +314,16 @@ export class ClientPeer implements ConnectionUser {
     call: Call | undefined,
     leftMs: number,
   ): void {
-    const { sentFrameBytesMax } = to.connection;
+    const { sentFrameBytesMax, peerCluster } = to.connection;
+    const other = call?.expected && otherCluster(call.expected, peerCluster);
+    if (other !== undefined) {
+      // A metadata recovery changes the identity, which only a new handshake reveals.
+      inMicrotask(() => to.onBye());
+      const reason = `${this.#address} leads to a server of another cluster (${other}). ` +
+        "Clients must reach every server at its advertised address, so forwarding the meta port is not enough";
+      this.#lastFailure = { code: Err.CONNECT_FAILED, reason };
+      return this.#refuse(call, Err.CONNECT_FAILED, reason);
+    }
     if (body.length + HEADER_BYTES + (call?.trace?.context.length ?? 0) > sentFrameBytesMax) {
       const reason =
         `The message has ${body.length} bytes, but the frame limit of the server's version is ${sentFrameBytesMax}`;

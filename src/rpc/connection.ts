@@ -6,7 +6,7 @@
 import { Err, errorName } from "../base/errors.ts";
 import { EMPTY, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Rank } from "../schema/access.ts";
-import { RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
+import { type ClusterIdentity, RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
 import { FrameKind, FrameParser, FrameWriter, HEADER_BYTES } from "./frame.ts";
 import { FrameStream, type StreamOwner } from "./frame_stream.ts";
 import type { Admitted } from "./identity/access_book.ts";
@@ -55,6 +55,8 @@ export interface ConnectionOwner {
 export class Connection implements StreamOwner {
   /** Name of the other end: its node after the handshake, before that its socket address. */
   peer: string;
+  /** At the dialing end: the cluster of the server, after the handshake. */
+  peerCluster: ClusterIdentity = {};
   /** Whether the handshake is done and the connection stands. */
   isOpen = false;
   /** Whether the peer understands requests with a trace. */
@@ -303,6 +305,7 @@ export class Connection implements StreamOwner {
       this.#parser.frameBytesMax = this.#context.settings.frameBytesMax;
       this.isOpen = true;
       this.admitted = handshake.admitted;
+      if (handshake instanceof DialerHandshake) this.peerCluster = handshake.peerCluster;
       this.takesTraces = (handshake.peerFeatures & Feature.TRACES) !== 0;
       this.sentFrameBytesMax = frameLimitOf(handshake.peerFeatures, this.#context.settings);
       this.tellsClock = (handshake.peerFeatures & Feature.CLOCK) !== 0;

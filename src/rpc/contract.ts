@@ -91,6 +91,14 @@ export interface CallTrace {
   servedUs: number;
 }
 
+/** Identifies a cluster. A field is empty or absent if it is unknown. */
+export interface ClusterIdentity {
+  /** The cluster's name, which need not be unique. */
+  readonly cluster?: string;
+  /** The identity of its metadata store. */
+  readonly store?: string;
+}
+
 /** How a call ended: `error` 0 with a response, or an error code with a detail. */
 export type CallDone<A> = (error: number, response: A | undefined, detail: string) => void;
 
@@ -100,6 +108,8 @@ export interface RpcClient {
    * Calls without a promise. `done` runs exactly once: with the answer, CONNECT_FAILED (never sent),
    * CONNECTION_LOST or TIMEOUT (may have happened), BUSY (too many in flight, never sent), or the server's code.
    * It never runs inside `start`.
+   *
+   * @param expected The call fails with CONNECT_FAILED if the address leads to a server of another cluster.
    */
   start<Q, A>(
     address: string,
@@ -108,6 +118,7 @@ export interface RpcClient {
     timeoutMs: number,
     done: CallDone<A>,
     trace?: CallTrace,
+    expected?: ClusterIdentity,
   ): void;
   /** The same with an encoded request, e.g. one that goes to several servers; it is copied. */
   startEncoded<Q, A>(
@@ -118,7 +129,15 @@ export interface RpcClient {
     done: CallDone<A>,
   ): void;
   /** The same as a promise. @throws {StoreError} With the code `start` would report. */
-  call<Q, A>(address: string, rpc: Rpc<Q, A>, request: Q, timeoutMs: number): Promise<A>;
+  call<Q, A>(
+    address: string,
+    rpc: Rpc<Q, A>,
+    request: Q,
+    timeoutMs: number,
+    expected?: ClusterIdentity,
+  ): Promise<A>;
+  /** The cluster of the server that is connected at an address. */
+  clusterAt?(address: string): ClusterIdentity | undefined;
   /** Sends a one-way message; dropped silently if there is no connection and none can be made. */
   send<Q>(address: string, rpc: Rpc<Q, Record<never, never>>, body: Q): void;
   /**
@@ -126,8 +145,8 @@ export interface RpcClient {
    * earlier connection broke and a new one is up. Messages sent before may be lost.
    */
   onPeer: (address: NodeId, event: "down" | "reconnected") => void;
-  /** Called with every beat (beat.ts), 100 ms apart, once anything was sent: a timer that costs its users nothing. */
-  onTick?: (() => void) | undefined;
+  /** Called with every beat (beat.ts), 100 ms apart, once anything was sent: a timer that costs its users nothing. Responses of the last `unreadMs` may be unread. */
+  onTick?: ((unreadMs?: number) => void) | undefined;
   /** Closes the connection to one address, if any. */
   disconnect(address: string): void;
   close(): Promise<void>;

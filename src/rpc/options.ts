@@ -2,6 +2,7 @@
 // and where its time comes from. Time is injected so that tests can let a peer be silent for
 // minutes.
 
+import { realTime } from "../base/real_time.ts";
 import type { LogCallback } from "../observe/logger.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
 import { BEAT_MS, everyBeat } from "../runtime/beat.ts";
@@ -24,7 +25,12 @@ export interface RpcIdentity {
   readonly node: string;
   /** "meta", "replica", "client", "shell", "bench" or "onebox"; for the other side's log. */
   readonly role: string;
+  /** The identity of the metadata store that a replica server belongs to; "" if it is not known yet. */
+  readonly store?: () => string;
 }
+
+/** A timer that is this late shows that the event loop was blocked, ms. */
+const BLOCKED_MS = 5;
 
 /** Time for connections. */
 export interface RpcTimers {
@@ -34,13 +40,21 @@ export interface RpcTimers {
    * Runs `tick` about every `ms` until the returned function is called. Must not keep a process
    * alive.
    */
-  every(ms: number, tick: () => void): () => void;
+  every(ms: number, tick: (unreadMs?: number) => void): () => void;
 }
 
 /** The timers of the runtime. */
 const systemTimers: RpcTimers = {
-  now: () => performance.now(),
-  every: everyBeat,
+  now: () => realTime.mono(),
+  every(ms, run) {
+    let ranAt = realTime.mono();
+    return everyBeat(ms, () => {
+      const sinceMs = realTime.mono() - ranAt;
+      ranAt += sinceMs;
+      // Timers run before sockets are read, so whatever arrived while the event loop was blocked is still unread.
+      run(sinceMs > ms + BLOCKED_MS ? sinceMs : 0);
+    });
+  },
 };
 
 /**

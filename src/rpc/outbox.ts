@@ -4,7 +4,7 @@
 // is written to next waits for it. Against the opposite order, in turns of half a second: single sets 4 % sooner at the
 // median, gets 2 to 11 % and sets 1 to 3 % more per second at 32 outstanding.
 
-import { setImmediate } from "node:timers";
+import { inMicrotask, realTime } from "../base/real_time.ts";
 import { clear } from "../base/arrays.ts";
 
 /** A connection with something to send. */
@@ -48,7 +48,7 @@ export class Outbox {
   readonly #run = (): void => {
     if (this.#rounds < this.#roundsMax && this.#hasGrown()) {
       this.#rounds++;
-      return queueMicrotask(this.#run);
+      return inMicrotask(this.#run);
     }
     const senders = this.#senders;
     this.#senders = this.#spare;
@@ -73,7 +73,7 @@ function byWriteMs(a: Sender, b: Sender): number {
 }
 
 /** Leaves as soon as a round of microtasks brings nothing more. */
-export const soon = new Outbox(queueMicrotask, ROUNDS_MAX);
+export const soon = new Outbox(inMicrotask, ROUNDS_MAX);
 
 /** Leaves with what all sockets that are readable now bring about. */
-export const atTurnEnd = new Outbox(setImmediate, 0);
+export const atTurnEnd = new Outbox(realTime.setImmediate, 0);

@@ -3,7 +3,7 @@
 // there why.
 
 import type { Rpc } from "../schema/messages/rpc.ts";
-import type { CallDone, CallTrace } from "./contract.ts";
+import type { CallDone, CallTrace, ClusterIdentity } from "./contract.ts";
 import { type RpcClientOptions, TcpRpcClient } from "./rpc_client.ts";
 import type { OwnConnection } from "./serving/own_connection.ts";
 
@@ -70,10 +70,11 @@ export class OwnClient extends TcpRpcClient {
     timeoutMs: number,
     done: CallDone<A>,
     trace?: CallTrace,
+    expected?: ClusterIdentity,
   ): void {
     const own = address === this.#address ? this.own : undefined;
     if (own?.isOpen === true) return own.start(rpc, request, timeoutMs, done, trace);
-    super.start(address, rpc, request, timeoutMs, done, trace);
+    super.start(address, rpc, request, timeoutMs, done, trace, expected);
   }
 
   override async close(): Promise<void> {

@@ -6,7 +6,7 @@
 // ms instead of 206, under multi_set of 100 rows of 1 KB 74 instead of 210, both with 100 KB in a turn; with 256 KiB 68
 // and 86. What is left there are full collections of V8 and waits for a core.
 
-import { setImmediate } from "node:timers";
+import { realTime } from "../base/real_time.ts";
 
 /** Bytes of a turn: 1 to 3 ms of work. */
 export const TURN_BYTES = 128 * 1024;
@@ -114,7 +114,7 @@ export class ReadBudget {
   constructor(
     endOfTurn: (work: () => void) => void,
     turnBytes = TURN_BYTES,
-    now = (): number => performance.now(),
+    now = (): number => realTime.mono(),
   ) {
     this.#now = now;
     this.#turnBytes = turnBytes;
@@ -152,13 +152,13 @@ export class ReadBudget {
 }
 
 /** Of all sockets of this thread but those of {@link peerReadBudget}. */
-export const readBudget: ReadBudget = new ReadBudget((work) => setImmediate(work));
+export const readBudget: ReadBudget = new ReadBudget(realTime.setImmediate);
 
 /**
  * Of the sockets that carry replication. They have a larger budget of their own, so that writes which were admitted
  * complete before new ones are read, however many clients there are.
  */
 export const peerReadBudget: ReadBudget = new ReadBudget(
-  (work) => setImmediate(work),
+  realTime.setImmediate,
   2 * TURN_BYTES,
 );

@@ -3,13 +3,14 @@
 // a socket.
 // docs/internals/wire-protocol.md, "Frames".
 
+import { inMicrotask } from "../base/real_time.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { AnyRpc, Rpc } from "../schema/messages/rpc.ts";
 import type { Rounds } from "../runtime/scheduler.ts";
 import type { Call } from "./calls.ts";
 import { ClientPeer } from "./client_peer.ts";
-import type { CallDone, CallTrace, RpcClient } from "./contract.ts";
+import type { CallDone, CallTrace, ClusterIdentity, RpcClient } from "./contract.ts";
 import {
   type RpcContext,
   rpcContext,
@@ -28,7 +29,7 @@ export interface RpcClientOptions extends RpcOptions {
 /** RpcClient over TCP. */
 export class TcpRpcClient implements RpcClient {
   onPeer: (address: NodeId, event: "down" | "reconnected") => void = () => {};
-  onTick: (() => void) | undefined;
+  onTick: RpcClient["onTick"];
 
   readonly #context: RpcContext;
   readonly #dialMap: ReadonlyMap<string, string>;
@@ -38,6 +39,7 @@ export class TcpRpcClient implements RpcClient {
   #stopTicks: (() => void) | undefined;
   #isClosed = false;
   #inFlight = 0;
+  #unreadMs = 0;
 
   constructor(options: RpcClientOptions) {
     this.#context = rpcContext(options);
@@ -52,8 +54,9 @@ export class TcpRpcClient implements RpcClient {
     timeoutMs: number,
     done: CallDone<A>,
     trace?: CallTrace,
+    expected?: ClusterIdentity,
   ): void {
-    this.#start(address, rpc, request, false, timeoutMs, done, trace);
+    this.#start(address, rpc, request, false, timeoutMs, done, trace, expected);
   }
 
   startEncoded<Q, A>(
@@ -66,13 +69,24 @@ export class TcpRpcClient implements RpcClient {
     this.#start(address, rpc, request, true, timeoutMs, done);
   }
 
-  call<Q, A>(address: string, rpc: Rpc<Q, A>, request: Q, timeoutMs: number): Promise<A> {
+  call<Q, A>(
+    address: string,
+    rpc: Rpc<Q, A>,
+    request: Q,
+    timeoutMs: number,
+    expected?: ClusterIdentity,
+  ): Promise<A> {
     return new Promise((resolve, reject) => {
-      this.#start(address, rpc, request, false, timeoutMs, (code, response, detail) => {
+      const done: CallDone<A> = (code, response, detail) => {
         if (code === 0) resolve(response as A);
         else reject(new StoreError(code, detail === "" ? undefined : detail));
-      });
+      };
+      this.#start(address, rpc, request, false, timeoutMs, done, undefined, expected);
     });
+  }
+
+  clusterAt(address: string): ClusterIdentity | undefined {
+    return this.#peers.get(address)?.cluster;
   }
 
   send<Q>(address: string, rpc: Rpc<Q, Record<never, never>>, body: Q): void {
@@ -104,12 +118,13 @@ export class TcpRpcClient implements RpcClient {
     // deno-lint-ignore no-explicit-any
     done: CallDone<any>,
     trace?: CallTrace,
+    expected?: ClusterIdentity,
   ): void {
     this.#inFlight++;
     if (this.#isClosed) {
       return this.#finishLater({ rpc, deadline: 0, done }, Err.CLOSED, "The client is closed");
     }
-    this.#peer(address).start(rpc, request, isEncoded, timeoutMs, done, trace);
+    this.#peer(address).start(rpc, request, isEncoded, timeoutMs, done, trace, expected);
   }
 
   #peer(address: string): ClientPeer {
@@ -117,6 +132,7 @@ export class TcpRpcClient implements RpcClient {
     if (peer !== undefined) return peer;
     peer = new ClientPeer(address, this.#dialMap.get(address) ?? address, this.#context, {
       inFlight: () => this.#inFlight,
+      unreadMs: () => this.#unreadMs,
       finish: (call, code, response, detail) => this.#finish(call, code, response, detail),
       finishLater: (call, code, detail) => this.#finishLater(call, code, detail),
       onPeer: (event) => this.#report(address, event),
@@ -126,13 +142,14 @@ export class TcpRpcClient implements RpcClient {
       },
     });
     this.#peers.set(address, peer);
-    this.#stopTicks ??= this.#context.timers.every(TICK_MS, () => this.#tick());
+    this.#stopTicks ??= this.#context.timers.every(TICK_MS, (unreadMs) => this.#tick(unreadMs));
     return peer;
   }
 
-  #tick(): void {
+  #tick(unreadMs = 0): void {
+    this.#unreadMs = unreadMs;
     this.#rounds.begin(this.#peers.values());
-    this.onTick?.();
+    this.onTick?.(this.#unreadMs);
   }
 
   #finish(call: Call, code: number, response: unknown, detail: string): void {
@@ -145,7 +162,7 @@ export class TcpRpcClient implements RpcClient {
   }
 
   #finishLater(call: Call, code: number, detail: string): void {
-    queueMicrotask(() => this.#finish(call, code, undefined, detail));
+    inMicrotask(() => this.#finish(call, code, undefined, detail));
   }
 
   #report(address: string, event: "down" | "reconnected"): void {

@@ -7,6 +7,7 @@
 
 import net from "node:net";
 import tls from "node:tls";
+import { inMicrotask, realTime } from "../base/real_time.ts";
 import { Backlog, peerReadBudget, readBudget, type Source } from "./read_budget.ts";
 import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
@@ -194,8 +195,8 @@ class TcpWire implements Wire, Source {
     this.#isPaused = this.#isResting = false;
     this.#goOn();
     this.#socket.end();
-    const timer = setTimeout(() => this.#socket.destroy(), LINGER_MS);
-    this.#socket.on("close", () => clearTimeout(timer));
+    const timer = realTime.setTimeout(() => this.#socket.destroy(), LINGER_MS);
+    this.#socket.on("close", () => realTime.clearTimeout(timer));
   }
 
   destroy(): void {
@@ -250,7 +251,7 @@ function tellEnd(address: string, error: Error, failed: (error: Error) => void):
   let reason = error;
   socket.once("secureConnect", () => {
     const { valid_to: end, subject } = socket.getPeerCertificate();
-    if (Date.parse(end) < Date.now()) {
+    if (Date.parse(end) < realTime.wall()) {
       reason = new Error(`The server's certificate, "${subject.CN}", expired ${end}: renew it`);
     }
     socket.destroy();
@@ -274,7 +275,7 @@ function connect(
   try {
     target = parseAddress(address);
   } catch (error) {
-    queueMicrotask(() => failed(error as Error));
+    inMicrotask(() => failed(error as Error));
     return () => {};
   }
   const socket = book === undefined
@@ -462,7 +463,7 @@ function bind(server: net.Server, port: number, host: string, done: () => void):
   }
   const other = server as unknown as { listen(port: number, done: () => void): void };
   try {
-    other.listen(port, () => queueMicrotask(done));
+    other.listen(port, () => inMicrotask(done));
   } catch (error) {
     (server as net.Server).emit("error", error);
   }
@@ -486,9 +487,9 @@ export function listen(
         new Promise<void>((closed) => {
           // By then every wire has ended or was destroyed. Deno 2.4 may forget to count one down, and
           // would wait for it for ever.
-          const timer = setTimeout(closed, 2 * LINGER_MS);
+          const timer = realTime.setTimeout(closed, 2 * LINGER_MS);
           server.close(() => {
-            clearTimeout(timer);
+            realTime.clearTimeout(timer);
             closed();
           });
         });

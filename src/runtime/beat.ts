@@ -1,7 +1,7 @@
 // One timer for everything in a process that has to look at the clock now and then. Separate timers would each wake
 // an idle process. Invariant: the timer runs only while it has listeners, and keeps no process alive.
 
-import { clearInterval, setInterval } from "node:timers";
+import { realTime, type Timer } from "../base/real_time.ts";
 import { Rounds, threadScheduler } from "./scheduler.ts";
 
 /**
@@ -16,10 +16,13 @@ interface Listener {
   left: number;
 }
 
+// The timer is shared by the whole process, so it must not follow the virtual time of one test.
+const { setInterval, clearInterval } = realTime;
+
 const listeners = new Set<Listener>();
 /** Their time has come. */
 const due = new Set<Listener>();
-let timer: ReturnType<typeof setInterval> | undefined;
+let timer: Timer | undefined;
 
 const rounds = new Rounds<Listener>(threadScheduler, (listener) => {
   due.delete(listener);

@@ -2,6 +2,7 @@
 // ordinary requests, which do not pass through here, wait for one budget at most. Invariants: tasks of one priority start in
 // order, and every priority that has work gets a slice in every iteration. docs/ARCHITECTURE.md, "Long work".
 
+import { realTime } from "../base/real_time.ts";
 import { type Clock, systemClock } from "../base/clock.ts";
 
 /** A priority may run this long after its first task of an iteration, in ms, even if the others have spent the budget. */
@@ -40,7 +41,7 @@ class Queue {
 /** See the file comment. */
 export class Scheduler {
   /** Runs a task in a later iteration. A timer leaves the thread idle for about 1 ms, in which it serves its sockets. */
-  nextIteration: (task: Task) => void = (task) => void setTimeout(task, 0);
+  nextIteration: (task: Task) => void = (task) => void realTime.setTimeout(task, 0);
   readonly #now: () => number;
   readonly #queues = Object.fromEntries(
     Object.entries(PRIORITIES).map((
@@ -166,7 +167,7 @@ export class Scheduler {
 }
 
 /** The scheduler of this thread. */
-export const threadScheduler: Scheduler = new Scheduler(() => performance.now());
+export const threadScheduler: Scheduler = new Scheduler(() => realTime.mono());
 
 const byClock = new WeakMap<Clock, Scheduler>([[systemClock, threadScheduler]]);
 

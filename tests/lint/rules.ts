@@ -72,12 +72,24 @@ const PURE_FLOOR_MAX = 2.5;
 
 // What a file of the pure floors may use all the same, each with its reason.
 const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
-  "src/base/async.ts": ["Promise", "async", "await", "setTimeout"], // drivers only
+  "src/base/async.ts": ["Promise", "async", "await", "setTimeout", "realTime"], // drivers only
   "src/base/bytes.ts": ["node:buffer"], // the runtime's Latin-1 decoder; no state
   "src/base/crc.ts": ["node:zlib", "node:process", "process"], // the runtime's CRC-32; no state
   "src/base/sha1.ts": ["node:crypto"], // the runtime's SHA-1; no state
   "src/base/sha256.ts": ["node:crypto"], // the runtime's SHA-256; no state
-  "src/base/clock.ts": ["Date", "performance"], // the clock that drivers pass down
+  "src/base/clock.ts": ["realTime"], // the clock that drivers pass down
+  // The runtime's own timers, for drivers.
+  "src/base/real_time.ts": [
+    "node:perf_hooks",
+    "node:timers",
+    "performance",
+    "Date",
+    "Promise",
+    "setTimeout",
+    "setInterval",
+    "realTime",
+    "inMicrotask",
+  ],
   "src/base/files.ts": ["Promise"], // the interface of the disk, used above floor 2
   "src/schema/codec/codec.ts": ["npm:msgpackr@2.1.3/pack", "node:buffer"], // the encoding of messages
   "src/config/flags.ts": ["@std/cli/parse-args"], // roles only
@@ -89,7 +101,7 @@ const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 const IMPURE =
-  /\b(Deno|Date|Promise|async|await|console|performance|crypto|process(?=\.)|setTimeout|setInterval|queueMicrotask|Math\.random)\b/g;
+  /\b(Deno|Date|Promise|async|await|console|performance|crypto|process(?=\.)|setTimeout|setInterval|queueMicrotask|inMicrotask|realTime|Math\.random)\b/g;
 
 /** The floor of a path and the folder that makes its neighbourhood. */
 function floorOf(path: string): readonly [string, number] | undefined {

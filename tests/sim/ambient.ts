@@ -1,6 +1,7 @@
 // What simulated code may not use: clocks, timers and chance of the runtime. While a run lasts they throw, and
 // random bytes come from the seed, so that a run depends on nothing else (docs/internals/testing.md, "Simulator").
 
+import "../support/global_time.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { withoutHiddenBugs } from "./hidden_bugs.ts";
 

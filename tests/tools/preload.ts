@@ -3,6 +3,7 @@
 
 import fc from "fast-check";
 import { isMainThread } from "node:worker_threads";
+import "../support/global_time.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { randomBytes, SEED, seeded } from "../support/seed.ts";
 

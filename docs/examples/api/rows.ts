@@ -140,6 +140,18 @@ await Promise.all(["users", "counters", "posts", "files", "places", "index"].map
   await users.del("guest", "profile");
 }
 
+// TypedTable.listAll
+{
+  let cursor: string | undefined;
+  let oldest = Infinity;
+  do {
+    const page = await users.listAll({ limit: 100, cursor });
+    for (const { value } of page.rows) oldest = Math.min(oldest, value.born);
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+  console.log(oldest); // 1815
+}
+
 // TypedTable.fullScan
 {
   let oldest = Infinity;
@@ -387,6 +399,13 @@ await Promise.all(["users", "counters", "posts", "files", "places", "index"].map
   }
 }
 
+// Table.listAll
+{
+  const first = await files.listAll({ limit: 1 });
+  const second = await files.listAll({ limit: 1, cursor: first.cursor });
+  console.log(second.rows.length); // 1
+}
+
 // Table.fullScan
 {
   const hashKeyFilter = { type: "prefix", pattern: "no" } as const;
@@ -527,5 +546,5 @@ await Promise.all(["users", "counters", "posts", "files", "places", "index"].map
 
 // Cluster.close
 {
-  await cluster.close();
+  await cluster.close({ graceMs: 5000 });
 }

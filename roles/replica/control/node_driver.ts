@@ -140,6 +140,7 @@ export class NodeDriver {
   readonly #options: NodeDriverOptions;
   readonly #core: NodeCore;
   readonly #identity: StoreIdentity;
+  #announcedStore = "";
   readonly #time: HeartbeatTime | undefined;
   readonly #queue: NodeEvent[] = [];
   readonly #effects: NodeEffect[] = [];
@@ -484,7 +485,10 @@ export class NodeDriver {
     const timeoutMs = Math.max(settings.beaconTimeoutMs, isConnected ? settings.leaseMs : 0);
     client.start(to, Beacon, this.#beaconOf(beacon), timeoutMs, (error, reply) => {
       const isLate = isConnected && clock.now().mono - sent.mono > settings.beaconTimeoutMs;
-      const deliver = () => this.#deliver({ kind: "beaconReply", attempt, error, reply });
+      const deliver = () => {
+        this.#announceStore();
+        this.#deliver({ kind: "beaconReply", attempt, error, reply });
+      };
       const isOurs = reply?.isLeader === true && reply.allowed;
       if (isOurs) this.#hearMark(reply.mark);
       if (isOurs) this.#options.probes?.follow(reply.probes);
@@ -500,6 +504,12 @@ export class NodeDriver {
         });
       });
     });
+  }
+
+  #announceStore(): void {
+    const { store } = this.#identity;
+    if (store !== this.#announcedStore) this.#toAll({ kind: "store", store });
+    this.#announcedStore = store;
   }
 
   #hearTime(sent: Now, verdict: ClockVerdict | undefined): void {

@@ -153,6 +153,7 @@ export class Shard implements ShardLink {
   #closed: (RecoveredReplica & { readonly status: "inactive" | "error" })[] = [];
   /** Logs of replicas that an earlier process gave up. */
   #kept: readonly KeptLog[] = [];
+  #store = "";
   #running: Running | undefined;
   #closing: Promise<void> | undefined;
 
@@ -344,7 +345,7 @@ export class Shard implements ShardLink {
     const identity = { cluster, role: "replica" };
     const server = new TcpRpcServer({
       ...rpc,
-      identity: { ...identity, node: name },
+      identity: { ...identity, node: name, store: () => this.#store },
       accept: acceptSecurity(security, this.#book, this.#tls, await openKerberos(security)),
       audit: callAudit(audit),
       ...(this.#requests === undefined ? {} : { observer: this.#requests }),
@@ -400,6 +401,9 @@ export class Shard implements ShardLink {
       case "access":
         this.#book.update(command.access.users);
         return this.#running?.services.command(command);
+      case "store":
+        this.#store = command.store;
+        return;
       case "tls":
         return this.#tls?.update(command.material);
       case "diskAdded":

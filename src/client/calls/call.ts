@@ -1,7 +1,7 @@
 // What one operation on its way is made of, and what operations on one table share. execute.ts moves it.
 
 import type { NodeId, PartitionId } from "../../base/ids.ts";
-import type { CallDone } from "../../rpc/contract.ts";
+import type { CallDone, ClusterIdentity } from "../../rpc/contract.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
 import { toSignal } from "../abort.ts";
 import type { Attempt } from "./attempts.ts";
@@ -87,6 +87,7 @@ export class TableState {
   readonly #lanes = new Map<NodeId, WriteLane<AnyCall>>();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
+  hasWarnedOfAfter = false;
 
   constructor(name: string, resolver: Resolver) {
     this.name = name;
@@ -158,6 +159,8 @@ export class Call<Q, A, T> extends Operation
   /** Version of the routes used last. */
   routeVersion = 0;
   address = "";
+  /** The cluster whose routes named the address. */
+  cluster: ClusterIdentity | undefined = undefined;
   detail = "";
   /** How many times the table had moved when it was routed last; -1 = it was not yet. */
   moves = -1;

@@ -3,6 +3,7 @@
 // Invariant: attempts of one operation never overlap, and a repeated write keeps its (session, sequence).
 // The normal path costs one object, one callback and one promise per operation. See docs/develop/client-typescript.md.
 
+import { inMicrotask } from "../../base/real_time.ts";
 import { type Clock, monoOf } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
 import {
@@ -13,7 +14,7 @@ import {
   type PartitionId,
 } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
-import type { CallDone, RpcClient } from "../../rpc/contract.ts";
+import type { CallDone, ClusterIdentity, RpcClient } from "../../rpc/contract.ts";
 import { CloseSession, Get, OpenSession } from "../../schema/messages/client_rpc.ts";
 import { Version } from "../../schema/cluster_version.ts";
 import { copyText } from "../../schema/dup_records.ts";
@@ -32,7 +33,7 @@ import type { Route, RouteMap } from "../routes/route_map.ts";
 import type { SendBudget } from "./send_budget.ts";
 import { Session } from "./session.ts";
 import { KeySlab } from "./key_slab.ts";
-import { stepsOf, type Tracing } from "./tracing.ts";
+import type { Tracing } from "./tracing.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WriteWaves } from "./write_waves.ts";
 
@@ -76,6 +77,7 @@ export class Executor {
   /** Spreads the pauses of operations that failed together. */
   readonly #jitter: Prng;
   #rotation = 0;
+  #pending = 0;
   #closed = false;
 
   constructor(rpc: RpcClient, clock: Clock, log: ClientLog, tracing: Tracing) {
@@ -88,7 +90,7 @@ export class Executor {
     this.hedges = new Hedges(clock);
     this.#wakeups = new Wakeups<AnyCall>(clock, (call) => this.#onWoke(call));
     this.#waves = new WriteWaves<AnyCall>(clock, (call, now) => this.#start(call, now));
-    rpc.onTick = () => this.#lookAtOverdue();
+    rpc.onTick = (unreadMs = 0) => this.#lookAtOverdue(unreadMs);
   }
 
   /** Monotonic ms. */
@@ -111,19 +113,35 @@ export class Executor {
   run<Q, A, T>(call: Call<Q, A, T>, now = call.startedAt): Promise<T> {
     return new Promise<T>((resolve) => {
       call.resolve = resolve;
+      this.#pending++;
       this.#listen(call);
       if (this.tracing.isOn || call.traceparent !== undefined) {
-        call.trace ??= stepsOf(this.tracing.begin(call.traceparent));
+        call.trace ??= this.tracing.stepsOf(call.traceparent);
       }
       if (call.kind !== "read" && call.isOrdered) call.table.writes.enter(call, call.target);
       const { signal } = call;
       if (signal !== undefined) {
         if (signal.aborted) return this.#abort(call);
         // A log or trace callback may abort in the middle of a step.
-        call.unlisten = onAbort(signal, () => queueMicrotask(() => this.#abort(call)));
+        call.unlisten = onAbort(signal, () => inMicrotask(() => this.#abort(call)));
       }
       this.#perform(call, step(call, this.#closed ? "closed" : "start", 0, now), now);
     });
+  }
+
+  /** Whether an operation is unfinished. */
+  get isBusy(): boolean {
+    return this.#pending > 0;
+  }
+
+  /** Counts a call of several steps as unfinished, also between its steps. */
+  async track<T>(call: Promise<T>): Promise<T> {
+    this.#pending++;
+    try {
+      return await call;
+    } finally {
+      this.#pending--;
+    }
   }
 
   /** Lets a write leave that stays at its gate. */
@@ -139,8 +157,14 @@ export class Executor {
   }
 
   /** One attempt at one server, never repeated. @throws {StoreError} */
-  once<Q, A>(address: string, rpc: Rpc<Q, A>, request: Q, timeoutMs: number): Promise<A> {
-    return this.#rpc.call(address, rpc, request, timeoutMs);
+  once<Q, A>(
+    address: string,
+    rpc: Rpc<Q, A>,
+    request: Q,
+    timeoutMs: number,
+    expected?: ClusterIdentity,
+  ): Promise<A> {
+    return this.#rpc.call(address, rpc, request, timeoutMs, expected);
   }
 
   /** Ends everything that waits here; what was sent ends when the RPC client closes. */
@@ -363,6 +387,8 @@ export class Executor {
       return step(call, "noRoute", Err.INVALID_STATE, now);
     }
     call.address = address;
+    // A scan keeps its routes through a metadata recovery, which changes the identity of its servers.
+    call.cluster = map === resolver.map ? map : undefined;
     // A write is checked when its turn has come.
     if (call.kind === "read" && !maySend(call, route.partition, now)) return overloaded(call, now);
     if (call.kind !== "read") (call.request as RequestHead).revision = resolver.revision;
@@ -404,7 +430,15 @@ export class Executor {
     slot.session = undefined;
     const route = routes[indexOf(partition)];
     if (route?.partition !== partition || route.primary === NO_NODE) return;
-    this.#rpc.start(route.primary, CloseSession, request, OPEN_SESSION_MS, () => {});
+    this.#rpc.start(
+      route.primary,
+      CloseSession,
+      request,
+      OPEN_SESSION_MS,
+      () => {},
+      undefined,
+      map,
+    );
   }
 
   #takeSession(call: AnyCall, now: number): boolean {
@@ -447,13 +481,14 @@ export class Executor {
     slot.isOpening = true;
     const request = { partition: call.partition };
     const timeoutMs = Math.min(attemptMs(call, this.now()), OPEN_SESSION_MS);
-    this.#rpc.start(call.address, OpenSession, request, timeoutMs, (code, response, detail) => {
+    const done: CallDone<{ readonly decree: number }> = (code, response, detail) => {
       slot.isOpening = false;
       if (code === Err.OK) slot.session = new Session(response!.decree, this.now());
       const { waiters } = slot;
       slot.waiters = [];
       for (const waiter of waiters) this.#onSession(waiter.call, waiter.waitId, code, detail);
-    });
+    };
+    this.#rpc.start(call.address, OpenSession, request, timeoutMs, done, undefined, call.cluster);
   }
 
   #onSession(call: AnyCall, waitId: number, code: number, detail: string): void {
@@ -482,7 +517,7 @@ export class Executor {
     const trace = call.trace?.attempt(call.address, now);
     const { rpc, form } = call.spec;
     const request = form?.requestFor(call.request, call.address, now) ?? call.request;
-    this.#rpc.start(call.address, rpc, request, timeoutMs, call.done, trace);
+    this.#rpc.start(call.address, rpc, request, timeoutMs, call.done, trace, call.cluster);
   }
 
   /** The attempt has its answer, or is not waited for any more. */
@@ -504,9 +539,9 @@ export class Executor {
   }
 
   /** A server that stopped, or was cut off, says nothing: only meta can tell that it was replaced. */
-  #lookAtOverdue(): void {
+  #lookAtOverdue(unreadMs: number): void {
     const now = this.now();
-    for (const call of this.#attempts.overdue(now - OVERDUE_MS)) {
+    for (const call of this.#attempts.overdue(now - unreadMs - OVERDUE_MS)) {
       const { table } = call;
       if (this.#hasMoved(call, now)) {
         this.#ended(call);
@@ -580,6 +615,7 @@ export class Executor {
 
   #finish(call: AnyCall): void {
     call.isFinished = true;
+    this.#pending--;
     call.unlisten?.();
     if (call.trace !== undefined) this.tracing.end(call, call.trace);
     this.#releaseSession(call);

@@ -2,6 +2,7 @@
 // their part under. Invariant: without a trace option an operation has no trace, and costs a comparison here and there;
 // whatever the application's functions throw, operations go on. docs/operate/tracing.md, "Clients".
 
+import { AsyncResource } from "node:async_hooks";
 import type { Clock } from "../../base/clock.ts";
 import { Err, errorName, StoreError } from "../../base/errors.ts";
 import { addStage, reasonOf, type Stage, wholeUs } from "../../observe/trace/stage.ts";
@@ -105,6 +106,12 @@ export class Tracing {
     return newTrace(this.#random(), isChosen);
   }
 
+  /** The steps of an operation that begins now; `undefined` if it has no trace. */
+  stepsOf(traceparent?: string): OperationSteps | undefined {
+    const context = this.begin(traceparent);
+    return context && new OperationSteps(context);
+  }
+
   /** Tells of an operation that is over, if a trace wants to hear of it. */
   end(call: Traced, trace: OperationSteps): void {
     const { mono, wall } = this.#clock.now();
@@ -113,7 +120,7 @@ export class Tracing {
     const isSlow = this.#slowMs > 0 && ms >= this.#slowMs;
     if (!isSlow && !isSampled(context)) return;
     const stages = trace.stages(call.startedAt, mono);
-    this.#tell(isSlow, {
+    const told = {
       operation: call.spec.rpc.name,
       table: call.table.name,
       at: Math.round(wall - ms),
@@ -123,7 +130,8 @@ export class Tracing {
       reason: reasonOf(stages),
       stages,
       traceparent: traceparentOf(context),
-    });
+    };
+    trace.caller.runInAsyncScope(() => this.#tell(isSlow, told));
   }
 
   #tell(isSlow: boolean, told: OperationTrace): void {
@@ -190,6 +198,8 @@ const CAUSES: Readonly<Record<Waiting, string>> = {
 /** The steps of one operation: one begins where the one before ends. */
 export class OperationSteps {
   readonly context: Uint8Array;
+  /** The async context of the call. Its response arrives in that of whichever call opened the socket. */
+  readonly caller: { runInAsyncScope(run: () => void): void } = new AsyncResource("pegasus");
   readonly #steps: Step[] = [];
 
   constructor(context: Uint8Array) {
@@ -220,11 +230,6 @@ export class OperationSteps {
     }
     return stages;
   }
-}
-
-/** The steps of an operation that begins. */
-export function stepsOf(context: Uint8Array | undefined): OperationSteps | undefined {
-  return context === undefined ? undefined : new OperationSteps(context);
 }
 
 function addAttempt(to: Stage[], step: Step, startedAt: number, end: number): void {

@@ -2,6 +2,7 @@
 // current routes takes its expiry times from the best guess, and they are corrected before the write is first sent. Retries then
 // carry the same request. docs/internals/time.md, "Clients".
 
+import { inMicrotask } from "../../base/real_time.ts";
 import { CLOCK_TOLERANCE_MS } from "../../base/cluster_time.ts";
 import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../../schema/value_format.ts";
 import type { AnyCall } from "./call.ts";
@@ -28,7 +29,7 @@ export function correctTtls(executor: Executor, call: AnyCall): void {
         part.expireTs = Math.min(Math.max(1, part.expireTs! + seconds), EXPIRE_TS_MAX);
       }
     }
-    queueMicrotask(() => executor.goOn(call));
+    inMicrotask(() => executor.goOn(call));
   };
 }
 

@@ -1,6 +1,7 @@
 // Waking operations up: one coarse timer for all pauses and deadlines of a client, instead of one timer per
 // operation. Runs only while an operation waits. Precision is TICK_MS, late never early.
 
+import { realTime, type Timer } from "../../base/real_time.ts";
 import type { Clock } from "../../base/clock.ts";
 
 /** Distance of two looks at the waiting ones, ms. */
@@ -25,7 +26,7 @@ export class Wakeups<S extends Sleeper> {
   readonly #wake: (sleeper: S) => void;
   /** Entries by the tick in which they are due, so that a tick does not look at the thousands that wait under overload. */
   readonly #slots = new Map<number, Entry<S>[]>();
-  #timer: ReturnType<typeof setInterval> | undefined;
+  #timer: Timer | undefined;
 
   /** @param wake Called once per due entry whose sleeper still waits. */
   constructor(clock: Clock, wake: (sleeper: S) => void) {
@@ -40,7 +41,7 @@ export class Wakeups<S extends Sleeper> {
     const entries = this.#slots.get(slot);
     if (entries === undefined) this.#slots.set(slot, [entry]);
     else entries.push(entry);
-    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
+    this.#timer ??= realTime.setInterval(() => this.#tick(), TICK_MS);
   }
 
   /** Wakes everybody who waits, now, and stops the timer. */
@@ -73,7 +74,7 @@ export class Wakeups<S extends Sleeper> {
   }
 
   #stop(): void {
-    clearInterval(this.#timer);
+    realTime.clearInterval(this.#timer);
     this.#timer = undefined;
   }
 }

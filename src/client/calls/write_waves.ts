@@ -15,7 +15,7 @@
 // Invariants: a process with few writes on their way never waits; no write waits for more than HOLD_MS_MAX, timer
 // precision apart, whatever the others do; writes leave in the order in which they came.
 
-import timers from "node:timers";
+import { realTime, type Timer } from "../../base/real_time.ts";
 import type { Clock } from "../../base/clock.ts";
 import { type Sleeper, Wakeups } from "./wakeups.ts";
 
@@ -76,7 +76,7 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
   #away = 0;
   /** Writes of others since then. */
   #others = 0;
-  #patience: ReturnType<typeof setTimeout> | undefined;
+  #patience: Timer | undefined;
   /** So many waves do not wait for callers, and how many will not after one more wait in vain. */
   #hurried = 0;
   #vain = 0;
@@ -127,7 +127,7 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
     if (this.#isLooking) return;
     this.#isLooking = true;
     // Called through the module object, where the simulator replaces it.
-    timers.setImmediate(() => {
+    realTime.setImmediate(() => {
       this.#isLooking = false;
       if (!this.#isDue) return;
       if (this.#areBack()) this.#vain = 0;
@@ -146,8 +146,8 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
     return this.#away <= FREE || this.#away <= (this.#held.length + this.#away) * OVER_SHARE;
   }
 
-  #awaitCallers(until: number, ms: number): ReturnType<typeof setTimeout> {
-    return setTimeout(() => {
+  #awaitCallers(until: number, ms: number): Timer {
+    return realTime.setTimeout(() => {
       const left = until - this.#clock.now().mono;
       if (left > 0) return void (this.#patience = this.#awaitCallers(until, left));
       this.#hurried = this.#vain;
@@ -160,7 +160,7 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
   drain(): W[] {
     const held = this.#held;
     this.#held = [];
-    clearTimeout(this.#patience);
+    realTime.clearTimeout(this.#patience);
     this.#wakeups.drain();
     return held;
   }
@@ -172,7 +172,7 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
   #leave(): void {
     const held = this.#held;
     const now = this.#clock.now().mono;
-    clearTimeout(this.#patience);
+    realTime.clearTimeout(this.#patience);
     this.#patience = undefined;
     this.#held = [];
     this.waitId++;

@@ -2,6 +2,7 @@
 // was handed over before the application came back for more is taken; nothing is asked for before what was read is taken,
 // so that a slow application costs the servers nothing; an end is an error that says why. docs/develop/change-data-capture.md.
 
+import { realTime } from "../../base/real_time.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { decode } from "../../schema/codec/codec.ts";
@@ -557,9 +558,9 @@ class FeedRun {
 
   #woken(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, ms);
+      const timer = realTime.setTimeout(resolve, ms);
       this.#wake = () => {
-        clearTimeout(timer);
+        realTime.clearTimeout(timer);
         resolve();
       };
     });
@@ -577,10 +578,12 @@ class FeedRun {
       subscriptionId: this.#named?.id ?? 0,
     };
     const lines = this.#lines;
-    executor.once(ask.address, Changes, request, WAIT_MS + GRACE_MS).then(({ places }) => {
-      const read = lines.answered(ask, places, this.#map, executor.now());
-      if (read.length > 0) this.#answers.push({ lines: read.map(({ line }) => line), read });
-    }).catch((error: unknown) => {
+    executor.once(ask.address, Changes, request, WAIT_MS + GRACE_MS, this.#map).then(
+      ({ places }) => {
+        const read = lines.answered(ask, places, this.#map, executor.now());
+        if (read.length > 0) this.#answers.push({ lines: read.map(({ line }) => line), read });
+      },
+    ).catch((error: unknown) => {
       lines.failed(ask, executor.now());
       this.#failure ??= finalOf(error, ask.address);
     }).finally(() => this.wake());

@@ -1,6 +1,7 @@
 // Snapshots of the partitions that a large Redis command reads. Invariant: the named keys had the values in these snapshots at one
 // time between the call and its result. docs/internals/redis-gateway.md.
 
+import { realTime } from "../../base/real_time.ts";
 import { sleep } from "../../base/async.ts";
 import { compareBytes, EMPTY } from "../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
@@ -65,7 +66,7 @@ export class TableSnapshot {
   readonly #map: RouteMap;
   /** By the index of the partition. */
   readonly #parts = new Map<number, Part>();
-  readonly #renewals = setInterval(() => this.#notify({}), SNAPSHOT_LEASE_MS / 4);
+  readonly #renewals = realTime.setInterval(() => this.#notify({}), SNAPSHOT_LEASE_MS / 4);
 
   private constructor(client: SnapshotClient, map: RouteMap) {
     this.#client = client;
@@ -302,7 +303,7 @@ export class TableSnapshot {
   }
 
   close(): void {
-    clearInterval(this.#renewals);
+    realTime.clearInterval(this.#renewals);
     this.#notify({ releases: true });
     this.#parts.clear();
   }

@@ -1,7 +1,7 @@
 // The replica servers that a client has heard of, which it asks for routes while no meta leader responds.
 // docs/operate/meta-outages.md, "What works".
 
-import type { RpcClient } from "../../rpc/contract.ts";
+import type { ClusterIdentity, RpcClient } from "../../rpc/contract.ts";
 import { OutageRoutes } from "../../schema/messages/outage_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../../schema/messages/rpc.ts";
 
@@ -19,7 +19,7 @@ export class KnownServers {
   readonly #rpc: RpcClient;
   readonly #configured: readonly string[];
   /** The most recently named ones come last. */
-  readonly #learned = new Set<string>();
+  readonly #learned = new Map<string, ClusterIdentity>();
   /** Advances past servers that have failed. */
   #cursor = 0;
 
@@ -29,16 +29,16 @@ export class KnownServers {
   }
 
   get addresses(): string[] {
-    return [...new Set([...this.#configured, ...this.#learned])];
+    return [...new Set([...this.#configured, ...this.#learned.keys()])];
   }
 
   /** Remembers servers that routes have named. */
-  learn(nodes: readonly { readonly node: string }[]): void {
+  learn(nodes: readonly { readonly node: string }[], cluster: ClusterIdentity = {}): void {
     for (const { node } of nodes.slice(-REMEMBERED_MAX)) {
       this.#learned.delete(node);
-      this.#learned.add(node);
+      this.#learned.set(node, cluster);
     }
-    for (const node of this.#learned) {
+    for (const node of this.#learned.keys()) {
       if (this.#learned.size > REMEMBERED_MAX) this.#learned.delete(node);
     }
   }
@@ -61,7 +61,16 @@ export class KnownServers {
       const cursor = this.#cursor;
       const found = await new Promise<A | undefined>((resolve) => {
         const address = servers[cursor % servers.length]!;
-        this.#rpc.start(address, rpc, request, ATTEMPT_MS, (_, response) => resolve(response));
+        const done = (_: number, response: A | undefined) => resolve(response);
+        this.#rpc.start(
+          address,
+          rpc,
+          request,
+          ATTEMPT_MS,
+          done,
+          undefined,
+          this.#learned.get(address),
+        );
       });
       if (found !== undefined) return found;
       this.#cursor = Math.max(this.#cursor, cursor + 1);

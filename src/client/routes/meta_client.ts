@@ -6,7 +6,7 @@ import { sleep } from "../../base/async.ts";
 import type { Clock } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
 import { CLUSTER_FROZEN, PROXY_REFUSAL } from "../../base/frozen_texts.ts";
-import type { RpcClient } from "../../rpc/contract.ts";
+import type { ClusterIdentity, RpcClient } from "../../rpc/contract.ts";
 import { parseAddress } from "../../rpc/tcp_transport.ts";
 import { QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import { NO_TABLE, type Rpc } from "../../schema/messages/rpc.ts";
@@ -68,6 +68,8 @@ export class MetaClient {
   readonly #clock: Clock;
   readonly #log: ClientLog;
   #leader: string;
+  /** The cluster of the standby that last named a leader. */
+  #redirectedBy: ClusterIdentity | undefined;
   #closed = false;
 
   /**
@@ -102,6 +104,11 @@ export class MetaClient {
   /** The address asked first. */
   get leader(): string {
     return this.#leader;
+  }
+
+  /** The name of the leader's cluster, while it is connected. */
+  get clusterName(): string | undefined {
+    return this.#rpc.clusterAt?.(this.#leader)?.cluster;
   }
 
   close(): void {
@@ -201,6 +208,8 @@ export class MetaClient {
         request,
         ms,
         (code, response, detail) => resolve({ code, response, detail }),
+        undefined,
+        this.#addresses.includes(address) ? undefined : this.#redirectedBy,
       );
     });
   }
@@ -211,6 +220,7 @@ export class MetaClient {
     if (this.#leader !== asked) return false;
     if (outcome.code === Err.FORWARD_TO_OTHERS && outcome.detail !== "") {
       this.#leader = outcome.detail;
+      this.#redirectedBy = this.#rpc.clusterAt?.(asked);
       return outcome.detail === asked;
     }
     // A leader that is busy or starting is still the leader, but one with an outdated store may have been replaced.

@@ -3,6 +3,7 @@
 // most one query (and during a meta outage one probe) is in flight per table, however many operations wait for it, and queries keep a distance, so that a
 // broken server does not turn into a storm at meta. docs/internals/clients.md, "Routes".
 
+import { realTime } from "../../base/real_time.ts";
 import { sleep } from "../../base/async.ts";
 import type { Clock, Now } from "../../base/clock.ts";
 import { ClusterTime, hasStepped, logClockEvents } from "../../base/cluster_time.ts";
@@ -182,9 +183,12 @@ export class Resolver {
   /** How the next refresh ends, or that it takes longer than `ms`. */
   #refreshed(ms: number): Promise<RouteOutcome> {
     return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(NO_ANSWER), Math.max(0, Math.min(ms, TIMER_MS_MAX)));
+      const timer = realTime.setTimeout(
+        () => resolve(NO_ANSWER),
+        Math.max(0, Math.min(ms, TIMER_MS_MAX)),
+      );
       this.refresh((code, detail) => {
-        clearTimeout(timer);
+        realTime.clearTimeout(timer);
         resolve({ code, detail });
       });
     });
@@ -244,8 +248,9 @@ export class Resolver {
 
   /** Makes the next picture of an answer. */
   #take(answer: RouteAnswer): void {
-    this.#meta.servers.learn(answer.nodes);
-    const next = updateRoutes(this.#map, answer);
+    const cluster = this.#meta.clusterName ?? this.#map?.cluster ?? "";
+    const next = { ...updateRoutes(this.#map, answer), cluster };
+    this.#meta.servers.learn(answer.nodes, { cluster, store: next.store });
     if (this.#map !== undefined && this.#map.moves !== next.moves) this.#former = this.#map;
     this.#map = next;
     this.#revision = answer.revision;

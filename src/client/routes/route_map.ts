@@ -25,6 +25,8 @@ export interface Route {
 export interface RouteMap {
   /** Identity of the cluster's store; "" = not told yet, by an older meta server. */
   readonly store: string;
+  /** The name of the cluster, which identifies servers that do not report their store. A proxy has none. */
+  readonly cluster?: string;
   /**
    * How many times the table was found in another cluster, as behind a proxy: there the same numbers name other tables,
    * partitions and sessions.

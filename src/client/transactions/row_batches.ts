@@ -1,5 +1,6 @@
 // Collects the row reads that a transaction starts together into one request per partition. docs/internals/transactions.md.
 
+import { inMicrotask } from "../../base/real_time.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
@@ -56,7 +57,7 @@ export class RowBatches {
     if (batch === undefined || batch.map !== map || batch.reads.length >= BATCH_KEYS_MAX) {
       const fresh = batch = { table, map, index, head, reads: [] };
       this.#open.set(id, fresh);
-      queueMicrotask(() => {
+      inMicrotask(() => {
         if (this.#open.get(id) === fresh) this.#open.delete(id);
         this.#send(fresh);
       });

@@ -1,6 +1,7 @@
 // The deadline and the abort signal of one call of transact, write or read. Invariant: an error says "not done" only if no commit
 // is in flight, and after such an error none is sent.
 
+import { realTime } from "../../base/real_time.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { withAppendedStack, withCurrentStack } from "../failures.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
@@ -95,11 +96,13 @@ export class Scope {
   /** Runs something that has no deadline of its own, such as the application's callback. */
   async limit<T>(work: () => Promise<T> | T): Promise<T> {
     const ms = Math.max(0, this.deadline - this.#clock.now());
-    const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(() => this.refuse(this.#late()), ms);
+    const timer = ms > TIMER_MS_MAX
+      ? undefined
+      : realTime.setTimeout(() => this.refuse(this.#late()), ms);
     try {
       return await this.#untilFailure(work);
     } finally {
-      clearTimeout(timer);
+      realTime.clearTimeout(timer);
     }
   }
 

@@ -7,7 +7,7 @@ import { packValue, unpackValue } from "./msgpack_values.ts";
 
 /** Converts the values of a table. Both functions are synchronous, and throw if they cannot convert a value. */
 export interface Codec<Value> {
-  /** Returns what is stored. A string is stored as UTF-8. */
+  /** Returns what is stored. A string is stored as UTF-8. Bytes are copied, so their buffer may be reused. */
   encode(value: Value): Uint8Array | string;
   /** The bytes may share memory with other rows of the same response. */
   decode(bytes: Uint8Array): Value;

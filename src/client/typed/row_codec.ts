@@ -3,7 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { equalBytes } from "../../base/bytes.ts";
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, shareAcrossCopies, StoreError } from "../../base/errors.ts";
 import { invalidArgument, typeName } from "../failures.ts";
 import { bytesOf, type Data, type KeyFilter, type SortKeyRow, type TableRow } from "../options.ts";
 import { type Codec, type CodecName, decodeText, toCodec } from "./codecs.ts";
@@ -54,6 +54,8 @@ export class DecodeError extends StoreError {
   }
 }
 
+shareAcrossCopies(DecodeError, "DecodeError");
+
 /** A key in double quotes, with the escapes of the shell for bytes that are not printable ASCII. */
 function showKey(key: Uint8Array): string {
   const shown = Array.from(key.subarray(0, SHOWN_BYTES_MAX), (byte) => {
@@ -95,7 +97,9 @@ export class RowCodec<Value, Sort, Hash> {
     } catch (cause) {
       throw invalidArgument(argument, `cannot be encoded: ${messageOf(cause)}`, cause);
     }
-    if (typeof encoded === "string" || encoded instanceof Uint8Array) return encoded;
+    if (typeof encoded === "string" || this.#name !== undefined) return encoded;
+    // A custom codec may reuse its buffer before the value is sent.
+    if (encoded instanceof Uint8Array) return new Uint8Array(encoded);
     throw invalidArgument(
       "codec",
       `must encode to a Uint8Array or a string, got ${typeName(encoded)}`,

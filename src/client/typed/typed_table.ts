@@ -37,6 +37,7 @@ import type {
   TypedCheck,
   TypedFullScanOptions,
   TypedKey,
+  TypedListAllOptions,
   TypedMultiGetRange,
   TypedMutate,
   TypedOutcome,
@@ -206,6 +207,19 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   ): Promise<Page<Entry<Value, Sort>>> {
     const { rows, cursor } = await this.raw.list(hashKey as Data, this.codec.encodeRange(options));
     return { rows: rows.map((row) => this.codec.decodeEntry(hashKey as Data, row)), cursor };
+  }
+
+  /**
+   * Reads one page of the rows of the whole table, in a stable but arbitrary order.
+   *
+   * @returns The rows, and a cursor if more rows follow. The cursor holds no server state, so it stays valid across
+   * failovers, splits and processes.
+   */
+  async listAll(
+    options: TypedListAllOptions<Sort> = {},
+  ): Promise<Page<TypedRow<Value, Sort, Hash>>> {
+    const { rows, cursor } = await this.raw.listAll(this.codec.encodeRange(options));
+    return { rows: rows.map((row) => this.codec.decodeRow(row)), cursor };
   }
 
   /**
@@ -470,12 +484,20 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   #decodeChange(change: Change): TypedChange<Value, Sort, Hash> {
     if (change.kind === "progress" || change.kind === "ready") return change;
     const { codec } = this;
-    return {
-      ...change,
+    const copy: Record<string, unknown> = {
+      // Encoding a position takes time for every partition, so it stays lazy.
+      get position() {
+        return change.position;
+      },
+    };
+    for (const name in change) {
+      if (name !== "position") copy[name] = change[name as keyof typeof change];
+    }
+    return Object.assign(copy, {
       hashKey: codec.decodeHashKey(change.hashKey, change),
       sortKey: codec.decodeSortKey(change.sortKey, change),
       ...("value" in change ? { value: codec.decodeValue(change.value, change) } : {}),
       ...(change.old === undefined ? {} : { old: codec.decodeValue(change.old, change) }),
-    } as TypedChange<Value, Sort, Hash>;
+    }) as unknown as TypedChange<Value, Sort, Hash>;
   }
 }

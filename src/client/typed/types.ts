@@ -1,5 +1,6 @@
 // The options and results of typed tables. `Value` is the type of the values, `Sort` of the sort keys, `Hash` of the hash keys.
 
+import type { ListAllOptions } from "../list_all.ts";
 import type { CheckType } from "../../schema/messages/client_rpc.ts";
 import type { FeedProgress } from "../feed/changes.ts";
 import type { Data, KeyFilter, ReadOptions } from "../options.ts";
@@ -81,8 +82,13 @@ export type TypedScanOptions = Pick<ScanOptions, "batchSize" | "stale" | "timeou
 export interface TypedFullScanOptions<Sort = string, Hash = string>
   extends TypedScanOptions, Pick<FullScanOptions, "parallel" | "partitions" | "hashKeyFilter"> {
   readonly sortKeyFilter?: TypedFilter<Sort>;
-  /** Only rows after this one, in the order of rows inside a partition. */
+  /** Starts after this key in every partition. To page through a table, use `listAll`. */
   readonly after?: TypedKey<Sort, Hash>;
+}
+
+/** Options of `listAll`. */
+export interface TypedListAllOptions<Sort = string> extends Omit<ListAllOptions, "sortKeyFilter"> {
+  readonly sortKeyFilter?: TypedFilter<Sort>;
 }
 
 /** A scan. Iterate it once, by row or by batch. */

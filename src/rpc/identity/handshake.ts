@@ -8,6 +8,7 @@ import { Err } from "../../base/errors.ts";
 import { CLUSTER_USER, Rank, userNameProblem } from "../../schema/access.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
 import { type Admitted, UNASKED, USERS_NOT_LOADED } from "./access_book.ts";
+import type { ClusterIdentity } from "../contract.ts";
 import { FrameKind } from "../frame.ts";
 import { decodeHello, encodeHello, Feature, type Hello, misfit } from "./hello.ts";
 import { type RpcContext, type RpcTimers, TICK_MS } from "../options.ts";
@@ -272,6 +273,7 @@ export class AcceptorHandshake {
 /** The dialing end. */
 export class DialerHandshake {
   peerName = "";
+  peerCluster: ClusterIdentity = {};
   /** Bits of `Feature` that the acceptor has. */
   peerFeatures = 0;
   /** What this end waits for that is not the other one; follows "not done in time". */
@@ -387,6 +389,7 @@ export class DialerHandshake {
     }
     this.peerName = hello.node;
     this.peerFeatures = hello.features;
+    this.peerCluster = { cluster: hello.cluster, store: hello.store };
     const reason = misfit(this.#context.identity, hello);
     if (reason !== undefined) return fault(reason, Err.PROTOCOL_VERSION);
     const { dial } = this.#context;

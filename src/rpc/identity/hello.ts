@@ -4,6 +4,7 @@
 
 import { decode, encode } from "../../schema/codec/codec.ts";
 import { bytes, type Of, str, struct, u16, u32, withDefault } from "../../schema/codec/field.ts";
+import type { ClusterIdentity } from "../contract.ts";
 import type { RpcIdentity } from "../options.ts";
 
 /**
@@ -44,6 +45,8 @@ const hello = struct({
   mechanism: withDefault(str, ""),
   /** Bits of {@link Feature}: what the sender understands beside the protocol's version. */
   features: withDefault(u32, 0),
+  /** See {@link RpcIdentity.store}. */
+  store: withDefault(str, ""),
 });
 
 /** The body of a HELLO frame. */
@@ -66,6 +69,7 @@ export function encodeHello(identity: RpcIdentity, said: HelloProof = {}): Uint8
     signature: said.signature ?? NOTHING,
     mechanism: said.mechanism ?? "",
     features: Feature.TRACES | Feature.CLOCK | Feature.BATCHES | Feature.LARGE_FRAMES,
+    store: identity.store?.() ?? "",
   });
 }
 
@@ -84,4 +88,17 @@ export function misfit(own: RpcIdentity, peer: Hello): string | undefined {
     return `Clusters differ: ours is "${own.cluster}", theirs is "${peer.cluster}"`;
   }
   return undefined;
+}
+
+/** How a server's cluster differs from the expected one; `undefined` if it is the same, or if that is unknown. */
+export function otherCluster(
+  expected: ClusterIdentity,
+  found: ClusterIdentity,
+): string | undefined {
+  if (expected.store && found.store) {
+    if (expected.store === found.store) return undefined;
+    return `"${found.cluster}" with metadata store ${found.store}, expected ${expected.store}`;
+  }
+  if (!expected.cluster || !found.cluster || expected.cluster === found.cluster) return undefined;
+  return `"${found.cluster}", expected "${expected.cluster}"`;
 }

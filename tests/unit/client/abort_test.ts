@@ -58,6 +58,7 @@ virtualTest("every call with an aborted signal fails as not done and sends nothi
     () => table.batchSet([{ hashKey: "h", sortKey: "s", value: "v" }], { signal }),
     () => Array.fromAsync(table.scan("h", { signal })),
     () => table.fullScan({ signal }).count(),
+    () => table.listAll({ signal }),
     () => table.list("h", { signal }),
     () => table.expire("h", "s", 60, { signal }),
     () => table.persist("h", "s", { signal }),

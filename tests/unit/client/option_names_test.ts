@@ -28,6 +28,7 @@ const TABLE_CALLS: readonly (readonly [name: string, run: (table: Any, o: unknow
     ["incr", (t, o) => t.incr("h", "s", 1, o)],
     ["expire", (t, o) => t.expire("h", "s", 1, o)],
     ["persist", (t, o) => t.persist("h", "s", o)],
+    ["listAll", (t, o) => t.listAll(o)],
     ["list", (t, o) => t.list("h", o)],
     ["multiGet", (t, o) => t.multiGet("h", ["s"], o)],
     ["multiGet", (t, o) => t.multiGet("h", o)],

@@ -420,3 +420,81 @@ virtualTest("A scan whose table is renamed while it opens continues in that tabl
   respond();
   assert.equal((await scanning).length, 3);
 });
+
+const nameOf = ({ hashKey, sortKey }) => `${fromUtf8(hashKey)}/${fromUtf8(sortKey)}`;
+
+virtualTest(
+  "listAll returns every row once, from any client, wherever a split or a lost response falls",
+  async () => {
+    for (let splitAt = 1; splitAt <= 25; splitAt++) {
+      const { table, fake } = await filled(30, 3);
+      for (let i = 0; i < 8; i++) await table.set("", `s${i}`, "");
+      const expected = (await table.listAll({ limit: 1000 })).rows.map(nameOf);
+      assert.deepEqual(expected.toSorted(), (await keys(table.fullScan())).sort());
+      fake.scanBatch = 3;
+      let requests = 0;
+      fake.fault = ({ name, request }) => {
+        if (name !== "get_scanner" && name !== "scan") return undefined;
+        if (++requests === splitAt || requests === splitAt + 12) {
+          split(fake);
+          return { before: Err.CONNECTION_LOST };
+        }
+        const isStale = name === "get_scanner" &&
+          request.count !== fake.tables[0].partitions.length;
+        return isStale ? { before: Err.PARENT_PARTITION_MISUSED } : undefined;
+      };
+      const clients = [table, new Cluster(fake, { meta: ["m1:1"] }).table("t")];
+      const seen: string[] = [];
+      let cursor: string | undefined;
+      do {
+        const page = await clients[seen.length % 2].listAll({ limit: 7, cursor });
+        assert.equal(page.rows.length, 7);
+        seen.push(...page.rows.map(nameOf));
+        ({ cursor } = page);
+      } while (cursor !== undefined);
+      assert.deepEqual(seen, expected);
+      assert.equal(fake.tables[0].partitions.length, 20);
+      await new Promise((resolve) => setTimeout(resolve, 100));
+      assert.equal(openScans(fake), 0);
+    }
+  },
+);
+
+virtualTest("A cursor of listAll survives a cancelled split", async () => {
+  const [doubled, { table }] = [await filled(30, 2), await filled(30, 2)];
+  split(doubled.fake);
+  const during = new Cluster(doubled.fake, { meta: ["m1:1"] }).table("t");
+  const { cursor } = await during.listAll({ limit: 9 });
+  const { rows } = await table.listAll({ cursor });
+  assert.deepEqual(rows.map(nameOf), (await during.listAll()).rows.slice(9).map(nameOf));
+});
+
+virtualTest("listAll filters and decodes rows, and refuses other cursors", async () => {
+  const { table, cluster } = await filled(12, 2);
+  const page = await cluster.table("t", { codec: "text" }).listAll({
+    hashKeyFilter: { type: "prefix", pattern: "h1" },
+    sortKeyFilter: { type: "prefix", pattern: "s001" },
+  });
+  assert.deepEqual(page.rows.map(({ value }) => value).sort(), ["1.1", "10.1", "11.1"]);
+  const { cursor } = await table.listAll({ limit: 1 });
+  await assert.rejects(cluster.table("other").listAll({ cursor }), { argument: "cursor" });
+  for (
+    const wrong of ["x", 7, cursor.slice(0, -1), (await table.list("h1", { limit: 1 })).cursor]
+  ) {
+    await assert.rejects(table.listAll({ cursor: wrong }), { argument: "cursor" });
+  }
+  await assert.rejects(table.listAll({ limit: 0 }), { argument: "limit" });
+});
+
+virtualTest("fullScan warns once if `after` applies to several partitions", async () => {
+  const { fake } = await filled(3, 1);
+  const warnings: string[] = [];
+  const log = (level, message) => level === "warn" && warnings.push(message);
+  const table = new Cluster(fake, { meta: ["m1:1"], log }).table("t");
+  const after = { hashKey: utf8("h1"), sortKey: utf8("s000") };
+  await keys(table.fullScan({ after, partitions: [0] }));
+  assert.equal(warnings.length, 0);
+  for (let i = 0; i < 2; i++) assert.deepEqual(await keys(table.fullScan({ after })), ["h2/s000"]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /listAll/);
+});

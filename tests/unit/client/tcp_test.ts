@@ -7,14 +7,17 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { RPC_BY_CODE } from "../../../src/schema/messages/registry.ts";
+import { waitFor } from "../../support/wait.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 
 /** Serves the fake cluster, one listener per address. */
-async function serve(fake: FakeCluster) {
+async function serve(fake: FakeCluster, identities = {}) {
   const dialMap = new Map<string, string>();
   const servers = new Map<string, TcpRpcServer>();
-  for (const address of ["m1:1", "n1:1", "n2:1", "n3:1"]) {
-    const server = new TcpRpcServer({ identity: { cluster: "c", node: address, role: "replica" } });
+  for (const address of ["m1:1", "m2:1", "n1:1", "n2:1", "n3:1"]) {
+    const server = new TcpRpcServer({
+      identity: { cluster: "c", node: address, role: "replica", ...identities[address] },
+    });
     for (const rpc of RPC_BY_CODE.values()) {
       if (rpc.code < 100 || (rpc.code >= 200 && rpc.code < 300)) continue;
       server.handle(rpc, (request, call) => {
@@ -27,7 +30,7 @@ async function serve(fake: FakeCluster) {
     dialMap.set(address, await server.listen("127.0.0.1:0"));
     servers.set(address, server);
   }
-  const identity = { cluster: "c", node: "", role: "client" };
+  const identity = { cluster: "", node: "", role: "client" };
   const cluster = new Cluster(new TcpRpcClient({ identity, dialMap }), { meta: ["m1:1"] });
   const close = async () => {
     await cluster.close();
@@ -73,4 +76,37 @@ Deno.test("Cluster reports a cluster that is not there as not done", async () =>
   assert.equal(error.outcome, "not done");
   assert.ok(error.code === Err.CONNECT_FAILED || error.code === Err.CANCELLED, `${error.code}`);
   await cluster.close();
+});
+
+Deno.test("A client refuses a server of another cluster, until that server joins its metadata store", async () => {
+  const fake = new FakeCluster();
+  fake.addTable("t");
+  let store = "other";
+  const { cluster, close } = await serve(fake, { "n1:1": { store: () => store } });
+  try {
+    await waitFor("the reason", async () => {
+      const error = await cluster.table("t").set("h", "s", "v", { timeoutMs: 300 }).then(
+        () => assert.fail("written"),
+        (error) => error,
+      );
+      assert.equal(error.outcome, "not done");
+      return error.message.includes("another cluster");
+    });
+    assert(fake.calls.every(({ address }) => address === "m1:1"));
+    store = fake.store;
+    await cluster.table("t").set("h", "s", "v");
+  } finally {
+    await close();
+  }
+});
+
+Deno.test("A client compares the cluster names of earlier replica servers, and of a leader that a standby names", async () => {
+  for (const stranger of ["n1:1", "m2:1"]) {
+    const fake = new FakeCluster();
+    fake.addTable("t");
+    fake.leader = "m2:1";
+    const { cluster, close } = await serve(fake, { [stranger]: { cluster: "other" } });
+    await assert.rejects(cluster.table("t").set("h", "s", "v", { timeoutMs: 500 })).finally(close);
+    assert(fake.calls.every(({ address }) => address !== stranger));
+  }
 });
