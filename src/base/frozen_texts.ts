@@ -11,7 +11,7 @@ export const PROXY_REFUSAL = "A proxy";
 /** Starts the detail of a restore that is blocked. The cause follows. */
 export const RESTORE_BLOCKED = "waits: ";
 
-/** Starts the output of `disk-migrate` if the replica must leave its group before it can move. */
+/** On earlier builds, starts the output of `disk-migrate` if the replica must leave its group before it can move. */
 export const DISK_MOVE_BLOCKED = "waits";
 
 /** Starts the error of a server that does not have the requested remote command. */

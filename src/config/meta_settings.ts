@@ -135,8 +135,9 @@ export const PLACEMENT = group("Placement", ["meta"], {
     min: 0,
     max: 10_000,
     reload: true,
-    doc: "Maximum number of replicas that one server receives concurrently; 0 pauses " +
-      "re-replication, except for partitions that have only one replica left",
+    doc: "Maximum number of replicas that one server receives concurrently, and separately that " +
+      "it catches up from the log; 0 pauses " +
+      "re-replication, except for partitions that are unwritable or have only one replica left",
   }),
   alivePercentMin: int({
     default: 50,

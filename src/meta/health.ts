@@ -15,7 +15,7 @@ import type { FailureDetector } from "./state/failure_detector.ts";
 import type { MetaAnswer } from "./state/io.ts";
 import { allows } from "./state/levels.ts";
 import { levelNow, levelText, type MetaState, type Reign } from "./state/meta_state.ts";
-import { copiesOf } from "./state/replica_copies.ts";
+import { copiesOf, waitsOf } from "./state/replica_copies.ts";
 import { TableCounts } from "./state/table_counts.ts";
 
 /** An obstacle that a server reports, or one of meta's own: `dead` and `noPrimary`. */
@@ -142,6 +142,9 @@ export function healthRow(
   table: TableState,
   { healthy, readUnhealthy, unwritable }: Health,
 ): MetaAnswer<"listTables">["health"][number] {
+  const copies = copiesOf(reign.cluster, table.info.tableId);
+  const mayWait = table.info.status === "available" &&
+    (healthy < table.partitions.length || copies !== undefined);
   return {
     tableId: table.info.tableId,
     healthy,
@@ -149,7 +152,8 @@ export function healthRow(
     writeUnhealthy: unwritable.length,
     readUnhealthy,
     writeProblems: table.info.status === "available" ? explain(s, reign, unwritable) : [],
-    copies: copiesOf(reign.cluster, table.info.tableId),
+    copies,
+    waits: mayWait ? waitsOf(table, s.now.mono, standstill(s, reign)) : undefined,
   };
 }
 

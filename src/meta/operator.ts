@@ -4,7 +4,12 @@
 
 import { Err } from "../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId } from "../base/ids.ts";
-import type { Action, ChangeInFlight, PartitionState } from "./state/cluster_state.ts";
+import {
+  type Action,
+  addsLearner,
+  type ChangeInFlight,
+  type PartitionState,
+} from "./state/cluster_state.ts";
 import { droppedConfig, membersOf, nextConfig } from "./state/config_change.ts";
 import { contextOf, startActions } from "./partitions/cure.ts";
 import { isPossible } from "./partitions/guardian.ts";
@@ -39,7 +44,8 @@ export function onControlMeta(
     s.level = level;
     note(s, "level", { level, previous });
     if (!allows(level, "lively")) {
-      reign.cluster.dropActions();
+      // The copy of a repair continues at any level.
+      reign.cluster.dropActions((action) => action.source !== "cure" || !addsLearner(action));
       reign.balance.running = false;
     }
     reign.nextCureAt = s.now.mono;
@@ -104,7 +110,7 @@ export function onPropose(
   }
   if (dead !== undefined) {
     // The proposal follows when this is stored.
-    reign.cluster.setActions(table, partition, [action]);
+    reign.cluster.setActions(partition, [action]);
     drop();
   } else startActions(s, reign, table, partition, [action]);
   reply<"propose">(s, token, {});

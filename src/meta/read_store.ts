@@ -183,7 +183,7 @@ function* readTables(s: MetaState, reign: Reign, nodes: readonly StoredValue[]):
       const config = readPartition(stored.value, partitionId(id, index));
       reign.cluster.addPartition(table, config, stored.version);
       const partition = table.partitions[index]!;
-      // When they were lost is forgotten: they get the whole delay again.
+      // When they were lost is not stored. The primary reports it.
       if (config.lastDrops.length > 0) {
         partition.dropped = config.lastDrops.map((lost) => ({ node: lost, at: s.now.mono }));
       }

@@ -31,7 +31,7 @@ export function hearCommit(s: ReplicaState, committed: Decree, reconcileEnd: Dec
 /** Monotonic ms up to which the rows here are complete, message delay apart; {@link NEVER_FRESH} if unknown. */
 export function freshAt(s: ReplicaState): number {
   settle(s);
-  return s.freshAt;
+  return s.damage === undefined ? s.freshAt : NEVER_FRESH;
 }
 
 function settle(s: ReplicaState): void {

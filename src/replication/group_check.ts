@@ -22,6 +22,7 @@ export function groupCheck(s: ReplicaState, only?: NodeId): void {
         archived: archivedIn(s.holds),
         holds: s.holds.map((hold) => ({ ...PLAIN_HOLD, ...hold })),
         serial: ++s.checkCounter,
+        order: s.learners.get(to.node)?.order,
         ...cutOf(s, role),
       },
     });
@@ -79,6 +80,7 @@ export function answerCheck(s: ReplicaState, to: NodeId, signature: number): voi
       knowsLocks: true,
       knowsVotes: true,
       version: OWN_VERSION,
+      isLogging: s.damage === undefined ? undefined : s.status === "secondary" && !s.readOnly,
     },
   });
 }

@@ -18,6 +18,7 @@ import type { LogHold } from "../schema/log_hold.ts";
 import type { Mutation } from "../schema/mutation.ts";
 import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
 import type { WriteBatch } from "../schema/write_batch.ts";
+import type { CopyOrder } from "../schema/copy_priority.ts";
 
 /** What identifies a request to the driver; the core only hands it back. */
 export type Token = unknown;
@@ -160,6 +161,7 @@ export type ReplicaEvent<Op extends Operation = Operation> =
     readonly count?: number;
     /** With DOWNGRADE_TO_INACTIVE of a non-member: it should be a trailing learner (§11.10). */
     readonly trails?: boolean | undefined;
+    readonly order?: CopyOrder | undefined;
   }
   /** Contact with meta (the lease) is lost or regained. */
   | { readonly kind: "metaContact"; readonly connected: boolean }
@@ -646,6 +648,8 @@ export type ReplicaMachine =
     readonly hasLearners?: boolean;
     /** The first mutation that one of its learners may still fetch. @default Infinity */
     readonly learnersNeedFrom?: Decree;
+    /** The `CopyPriority` of one of its learners, or its own if it is a learner. */
+    copyPriority(learner?: NodeId): number;
     /** Signature of a learner, or 0: images and logs are for learners only. */
     learnerSignature(node: NodeId): number;
   };

@@ -38,6 +38,7 @@ export function onLearnerCheck(s: ReplicaState, message: GroupCheckMessage): boo
     if (message.signature < current.signature) return true;
     if (message.signature === current.signature) {
       current.heardAt = s.now;
+      current.order = message.order;
       return current.phase === "starting";
     }
   } else if (message.ballot === s.ballot && s.status !== "inactive") return true;
@@ -86,6 +87,7 @@ function startLearning(s: ReplicaState, message: GroupCheckMessage): void {
     primary: message.from,
     signature: message.signature,
     phase: "starting",
+    order: message.order,
     prepareStart: 0,
     avoidsLog: false,
     retryAt: s.now,
@@ -161,6 +163,8 @@ export function onLearnReply(s: ReplicaState, message: LearnReplyMessage): void 
   const learner = s.learner;
   if (s.status !== "learner" || learner === undefined) return;
   if (message.signature !== learner.signature || message.ballot < s.ballot) return;
+  const isDismissed = learner.phase === "fetching" && message.error === Err.OBJECT_NOT_FOUND;
+  if (isDismissed) return becomeInactive(s, "dismissed by its primary");
   if (learner.phase !== "asking" || s.applying !== 0 || s.applied < s.list.maxPrepared) return;
   learner.askedAt = -Infinity;
   if (message.error === Err.INACTIVE_STATE || message.error === Err.INCONSISTENT_STATE) return;

@@ -11,12 +11,12 @@ import { answerCheck } from "./group_check.ts";
 import { suspend } from "./group_lease.ts";
 import { condemn, failQueue, followCommit } from "./execution.ts";
 import type { ReplicaEvent } from "./io.ts";
-import { becomePrimary, prepareBarrier, receiverFailed } from "./primary.ts";
+import { becomePrimary, prepareBarrier } from "./primary.ts";
 import { askToRejoin } from "./rejoin.ts";
-import { head, isFollower, note, type ReplicaState, send } from "./state.ts";
+import { head, isFollower, needsEveryMember, note, type ReplicaState, send } from "./state.ts";
 import { learnCount, onSplitProposal } from "./split.ts";
 import { leadWhole } from "./tail_check.ts";
-import { addLearner, addTrailingLearner } from "./teacher.ts";
+import { addLearner, addTrailingLearner, dismissLearner } from "./teacher.ts";
 import {
   adoptBallot,
   becomeInactive,
@@ -66,6 +66,8 @@ export function onConfigReply(
 export function onConfig(s: ReplicaState, config: PartitionConfig): void {
   if (s.status === "error" || config.ballot < s.ballot) return;
   if (s.connected) s.outage.isUnconfirmed = false;
+  const isShort = config.secondaries.length + 1 < config.maxReplicaCount;
+  s.shortSince = isShort ? s.shortSince ?? s.now : undefined;
   // The next configuration, led by us again: no other led in between.
   const sameReign = s.reigning && config.ballot <= s.ballot + 1;
   const own = s.reconfiguration;
@@ -151,7 +153,7 @@ function enterSecondary(s: ReplicaState): void {
 /** An operator's or meta's wish; the ballot decides whether it is still meant. */
 export function onProposal(
   s: ReplicaState,
-  { change, node, config, count = 0, trails }: Extract<ReplicaEvent, { kind: "proposal" }>,
+  { change, node, config, count = 0, trails, order }: Extract<ReplicaEvent, { kind: "proposal" }>,
 ): void {
   if (s.status === "error" || s.closing || config.ballot < s.ballot) return;
   if (config.ballot > s.ballot) onConfig(s, config);
@@ -184,7 +186,7 @@ export function onProposal(
       return leadWhole(s);
     case "ADD_SECONDARY":
     case "ADD_SECONDARY_FOR_LB":
-      return addLearner(s, node, change === "ADD_SECONDARY_FOR_LB");
+      return addLearner(s, node, change === "ADD_SECONDARY_FOR_LB", order);
     case "PRIMARY_FORCE_UPDATE_BALLOT":
       // Meta wants a new configuration for its own reasons, such as another replica count.
       if (s.status !== "primary" || !self) return;
@@ -204,7 +206,7 @@ export function onProposal(
     case "REMOVE":
       if (trails === true) return addTrailingLearner(s, node);
       if (s.status === "primary" && s.learners.has(node)) {
-        return receiverFailed(s, s.learners.get(node)!, "dismissed by the meta server");
+        return dismissLearner(s, s.learners.get(node)!);
       }
       if (s.status !== "primary" || !(self || s.primary!.secondaries.has(node))) return;
       if (self && config.secondaries.length > 0) return giveWay(s);
@@ -221,6 +223,7 @@ export function onProposal(
  * Something is wrong with the rows here; repeated for as long as it is. A damaged copy gives way to the others, one
  * at a time, because each leaves by a configuration: a primary asks meta, when they all have just acknowledged
  * everything, a secondary its primary. The last one goes on: each of its rows is checked when it is read (§13).
+ * A primary whose group could not accept writes without it first becomes a secondary.
  */
 export function onDamaged(s: ReplicaState, reason: string): void {
   s.damage ??= reason;
@@ -229,7 +232,14 @@ export function onDamaged(s: ReplicaState, reason: string): void {
     // No other server tells it that it was removed.
     s.out.push({ kind: "requestConfigSync" });
   }
-  if (s.status === "primary" && s.config.secondaries.length > 0) giveWay(s);
+  if (s.status !== "primary" || s.config.secondaries.length === 0) return;
+  if (s.readOnly || !needsEveryMember(s)) return giveWay(s);
+  if (s.primary!.handOverSince !== undefined) return;
+  // If it is the primary again, meta has found no better one, and another handover would change nothing.
+  if (s.hasYielded === true) return giveWay(s);
+  s.hasYielded = true;
+  s.primary!.handOverSince = s.now;
+  continueHandOver(s);
 }
 
 /** A primary leaves its group to the others. */

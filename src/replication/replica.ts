@@ -100,6 +100,7 @@ import {
   timestampOf,
 } from "./teacher.ts";
 import { OWN_VERSION } from "../schema/cluster_version.ts";
+import { CopyPriority } from "../schema/copy_priority.ts";
 
 /** What a replica is made from. */
 export interface ReplicaOptions {
@@ -322,6 +323,12 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     return writeObstacle(this.#s, now);
   }
 
+  copyPriority(learner?: NodeId): number {
+    const { order } = (learner === undefined ? this.#s.learner : this.#s.learners.get(learner)) ??
+      {};
+    return Math.min(order?.priority ?? CopyPriority.REPAIR, CopyPriority.MOVE);
+  }
+
   /** Signature of a learner, or 0: serving an image or log to anybody else is refused. */
   learnerSignature(node: NodeId): number {
     const { status, transient, reigning, learners } = this.#s;
@@ -332,6 +339,8 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
 
   report(): Omit<ReplicaReport, "bytes" | "disk" | "foreignRows"> {
     const s = this.#s;
+    const replaces = s.learner?.order?.replaces;
+    const shortMs = s.config.primary === s.self ? Math.round(s.now - (s.shortSince ?? s.now)) : 0;
     return {
       partition: s.partition,
       ballot: s.ballot,
@@ -346,6 +355,8 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
       count: s.count,
       splitProblem: s.splitProblem,
       ...(s.status === "primary" ? { logStart: logStart(s) } : undefined),
+      ...(replaces ? { replaces } : undefined),
+      ...(shortMs > 0 ? { shortMs } : undefined),
     };
   }
 

@@ -26,6 +26,7 @@ import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
 import type { WriteWindow } from "../base/write_window.ts";
 import type { LagLimit } from "./window/lag_limit.ts";
 import type { SessionWindow } from "./window/session_window.ts";
+import type { CopyOrder } from "../schema/copy_priority.ts";
 
 /** "No reconcile end known": a ballot record with it truncates nothing. */
 export const NO_RECONCILE_END = Number.MAX_SAFE_INTEGER;
@@ -69,6 +70,7 @@ export interface Learner extends Receiver {
   probedAt: number;
   /** Set while it only fetches committed mutations. Its `prepareStart` is then 0, so it is never promoted (§11.10). */
   trail: Trail | undefined;
+  order?: CopyOrder | undefined;
 }
 
 /** What a primary keeps for a trailing learner. */
@@ -214,6 +216,7 @@ export interface LearnerState {
   readonly primary: NodeId;
   readonly signature: number;
   phase: LearnPhase;
+  order: CopyOrder | undefined;
   prepareStart: Decree;
   /** Copies an image where the primary offers its log. Changes with every copy that the primary cannot serve. */
   avoidsLog: boolean;
@@ -304,6 +307,10 @@ export interface ReplicaState {
   tailChecks: number;
   /** What is wrong with the rows here: the copy gives way to the others (§13). */
   damage: string | undefined;
+  /** It has given up the primary role because of that damage, to remain a member (§13). */
+  hasYielded?: boolean;
+  /** Since when its configuration has lacked a member, monotonic ms. */
+  shortSince?: number | undefined;
   /** The last copy, whose engine takes nothing any more: it serves reads (§13). */
   readOnly: boolean;
   connected: boolean;
@@ -458,6 +465,12 @@ export function note(s: ReplicaState, event: NoteName, details: Record<string, u
 export function minMembers(s: ReplicaState): number {
   if (s.settings.minReplicaCount > 0) return s.settings.minReplicaCount;
   return minMembersOf(s.config.maxReplicaCount);
+}
+
+/** Whether the group awaits another member, and until then would accept no writes without one of those that it has. */
+export function needsEveryMember(s: ReplicaState): boolean {
+  const members = s.config.secondaries.length + 1;
+  return members === minMembers(s) && members < s.config.maxReplicaCount;
 }
 
 /** Nothing it ever acknowledged is missing (§12.5): written down with the next checkpoint, which is due now. */

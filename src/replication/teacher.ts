@@ -32,12 +32,14 @@ import {
   joiningLearners,
   type Learner,
   minMembers,
+  needsEveryMember,
   note,
   reachesMeta,
   type ReplicaState,
   send,
 } from "./state.ts";
 import { LagLimit } from "./window/lag_limit.ts";
+import type { CopyOrder } from "../schema/copy_priority.ts";
 
 /** Learners of one ballot get signatures above ballot * this; bounds: fewer learners than this per reign. */
 const SIGNATURES_PER_BALLOT = 1 << 20;
@@ -52,7 +54,12 @@ const REPLY_SHARE = 1 / 16;
 const REPLY_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Meta wants `node` to become a secondary (§11.1). A known learner keeps its signature. */
-export function addLearner(s: ReplicaState, node: NodeId, forBalance: boolean): void {
+export function addLearner(
+  s: ReplicaState,
+  node: NodeId,
+  forBalance: boolean,
+  order?: CopyOrder,
+): void {
   if (s.status !== "primary" || node === s.self || s.primary!.secondaries.has(node)) return;
   const known = s.learners.get(node);
   if (known === undefined || known.trail !== undefined) {
@@ -63,8 +70,15 @@ export function addLearner(s: ReplicaState, node: NodeId, forBalance: boolean): 
   const learner = known ?? newLearner(s, node);
   const request = learner.trail?.request;
   learner.trail = undefined;
+  learner.order = order;
   groupCheck(s, node);
   if (request !== undefined) onLearn(s, request);
+}
+
+/** Meta no longer wants a learner. It is notified, because a copy that waits for its turn would not notice. */
+export function dismissLearner(s: ReplicaState, learner: Learner): void {
+  reply(s, { from: learner.node, signature: learner.signature }, { error: Err.OBJECT_NOT_FOUND });
+  receiverFailed(s, learner, "dismissed by the meta server");
 }
 
 /** Frees the place of a learner that does not respond, long before the periodic group checks would. Meta repeats its proposal. */
@@ -152,8 +166,10 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
   member.heardAt = s.now;
   onMemberHolds(member, reply.holdsSaved);
   hearPart(s, reply);
+  // A corrupt member with a working log keeps the group writable until it is replaced (§13).
+  const isKept = reply.isLogging === true && s.damage === undefined && needsEveryMember(s);
   // A member that says it is no member cannot acknowledge anything: remove it, meta finds another.
-  if (reply.status === "error" || reply.status === "learner") {
+  if ((reply.status === "error" && !isKept) || reply.status === "learner") {
     receiverFailed(s, member, `says it is ${reply.status}`);
   } else removeRefused(s, member.node);
   onCutReply(s, reply);
@@ -295,7 +311,11 @@ function cached({ list }: ReplicaState, start: Decree, bytesMax: number): Uint8A
   return mutations;
 }
 
-function reply(s: ReplicaState, to: LearnMessage, fields: Partial<LearnReplyMessage>): void {
+function reply(
+  s: ReplicaState,
+  to: Pick<LearnMessage, "from" | "signature">,
+  fields: Partial<LearnReplyMessage>,
+): void {
   send(s, to.from, {
     kind: "learnReply",
     body: {

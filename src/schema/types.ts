@@ -85,14 +85,18 @@ export type ReplicaStatus = Of<typeof replicaStatus>;
 
 /** The progress of a learner. */
 export const copyFields = {
-  /** A copy is queued until its primary has sent the earlier snapshots to the same server. */
+  /** A copy is queued while its primary sends an earlier or more urgent snapshot to the same server. */
   phase: choice("queued", "snapshot", "log"),
   bytesDone: u53,
   /** An estimate; 0 if it is unknown. */
   bytesAll: u53,
   bytesPerSecond: u53,
 };
-const copyReport = struct(copyFields);
+const copyReport = struct({
+  ...copyFields,
+  /** It keeps failing or receives nothing, although it is not waiting for its turn. */
+  isStalled: optional(bool),
+});
 export type CopyReport = Of<typeof copyReport>;
 
 /** What a server reports about one replica it stores. */
@@ -126,8 +130,12 @@ const reportStruct = struct({
   logStart: optional(u53),
   /** From a learner whose transfer has begun. */
   copy: optional(copyReport),
+  /** From the learner of a move: the member that it replaces. */
+  replaces: optional(str),
+  /** From a primary: for how long its partition has lacked a member. */
+  shortMs: optional(u53),
 });
-type RoleFields = Pick<Of<typeof reportStruct>, "logStart" | "copy">;
+type RoleFields = Pick<Of<typeof reportStruct>, "logStart" | "copy" | "replaces" | "shortMs">;
 export type ReplicaReport = Omit<Of<typeof reportStruct>, keyof RoleFields> & Partial<RoleFields>;
 export const replicaReport = reportStruct as Field<ReplicaReport>;
 

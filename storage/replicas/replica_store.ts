@@ -10,38 +10,23 @@ import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import type { AppendRecord, RecoveredState } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
 import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
-import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
-import { learnerLogBytes } from "../../src/space/log_reserve.ts";
 import type { ReplicaEngine } from "../engine/engine.ts";
 import type { LogRecord } from "../wal/log.ts";
 import type { OlderLog } from "../wal/older_log.ts";
 import type { FailedLog, LogRepair } from "./repair_logs.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
+import type { ReplicaCopier } from "./replica_copy.ts";
+import type { RetainedLog } from "./retained_log.ts";
 
-/** The newest segments that fit into `bytesMax` and do not end before `from`. */
-interface LogWindow {
-  readonly from: Decree;
-  readonly bytesMax: number;
-}
-
-/** The log reserve is this window, or `older` if that is larger. */
-export interface ReserveLimits extends LogWindow {
-  readonly older?: LogWindow;
-}
-
-/** Makes a store retain as much log as the table setting `changes.keep` specifies. */
-export function keepChanges(store: Pick<ReplicaStore, "keepLog">, { changes }: TableEnvs): void {
-  store.keepLog("changes", changes.bytes === 0 ? Infinity : 1, changes.bytes);
-}
-
-/** Makes a store retain the log that the learners of its replica still need, and releases it when there are none. */
-export function keepLearnerLog({ store, core, bytes }: {
-  readonly store: Pick<ReplicaStore, "keepLog">;
-  readonly core: { readonly learnersNeedFrom?: Decree };
-  readonly bytes: number;
-}): void {
-  store.keepLog("learners", core.learnersNeedFrom ?? Infinity, learnerLogBytes(bytes));
+/** The free space on the disk of a replica. */
+export interface ReplicaDisk {
+  /** The same for all data directories on one disk. */
+  readonly device: number | string;
+  /** It is about to refuse writes. */
+  readonly isScarce: boolean;
+  /** What can be written before it is scarce; negative beyond that. */
+  readonly spareBytes: number;
 }
 
 /** What a checkpoint makes durable. */
@@ -70,23 +55,14 @@ export interface ReplicaStore {
   readonly ownFirstDecree: Decree;
   /** Log from before the image that this generation began with. */
   readonly older: OlderLog;
-  /** Its disk is about to refuse writes: no log is kept for others. */
+  /** Its disk is about to refuse writes. */
   readonly isScarce: boolean;
   /** Sets space aside on a full disk for a checkpoint. @returns False if there is not enough */
   reserveSpace?(bytes: number): boolean;
-  /**
-   * A follower wants the private log from a decree on, beyond what recovery and learners need; Infinity = not any more. It is
-   * kept until it is too large: then the oldest goes, although it is wanted.
-   *
-   * @param bytesMax May be omitted only when the log is released.
-   */
-  keepLog(who: string, from: Decree, bytesMax?: number): void;
-  /**
-   * Limits the reserve, the log that is kept although nobody has asked for it. It applies from the next checkpoint or trim.
-   *
-   * @returns Bytes of the private log beyond these limits.
-   */
-  limitReserve(limits: ReserveLimits): number;
+  /** `undefined` if the free space is not watched. */
+  readonly disk: ReplicaDisk | undefined;
+  /** The log beyond what recovery needs. */
+  readonly retained: RetainedLog;
   /** Deletes the log that a checkpoint would delete, without taking one. @throws {FilesError} */
   trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void>;
   /** Where the log began, with the older log if that is whole. Of a log that was given back in part only its end is there. */
@@ -215,18 +191,10 @@ export interface ReplicaStores {
   locate(partition: PartitionId): string;
   /** Why the data directory cannot take the replica; `undefined` if it can. */
   refusal(partition: PartitionId, tag: string): string | undefined;
-  /**
-   * Moves a closed replica to another data directory. If it fails, the replica is where it was, or not located any
-   * more.
-   *
-   * @param onBytes Called after each chunk. The copy waits for it, and is abandoned if it throws.
-   * @returns What was copied, and why the source is still there.
-   */
-  move(
-    partition: PartitionId,
-    tag: string,
-    onBytes: (bytes: number) => Promise<void>,
-  ): Promise<{ bytes: number; leftover?: string }>;
+  /** Begins a copy of a replica in another data directory. @throws {FilesError} If there is a {@link refusal}. */
+  copierOf(partition: PartitionId, tag: string): ReplicaCopier;
+  /** Makes a copy the replica, which must be closed. If it fails, the replica is where it was, or not located any more. */
+  move(copier: ReplicaCopier): Promise<void>;
   /** Gives a data directory up. @returns The partitions whose replicas were in it. */
   drop(tag: string): PartitionId[];
   /**

@@ -54,6 +54,10 @@ export class SnapshotDir {
     return this.#files.list(this.#path);
   }
 
+  open(name: string): FileHandle {
+    return this.#files.open(this.#pathOf(name), "read");
+  }
+
   create(name: string): FileHandle {
     return this.#files.open(this.#pathOf(name), "createNew");
   }

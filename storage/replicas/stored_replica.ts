@@ -26,13 +26,8 @@ import { PreparedJoin, type PrepareJoin } from "./prepared_join.ts";
 import { SnapshotDir, type SnapshotFormat } from "./snapshot_dir.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
-import {
-  type CheckpointOf,
-  keepChanges,
-  type ReplicaStore,
-  type ReserveLimits,
-  type StagedGeneration,
-} from "./replica_store.ts";
+import type { CheckpointOf, ReplicaDisk, ReplicaStore, StagedGeneration } from "./replica_store.ts";
+import { RetainedLog } from "./retained_log.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /**
@@ -68,8 +63,8 @@ export interface StoredReplicaOptions {
   readonly wasUnsynced?: boolean;
   /** Private log kept for learners beyond what recovery needs, bytes. */
   readonly privateReserveBytes: number;
-  /** The disk of a path is about to refuse writes: no log is kept for others any more. @default Never */
-  readonly isScarce?: (path: string) => boolean;
+  /** The disk of a path. @default One that never fills */
+  readonly diskOf?: (path: string) => ReplicaDisk;
   /** See {@link ReplicaStore.reserveSpace}. @default There is none */
   readonly reserveSpace?: (path: string, bytes: number) => boolean;
   /** Leaves the disk to others for a moment. @default it is not left */
@@ -127,6 +122,8 @@ function advanceHolds(saved: readonly LogHold[], current: readonly LogHold[]): L
 /** See the file comment. */
 export class StoredReplica implements ReplicaStore {
   readonly partition: PartitionId;
+  readonly retained: RetainedLog;
+  readonly disk: ReplicaDisk | undefined;
   readonly #options: SharedByReplicas;
   readonly #dir: ReplicaDir;
   #engine: ReplicaEngine;
@@ -148,9 +145,6 @@ export class StoredReplica implements ReplicaStore {
   readonly #children: ChildMaker;
   #snapshotDirs = 0;
   #prepared: PreparedJoin | undefined;
-  /** From where on the log is wanted, by the follower's name. */
-  readonly #wanted = new Map<string, { readonly from: Decree; readonly bytesMax: number }>();
-  #reserve: ReserveLimits = { from: 0, bytesMax: Infinity };
   /** Removal of old generations, and of log segments between checkpoints. */
   #cleanup: Promise<void> = Promise.resolve();
 
@@ -170,8 +164,13 @@ export class StoredReplica implements ReplicaStore {
     this.#older = this.#olderLog();
     this.#generation = dir.manifest.generation;
     this.#table = tableOfManifest(dir.manifest);
+    this.disk = options.diskOf?.(dir.path);
+    this.retained = new RetainedLog(
+      () => ({ log: this.#log, older: this.#older, saved: dir.manifest.holds ?? [] }),
+      options.privateReserveBytes,
+    );
     // Log may be deleted before meta describes the table again.
-    keepChanges(this, parseTableEnvs(this.#table.envs));
+    this.retained.claimForTable(parseTableEnvs(this.#table.envs));
     this.#imageBallot = imageBallotOf(dir.manifest.info);
     this.#mutationBallot = mutationBallot;
     this.#count = dir.manifest.ownCount ?? 0;
@@ -214,7 +213,7 @@ export class StoredReplica implements ReplicaStore {
   }
 
   get isScarce(): boolean {
-    return this.#options.isScarce?.(this.#dir.path) === true;
+    return this.disk?.isScarce === true;
   }
 
   /** Of the generation that the manifest names. */
@@ -247,24 +246,8 @@ export class StoredReplica implements ReplicaStore {
     return this.#log.unsyncedBytes;
   }
 
-  keepLog(who: string, from: Decree, bytesMax = 0): void {
-    if (from === Infinity) this.#wanted.delete(who);
-    else this.#wanted.set(who, { from, bytesMax });
-  }
-
   reserveSpace(bytes: number): boolean {
     return this.#options.reserveSpace?.(this.#dir.path, bytes) === true;
-  }
-
-  limitReserve(limits: ReserveLimits): number {
-    this.#reserve = limits;
-    return this.#log.bytes - this.#reserveBytes(this.#log);
-  }
-
-  #reserveBytes(log: PrivateLog): number {
-    const { from, bytesMax, older } = this.#reserve;
-    const olderBytes = older === undefined ? 0 : log.recentBytes(older.from, older.bytesMax);
-    return Math.max(log.recentBytes(from, bytesMax), olderBytes);
   }
 
   trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void> {
@@ -280,7 +263,7 @@ export class StoredReplica implements ReplicaStore {
       });
       const { durable, ballot: saved } = this.#dir.manifest;
       const isSame = this.#log === log && this.#dir.manifest.generation === this.#generation;
-      if (isSame && this.#ballot <= saved) await this.#collect(log, durable, holdsNow);
+      if (isSame && this.#ballot <= saved) await this.retained.collect(durable, holdsNow);
     });
     this.#cleanup = trimmed.catch(() => {
       // The caller knows of it.
@@ -311,8 +294,7 @@ export class StoredReplica implements ReplicaStore {
   async syncLog(bytesMin = 0): Promise<void> {
     const { lastSequence, syncedSequence, unsyncedBytes } = this.#log;
     if (lastSequence <= syncedSequence || unsyncedBytes < bytesMin) return;
-    // The reserve consists of whole segments, so a small one needs small segments.
-    await this.#log.sync(Math.max(SMALL_SEGMENT_BYTES, this.#reserve.bytesMax / 2));
+    await this.#log.sync(Math.max(SMALL_SEGMENT_BYTES, this.retained.segmentBytes));
   }
 
   covered(generation: number): number {
@@ -378,50 +360,10 @@ export class StoredReplica implements ReplicaStore {
       });
       return true;
     });
-    if (written && this.#ballot <= ballot) await this.#collect(log, at.decree, holdsNow);
-    return written;
-  }
-
-  /** Gives back the log that is not needed, and what is too much for those who want it: the furthest behind first. */
-  async #collect(
-    log: PrivateLog,
-    durable: Decree,
-    holdsNow: () => readonly LogHold[],
-  ): Promise<void> {
-    const older = this.#older;
-    for (let step = 0, isLast = false; !isLast; step++) {
-      let [upTo, others] = [durable, 0];
-      // A hold can arrive at any await, so the limits are read immediately before each log is cut. Within a step they only get
-      // stricter, because cutting the replica's own log further than the older one would leave a hole between them.
-      const tighten = (): void => {
-        const behind = this.#holdsBehind(durable, holdsNow());
-        const next = behind[step];
-        isLast = next === undefined;
-        // The last mutation that a follower has proves the place from which it wants to go on.
-        if (next !== undefined) upTo = Math.min(upTo, next.from - 2);
-        others = Math.max(others, ...behind.slice(0, step).map(({ bytesMax }) => bytesMax));
-      };
-      // First, or there would be a hole before the log. Learners do not need it.
-      await older.collect(() => {
-        tighten();
-        return { upTo, reserveBytes: others - log.bytes };
-      });
-      tighten();
-      const recent = this.#reserveBytes(log);
-      await log.collect(
-        upTo,
-        Math.max(Math.min(this.#options.privateReserveBytes, recent), others),
-      );
+    if (written && this.#ballot <= ballot && this.#log === log) {
+      await this.retained.collect(at.decree, holdsNow);
     }
-  }
-
-  /** The holds on log that is durable in the engine, the furthest behind first. */
-  #holdsBehind(durable: Decree, holds: readonly LogHold[]): Pick<LogHold, "from" | "bytesMax">[] {
-    // A restart continues from the saved positions, so those are kept too.
-    const { holds: saved = [] } = this.#dir.manifest;
-    const all = this.isScarce ? [] : [...this.#wanted.values(), ...saved, ...holds];
-    return all.filter((one) => one.from - 1 <= durable && one.bytesMax > 0)
-      .sort((a, b) => a.from - b.from);
+    return written;
   }
 
   describe(table: TableInfo): void {

@@ -31,7 +31,7 @@ import { waitingLoads } from "./part_dir.ts";
 import type { RecoveredReplica } from "./recover_shard.ts";
 import { type FailedLog, type LogRepair, repairLogs } from "./repair_logs.ts";
 import { type ReplayResult, ReplicaReplay } from "./replay.ts";
-import { copyReplica, UnsettledCopyError } from "./replica_copy.ts";
+import { ReplicaCopier, UnsettledCopyError } from "./replica_copy.ts";
 import {
   type AsideReason,
   LayoutError,
@@ -302,35 +302,31 @@ export class StoredReplicas implements ReplicaStores {
     return refusal === undefined ? undefined : `Disk ${tag} cannot accept it: ${refusal}`;
   }
 
-  async move(
-    partition: PartitionId,
-    tag: string,
-    onBytes: (bytes: number) => Promise<void>,
-  ): Promise<{ bytes: number; leftover?: string }> {
-    const { files, disks } = this.#options;
+  copierOf(partition: PartitionId, tag: string): ReplicaCopier {
+    const { files, disks, snapshots } = this.#options;
     const [from, to] = [disks.locate(partition), disks.byTag(tag)];
     const refusal = this.refusal(partition, tag);
     if (from === undefined || to === undefined || refusal !== undefined) {
       throw new FilesError("noSpace", refusal ?? "The replica is not stored");
     }
-    let bytes = 0;
-    const dirs = { from: from.path, to: to.path };
-    let leftover: unknown;
+    return new ReplicaCopier(files, partition, { from: from.path, to: to.path }, snapshots);
+  }
+
+  async move(copier: ReplicaCopier): Promise<void> {
+    const { disks } = this.#options;
+    const { partition, dirs: { from, to } } = copier;
+    if (!disks.paths.includes(to)) throw new FilesError("io", `"${to}" is no longer in use`);
     try {
-      leftover = await copyReplica(files, partition, dirs, (more) => {
-        bytes += more;
-        return onBytes(more);
-      });
+      await copier.commit();
     } catch (error) {
       if (error instanceof UnsettledCopyError) {
-        await this.moveAside(partition, "err", to.path).catch(() => {});
-        await this.moveAside(partition, "err", from.path).catch(() => disks.forget(partition));
+        await this.moveAside(partition, "err", to).catch(() => {});
+        await this.moveAside(partition, "err", from).catch(() => disks.forget(partition));
       }
       throw error;
     }
     disks.forget(partition);
-    disks.put(partition, to.path);
-    return { bytes, ...(leftover === undefined ? {} : { leftover: String(leftover) }) };
+    disks.put(partition, to);
   }
 
   drop(tag: string): PartitionId[] {

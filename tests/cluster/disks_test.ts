@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
-import { parsePartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
@@ -69,10 +68,8 @@ async function moveOne(story: Story): Promise<void> {
   const { partition } = spread.find((r) => r.status === "secondary" && r.disk === "data1")!;
   assert.match(
     await admin.remoteCommand(node, "disk-migrate", [partition, "data2"]),
-    /^waits until/,
+    /moves to data2/,
   );
-  const change = { target: "", node };
-  await admin.propose(parsePartition(partition)!, "DOWNGRADE_TO_INACTIVE", change);
   await story.write("second");
   await waitFor("the replica does not move", async () => {
     const moved = (await story.replicasOf("r1")).find((r) => r.partition === partition);

@@ -70,7 +70,7 @@ Deno.test("A throttled copy shows its progress, keeps its log, and follows a new
     for (const other of rows.slice(1)) assert.deepEqual(other, rows[0]);
   }));
 
-Deno.test("A slow disk move shows its progress, and starts no copy on another server", () => {
+Deno.test("A slow disk move shows its progress, and its replica stays a member", () => {
   const settings = { ...DEFAULT_TIMINGS, "copy-bytes-per-second": "512KiB" };
   return withCluster({ replicas: 4, disks: 2, settings }, async (cluster) => {
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
@@ -99,12 +99,12 @@ Deno.test("A slow disk move shows its progress, and starts no copy on another se
     );
     const seen = [];
     await waitFor("the move", async () => {
-      seen.push(...(await admin.balance("status")).copies ?? []);
+      seen.push(JSON.parse(await admin.remoteCommand(before[0], "disk-replicas", [])));
+      await client.table("t").set("during", `${seen.length}`, "v");
       return isOver;
     }, { timeoutMs: 120_000, intervalMs: 200 });
     assert.match(await moved, /OK/);
-    assert.ok(seen.some(({ bytesDone }) => bytesDone > 0));
-    assert.deepEqual([...new Set(seen.map(({ to }) => to))], [before[0]]);
+    assert.ok(seen.some(({ copy, role }) => copy?.bytesDone > 0 && role === "secondary"));
     assert.deepEqual(await secondaries(), before);
     assert.doesNotMatch(cluster.outputOf("m1"), /Proposal had no effect/);
   });

@@ -63,7 +63,7 @@ class Pair {
     pair.driver = {
       ...{ partition: 1, engine, guard: { hasForeignRows: false } },
       store: { engine, enginePath, newSnapshotDir: () => pair.#dir("links") },
-      core: { applied: 0, learnerSignature: () => 7 },
+      core: { applied: 0, learnerSignature: () => 7, copyPriority: () => 2 },
       whenQuiescent: (take: () => void) => pair.afterLinks().then(take),
       deliver: ({ kind }) => pair.events.push(kind),
     };
@@ -100,6 +100,7 @@ class Pair {
       pull: {
         partition: 1,
         from,
+        priority: () => 2,
         signature: 7,
         progress: this.#progress,
         isBacklogged: () => false,

@@ -47,6 +47,7 @@ class Story {
       guard: { hasForeignRows: false },
       core: {
         learnerSignature: () => 7,
+        copyPriority: () => 2,
         config: { secondaries: this.secondaries },
         applied: this.applied,
         readable: this.readable,
@@ -150,7 +151,7 @@ Deno.test("TransferSource rests between chunks as long as a chunk took, only bes
 Deno.test("TransferSource rests between chunks of the log only while the learner gains on the writes", async () => {
   const story = new Story();
   story.isShared = true;
-  const core = { learnerSignature: () => 7, committed: 1000 };
+  const core = { learnerSignature: () => 7, copyPriority: () => 2, committed: 1000 };
   const readMutations = () => Promise.resolve(Array(10).fill(new Uint8Array(1)));
   const driver = { partition: 1, core, store: { readMutations } } as unknown as ReplicaDriver;
   const head = { partition: 1, from: "r1", signature: 7, source: "log", image: 0 } as const;

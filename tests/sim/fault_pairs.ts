@@ -3,7 +3,7 @@
 // The world's safety rules apply as in any run. docs/internals/testing.md, "Pairs of faults".
 
 import assert from "node:assert/strict";
-import { formatPartition, type NodeId } from "../../src/base/ids.ts";
+import { formatPartition, type NodeId, type PartitionId } from "../../src/base/ids.ts";
 import { between } from "./chance.ts";
 import { calm, cuts, packetLoss, processOf } from "./degraded.ts";
 import { type Env, Violation, WALL_START } from "./env.ts";
@@ -17,10 +17,11 @@ const REACTION_MS = 20_000;
 /** Every partition must then serve a write and a read within this time. */
 const PROGRESS_MS = 10_000;
 /** After this time, the cluster has finished reacting to the first fault. */
-const SETTLED_MS = 13_000;
+export const SETTLED_MS = 13_000;
 const BLACKOUT = "a power loss on all hosts";
 
-interface Scene {
+/** What a fault acts on. */
+export interface Scene {
   readonly env: Env;
   readonly machines: readonly Machine[];
   readonly metas: SimMetas;
@@ -192,13 +193,17 @@ export function titleOf({ first, second, servers, coordinator }: Pair): string {
   return `${servers} servers (${coordinator}) accept writes after ${first} and ${second}`;
 }
 
-async function expectProgress(
+/** Fails unless the partitions, by default all, serve a write and a read in time. */
+export async function expectProgress(
   { env, machines }: Scene,
   runFor: (ms: number) => Promise<void>,
+  isExpected = (_partition: PartitionId): boolean => true,
 ): Promise<void> {
   await runFor(REACTION_MS);
-  const ghosts = [...env.watch.ghosts.values()];
-  assert.equal(ghosts.length, env.swarm.partitions);
+  assert.equal(env.watch.ghosts.size, env.swarm.partitions);
+  const ghosts = [...env.watch.ghosts.values()].filter((one) =>
+    isExpected(one.newestConfig!.partition)
+  );
   for (const ghost of ghosts) ghost.expectProgress();
   const deadline = env.scheduler.now + PROGRESS_MS;
   while (env.scheduler.now < deadline) {

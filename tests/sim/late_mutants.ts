@@ -68,7 +68,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
         "Math.max(at.ballot, this.#ballot, this.#dir.manifest.ballot);",
         "Math.max(at.ballot, this.#dir.manifest.ballot);",
       ],
-      ["if (written && this.#ballot <= ballot) await", "if (written) await"],
+      ["if (written && this.#ballot <= ballot &&", "if (written &&"],
     ],
   },
   {

@@ -134,4 +134,32 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     filter: "as soon as its link recovers",
     edits: [["stopsWrites && withdrawn", "false"]],
   },
+  {
+    name: "M941 a returning member waits for a running copy",
+    file: GUARDIAN,
+    test: "tests/integration/sim_long_copies_test.ts",
+    filter: "During moves",
+    edits: [["node !== learner && needsOnlyLog(p, node)", "false"]],
+  },
+  {
+    name: "M942 a repair waits for the place of a move",
+    file: "src/meta/partitions/places.ts",
+    test: "tests/unit/meta/partitions/cure_test.ts",
+    filter: "takes the place",
+    edits: [["one.priority <= priority", "true"]],
+  },
+  {
+    name: "M943 a new leader dismisses the running copies",
+    file: "src/meta/partitions/learners.ts",
+    test: "tests/unit/meta/partitions/cure_test.ts",
+    filter: "adopts a running",
+    edits: [["isFirst && isFree", "false"]],
+  },
+  {
+    name: "M944 the copy of a stopped move continues",
+    file: "src/meta/balance/balance.ts",
+    test: "tests/integration/sim_long_copies_test.ts",
+    filter: "A stopped move",
+    edits: [["dismissLearners(s, reign, partition, actions);", ""]],
+  },
 ];

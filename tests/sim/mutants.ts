@@ -138,7 +138,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M15 the log is collected beyond what is durable",
     file: "storage/replicas/stored_replica.ts",
-    edits: [["#collect(log, at.decree,", "#collect(log, at.decree + 10,"]],
+    edits: [["retained.collect(at.decree,", "retained.collect(at.decree + 10,"]],
   },
   {
     name: "M16 acknowledged before the log is synced",

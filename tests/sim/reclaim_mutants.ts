@@ -49,11 +49,11 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M335 the retention limits also apply to log that a subscription holds",
-    file: "storage/replicas/stored_replica.ts",
+    file: "storage/replicas/retained_log.ts",
     follows: true,
     edits: [[
-      "Math.max(Math.min(this.#options.privateReserveBytes, recent), others),",
-      "Math.min(Math.max(this.#options.privateReserveBytes, others), recent),",
+      "Math.max(others, ...reserves)",
+      "Math.max(0, ...reserves)",
     ]],
   },
 ];

@@ -107,6 +107,8 @@ export interface LoadRates {
 
 /** One seed's world. */
 export interface Swarm {
+  /** In a scenario with long copies: every snapshot has files of this total size beside its rows, and servers have two disks. */
+  readonly snapshotPadding?: number;
   readonly servers: number;
   /**
    * Metas hear of ended processes (docs/internals/meta.md, "Proof of process exit"), and cuts of a tcp network refuse connections in the

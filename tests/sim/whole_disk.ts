@@ -22,6 +22,8 @@ import { EngineFiles } from "./whole_engine.ts";
 
 /** Where everything of a server is. */
 export const DATA_DIR = "/data";
+/** The data directory that a server gets in a scenario with disk moves. */
+export const SECOND_DIR = "/data2";
 
 /** See the file comment. */
 export class WholeDisk implements SimDisk {
@@ -71,7 +73,20 @@ export class WholeDisk implements SimDisk {
   }
 
   get partitions(): readonly PartitionId[] {
-    return listReplicas(this.files, DATA_DIR);
+    return [...new Set(this.#dirs.flatMap((dir) => listReplicas(this.files, dir)))];
+  }
+
+  get #dirs(): string[] {
+    return this.files.exists(SECOND_DIR) ? [DATA_DIR, SECOND_DIR] : [DATA_DIR];
+  }
+
+  /** The data directory with the latest copy of a replica. */
+  dirOf(partition: PartitionId): string {
+    const dirs = this.#dirs;
+    if (dirs.length === 1) return DATA_DIR;
+    const copies = (dir: string) => ReplicaDir.open(this.files, dir, partition).manifest.copies;
+    return dirs.filter((dir) => listReplicas(this.files, dir).includes(partition))
+      .sort((a, b) => copies(b) - copies(a))[0] ?? DATA_DIR;
   }
 
   holds(partition: PartitionId): boolean {
@@ -89,7 +104,7 @@ export class WholeDisk implements SimDisk {
 
   /** What a replica's manifest says. */
   manifest(partition: PartitionId): Manifest {
-    return ReplicaDir.open(this.files, DATA_DIR, partition).manifest;
+    return ReplicaDir.open(this.files, this.dirOf(partition), partition).manifest;
   }
 
   /** The database in a directory. */
@@ -244,5 +259,5 @@ class DeadProcess extends Error {
 
 /** A database keeps its files when the directory of its replica, a child, is given its plain name. */
 function lastName(dir: string): string {
-  return dir.replace(/\.child(\.new)?\//, "/");
+  return dir.replace(SECOND_DIR, DATA_DIR).replace(/\.child(\.new)?\//, "/");
 }

@@ -137,6 +137,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get holds() {
     return this.core.holds;
   }
+  copyPriority(learner?: string) {
+    return this.core.copyPriority(learner);
+  }
   get hasLearners() {
     return this.core.hasLearners;
   }
@@ -328,9 +331,8 @@ export class WatchedStores implements ReplicaStores {
     return this.#inner.refusal(partition, tag);
   }
 
-  move(partition: PartitionId, tag: string): Promise<{ bytes: number; leftover?: string }> {
-    return this.#inner.move(partition, tag);
-  }
+  copierOf: ReplicaStores["copierOf"] = (...args) => this.#inner.copierOf(...args);
+  move: ReplicaStores["move"] = (...args) => this.#inner.move(...args);
 
   /** A stored replica was opened, or cannot be used. */
   found(

@@ -60,14 +60,16 @@ import { configsHeard } from "./watch_config.ts";
 import { removalProblem } from "./watch_segments.ts";
 import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.ts";
 import { WatchedTranslator } from "./watched_translator.ts";
-import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
+import { DATA_DIR, ProcessFiles, SECOND_DIR, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
 import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
 import type { WriteTranslator } from "../../src/replication/io.ts";
 import { startSnapshots } from "../../roles/replica/services/redis/snapshot_handlers.ts";
+import { startDiskMoves } from "../../roles/replica/shard/disk_moves.ts";
 
+const DIRS = [{ tag: "d1", path: DATA_DIR }, { tag: "d2", path: SECOND_DIR }];
 const SETTINGS = defaultSettings();
 /** A disk that is never too full to take another replica. */
 const ROOM = { totalBytes: 1e12, freeBytes: 1e12 };
@@ -217,6 +219,11 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#inbox?.drivers.get(partition)?.deliver(event);
   }
 
+  /** Runs a remote command of a service. */
+  command(name: string, ...words: string[]): string {
+    return this.#services!.commands[name]!.run(words) as string;
+  }
+
   /** A part from outside is copied to this server. */
   bringPart(partition: PartitionId, load: number): void {
     const driver = this.#inbox?.drivers.get(partition);
@@ -358,7 +365,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       },
       isCold: () => this.#isBeyondMemory && this.#heat.chance(0.5),
       switchesSegment: () => this.#chance.chance(disk.segmentSwitch),
-      paddingBytes: () => this.#machine.sizes?.replicaBytes ?? 0,
+      paddingBytes: () => this.#machine.sizes?.replicaBytes ?? this.#env.swarm.snapshotPadding ?? 0,
       fails: () => {
         if (this.#hasIoError(dir)) throw new EngineError("io", TRANSIENT);
         const fails = this.#failsEngine();
@@ -400,7 +407,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     // A second is a hundredth of one, as everything else here takes less time: two starts, with another copy of the disk
     // in between, do not fall into one.
     const seconds = WALL_START / 1000 + Math.floor((this.now().wall - WALL_START) / 10);
-    const dirs = [{ tag: "d1", path: DATA_DIR }];
+    const dirs = DIRS.slice(0, swarm.snapshotPadding ? 2 : 1);
     const leap = 1 + this.#leaps.below(1000);
     const opening = { logDir: "", nowSeconds: Math.max(1, seconds), leap };
     const dataDirs = this.#dirs = await DataDirs.open(this.#files, dirs, opening);
@@ -465,9 +472,15 @@ export class WholeProcess implements SimProcess, WholeHome {
   /** Every fifth start copies rows, as servers of earlier builds do. */
   #snapshots(): ReturnType<typeof wholeSnapshots> | undefined {
     const { swarm, coverage } = this.#env;
-    if (this.#incarnation % 5 === 0) return undefined;
+    if (this.#incarnation % 5 === 0 && !swarm.snapshotPadding) return undefined;
     const wait = () => this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs);
-    return wholeSnapshots(this.disk, this.#files, wait, (name) => coverage.hit(name));
+    return wholeSnapshots(
+      this.disk,
+      this.#files,
+      wait,
+      (name) => coverage.hit(name),
+      swarm.snapshotPadding,
+    );
   }
 
   async #condemned(
@@ -595,11 +608,12 @@ export class WholeProcess implements SimProcess, WholeHome {
 
   /** Those of roles/replica/services.ts that every run has. */
   #startServices(inbox: ShardInbox, around: object): RunningServices {
-    const { drivers, admission, tables } = inbox;
-    const { extend, swarm: { disk, follows }, chance } = this.#env;
+    const { drivers, admission, tables, replicas } = inbox;
+    const { extend, swarm: { disk, follows, snapshotPadding }, chance } = this.#env;
     const draw = chance.stream(`space ${this.id} ${this.#incarnation}`);
     const settings = {
       ...SETTINGS,
+      ...snapshotPadding ? { replication: this.#env.swarm.replica } : {},
       logs: { ...SETTINGS.logs, privateLogSegmentBytes: disk.privateSegmentBytes },
       retention: {
         retentionBytes: draw.pick([0, 160_000, 1e10]),
@@ -627,9 +641,10 @@ export class WholeProcess implements SimProcess, WholeHome {
       startCuts,
       startSnapshots,
       startOutageRoutes,
+      startDiskMoves,
     ];
-    if (extend !== undefined || follows) all.push(startLogRetention);
-    return new RunningServices(all, { ...around, ...own } as ShardHost);
+    if (extend !== undefined || follows || snapshotPadding) all.push(startLogRetention);
+    return new RunningServices(all, { ...around, ...own, replicas, shard: 0 } as ShardHost);
   }
 
   #outlived(incarnation: number): void {

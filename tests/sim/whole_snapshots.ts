@@ -12,12 +12,21 @@ import type { WholeDisk } from "./whole_disk.ts";
 
 const TABLES = 2;
 
+/** Files without rows that make a copy long. */
+export function paddingFiles(bytes: number): [name: string, content: Uint8Array][] {
+  return (bytes === 0 ? [] : [1, 2, 3, 4]).map((fill) => {
+    const content = new Uint8Array(bytes / 4).fill(fill);
+    return [`${crc32(content)}.ldb`, content];
+  });
+}
+
 /** @param wait Waits for the disk. */
 export function wholeSnapshots(
   disk: WholeDisk,
   files: Files,
   wait: () => Promise<void>,
   hit: (name: string) => void,
+  paddingBytes = 0,
 ): SnapshotFormat {
   const write = (dir: string, name: string, bytes: Uint8Array): SnapshotFile => {
     const file = files.open(`${dir}/${name}`, "createNew");
@@ -34,7 +43,8 @@ export function wholeSnapshots(
       const groups = Map.groupBy(disk.engine(from).content, ({ key }) => crc32(key) % TABLES);
       const tables = [...groups.values()].map((rows) => encodeBody([], rows))
         .map((bytes) => write(to, `${crc32(bytes)}.ldb`, bytes));
-      return [...tables, write(to, "CURRENT", utf8(JSON.stringify(tables)))];
+      const padding = paddingFiles(paddingBytes).map(([name, bytes]) => write(to, name, bytes));
+      return [...padding, ...tables, write(to, "CURRENT", utf8(JSON.stringify(tables)))];
     },
     read: async (path, offset, length) => files.readFile(path).slice(offset, offset + length),
     corruptionOf: async (path) =>

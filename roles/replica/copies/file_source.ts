@@ -99,7 +99,11 @@ export class FileSource {
       if (error?.code === "EIO") this.#damaged(served, `Table ${file.name}: ${messageOf(error)}`);
       throw error;
     });
-    return { data, checksum: crc32(data), pauseMs: rate.take(data.length) };
+    return {
+      data,
+      checksum: crc32(data),
+      pauseMs: rate.take(data.length, driver.core.copyPriority(request.from)),
+    };
   }
 
   /** The learner's own disk may be at fault, so a file that it found corrupt is verified here. */

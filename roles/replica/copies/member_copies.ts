@@ -65,14 +65,14 @@ export class MemberCopies {
   readonly #older: OlderLogs;
   readonly #files: FileSource;
   readonly #incoming = new Map<PartitionId, Incoming>();
-  readonly receiveRate: CopyRate;
+  readonly #receiveRate: CopyRate;
   #reportedAt = 0;
 
   constructor(options: MemberCopiesOptions) {
     this.#options = options;
     const { clock, logger, settings, paces } = options;
     const rate = new CopyRate(clock, settings, paces?.copiesSent);
-    this.receiveRate = new CopyRate(clock, settings, paces?.copiesReceived);
+    this.#receiveRate = new CopyRate(clock, settings, paces?.copiesReceived);
     this.#source = new TransferSource(clock, logger, options, rate);
     this.#files = new FileSource({ ...options, rate });
     this.#older = new OlderLogs({ ...options, turns: this.#turns });
@@ -134,7 +134,7 @@ export class MemberCopies {
   #pullOptions(pull: Pull): PullOptions {
     const { addressOf, ...rest } = this.#options;
     const address = addressOf(pull.from, pull.partition);
-    return { ...rest, address, pull, turns: this.#turns, rate: this.receiveRate };
+    return { ...rest, address, pull, turns: this.#turns, rate: this.#receiveRate };
   }
 
   /** Gives up the images of a replica whose engine goes; resolves when it is not read any more. */
@@ -162,7 +162,8 @@ export class MemberCopies {
         isCopying = true;
         continue;
       }
-      const keepMs = driver?.isMember || driver?.store.isScarce ? 0 : KEEP_FILES_MS;
+      const isOver = driver?.isMember || driver?.store.isScarce || driver?.progress.isStalled;
+      const keepMs = isOver ? 0 : KEEP_FILES_MS;
       if (now - incoming.learningAt < keepMs) continue;
       incoming.learningAt = Infinity;
       void incoming.files.discard();

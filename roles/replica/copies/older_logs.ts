@@ -120,7 +120,9 @@ export class OlderLogs {
     // It was given up meanwhile, and begins anew.
     if (older.end !== end) return;
     const { timestampUs, isFirst } = answer;
-    if (answer.after !== after) return search.heard(node, answer.after);
+    if (answer.after !== after) {
+      return search.heard(node, answer.after, isFirst && answer.after < older.until.decree);
+    }
     const mutations = answer.mutations.slice(0, older.until.decree - after);
     received(mutations.reduce((sum, { length }) => sum + length, 0));
     if (older.end?.decree !== after) await older.begin({ decree: after, timestampUs, isFirst });

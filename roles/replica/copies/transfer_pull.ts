@@ -41,6 +41,8 @@ const BACKLOG_PAUSE_MS = 10;
  * end soon, though the image before it may take hours.
  */
 const IMAGE_PAUSE_MS = 50;
+/** A preempted copy fetches a chunk at this interval, so that its source keeps the snapshot. */
+const KEEP_ALIVE_MS = 15_000;
 /** Failed attempts in a row after which the copy is given up; the core starts another round later. */
 const FAILURES_MAX = 10;
 
@@ -61,15 +63,28 @@ export async function pullImage(
   stage: () => Promise<Engine>,
   pullFiles?: () => Promise<InstalledImage | undefined>,
 ): Promise<InstalledImage> {
-  const { turns, address, pull, pause } = options;
-  while (!turns.beginImage(address)) {
-    await pause(IMAGE_PAUSE_MS);
-    if (pull.cancelled) throw new Error(CANCELLED);
-  }
+  const { turns, address, pull } = options;
+  turns.beginImage(address, pull);
   try {
+    await awaitTurn(options, Infinity);
+    if (pull.cancelled) throw new Error(CANCELLED);
     return await pullFiles?.() ?? await copyImage(options, await stage());
   } finally {
-    turns.endImage(address);
+    turns.endImage(address, pull);
+  }
+}
+
+async function awaitTurn(
+  { turns, address, pull, pause }: PullOptions,
+  msMax: number,
+): Promise<void> {
+  for (
+    let ms = 0;
+    ms < msMax && !pull.cancelled && turns.mustWait(address, pull);
+    ms += IMAGE_PAUSE_MS
+  ) {
+    pull.progress.queue();
+    await pause(IMAGE_PAUSE_MS);
   }
 }
 
@@ -146,7 +161,7 @@ async function fetchChunk(
     turns.run(address, async () => {
       if (pull.cancelled) return undefined;
       return await client.call(address, LearnFetch, request, timeoutMs);
-    }));
+    }, pull.priority()));
   received?.(bytesOf(chunk.rows) + bytesOf(chunk.mutations));
   return chunk;
 }
@@ -178,16 +193,19 @@ export async function withRetries<T>(
   throw new Error(CANCELLED);
 }
 
-/** Waits after a chunk for this server's rate limit, and at least `sourceMs`, unless the copy is cancelled. */
+/** Waits after a chunk for this server's rate limit, at least `sourceMs`, and for its turn, unless the copy is cancelled. */
 export async function throttle(
-  { rate, pull, pause }: PullOptions,
+  options: PullOptions,
   bytes: number,
   sourceMs = 0,
 ): Promise<void> {
-  let leftMs = Math.max(rate.take(bytes), sourceMs);
+  const { rate, pull, pause } = options;
+  let leftMs = Math.max(rate.take(bytes, pull.priority()), sourceMs);
   for (; leftMs > 0 && !pull.cancelled; leftMs -= RETRY_PAUSE_MS) {
+    pull.progress.keepAlive();
     await pause(Math.min(leftMs, RETRY_PAUSE_MS));
   }
+  await awaitTurn(options, KEEP_ALIVE_MS);
 }
 
 function bytesOf(items: readonly Uint8Array[]): number {

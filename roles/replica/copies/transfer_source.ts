@@ -44,6 +44,7 @@ interface Image {
   readonly partition: PartitionId;
   readonly learner: NodeId;
   readonly rows: ImageExport;
+  readonly priority: () => number;
   usedAt: number;
   /** Its last chunk was sent: it is kept in case that was lost. */
   isRead: boolean;
@@ -110,7 +111,7 @@ export class TransferSource {
       return;
     }
     if (request.image !== 0) return this.#next(request, call);
-    if (!this.#makePlace(driver.partition, request.from)) return call.fail(Err.BUSY);
+    if (!this.#makePlace(driver, request.from)) return call.fail(Err.BUSY);
     driver.whenQuiescent(() => this.#open(driver, request, call));
   }
 
@@ -127,15 +128,16 @@ export class TransferSource {
   }
 
   /** @returns Whether there is room for one more image. */
-  #makePlace(partition: PartitionId, learner: NodeId): boolean {
+  #makePlace({ partition, core }: ReplicaDriver, learner: NodeId): boolean {
     const images = [...this.#images.values()];
     const former = images.find((one) => one.partition === partition && one.learner === learner);
     if (former !== undefined) this.#drop(former);
     if (this.#images.size < IMAGES_MAX) return true;
     // The oldest: its reader has most likely what it wanted.
     const [read] = images.filter(({ isRead }) => isRead).sort((a, b) => a.usedAt - b.usedAt);
-    if (read !== undefined) this.#drop(read);
-    return read !== undefined;
+    const dropped = read ?? images.findLast((one) => one.priority() > core.copyPriority(learner));
+    if (dropped !== undefined) this.#drop(dropped);
+    return dropped !== undefined;
   }
 
   #open(driver: ReplicaDriver, request: Request, call: Call): void {
@@ -151,7 +153,15 @@ export class TransferSource {
       return this.#onFailed(error, call);
     }
     const id = ++this.#lastId;
-    const image: Image = { id, partition, learner: request.from, rows, usedAt: 0, isRead: false };
+    const image: Image = {
+      id,
+      partition,
+      learner: request.from,
+      rows,
+      priority: () => core.copyPriority(request.from),
+      usedAt: 0,
+      isRead: false,
+    };
     if (rows.decree !== core.applied) {
       this.#drop(image);
       // Replays begin at the durable decree, whatever the engine has kept beyond it (§12.1): soon both are as far again.
@@ -185,7 +195,7 @@ export class TransferSource {
     const { decree, timestampUs } = rows;
     image.isRead ||= done;
     if (done) this.#stepAt.delete(image.learner);
-    else await this.#throttle(chunk.rows);
+    else await this.#throttle(chunk.rows, image.priority());
     return { rows: chunk.rows, mutations: [], image: id, decree, done, checksum, timestampUs };
   }
 
@@ -204,12 +214,12 @@ export class TransferSource {
     const written = last - (this.#committedThen.get(driver) ?? last);
     this.#committedThen.set(driver, last);
     if (done || GAIN_MIN * written > mutations.length) this.#stepAt.delete(from);
-    else await this.#throttle(mutations);
+    else await this.#throttle(mutations, driver.core.copyPriority(from));
     return { rows: [], mutations, image: 0, decree: last, done, checksum: 0, timestampUs: 0 };
   }
 
-  async #throttle(items: readonly Uint8Array[]): Promise<void> {
-    const ms = this.#rate?.take(items.reduce((sum, { length }) => sum + length, 0)) ?? 0;
+  async #throttle(items: readonly Uint8Array[], priority: number): Promise<void> {
+    const ms = this.#rate?.take(items.reduce((sum, { length }) => sum + length, 0), priority) ?? 0;
     if (ms > 0) await this.#sharing.pause(Math.min(ms, THROTTLE_MS_MAX));
   }
 

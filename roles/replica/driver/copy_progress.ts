@@ -4,6 +4,10 @@ import type { CopyReport } from "../../../src/schema/types.ts";
 
 /** The rate is an average over at least this time. */
 const RATE_WINDOW_MS = 5000;
+/** A copy is stalled after this many failed attempts in a row that got no further than an earlier one. */
+const FAILURES_MAX = 5;
+/** It is also stalled if an attempt receives nothing for this long, which exceeds the timeout of any request. */
+const SILENCE_MS = 120_000;
 
 interface Mark {
   readonly at: number;
@@ -19,11 +23,60 @@ export class CopyProgress {
   #bytesAll = 0;
   #snapshotBytes = 0;
   #marks: [older: Mark, newer: Mark] | undefined;
+  #signature = 0;
+  #failures = 0;
+  /** The fewest bytes that a failed attempt has left to do. */
+  #leastLeft = Infinity;
+  /** When the running attempt last advanced or waited for its turn; Infinity between attempts. */
+  #activeAt = Infinity;
 
   /** @param now Monotonic ms. */
   constructor(now: () => number, onRestart: (discardedBytes: number) => void) {
     this.#now = now;
     this.#onRestart = onRestart;
+  }
+
+  /** An attempt begins. With another signature, it belongs to a new copy. */
+  attempt(signature: number, phase: "snapshot" | "log"): void {
+    if (signature !== this.#signature) [this.#failures, this.#leastLeft] = [0, Infinity];
+    this.#signature = signature;
+    this.#phase = phase;
+    this.keepAlive();
+  }
+
+  /** The attempt has received everything. */
+  succeed(): void {
+    this.#failures = 0;
+    this.#leastLeft = this.#activeAt = Infinity;
+  }
+
+  /** The attempt has failed. */
+  fail(): void {
+    const left = this.#bytesAll - this.#bytesDone;
+    this.#failures = left < this.#leastLeft ? 1 : this.#failures + 1;
+    this.#leastLeft = Math.min(this.#leastLeft, left);
+    this.#activeAt = Infinity;
+  }
+
+  /** The attempt is no longer wanted. */
+  cancel(): void {
+    if (this.isStalled) this.#failures = FAILURES_MAX;
+    this.#activeAt = Infinity;
+  }
+
+  /** The attempt is waiting for another copy. */
+  queue(): void {
+    this.#phase = "queued";
+    this.keepAlive();
+  }
+
+  /** The attempt is not stuck, although it may be waiting for a rate limit. */
+  keepAlive(): void {
+    this.#activeAt = this.#now();
+  }
+
+  get isStalled(): boolean {
+    return this.#failures >= FAILURES_MAX || this.#now() - this.#activeAt > SILENCE_MS;
   }
 
   /**
@@ -43,6 +96,8 @@ export class CopyProgress {
 
   /** A chunk of the snapshot has arrived. */
   add(bytes: number): void {
+    this.#phase = "snapshot";
+    this.keepAlive();
     this.#snapshotBytes += bytes;
     this.#advance(bytes);
   }
@@ -50,6 +105,7 @@ export class CopyProgress {
   /** A chunk of the log has arrived, and about `bytesLeft` will follow. */
   addLog(bytes: number, bytesLeft: number): void {
     this.#phase = "log";
+    this.keepAlive();
     this.#advance(bytes);
     this.#bytesAll = this.#bytesDone + Math.round(bytesLeft);
   }
@@ -57,7 +113,8 @@ export class CopyProgress {
   /** The learner has caught up. */
   end(): void {
     this.#phase = this.#marks = undefined;
-    this.#bytesDone = this.#snapshotBytes = 0;
+    this.#bytesDone = this.#bytesAll = this.#snapshotBytes = 0;
+    this.succeed();
   }
 
   /** `undefined` if no transfer has begun. */
@@ -72,6 +129,7 @@ export class CopyProgress {
       bytesDone: this.#bytesDone,
       bytesAll: this.#bytesAll,
       bytesPerSecond,
+      isStalled: this.isStalled || undefined,
     };
   }
 

@@ -35,12 +35,7 @@ import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { CopyProgress } from "./copy_progress.ts";
 import { PartitionGuard } from "./partition_guard.ts";
-import {
-  keepChanges,
-  keepLearnerLog,
-  type ReplicaStore,
-  type StagedGeneration,
-} from "../../../storage/replicas/replica_store.ts";
+import type { ReplicaStore, StagedGeneration } from "../../../storage/replicas/replica_store.ts";
 import type { SnapshotDir } from "../../../storage/replicas/snapshot_dir.ts";
 import { ScanContexts } from "./scans.ts";
 import {
@@ -135,6 +130,8 @@ export interface Pull {
   readonly from: NodeId;
   readonly signature: number;
   readonly progress: CopyProgress;
+  /** Its current `CopyPriority`. */
+  readonly priority: () => number;
   /** Whether so much of the fetched log is not applied yet that the next chunk should wait. */
   readonly isBacklogged: () => boolean;
   cancelled: boolean;
@@ -251,7 +248,7 @@ export class ReplicaDriver implements Replica {
     const isSplitting = table.splitTo !== 0;
     this.guard.configure(table.partitionCount, envs, now, table.name, isSplitting);
     this.guard.noteRevision(table);
-    keepChanges(this.store, envs);
+    this.store.retained.claimForTable(envs);
     // Only the primary translates, so all replicas agree whatever they know.
     this.#translator?.describe(envs);
   }
@@ -482,7 +479,7 @@ export class ReplicaDriver implements Replica {
       case "append":
         return this.#host.append(this, effect.token, this.store.append(effect.record));
       case "send":
-        if (effect.message.kind === "learnReply") keepLearnerLog(this);
+        if (effect.message.kind === "learnReply") this.store.retained.claimForLearners(this);
         return this.#host.send(effect.to, effect.message);
       case "apply":
         return this.#apply(effect);
@@ -503,7 +500,7 @@ export class ReplicaDriver implements Replica {
       case "cancelFetch":
         if (this.#pull !== undefined) this.#pull.cancelled = true;
         this.#pull = undefined;
-        return;
+        return this.progress.cancel();
       case "cutChild":
         return this.#run(this.#cutChild(effect));
       case "dropChild":
@@ -663,7 +660,7 @@ export class ReplicaDriver implements Replica {
     // A database whose flush fails refuses everything from then on.
     if (this.#flushRefused || !this.#hasSpaceForCheckpoint()) return this.deliver(event);
     const savedBytes = this.replayBytes;
-    keepLearnerLog(this);
+    this.store.retained.claimForLearners(this);
     try {
       const at = { ...effect, timestampUs: this.core.timestampOf?.(effect.decree) };
       const written = await this.store.checkpoint(at, () => this.core.holds ?? []);
@@ -679,12 +676,22 @@ export class ReplicaDriver implements Replica {
     this.deliver(event);
   }
 
-  #startPull(from: NodeId, signature: number): Pull {
+  #startPull(from: NodeId, signature: number, phase: "snapshot" | "log"): Pull {
     if (this.#pull !== undefined) this.#pull.cancelled = true;
     const { partition, progress, core } = this;
     const isBacklogged = (): boolean =>
       (core.heldBytes ?? 0) > BACKLOG_BYTES_MAX && core.applied < core.report().maxPrepared;
-    return this.#pull = { partition, from, signature, progress, isBacklogged, cancelled: false };
+    const priority = (): number => core.copyPriority();
+    progress.attempt(signature, phase);
+    return this.#pull = {
+      partition,
+      from,
+      signature,
+      progress,
+      priority,
+      isBacklogged,
+      cancelled: false,
+    };
   }
 
   #onCopyRestarted(discardedBytes: number): void {
@@ -695,10 +702,12 @@ export class ReplicaDriver implements Replica {
 
   async #fetchLog(effect: Extract<ReplicaEffect, { kind: "fetchLog" }>): Promise<void> {
     const { from, signature, first, last } = effect;
-    const pull = this.#startPull(from, signature);
+    const pull = this.#startPull(from, signature, "log");
     try {
       await this.#host.pullLog(Object.assign(pull, { first, last }), (mutations, done) => {
-        if (!pull.cancelled) this.deliver({ kind: "logFetched", signature, mutations, done });
+        if (pull.cancelled) return;
+        if (done) pull.progress.succeed();
+        this.deliver({ kind: "logFetched", signature, mutations, done });
       });
     } catch (error) {
       this.#onFetchFailed(pull, error);
@@ -706,7 +715,7 @@ export class ReplicaDriver implements Replica {
   }
 
   async #fetchImage(effect: Extract<ReplicaEffect, { kind: "fetchImage" }>): Promise<void> {
-    const pull = this.#startPull(effect.from, effect.signature);
+    const pull = this.#startPull(effect.from, effect.signature, "snapshot");
     let staged = undefined as StagedGeneration | undefined;
     const stage: StageEngine = async (from) => (staged = await this.store.stage(from)).engine;
     try {
@@ -714,6 +723,7 @@ export class ReplicaDriver implements Replica {
       assert(staged !== undefined, "A snapshot was copied without an engine");
       await staged.engine.flush();
       if (!pull.cancelled && !this.#closed) {
+        pull.progress.succeed();
         return await this.#install(pull, staged, image);
       }
       await staged.discard();
@@ -754,6 +764,7 @@ export class ReplicaDriver implements Replica {
   #onFetchFailed(pull: Pull, error: unknown): void {
     const { cancelled, signature } = pull;
     if (cancelled || this.#closesForIo(error)) return;
+    pull.progress.fail();
     const local = !this.#waitsForRoom(error) &&
       (error instanceof EngineError || error instanceof FilesError);
     const reason = error instanceof Error ? error.message : String(error);

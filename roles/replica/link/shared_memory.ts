@@ -4,6 +4,7 @@
 
 import { paceMemory } from "../../../src/base/byte_pace.ts";
 import { CLUSTER_TIME_BYTES } from "../../../src/base/cluster_time.ts";
+import { CopyPriority } from "../../../src/schema/copy_priority.ts";
 
 const LEASE_BYTES = 32;
 /** Bytes before the signs of life. */
@@ -20,8 +21,9 @@ export function makeMemory(shardCount: number): SharedArrayBuffer {
 
 /** The state of the rate limits that all threads of a server share (src/base/byte_pace.ts). */
 export interface ServerPaces {
-  readonly copiesSent: SharedArrayBuffer;
-  readonly copiesReceived: SharedArrayBuffer;
+  /** These two are indexed by `CopyPriority`. */
+  readonly copiesSent: readonly SharedArrayBuffer[];
+  readonly copiesReceived: readonly SharedArrayBuffer[];
   readonly backups: SharedArrayBuffer;
   readonly bulkLoads: SharedArrayBuffer;
   readonly scrubs: SharedArrayBuffer;
@@ -34,8 +36,8 @@ export interface ServerPaces {
 /** Creates them, once for each server. */
 export function makePaces(): ServerPaces {
   return {
-    copiesSent: paceMemory(),
-    copiesReceived: paceMemory(),
+    copiesSent: Object.values(CopyPriority).map(paceMemory),
+    copiesReceived: Object.values(CopyPriority).map(paceMemory),
     backups: paceMemory(),
     bulkLoads: paceMemory(),
     scrubs: paceMemory(),

@@ -11,7 +11,6 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../../src/base/ids.ts";
 import type { RpcServer } from "../../../src/rpc/contract.ts";
 import { RemoteCommand } from "../../../src/schema/messages/meta_rpc.ts";
-import type { ReplicaReport } from "../../../src/schema/types.ts";
 import {
   commandList,
   type RemoteCommands,
@@ -60,10 +59,6 @@ export function shardCommands(
     "flush-log": {
       brief: "Make the private logs durable now",
       run: () => inbox.syncLogs(true).then(() => "OK"),
-    },
-    "disk-replicas": {
-      brief: "Print each replica's data directory, in machine-readable form",
-      run: () => inbox.replicas.reports().map(diskLine).join("\n"),
     },
     tables: tablesCommand(inbox),
     ...engineCommands((words) => chosenReplicas(drivers, words), inbox.clock),
@@ -149,11 +144,6 @@ export function registerCommands(server: RpcServer, run: RunRemote): void {
       call.fail(known ? error.code : Err.INTERNAL, known ? error.detail : String(error));
     });
   });
-}
-
-/** For programs: where a replica is, as a line of JSON. */
-function diskLine({ partition, status, disk, bytes, copy }: ReplicaReport): string {
-  return JSON.stringify({ partition: formatPartition(partition), status, disk, bytes, copy });
 }
 
 /** For programs: a line of JSON per table that has a replica here. */

@@ -206,7 +206,7 @@ export class Shard implements ShardLink {
       },
       privateSegmentBytes: logs.privateLogSegmentBytes,
       privateReserveBytes: logs.privateLogReserveBytes,
-      isScarce: (path) => this.#room.of(path).isScarce,
+      diskOf: (path) => this.#room.of(path),
       reserveSpace: (path, bytes) => this.#reserveForCheckpoint(path, bytes),
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
       rest: () => sleep(REST_MS),

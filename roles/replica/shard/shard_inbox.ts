@@ -183,7 +183,6 @@ export class ShardInbox implements ReplicaDriverHost {
       onTrouble: (tag) => options.report({ kind: "diskSuspect", tag }),
       pause: this.#hooks.pause,
       now: () => this.clock.now().mono,
-      paceCopy: (bytes) => this.#copies.receiveRate.take(bytes),
       scheduler: schedulerOf(this.clock),
     });
     this.#drivers = this.replicas.drivers;
@@ -590,7 +589,7 @@ export class ShardInbox implements ReplicaDriverHost {
   #onMessage(message: PeerMessage): void {
     const { partition } = message.body;
     const driver = this.#drivers.get(partition);
-    if (driver !== undefined && !this.replicas.intercepts(driver, message)) {
+    if (driver !== undefined) {
       this.#touched.touch(driver);
       return driver.deliver({ kind: "message", message });
     }
@@ -633,7 +632,7 @@ export class ShardInbox implements ReplicaDriverHost {
     }
   }
 
-  #onProposal({ change, node, config, empty, table, trails }: ConfigProposalMessage): void {
+  #onProposal({ change, node, config, empty, table, trails, order }: ConfigProposalMessage): void {
     const { partition } = config;
     const event: ReplicaEvent<never> = {
       kind: "proposal",
@@ -642,6 +641,7 @@ export class ShardInbox implements ReplicaDriverHost {
       config,
       count: table.splitTo,
       trails,
+      order,
     };
     const driver = this.#drivers.get(partition);
     // The member may be the last one that has the log (§11.9). Meta repeats the proposal.

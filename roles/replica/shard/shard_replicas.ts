@@ -8,7 +8,6 @@ import { isNoSpace } from "../../../src/base/files.ts";
 import { type Decree, formatPartition, type PartitionId } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import type { ReplicaEvent } from "../../../src/replication/io.ts";
-import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { ReplicaReport, TableInfo } from "../../../src/schema/types.ts";
 import { EngineError, isShortOfRoom } from "../../../storage/engine/engine.ts";
 import type { RecoveredReplica } from "../../../storage/replicas/recover_shard.ts";
@@ -22,15 +21,21 @@ import {
   isIoError,
   type LogRepair,
 } from "../../../storage/replicas/repair_logs.ts";
-import { type MoveHost, MovingReplica } from "./moving_replica.ts";
 import { NEW, ReplicaTurns, STORED } from "./replica_turns.ts";
 import { newestTables } from "../link/control_link.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { UnopenedChildError } from "../../../storage/replicas/child_dir.ts";
 import { reportOfManifest, tableOfManifest } from "../../../storage/replicas/stored_info.ts";
+import type { ReplicaCopier } from "../../../storage/replicas/replica_copy.ts";
 
 /** What the replicas of a shard need of it. */
-export interface ShardReplicasOptions extends MoveHost {
+export interface ShardReplicasOptions {
+  /** Sends the reports of the replicas to the meta server. */
+  readonly onChange: () => void;
+  /** Resolves after `ms`. */
+  readonly pause: (ms: number) => Promise<void>;
+  /** Monotonic ms. */
+  readonly now: () => number;
   readonly stores: ReplicaStores;
   readonly logger: Logger;
   /** Builds the driver of an opened replica. */
@@ -84,8 +89,8 @@ const OPENING_EVENTS_MAX = 16;
 
 /** See the file comment. */
 export class ShardReplicas {
-  /** The replicas that are being copied to another data directory. They also count as closing. */
-  readonly #moving = new Map<PartitionId, MovingReplica>();
+  /** Replicas that are closed for a moment to switch to another data directory, with their last reports. */
+  readonly #switching = new Map<PartitionId, { report: ClosedReport; run(): Promise<void> }>();
   readonly #options: ShardReplicasOptions;
   readonly #open = new Map<PartitionId, ReplicaDriver>();
   /** What replicas that are being opened shall hear first, and when each is open, or is not. */
@@ -115,8 +120,6 @@ export class ShardReplicas {
   #stopping = false;
   /** Why something could not be closed as a whole at the end. */
   #unsaved: unknown;
-  /** Whether a message comes too late for a replica, which leaves its place because of it (disk_moves.ts). */
-  intercepts: (driver: ReplicaDriver, message: PeerMessage) => boolean = () => false;
 
   constructor(options: ShardReplicasOptions) {
     this.#options = options;
@@ -327,11 +330,13 @@ export class ShardReplicas {
       const hasFailed = end === "ioError" || (end === "closed" && fate === "ioError");
       if (hasFailed && fate !== "ahead") return this.#keepFailed(driver, report);
       if (end === "closed" && fate === "ahead") return await this.#moveAside(partition, "ahead");
+      if (end === "closed") await this.#switching.get(partition)?.run();
       if (end === "closed" && fate !== "damaged") return this.#keep(driver, report);
       this.#suspect(disk);
       await this.#moveAside(partition, "err");
     }).finally(() => {
       this.#closing.delete(partition);
+      this.#switching.delete(partition);
       if (fate === "reopen") this.#reopen(partition);
       onChange();
     });
@@ -505,66 +510,25 @@ export class ShardReplicas {
   }
 
   /**
-   * Closes a replica that is no member and moves it to another data directory.
+   * Closes an open replica, completes its copy in another data directory, and opens it there. A member then rejoins its group,
+   * as after a restart.
    *
-   * @returns False if that is not possible now.
+   * @throws {Error} If it has not moved.
    */
-  move(partition: PartitionId, tag: string): boolean {
-    const driver = this.#open.get(partition);
-    const closed = this.#closed.get(partition);
-    if (this.#closing.has(partition) || this.#stuck.has(partition)) return false;
-    if (driver === undefined && closed === undefined) return false;
-    const stored: Closed = closed ??
-      {
-        report: { ...driver!.core.report(), status: "inactive", bytes: driver!.bytes },
-        ...lifeOf(driver!),
-      };
-    const { report } = stored;
-    if (report.ballot > 0) this.#begun.set(partition, report.committed);
-    this.#open.delete(partition);
-    this.#closed.delete(partition);
-    const moving = this.#move(partition, tag, report, driver).then(() => {
-      // Moved or not: whatever is located is whole.
-      const isStored = this.#options.stores.locate(partition) !== "";
-      if (isStored && !this.#stuck.has(partition)) this.#closed.set(partition, stored);
-    }).finally(() => {
-      this.#moving.delete(partition);
-      this.#closing.delete(partition);
-      this.#options.onChange();
-    });
-    this.#closing.set(partition, moving);
-    return true;
-  }
-
-  async #move(
-    partition: PartitionId,
-    tag: string,
-    report: ClosedReport,
-    driver: ReplicaDriver | undefined,
-  ): Promise<void> {
-    const { stores, logger } = this.#options;
-    const details = { ...nameOf(partition), from: stores.locate(partition), to: tag };
-    const logBytes = driver?.store.logBytes ?? 0;
-    const end = driver === undefined ? "closed" : await this.#shut(driver, report);
-    if (end === "ioError") return this.#keepFailed(driver!, report);
-    if (end === "damaged") return await this.#moveAside(partition, "err");
-    if (end === "unsaved") return;
-    const moving = new MovingReplica(this.#options, report, report.bytes + logBytes);
-    this.#closed.delete(partition);
-    this.#moving.set(partition, moving);
-    try {
-      const advance = (bytes: number): Promise<void> => moving.advance(bytes, () => this.#stopping);
-      const { bytes, leftover } = await stores.move(partition, tag, advance);
-      logger.info("Replica moved to another disk", { ...details, bytes });
-      if (leftover !== undefined) {
-        logger.warn("Cannot remove the old copy of a moved replica", { ...details, leftover });
-      }
-    } catch (error) {
-      logger.error("Cannot move a replica to another disk", { ...details, error: String(error) });
-      if (this.#stopping) return;
-      this.#suspect(details.from);
-      this.#suspect(tag);
-    }
+  async move(copier: ReplicaCopier): Promise<void> {
+    const { partition } = copier;
+    const driver = this.#open.get(partition)!;
+    let failure: unknown = new Error("The replica could not be closed");
+    const run = async (): Promise<void> => {
+      // While it waited for disk space it was listed as closed, and a failed move may leave it nowhere.
+      this.#closed.delete(partition);
+      failure = await this.stores.move(copier).catch((error: unknown) => error);
+    };
+    const report = { ...driver.core.report(), status: "inactive", bytes: driver.bytes } as const;
+    this.#switching.set(partition, { report, run });
+    driver.finish("It is switching to another data directory", "reopen");
+    await this.#closing.get(partition);
+    if (failure !== undefined) throw failure;
   }
 
   /** Meta has no use for the replica: an inactive one is closed, a closed one set aside the next time. */
@@ -598,7 +562,9 @@ export class ShardReplicas {
       return { ...core.report(), bytes, foreignRows: guard.hasForeignRows, ...(copy && { copy }) };
     });
     const gone = this.givenUp.reports.filter(({ partition }) => !this.holds(partition));
-    const moving = [...this.#moving.values()].flatMap(({ report }) => report ?? []);
+    const moving = [...this.#switching.values()].map(({ report }) => report).filter((
+      { partition },
+    ) => !this.isClosed(partition));
     return [...closed, ...open, ...moving, ...gone].map((report) => {
       return { foreignRows: false, ...report, disk: this.stores.locate(report.partition) };
     });
@@ -617,8 +583,6 @@ export class ShardReplicas {
     if (givenUp !== undefined) return givenUp;
     const driver = this.#open.get(partition);
     if (driver !== undefined) return driver.store.covered(generation);
-    // Its own log is complete, and the copy takes minutes, for which the shared log must not grow.
-    if (this.#moving.has(partition)) return Infinity;
     // Cleanly closed, moved aside or never here: nothing is needed. On its way: everything is.
     const isNeeded = this.#opening.has(partition) || this.#closing.has(partition) ||
       this.#stuck.has(partition);

@@ -200,6 +200,11 @@ function planText(
   ].join("\n");
 }
 
+/** Whether the time left follows from bytes. The count of moves would mislead, because moving a primary takes no time. */
+function hasCopies({ copies, pendingBytes = 0 }: BalanceState): boolean {
+  return copies !== undefined || pendingBytes > 0;
+}
+
 /** Until shares are equal, or Ctrl-C. @returns Moves the run has begun, and whether it has ended */
 async function watchBalance(context: Context): Promise<BalanceState & { isDone: boolean }> {
   const startedAt = performance.now();
@@ -214,14 +219,16 @@ async function watchBalance(context: Context): Promise<BalanceState & { isDone: 
     const done = started - moving;
     const rate = done / ((performance.now() - startedAt) / 1000);
     const left = moving + remaining;
-    const time = rate > 0 && !isMore ? `, about ${formatSeconds(left / rate)} left` : "";
+    const time = rate > 0 && !isMore && !hasCopies(state)
+      ? `, about ${formatSeconds(left / rate)} left`
+      : "";
     const speed = done > 0 ? `, ${rate.toFixed(1)} moves/s` : "";
     const wait = moving === 0 && waitsFor !== "" ? `; waits: ${waitsFor}` : "";
     const figures = `${done} done, ${moving} moving, ${isMore ? "more than " : ""}${remaining} ` +
       "remaining";
     if (figures + wait !== shown) context.note(`${figures}${speed}${time}${wait}`);
     shown = figures + wait;
-    showCopies(state.copies);
+    showCopies(state.copies, state);
     return false;
   });
   return { ...last, isDone: isDone(last) };
@@ -314,12 +321,13 @@ async function watchDrain(
     const { replicas = 0, primaries = 0 } = found ?? {};
     return { ...await context.admin.balance("status"), replicas, primaries };
   };
-  return await context.poll(look, ({ replicas, primaries, moving, running, remaining, copies }) => {
+  return await context.poll(look, (state) => {
+    const { replicas, primaries, moving, running, remaining, copies } = state;
     // What it had is spread evenly in the end.
     const isDone = replicas === 0 && (!running || (moving === 0 && remaining === 0));
     if (first < 0) first = replicas;
     const rate = (first - replicas) / ((performance.now() - startedAt) / 1000);
-    const time = rate > 0 && replicas > 0
+    const time = rate > 0 && replicas > 0 && !hasCopies(state)
       ? `, ${rate.toFixed(1)} replicas/s, about ${formatSeconds(replicas / rate)} left`
       : "";
     const text = replicas === 0
@@ -327,7 +335,7 @@ async function watchDrain(
         "servers"
       : `${node}: ${counted(replicas, "replica")} left, ${primaries} of them primaries`;
     if (text !== shown) context.note(`${text}${time}`);
-    showCopies(copies);
+    showCopies(copies, state);
     // The drain continues when a repair that it waits for has finished.
     const isCopying = copies?.some(({ bytesPerSecond }) => bytesPerSecond > 0) === true;
     if (text !== shown || moving > 0 || isCopying) still = 0;

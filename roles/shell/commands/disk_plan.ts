@@ -10,6 +10,10 @@ export interface StoredReplica {
   readonly disk: string;
   readonly bytes: number;
   readonly copy?: CopyReport;
+  /** Its role in the group during a disk move, when `status` is "learner". */
+  readonly role?: string;
+  /** Why its last disk move failed. */
+  readonly moveFailure?: string;
 }
 
 interface DiskMove {

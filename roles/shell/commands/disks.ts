@@ -14,6 +14,7 @@ import { copyWatcher } from "./replica_copies.ts";
 import { evenOut, type StoredReplica } from "./disk_plan.ts";
 import { outputLines } from "./targets.ts";
 import { alternative, NODE, partitionOf } from "./common.ts";
+import { absenceOf } from "./may_stop.ts";
 
 /** How often a move is looked at, ms, and for how long without any change. */
 const POLL_MS = 500;
@@ -91,7 +92,9 @@ const diskReplica: Command = {
     const answers = await Promise.all(nodes.map(({ node }) => replicasOf(context, node)));
     const rows = nodes.flatMap(({ node }, i) =>
       answers[i]!.filter((replica) => table === undefined || tableIdOf(replica) === table)
-        .map((one) => [node, one.disk, one.partition, one.status, context.size(one.bytes)])
+        .map((
+          one,
+        ) => [node, one.disk, one.partition, one.role ?? one.status, context.size(one.bytes)])
     );
     rows.sort((a, b) => String(a) < String(b) ? -1 : 1);
     context.answerTable(["node", "disk", "partition", "status", "bytes"], rows);
@@ -115,8 +118,9 @@ const diskMigrate: Command = {
   group: "cluster",
   brief: "Move a replica to another data directory on the same server",
   details: [
-    "The replica leaves its group, is copied, rejoins and catches up, so the partition is one",
-    "member short during the move. A primary cannot be moved: transfer its role first, for example",
+    "The replica stays in its group while it is copied and verified, and pauses only to switch.",
+    "Naming the disk that it is on cancels a running move.",
+    "A primary cannot be moved: transfer its role first, for example",
     "with propose GPID DOWNGRADE_TO_SECONDARY NODE.",
   ],
   examples: [
@@ -155,29 +159,50 @@ const diskMigrate: Command = {
   },
 };
 
-/** @returns Whether it is there, and no less than it was before. */
+/** A server of an earlier build copies a replica only after it has left its group, which must stay writable without it. */
+async function leaveGroup({ admin }: Context, partition: number, node: string): Promise<void> {
+  const name = formatPartition(partition);
+  const { stopped } = await absenceOf(admin, node, await admin.listNodes());
+  if (stopped.some((one) => one.partition === name)) {
+    throw new Error(
+      `${name} would accept no writes during the move: wait for its repair, or upgrade ${node}`,
+    );
+  }
+  await admin.propose(partition, "DOWNGRADE_TO_INACTIVE", { target: "", node });
+}
+
+/**
+ * @param pendingBytes The size of the moves that follow.
+ * @returns Whether it is there, and no less than it was before.
+ */
 async function migrate(
   context: Context,
   partition: number,
   node: string,
   to: string,
+  pendingBytes = 0,
 ): Promise<boolean> {
   const { admin } = context;
   const name = formatPartition(partition);
   const look = async () => (await replicasOf(context, node)).find((r) => r.partition === name);
   const before = await look();
   const [response] = outputLines(await admin.remoteCommand(node, "disk-migrate", [name, to]));
-  if (response?.startsWith(DISK_MOVE_BLOCKED)) {
-    await admin.propose(partition, "DOWNGRADE_TO_INACTIVE", { target: "", node });
-  }
+  if (response?.startsWith(DISK_MOVE_BLOCKED)) await leaveGroup(context, partition, node);
   const showCopies = copyWatcher(context);
   let shown = "";
   for (let changedAt = performance.now(); performance.now() - changedAt < STILL_MS;) {
     const replica = await look();
-    showCopies(replica?.copy && !context.signal.aborted ? [replica.copy] : []);
-    const isBack = replica?.status === before?.status || replica?.status === "secondary";
+    showCopies(replica?.copy && !context.signal.aborted ? [replica.copy] : [], { pendingBytes });
+    const isBack = [before?.role ?? before?.status, "secondary", "primary"].includes(
+      replica?.status,
+    );
     if (replica?.disk === to && isBack) return true;
-    const text = replica === undefined || (replica.status === "learner" && replica.disk !== to)
+    if (replica?.disk !== to && replica?.moveFailure !== undefined) {
+      context.note(`${name} stays on ${replica.disk}: ${replica.moveFailure}`);
+      return false;
+    }
+    const text = replica === undefined || replica.role !== undefined ||
+        (replica.status === "learner" && replica.disk !== to)
       ? `${name}: moving`
       : `${name}: ${replica.status} on ${replica.disk}`;
     if (text !== shown) {
@@ -207,13 +232,19 @@ const diskBalance: Command = {
     const node = args.needText("node");
     const found = (await context.admin.listNodes()).find((info) => info.node === node);
     if (found === undefined) throw new UsageProblem(`There is no server "${node}"; see nodes`);
-    const moves = evenOut(found.stats?.disks ?? [], await replicasOf(context, node));
+    const replicas = await replicasOf(context, node);
+    const sizes = new Map(replicas.map(({ partition, bytes }) => [partition, bytes]));
+    const moves = evenOut(found.stats?.disks ?? [], replicas);
     const rows = moves.map(({ partition, from, to }) => [partition, from, to]);
     if (args.has("dry_run")) return context.answerTable(["partition", "from", "to"], rows);
     let done = 0;
     for (const { partition, to } of moves) {
       if (context.signal.aborted) break;
-      const hasMoved = await migrate(context, parsePartition(partition)!, node, to);
+      const pendingBytes = moves.slice(done + 1).reduce(
+        (sum, one) => sum + sizes.get(one.partition)!,
+        0,
+      );
+      const hasMoved = await migrate(context, parsePartition(partition)!, node, to, pendingBytes);
       if (!hasMoved) break;
       done++;
       context.note(`${done} of ${moves.length} moved: ${partition} to ${to}`);

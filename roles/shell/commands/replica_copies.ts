@@ -2,8 +2,7 @@
 
 import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
-import type { ReplicaCopy } from "../../../src/schema/messages/meta_rpc.ts";
-import type { CopyReport } from "../../../src/schema/types.ts";
+import type { PartitionWait, ReplicaCopy } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
 import { formatBytes, formatSeconds, type Json } from "../render.ts";
 
@@ -22,26 +21,51 @@ export function copyRow(context: Context, copy: ReplicaCopy, learner: string): J
   return [formatPartition(partition), learner, phase, ...sizes, left];
 }
 
-function summaryOf(copies: readonly CopyReport[]): string {
+/** The columns of {@link waitRow}. */
+export const WAIT_HEAD = ["gpid", "waited", "time_left", "waits_for"];
+
+/** What one partition is waiting for, with seconds as numbers for programs. */
+export function waitRow(
+  { json }: Context,
+  { partition, reason, waitedMs, leftMs }: PartitionWait,
+): Json[] {
+  const times = [waitedMs, leftMs].map((ms) => {
+    if (ms === undefined) return json ? null : "-";
+    return json ? Math.ceil(ms / 1000) : formatSeconds(Math.ceil(ms / 1000));
+  });
+  return [formatPartition(partition), ...times, reason];
+}
+
+type Progress = Pick<ReplicaCopy, "bytesDone" | "bytesAll" | "bytesPerSecond">;
+
+/** What a task will copy after the running copies. With `isMore`, that is a lower bound. */
+interface Backlog {
+  readonly pendingBytes?: number | undefined;
+  readonly isMore?: boolean;
+}
+
+function summaryOf(copies: readonly Progress[], { pendingBytes = 0, isMore }: Backlog): string {
   if (copies.length === 0) return "";
-  const sum = (key: "bytesDone" | "bytesAll" | "bytesPerSecond"): number =>
-    copies.reduce((total, copy) => total + copy[key], 0);
+  const sum = (key: keyof Progress): number => copies.reduce((total, copy) => total + copy[key], 0);
   const [done, all, rate] = [sum("bytesDone"), sum("bytesAll"), sum("bytesPerSecond")];
-  const pace = rate === 0
-    ? ""
-    : `, ${formatBytes(rate)}/s, about ${formatSeconds((all - done) / rate)} left`;
-  return `Copying ${counted(copies.length, "replica")}: ${formatBytes(done)} of ${
-    formatBytes(all)
-  }${pace}`;
+  const parts = [`${formatBytes(done)} of ${formatBytes(all)}`];
+  if (pendingBytes > 0) parts.push(`then ${formatBytes(pendingBytes)} more`);
+  if (rate > 0) {
+    const time = formatSeconds((all - done + pendingBytes) / rate);
+    parts.push(`${formatBytes(rate)}/s`, `${isMore ? "at least" : "about"} ${time} left`);
+  }
+  return `Copying ${counted(copies.length, "replica")}: ${parts.join(", ")}`;
 }
 
 /** Returns a function that shows the running copies as the progress line of a terminal or of a dashboard task. */
-export function copyWatcher(context: Context): (copies?: readonly CopyReport[]) => void {
+export function copyWatcher(
+  context: Context,
+): (copies?: readonly Progress[], backlog?: Backlog) => void {
   const write = context.output.progress();
   let notedAt = performance.now();
   let shown = "";
-  return (copies = []) => {
-    const line = summaryOf(copies);
+  return (copies = [], backlog = {}) => {
+    const line = summaryOf(copies, backlog);
     if (line === "" && shown === "") return;
     shown = line;
     if (write !== undefined) return write(line);

@@ -15,7 +15,7 @@ import { UsageProblem } from "../words.ts";
 import { formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { matchesName } from "./common.ts";
-import { COPY_HEAD, copyRow } from "./replica_copies.ts";
+import { COPY_HEAD, copyRow, WAIT_HEAD, waitRow } from "./replica_copies.ts";
 
 const NAME = argument("<name>", "table", "Name of the table");
 const DETAILED = option("-d, --detailed", "bool", "Print more detail");
@@ -127,7 +127,17 @@ const app: Command = {
       ["read_unhealthy_partition_count", health?.readUnhealthy ?? null],
     ];
     noteWriteProblems(context, name, health);
-    if (!args.has("detailed")) return context.answerPairs(pairs);
+    if (!args.has("detailed")) {
+      const [first] = health?.waits ?? [];
+      if (first !== undefined) {
+        context.note(
+          `${
+            formatPartition(first.partition)
+          } is waiting: ${first.reason}; "app ${name} -d" lists all waits`,
+        );
+      }
+      return context.answerPairs(pairs);
+    }
     const nodes = nodeCounts(config.partitions);
     const named = await namesOf(context, args, nodes.map(([node]) => node));
     const head = ["pidx", "gpid", "ballot", "replica_count", "primary", "secondaries"];
@@ -140,11 +150,13 @@ const app: Command = {
       p.secondaries.map(named).join(",") || "-",
     ]);
     const copies = (health?.copies ?? []).map((copy) => copyRow(context, copy, named(copy.to)));
+    const waits = (health?.waits ?? []).map((wait) => waitRow(context, wait));
     const value = {
       ...Object.fromEntries(pairs),
       partitions: rowObjects(head, rows),
       nodes: nodes.map(([node, primary, secondary]) => ({ node: named(node), primary, secondary })),
       ...(copies.length === 0 ? {} : { copies: rowObjects(COPY_HEAD, copies) }),
+      ...(waits.length === 0 ? {} : { waits: rowObjects(WAIT_HEAD, waits) }),
     };
     const nodeRows = nodes.map((
       [node, primary, secondary],
@@ -154,6 +166,7 @@ const app: Command = {
       context.renderTable(head, rows),
       context.renderTable(["node", "primary", "secondary", "total"], nodeRows),
       ...(copies.length === 0 ? [] : [context.renderTable(COPY_HEAD, copies)]),
+      ...(waits.length === 0 ? [] : [context.renderTable(WAIT_HEAD, waits)]),
     ].join("\n\n");
     context.answer(value, text);
   },

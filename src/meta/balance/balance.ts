@@ -3,11 +3,11 @@
 // drops the rest of its list and the cure repairs. Rules: docs/internals/meta.md, "Balancer".
 
 import { Err } from "../../base/errors.ts";
-import { formatPartition, NO_NODE, type NodeId } from "../../base/ids.ts";
-import type { ConfigChange, PartitionConfig } from "../../schema/types.ts";
+import { formatPartition, NO_NODE, type NodeId, tableOf } from "../../base/ids.ts";
+import type { PartitionConfig } from "../../schema/types.ts";
 import { Plan } from "./balancer.ts";
 import { currentPlan, forgetPicture, sightOf, takeBack } from "./picture.ts";
-import type { Action, PartitionState } from "../state/cluster_state.ts";
+import { type Action, addsLearner, type PartitionState } from "../state/cluster_state.ts";
 import { membersOf } from "../state/config_change.ts";
 import { crowdingOf, placeOf } from "../state/domains.ts";
 import { isDrained } from "../servers/drain.ts";
@@ -31,6 +31,8 @@ import { copiesOf } from "../state/replica_copies.ts";
 import type { Forecast, Move } from "../state/shares.ts";
 import { TableCounts } from "../state/table_counts.ts";
 import { beginWork, type Work } from "../state/work.ts";
+import { actionsOf } from "../partitions/move_steps.ts";
+import { dismissLearners, repairOf } from "../partitions/learners.ts";
 
 /** Moves of one round: few enough that a death in the middle leaves little to repair. */
 const ROUND_MOVES_MAX = 10;
@@ -134,26 +136,6 @@ function isWhole(reign: Reign, config: PartitionConfig): boolean {
     reign.detector.aliveMembers(config) === config.secondaries.length + 1;
 }
 
-/** The steps of a move, each by the primary of then. */
-function actionsOf(move: Move, { config }: PartitionState, now: number): Action[] {
-  const { from, to } = move;
-  const step = (change: ConfigChange, target: NodeId, node: NodeId): Action => {
-    return { change, target, node, source: "balance", since: now, sentAt: -Infinity };
-  };
-  const pass = [step("DOWNGRADE_TO_SECONDARY", from, from), step("UPGRADE_TO_PRIMARY", to, to)];
-  switch (move.kind) {
-    case "movePrimary":
-      return pass;
-    case "copyPrimary":
-      return [step("ADD_SECONDARY_FOR_LB", from, to), ...pass, step("REMOVE", to, from)];
-    case "copySecondary":
-      return [
-        step("ADD_SECONDARY_FOR_LB", config.primary, to),
-        step("REMOVE", config.primary, from),
-      ];
-  }
-}
-
 /** How far a plan looks ahead: planning has to fit between two beacons, also in a large cluster. */
 function planLimit(items: number): number {
   return Math.max(20, Math.min(PLAN_MOVES_MAX, Math.floor(PLAN_WORK / items)));
@@ -203,7 +185,7 @@ export function onBalance(
     if (!balance.running) balance.started = 0;
     balance.running = true;
     balance.nextAt = -Infinity;
-  } else if (action === "stop") stopBalance(reign);
+  } else if (action === "stop") stopBalance(s, reign);
   const hindrance = obstacle(reign);
   const moving = hindrance === undefined ? 0 : movesNow(reign);
   const waitsFor = allows(level, "steady") ? hindrance ?? "" : levelText(s, reign);
@@ -219,14 +201,40 @@ export function onBalance(
       isMore,
       spaceLimits: [...spaceLimits],
       copies: copiesOf(reign.cluster),
+      pendingBytes: pendingBytes(s, reign, rest),
     }));
   if (action === "start" && hindrance === undefined && isTime(s, reign)) beginRound(s, reign);
+}
+
+/** The size of the copies that have not begun: those of missing replicas, and those of a plan. */
+function pendingBytes(s: MetaState, reign: Reign, plan: readonly Move[]): number {
+  const copied = plan.filter(({ kind }) => kind !== "movePrimary");
+  const moves = Map.groupBy(copied, ({ partition }) => partition);
+  const movedTables = new Set(moves.keys().map(tableOf));
+  const { nodes: drained } = reign.drained;
+  let bytes = 0;
+  for (const table of reign.cluster.tables.values()) {
+    const { status, tableId, maxReplicaCount } = table.info;
+    const isAffected = drained.size > 0 || movedTables.has(tableId) ||
+      UNHEALTHY.get(reign, table) > 0;
+    if (status !== "available" || !isAffected) continue;
+    for (const partition of table.partitions) {
+      const members = membersOf(partition.config);
+      // A plan looks only so far ahead, but all replicas of a drained server will move.
+      const leaving = members.filter((node) => drained.has(node)).length;
+      const count = maxReplicaCount - members.length -
+        partition.actions.filter(addsLearner).length +
+        Math.max(leaving, moves.get(partition.partition)?.length ?? 0);
+      if (count > 0) bytes += count * replicaBytes(s.reservations, table, partition);
+    }
+  }
+  return Math.round(bytes);
 }
 
 /** Partitions that are being moved. */
 function movesNow({ cluster }: Reign): number {
   let moving = 0;
-  for (const { actions } of cluster.proposed) if (actions[0]!.source === "balance") moving++;
+  for (const { actions } of cluster.proposed) if (actions.at(-1)!.source === "balance") moving++;
   return moving;
 }
 
@@ -297,9 +305,19 @@ function refusalOf(
 }
 
 /** Ends a run; what is left of its moves is dropped, and the cure completes the partitions. */
-function stopBalance(reign: Reign): void {
+function stopBalance(s: MetaState, reign: Reign): void {
   reign.balance.running = false;
-  reign.cluster.dropActions("balance");
+  for (const partition of [...reign.cluster.proposed]) {
+    const { config, actions } = partition;
+    const isShort = membersOf(config).length < config.maxReplicaCount;
+    // A copy that a partition has come to need is a repair now.
+    const rest = actions.flatMap((action): Action[] => {
+      if (action.source !== "balance") return [action];
+      return isShort && addsLearner(action) ? [repairOf(partition, action.node, action.since)] : [];
+    });
+    reign.cluster.setActions(partition, rest);
+    dismissLearners(s, reign, partition, actions);
+  }
 }
 
 /** Nothing asked for, nothing running. */

@@ -35,7 +35,7 @@ export function sightOf(
     drained: isDrained(reign, n.node),
     unstable: detector.isUnstable(n.node, now.mono) || isExcluded(reign, n.node) ||
       complaints.isConvicted(n.node, now.mono, settings.graceMs),
-    full: isFull(n) || blackList.nodes.has(n.node),
+    full: isFull(n) || blackList.nodes.has(n.node) || now.mono < (n.stalledUntil ?? -Infinity),
     shards: Math.max(1, n.shardPorts.length),
   }));
   const names = new Set(heard.map(({ node }) => node));

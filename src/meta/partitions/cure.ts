@@ -8,6 +8,7 @@ import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../b
 import type { ConfigChange, PartitionConfig } from "../../schema/types.ts";
 import {
   type Action,
+  addsLearner,
   NOT_WHOLE,
   type PartitionState,
   type TableState,
@@ -21,8 +22,10 @@ import {
   isNeeded,
   isPossible,
   keepsPlace,
+  needsOnlyLog,
+  priorityOf,
+  quickCure,
   replacePrimary,
-  returnedMember,
   shouldHandOver,
   shouldTrail,
 } from "./guardian.ts";
@@ -40,6 +43,8 @@ import { addReplica } from "../state/disk_use.ts";
 import { addsReplica, replicaBytes } from "../state/replica_sizes.ts";
 import { beginWork, type Work } from "../state/work.ts";
 import { changeConfig, sendProposal } from "./update_config.ts";
+import { dismissLearners } from "./learners.ts";
+import { displacedBy } from "./places.ts";
 
 /** Steps that give a partition another primary. */
 const PASSES_ON: ReadonlySet<ConfigChange> = new Set([
@@ -49,6 +54,8 @@ const PASSES_ON: ReadonlySet<ConfigChange> = new Set([
 
 /** A member that is being added may copy much before its server reports it as a learner. */
 const ADD_PATIENCE = 3;
+/** For this long after a copy has stalled, other servers are preferred to its receiver. */
+const STALLED_PAUSE_MS = 60_000;
 /** An exclusion can last for days, so a server that is known to trail is proposed only once in this many intervals. */
 const TRAIL_PATIENCE = 5;
 
@@ -154,10 +161,17 @@ export function curePartition(
   table: TableState,
   partition: PartitionState,
 ): void {
+  const { actions } = partition;
+  takeStep(s, reign, table, partition);
+  if (partition.actions !== actions) dismissLearners(s, reign, partition, actions);
+}
+
+function takeStep(s: MetaState, reign: Reign, table: TableState, partition: PartitionState): void {
   const isIdle = partition.inFlight === undefined && table.info.status === "available";
   if (!isIdle || reign.cluster.outdated.has(partition) || reign.doubt !== undefined || !leads(s)) {
     return;
   }
+  partition.wait = undefined;
   const level = levelNow(s, reign);
   const { primary } = partition.config;
   if (primary !== NO_NODE && !reign.detector.isAlive(primary)) {
@@ -165,12 +179,18 @@ export function curePartition(
     // Decided here and not only when it dies: it may have died while a change was in flight.
     if (!allows(level, reign.detector.isAwaited(primary) ? "steady" : "freezed")) return;
     const context = contextOf(s, reign);
-    if (keepsPlace(context, partition.config, primary)) return;
+    if (keepsPlace(context, partition.config, primary)) {
+      partition.wait = { reason: `${primary} is expected back` };
+      return;
+    }
     const cure = replacePrimary(context, table, partition);
-    if (cure.kind === "wait") return noteStuck(s, partition, cure.reason);
+    if (cure.kind === "wait") {
+      partition.wait = cure;
+      return noteStuck(s, partition, cure.reason);
+    }
     const next = nextConfig(partition.config, "DOWNGRADE_TO_INACTIVE", primary)!;
     partition.lastLeader = primary;
-    reign.cluster.setActions(table, partition, []);
+    reign.cluster.setActions(partition, []);
     return changeConfig(s, reign, table, partition, "DOWNGRADE_TO_INACTIVE", primary, next);
   }
   if (!allows(level, "steady")) return;
@@ -178,7 +198,7 @@ export function curePartition(
   // Whatever is being done can be done by the next primary as well.
   const [head] = partition.actions;
   if (head !== undefined && !PASSES_ON.has(head.change) && shouldHandOver(context, partition)) {
-    reign.cluster.setActions(table, partition, []);
+    reign.cluster.setActions(partition, []);
   }
   directExcludedLearners(s, reign, context, table, partition);
   if (continueActions(s, reign, context, table, partition)) return;
@@ -193,6 +213,7 @@ export function curePartition(
       ]);
     }
     case "wait":
+      partition.wait = cure;
       if (cure.hasSearched === true) reign.vainSearches++;
       if (cure.lacksSpace === true) warnOfSpace(s, reign, partition, cure.reason);
       // The next tick may find room: learners of other partitions finish all the time.
@@ -304,13 +325,14 @@ export function contextOf(s: MetaState, reign: Reign): CureContext {
   return { cluster, detector, complaints, ...lists, settings: s.settings, now: s.now.mono };
 }
 
-/** Begins a list of steps. */
+/** Begins a list of steps. @param interrupted Steps that have begun, and continue afterwards. */
 export function startActions(
   s: MetaState,
   reign: Reign,
   table: TableState,
   partition: PartitionState,
   actions: Action[],
+  interrupted: readonly Action[] = [],
 ): void {
   // Servers report their free space only every few seconds, and more copies may be planned meanwhile.
   for (const action of actions) {
@@ -321,8 +343,16 @@ export function startActions(
     if (addsReplica(action)) addReplica(use, Math.max(0, bytes - stored));
     else if (action.change === "REMOVE") addReplica(use, -bytes);
   }
-  reign.cluster.setActions(table, partition, actions);
+  reign.cluster.setActions(partition, [...actions, ...interrupted]);
   propose(s, reign, table, partition);
+  const { node, priority } = actions[0]!;
+  if (priority === undefined) return;
+  const displaced = displacedBy(reign.cluster, node, priority, s.settings.addSecondaryMax);
+  if (displaced === undefined) return;
+  const former = displaced.actions;
+  const index = former.findIndex((action) => action.node === node && addsLearner(action));
+  reign.cluster.setActions(displaced, former.slice(0, index));
+  dismissLearners(s, reign, displaced, former);
 }
 
 /** @returns Whether a list is still being worked on. */
@@ -335,36 +365,64 @@ function continueActions(
 ): boolean {
   const [head, ...rest] = partition.actions;
   if (head === undefined) return false;
-  if (isAchieved(head, partition.config, table)) {
-    reign.cluster.setActions(table, partition, rest.map((a) => ({ ...a, since: s.now.mono })));
+  // Only the first step of a list adds a learner, so a later one is a copy that the head has interrupted.
+  const interrupted = rest.some(addsLearner) ? rest : [];
+  const continueWith = (actions: readonly Action[]): boolean => {
+    reign.cluster.setActions(partition, actions);
     return continueActions(s, reign, context, table, partition);
+  };
+  if (isAchieved(head, partition.config, table)) {
+    return continueWith(rest.map((a) => addsLearner(a) ? a : { ...a, since: s.now.mono }));
   }
-  if (!isPossible(context, table, partition, head)) {
-    reign.cluster.setActions(table, partition, []);
-    return false;
+  const isSecondCopy = interrupted.length > 0 && addsLearner(head) &&
+    !needsOnlyLog(partition, head.node);
+  if (isSecondCopy || !isPossible(context, table, partition, head)) {
+    return continueWith(interrupted);
   }
   if (isHopeless(s, reign, partition, head)) {
-    partition.avoid = [...partition.avoid.filter((node) => node !== head.node), head.node];
-    reign.cluster.setActions(table, partition, []);
-    const { change, node } = head;
-    const name = formatPartition(partition.partition);
-    note(s, "cureGivenUp", { partition: name, change, node });
-    return false;
+    giveUp(s, reign, partition, head);
+    return continueWith(interrupted);
   }
-  const returned = returnedMember(context, partition, head);
-  if (returned !== undefined) {
-    const action = {
-      ...head,
-      node: returned,
-      replaces: head.node,
-      since: s.now.mono,
-      copied: undefined,
-    };
-    startActions(s, reign, table, partition, [action]);
-    return true;
+  const isDue = s.now.mono - head.sentAt >= s.settings.cureIntervalMs;
+  if (isDue) propose(s, reign, table, partition);
+  if (addsLearner(head) && interrupted.length === 0) {
+    interruptCopy(s, reign, context, table, partition);
   }
-  if (s.now.mono - head.sentAt >= s.settings.cureIntervalMs) propose(s, reign, table, partition);
   return true;
+}
+
+/** Puts a quick step before a running copy: the removal of a member that blocks writes, or the return of one from the log. */
+function interruptCopy(
+  s: MetaState,
+  reign: Reign,
+  context: CureContext,
+  table: TableState,
+  partition: PartitionState,
+): void {
+  const copy = partition.actions[0]!;
+  const cure = quickCure(context, table, partition, copy.node);
+  if (cure?.kind !== "propose") return;
+  const { change, target, node } = cure;
+  const step: Action = {
+    change,
+    target,
+    node,
+    source: "cure",
+    since: s.now.mono,
+    sentAt: -Infinity,
+  };
+  startActions(s, reign, table, partition, [step], partition.actions);
+}
+
+function giveUp(s: MetaState, reign: Reign, partition: PartitionState, action: Action): void {
+  const { change, node } = action;
+  partition.avoid = [...partition.avoid.filter((other) => other !== node), node];
+  note(s, "cureGivenUp", { partition: formatPartition(partition.partition), change, node });
+  if (partition.reports.get(node)?.copy?.isStalled !== true) return;
+  reign.detector.get(node)!.stalledUntil = s.now.mono + STALLED_PAUSE_MS;
+  // It starts over even if the same server is chosen again.
+  reign.cluster.setActions(partition, []);
+  dismissLearners(s, reign, partition, [action]);
 }
 
 function isAchieved(action: Action, config: PartitionConfig, table: TableState): boolean {
@@ -399,15 +457,15 @@ function isHopeless(
   // Its primary tries again, after pauses that it chooses itself.
   if (action.change === "SPLIT") return false;
   const waited = s.now.mono - action.since;
-  const isAdd = action.change === "ADD_SECONDARY" || action.change === "ADD_SECONDARY_FOR_LB";
   // An excluded server may be a learner that never finishes, while a healthy one could take the replica.
   const isLastResort = action.source === "cure" && isExcluded(reign, action.node);
-  if (!isAdd || isLastResort) return waited > s.settings.proposalGiveUpMs;
+  if (!addsLearner(action) || isLastResort) return waited > s.settings.proposalGiveUpMs;
   const { status, copy } = partition.reports.get(action.node) ?? {};
   if (copy !== undefined && copy.bytesDone > (action.copied?.bytes ?? 0)) {
     action.copied = { bytes: copy.bytesDone, at: s.now.mono };
   }
-  if (status === "learner") return false;
+  // At first, the report may be that of an earlier copy.
+  if (status === "learner") return copy?.isStalled === true && waited > s.settings.proposalGiveUpMs;
   // A long copy is not thrown away because its replica is briefly inactive, as it is at the end of a disk move.
   return s.now.mono - (action.copied?.at ?? action.since) >
     s.settings.proposalGiveUpMs * ADD_PATIENCE;
@@ -417,13 +475,11 @@ function isHopeless(
 function propose(s: MetaState, reign: Reign, table: TableState, partition: PartitionState): void {
   const head = partition.actions[0]!;
   head.sentAt = s.now.mono;
-  const { replaces: node, target } = head;
-  // If that learner has become a member meanwhile, the same proposal would remove it.
-  if (node !== undefined && !isMember(partition.config, node)) {
-    const dismissal = { change: "DOWNGRADE_TO_INACTIVE", node, target } as const;
-    sendProposal(s, reign, table, partition.config, dismissal);
-  }
-  sendProposal(s, reign, table, partition.config, head);
+  const learners = partition.actions.filter(addsLearner);
+  for (const one of learners) one.priority = priorityOf(contextOf(s, reign), partition, one.node);
+  // The interrupted copy may fill the group, and only this change lets a primary exceed the replica count.
+  const change = learners.length > 1 ? "ADD_SECONDARY_FOR_LB" : head.change;
+  sendProposal(s, reign, table, partition.config, { ...head, change });
 }
 
 /**

@@ -34,6 +34,8 @@ import {
   lacksCommitted,
   successorsOf,
 } from "./successors.ts";
+import { CopyPriority } from "../../schema/copy_priority.ts";
+import { hasPlace } from "./places.ts";
 
 /** With `replica-assign-delay = "auto"`, a smaller replica is so cheap to copy that redundancy comes first. */
 const LARGE_REPLICA_BYTES = 64 * 1024 * 1024;
@@ -61,6 +63,8 @@ export type Cure =
   | {
     readonly kind: "wait";
     readonly reason: string;
+    /** When it ends at the latest, monotonic ms. */
+    readonly until?: number;
     readonly retrySoon?: boolean;
     readonly hasSearched?: boolean;
     /** A server would qualify if it had more disk space. */
@@ -210,6 +214,7 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   if (members < config.maxReplicaCount) return addSecondary(c, table, p);
   if (members > config.maxReplicaCount) {
     const most = best(config.secondaries, (node) => [
+      c.drained.has(node) ? 0 : 1,
       ...crowdingWith(c, membersOf(config).filter((member) => member !== node)),
       -c.cluster.load(node).replicas,
     ])!;
@@ -221,6 +226,33 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   if (replacement !== undefined) return replacement;
   if (maySplit(c, table, p)) return { kind: "propose", change: "SPLIT", target, node: target };
   return { kind: "healthy" };
+}
+
+/** The step that must not wait for the copy to `learner`, if there is one. */
+export function quickCure(
+  c: CureContext,
+  table: TableState,
+  p: PartitionState,
+  learner: NodeId,
+): Cure | undefined {
+  const { config } = p;
+  const blocking = config.secondaries.find((node) =>
+    (!c.detector.isAlive(node) && !keepsPlace(c, config, node)) || mayDropExcluded(c, config, node)
+  );
+  if (blocking !== undefined) {
+    return {
+      kind: "propose",
+      change: "DOWNGRADE_TO_INACTIVE",
+      target: config.primary,
+      node: blocking,
+    };
+  }
+  const isQuick = (node: NodeId): boolean => node !== learner && needsOnlyLog(p, node);
+  const isShort = config.secondaries.length + 1 < config.maxReplicaCount;
+  if (!isShort || !p.dropped.some(({ node }) => isQuick(node))) return undefined;
+  if (priorityOf(c, p, learner) === CopyPriority.CATCH_UP) return undefined;
+  const cure = addSecondary(c, table, p);
+  return cure.kind === "propose" && isQuick(cure.node) ? cure : undefined;
 }
 
 /** Whether a member that has not booted since a power failure stays, because writes could not resume without it anyway. */
@@ -294,9 +326,7 @@ function replaceExcluded(c: CureContext, table: TableState, p: PartitionState): 
     secondaries: config.secondaries.filter((node) => node !== leaving),
   };
   const node = chooseNewMember(c, table, p, rest);
-  if (node === undefined) return undefined;
-  if (c.cluster.adding(node) >= c.settings.addSecondaryMax) return takesInOthers(node);
-  return { kind: "propose", change: "ADD_SECONDARY_FOR_LB", target: config.primary, node };
+  return node === undefined ? undefined : addLearner(c, p, node, "ADD_SECONDARY_FOR_LB");
 }
 
 /** A dead primary stays a member until another one can lead: perhaps only it can. */
@@ -516,17 +546,8 @@ function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure 
 /** Rule 4: too few secondaries. */
 function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cure {
   const { config, dropped } = p;
-  const target = config.primary;
   const newest = dropped.at(-1);
-  const propose = (node: NodeId): Cure => {
-    // One that has lost all others does not wait; a new one has nothing to lose yet.
-    const isNew = config.lastDrops.length === 0 && dropped.length === 0;
-    const mayWait = config.secondaries.length > 0 || isNew;
-    if (mayWait && c.cluster.adding(node) >= c.settings.addSecondaryMax) {
-      return takesInOthers(node);
-    }
-    return { kind: "propose", change: "ADD_SECONDARY", target, node };
-  };
+  const propose = (node: NodeId): Cure => addLearner(c, p, node, "ADD_SECONDARY");
   const bytes = c.bytesOf(table, p);
   // A former member that still has its replica only catches up.
   const hasSpace = (node: NodeId): boolean =>
@@ -534,10 +555,15 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     fits(c.detector.get(node)?.diskUse, bytes, isEndangered(c, config));
   const qualifies = (node: NodeId): boolean => canTake(c, node) && mayJoin(c, config, node);
   const usable = (node: NodeId) => qualifies(node) && hasSpace(node);
+  const isTrusted = (node: NodeId): boolean => avoidance(p, node) === 0 && unstable(c, node) === 0;
   const isFresh = (state: NodeState) => !isFull(state) && usable(state.node);
   const mayReturn = (node: NodeId): boolean =>
     c.isExcluded(node) && isNeeded(c, config, node) && isAvailable(c, node) &&
     mayJoin(c, config, node) && hasSpace(node);
+  const returned = dropped.findLast(({ node }) =>
+    needsOnlyLog(p, node) && usable(node) && isTrusted(node)
+  );
+  if (returned !== undefined) return propose(returned.node);
   // Writes have stopped, and a slow server that has the data ends that sooner than a rebuild.
   const slow = writingMembers(c, config) >= writeMinimum(c, config)
     ? undefined
@@ -545,6 +571,14 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
       mayReturn(node) && node !== p.avoid.at(-1) && c.health.findingOf(node).cause !== "network"
     );
   if (slow !== undefined) return propose(slow.node);
+  // Beside a running copy, a doubtful server delays nothing, and it may end the outage at once.
+  const doubtful = isEndangered(c, config) && p.actions.length > 0
+    ? best(
+      dropped.map(({ node }) => node).filter((node) => needsOnlyLog(p, node) && usable(node)),
+      (node) => [avoidance(p, node)],
+    )
+    : undefined;
+  if (doubtful !== undefined) return propose(doubtful);
   if (
     newest !== undefined && !isUrgent(c, config, newest, bytes) &&
     (!c.detector.isAlive(newest.node) || hasSpace(newest.node))
@@ -554,10 +588,11 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     const isOther = (state: NodeState) => state.node !== node && isFresh(state);
     const isBest = unstable(c, node) === 0 || ![...c.detector.nodes].some(isOther);
     if (canTake(c, node) && isBest) return propose(node);
-    return { kind: "wait", reason: `${node} is expected back` };
+    const until = newest.at + assignDelayMs(c, config, node, bytes);
+    return { kind: "wait", reason: `${node} is expected back`, until };
   }
   for (const { node } of [...dropped].reverse()) {
-    if (usable(node) && avoidance(p, node) === 0 && unstable(c, node) === 0) return propose(node);
+    if (usable(node) && isTrusted(node)) return propose(node);
   }
   const node = chooseNewMember(c, table, p, config) ??
     c.detector.nodes.find((state) =>
@@ -587,19 +622,23 @@ function chooseNewMember(
   const may = (state: NodeState): boolean =>
     !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node) &&
     fits(state.diskUse, bytes, usesHeadroom);
-  return leastOf(c.detector.nodes, may, ({ node, place, diskUse }, cost) => {
-    cost[0] = avoidance(p, node);
-    cost[1] = unstable(c, node);
-    cost[2] = cost[3] = cost[4] = 0;
-    for (const { host, zone, rack } of places) {
-      if (host === place.host) cost[2]++;
-      if (zone === place.zone) cost[3]++;
-      if (rack === place.rack) cost[4]++;
-    }
-    cost[5] = unevenness(diskUse);
-    cost[6] = c.cluster.load(node, table.info.tableId).replicas;
-    cost[7] = c.cluster.load(node).replicas;
-  });
+  return leastOf(
+    c.detector.nodes,
+    may,
+    ({ node, place, diskUse, stalledUntil = -Infinity }, cost) => {
+      cost[0] = avoidance(p, node);
+      cost[1] = unstable(c, node) + (c.now < stalledUntil ? 1 : 0);
+      cost[2] = cost[3] = cost[4] = 0;
+      for (const { host, zone, rack } of places) {
+        if (host === place.host) cost[2]++;
+        if (zone === place.zone) cost[3]++;
+        if (rack === place.rack) cost[4]++;
+      }
+      cost[5] = unevenness(diskUse);
+      cost[6] = c.cluster.load(node, table.info.tableId).replicas;
+      cost[7] = c.cluster.load(node).replicas;
+    },
+  );
 }
 
 /** How much members share failure domains. */
@@ -637,6 +676,7 @@ function isUrgent(
   const members = writingMembers(c, config);
   const required = minMembers(config.maxReplicaCount);
   if (c.blackList.has(newest.node) || c.drained.has(newest.node)) return true;
+  if (newest.isGivenUp === true) return true;
   if (c.detector.isAwaited(newest.node)) return false;
   if (c.isExcluded(newest.node) && lacksMembers(c, config)) return true;
   if (members < required && required < config.maxReplicaCount) return true;
@@ -663,27 +703,41 @@ function isEndangered(c: CureContext, config: PartitionConfig): boolean {
   return writingMembers(c, config) < Math.max(2, writeMinimum(c, config));
 }
 
-/** A former member that is back and can catch up from the log, while a repair copies the whole replica to another server. */
-export function returnedMember(
+/** Whether a server can catch up without a snapshot. That is assumed until a new primary has reported where its log starts. */
+export function needsOnlyLog({ config, reports }: PartitionState, node: NodeId): boolean {
+  const { status, copy, maxPrepared = 0 } = reports.get(node) ?? {};
+  if (status === "error" || maxPrepared === 0 || (copy !== undefined && copy.phase !== "log")) {
+    return false;
+  }
+  return maxPrepared + 1 >= (reports.get(config.primary)?.logStart ?? 0);
+}
+
+/** Whether a partition is still getting its first members, and so has nothing to copy or to lose. */
+function isNew(p: PartitionState): boolean {
+  return p.config.lastDrops.length === 0 && p.reports.bytesOf(p.config.primary) === 0;
+}
+
+/** The {@link CopyPriority} of making a server a member. It changes with the partition's configuration. */
+export function priorityOf(c: CureContext, p: PartitionState, node: NodeId): number {
+  const { config, dropped } = p;
+  if (writingMembers(c, config) >= config.maxReplicaCount) return CopyPriority.MOVE;
+  const wasMember = dropped.some((one) => one.node === node && one.at > -Infinity);
+  if (isNew(p) || (wasMember && needsOnlyLog(p, node))) return CopyPriority.CATCH_UP;
+  return isEndangered(c, config) ? CopyPriority.ENDANGERED : CopyPriority.REPAIR;
+}
+
+/** Proposes a learner if its server has a place for it. An endangered partition does not wait for one. */
+function addLearner(
   c: CureContext,
   p: PartitionState,
-  repair: Action,
-): NodeId | undefined {
-  if (repair.source !== "cure" || repair.change !== "ADD_SECONDARY") return undefined;
-  const { config, reports, dropped } = p;
-  if (repair.replaces !== undefined || dropped.length === 0) return undefined;
-  const { logStart = Infinity } = reports.get(config.primary) ?? {};
-  const needsOnlyLog = (node: NodeId): boolean => {
-    const { status, copy, maxPrepared = 0 } = reports.get(node) ?? {};
-    if (copy?.phase === "snapshot") return false;
-    return status !== "error" && maxPrepared > 0 && maxPrepared + 1 >= logStart;
-  };
-  if (needsOnlyLog(repair.node)) return undefined;
-  return dropped.findLast(({ node }) =>
-    needsOnlyLog(node) && canTake(c, node) && mayJoin(c, config, node) &&
-    avoidance(p, node) === 0 && unstable(c, node) === 0 &&
-    c.cluster.adding(node) < c.settings.addSecondaryMax
-  )?.node;
+  node: NodeId,
+  change: Action["change"],
+): Cure {
+  const priority = priorityOf(c, p, node);
+  const isExempt = priority !== CopyPriority.MOVE && isEndangered(c, p.config) && !isNew(p);
+  return isExempt || hasPlace(c.cluster, node, priority, c.settings.addSecondaryMax)
+    ? { kind: "propose", change, target: p.config.primary, node }
+    : takesInOthers(node);
 }
 
 /**

@@ -211,7 +211,7 @@ function passOn(s: MetaState, reign: Reign, table: TableState, partition: Partit
   const action: Action = { change, target: node, node, source: "cure", since, sentAt: since };
   note(s, "cutOff", { partition: formatPartition(partition.partition), node });
   reign.complaints.convict(node, s.now.mono);
-  reign.cluster.setActions(table, partition, [action]);
+  reign.cluster.setActions(partition, [action]);
   sendProposal(s, reign, table, partition.config, action);
 }
 
@@ -333,6 +333,10 @@ function stored(
   const isNew = change === "UPGRADE_TO_SECONDARY";
   if (isNew && partition.reports.get(node)?.restarted === true) reign.detector.hint(node);
   reign.cluster.applyConfig(table, partition, next, version, s.now.mono);
+  // A primary that steps down unasked, for example because it is corrupt, is the last choice as its own successor.
+  if (change === "DOWNGRADE_TO_SECONDARY" && partition.actions[0]?.change !== change) {
+    partition.avoid = [...partition.avoid, node];
+  }
   note(s, "config", {
     partition: formatPartition(partition.partition),
     ballot: next.ballot,
@@ -365,7 +369,10 @@ export function sendProposal(
   reign: Reign,
   table: TableState,
   config: PartitionConfig,
-  { change, node, target, empty }: Pick<Action, "change" | "node" | "target" | "empty">,
+  { change, node, target, empty, priority, replaces = NO_NODE }: Omit<
+    Action,
+    "source" | "since" | "sentAt"
+  >,
   trails?: boolean,
 ): void {
   const nodes = reign.detector.addresses([...membersOf(config), node, target]);
@@ -381,6 +388,7 @@ export function sendProposal(
       empty: empty === true,
       incarnation: reign.detector.incarnation(target),
       trails,
+      order: priority === undefined ? undefined : { priority, replaces },
     },
   });
 }

@@ -21,6 +21,7 @@ import { measureDiskUse } from "../state/replica_sizes.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { findShrunkReplicas } from "./blocking_servers.ts";
 import { deletionTime } from "../../base/clock.ts";
+import { reconcileReport } from "../partitions/learners.ts";
 
 /** A server's report, answered with every partition it serves or stores. */
 export function onConfigSync(
@@ -139,6 +140,7 @@ function learnReports(
       partition.dropped = [{ node, at: -Infinity }, ...partition.dropped]
         .slice(-(partition.config.maxReplicaCount + 1));
     }
+    reconcileReport(s, reign, partition, { node, isFirst: !state.collected }, report);
   }
   return isNewer;
 }

@@ -53,7 +53,8 @@ export function onDrain(
   const next = new Set(nodes);
   if (drained) next.add(node);
   else next.delete(node);
-  if (drained && reign.detector.get(node) === undefined) {
+  // A server that died under an earlier leader is known only to its partitions.
+  if (drained && reign.detector.get(node) === undefined && !lostMembers(reign).has(node)) {
     return fail(s, token, Err.OBJECT_NOT_FOUND, `Unknown replica server "${node}"`);
   }
   if (next.size === nodes.size) return reply<"drain">(s, token, { drained: [...nodes] });

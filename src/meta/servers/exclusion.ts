@@ -64,7 +64,8 @@ export function tickExclusions(s: MetaState, reign: Reign): void {
   exclusions.detector.endRound({
     servers,
     floorMs: s.settings.degradedLatencyMs,
-    hasBulkWork: (node) => (isLoading || cluster.adding(node) > 0) && !isExcluded(reign, node),
+    hasBulkWork: (node) =>
+      (isLoading || cluster.incoming(node).size > 0) && !isExcluded(reign, node),
     isExcluded: (node) => isExcluded(reign, node),
   });
   for (const node of reign.degraded.nodes) trackRecovery(s, reign, node);

@@ -38,13 +38,27 @@ export interface Action {
   readonly source: "cure" | "operator" | "balance";
   /** An operator gave the rows up; see ConfigProposal. */
   readonly empty?: boolean;
-  /** A learner that the primary must dismiss to make room for `node`. */
+  /** In a move: the member that leaves once `node` has joined. */
   readonly replaces?: NodeId;
+  /** The `CopyPriority` of a step that adds a learner, as last determined. */
+  priority?: number;
   /** Monotonic ms of its first proposal. */
   readonly since: number;
   sentAt: number;
   /** The most that its learner has reported as copied, and when, monotonic ms. */
   copied?: { readonly bytes: number; readonly at: number } | undefined;
+}
+
+/** Whether a step makes its server a learner. */
+export function addsLearner({ change }: Pick<Action, "change">): boolean {
+  return change === "ADD_SECONDARY" || change === "ADD_SECONDARY_FOR_LB";
+}
+
+/** Why nothing can be done for a partition now. */
+export interface Wait {
+  readonly reason: string;
+  /** When that ends at the latest, monotonic ms. */
+  readonly until?: number;
 }
 
 /** A write of this partition's configuration that the store has not confirmed. */
@@ -65,6 +79,8 @@ export interface Dropped {
   readonly node: NodeId;
   /** Monotonic ms when it was lost; -Infinity if it only reported a replica. */
   readonly at: number;
+  /** An earlier leader has stopped waiting for it. */
+  readonly isGivenUp?: boolean;
 }
 
 /** In place of an array of its own for each partition that has nothing of a kind. */
@@ -111,6 +127,8 @@ export class PartitionState implements Reported {
   leftLast: NodeId = NO_NODE;
   /** Why no server can lead it now, as last noted; "" otherwise. */
   stuck = "";
+  /** What the cure found last, if it could propose nothing. */
+  wait: Wait | undefined = undefined;
   /** See {@link Reported}. */
   firstReport = NO_ROW;
   readonly #reports: ReportStore;
@@ -162,7 +180,7 @@ interface NodeLoad extends Load {
   /** Those of them that it leads. */
   leads: number;
   /** Members being added to this server. */
-  adding: number;
+  readonly incoming: Map<Action, PartitionState>;
   assigning: number;
 }
 
@@ -322,19 +340,18 @@ export class ClusterState {
   }
 
   /** Replaces the list of actions; their expected effect counts as load. */
-  setActions(table: TableState, partition: PartitionState, actions: readonly Action[]): void {
-    for (const action of partition.actions) this.#countAction(table.info.tableId, action, -1);
+  setActions(partition: PartitionState, actions: readonly Action[]): void {
+    for (const action of partition.actions) this.#countAction(partition, action, -1);
     partition.actions = actions.length === 0 ? NOTHING : actions;
     if (actions.length === 0) this.proposed.delete(partition);
     else this.proposed.add(partition);
-    for (const action of actions) this.#countAction(table.info.tableId, action, 1);
+    for (const action of actions) this.#countAction(partition, action, 1);
   }
 
-  /** Drops what is proposed, or only what one source wants. */
-  dropActions(source?: Action["source"]): void {
+  /** Drops some of the steps of all partitions. A learner that is left over is dismissed when its server next reports it. */
+  dropActions(isDropped: (action: Action) => boolean): void {
     for (const partition of [...this.proposed]) {
-      if (source !== undefined && partition.actions[0]!.source !== source) continue;
-      this.setActions(this.tables.get(tableOf(partition.partition))!, partition, []);
+      this.setActions(partition, partition.actions.filter((action) => !isDropped(action)));
     }
   }
 
@@ -378,8 +395,8 @@ export class ClusterState {
   }
 
   /** Members being added to a server now. */
-  adding(node: NodeId): number {
-    return this.#loads.get(node)?.adding ?? 0;
+  incoming(node: NodeId): ReadonlyMap<Action, PartitionState> {
+    return this.#loads.get(node)?.incoming ?? new Map();
   }
 
   /** Partitions that it was asked to make, or to lead alone. */
@@ -421,7 +438,8 @@ export class ClusterState {
     }
   }
 
-  #countAction(table: TableId, action: Action, sign: 1 | -1): void {
+  #countAction(partition: PartitionState, action: Action, sign: 1 | -1): void {
+    const table = tableOf(partition.partition);
     switch (action.change) {
       case "ASSIGN_PRIMARY":
         this.#add(action.node, table, sign, sign);
@@ -432,7 +450,8 @@ export class ClusterState {
       case "ADD_SECONDARY":
       case "ADD_SECONDARY_FOR_LB":
         this.#add(action.node, table, 0, sign);
-        this.#loads.get(action.node)!.adding += sign;
+        if (sign > 0) this.#loads.get(action.node)!.incoming.set(action, partition);
+        else this.#loads.get(action.node)!.incoming.delete(action);
         return;
       default:
         return;
@@ -453,8 +472,8 @@ export class ClusterState {
   #add(node: NodeId, table: TableId, primaries: number, replicas: number): void {
     let load = this.#loads.get(node);
     if (load === undefined) {
-      const counts = { primaries: 0, replicas: 0, leads: 0, adding: 0, assigning: 0 };
-      load = { ...counts, tables: new Map(), partitions: new PartitionList() };
+      const counts = { primaries: 0, replicas: 0, leads: 0, assigning: 0 };
+      load = { ...counts, tables: new Map(), incoming: new Map(), partitions: new PartitionList() };
       this.#loads.set(node, load);
     }
     load.primaries += primaries;

@@ -69,6 +69,8 @@ export interface NodeState {
   diskUse?: DiskUse | undefined;
   /** Whether this incarnation has said what it stores since it was last declared dead. */
   collected: boolean;
+  /** Until then, monotonic ms, other servers are preferred for new replicas, because a copy to this one has stalled. */
+  stalledUntil?: number;
   /** The server has restarted, and a replica of it was not confirmed as complete since. */
   isRecovering: boolean;
   /** Changes when the server should sync soon. */

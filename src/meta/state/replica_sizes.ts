@@ -1,6 +1,12 @@
 // The sizes of replicas as placement sees them, and what each server holds and has yet to receive.
 
-import type { Action, ClusterState, PartitionState, TableState } from "./cluster_state.ts";
+import {
+  type Action,
+  addsLearner,
+  type ClusterState,
+  type PartitionState,
+  type TableState,
+} from "./cluster_state.ts";
 import { isMember } from "./config_change.ts";
 import { type DiskUse, diskUseOf } from "./disk_use.ts";
 import type { MetaBody } from "./io.ts";
@@ -19,7 +25,7 @@ export function replicaBytes(
 
 /** Whether a step gives its server a replica. */
 export function addsReplica({ change }: Action): boolean {
-  return change === "ADD_SECONDARY" || change === "ADD_SECONDARY_FOR_LB" ||
+  return addsLearner({ change }) ||
     change === "ASSIGN_PRIMARY";
 }
 

@@ -79,7 +79,7 @@ export function continueDrops(s: MetaState, reign: Reign): void {
       const { config, inFlight } = partition;
       if (inFlight !== undefined) continue;
       if (config.primary !== NO_NODE) drop.leaders.set(partition, config.primary);
-      reign.cluster.setActions(table, partition, []);
+      reign.cluster.setActions(partition, []);
       changeConfig(s, reign, table, partition, "DROP_PARTITION", NO_NODE, droppedConfig(config));
     }
     if (!isClear) continue;

@@ -32,6 +32,8 @@ export class OlderSearch {
   /** Behind which mutation a member can go on at the earliest; Infinity = it has nothing. */
   readonly #oldest = new Map<NodeId, Decree>();
   readonly #failures = new Map<NodeId, { readonly count: number; readonly at: number }>();
+  /** The child of a split has no log before this mutation, although its holds name the one before. */
+  #birth: Decree = 0;
 
   /**
    * @param end What has come reaches so far; undefined = nothing has.
@@ -44,9 +46,10 @@ export class OlderSearch {
     others: readonly NodeId[],
     now: number,
   ): OlderStep {
+    const starts = places.map((place) => Math.max(place, this.#birth));
     const able = (after: Decree) => others.filter((node) => this.#oldestOf(node) <= after);
     // What has come is of no use if no member has what follows it.
-    const wanted = end === undefined ? places : [end, ...places.filter((place) => place > end)];
+    const wanted = end === undefined ? starts : [end, ...starts.filter((place) => place > end)];
     const after = wanted.find((place) => able(place).length > 0);
     if (after === undefined) return { kind: "lost" };
     const node = able(after).find((one) => {
@@ -66,7 +69,8 @@ export class OlderSearch {
   }
 
   /** A member has less. @param oldest It can go on behind this mutation at the earliest */
-  heard(node: NodeId, oldest: Decree): void {
+  heard(node: NodeId, oldest: Decree, isBirth = false): void {
+    if (isBirth) this.#birth = oldest;
     this.#failures.delete(node);
     this.#oldest.set(node, oldest);
   }

@@ -44,6 +44,7 @@ import {
 } from "../types.ts";
 import { writeObstacle } from "./write_obstacles.ts";
 import { clockReport, clockVerdict } from "./clock_records.ts";
+import { copyOrder } from "../copy_priority.ts";
 
 // ---- routes -----------------------------------------------------------------------------------------
 
@@ -275,6 +276,8 @@ export const ConfigProposal = defineMessage({
     incarnation: withDefault(u53, 0),
     /** With DOWNGRADE_TO_INACTIVE of a non-member: it should trail (§11.10). Earlier builds only drop it as a learner. */
     trails: optional(bool),
+    /** With ADD_SECONDARY and ADD_SECONDARY_FOR_LB. */
+    order: optional(copyOrder),
   },
 });
 export type ConfigProposalMessage = Of<typeof ConfigProposal.request>;
@@ -344,6 +347,17 @@ export type ReplicaCopy = Of<typeof replicaCopy>;
 /** The most copies that a response lists. */
 export const COPIES_MAX = 10_000;
 
+/** What a partition that lacks a member, or is being moved, is waiting for. */
+const partitionWait = struct({
+  partition: u53,
+  reason: str,
+  /** The time since it lost a member or began to move; absent if that is not known. */
+  waitedMs: optional(u53),
+  /** When the wait should end; absent if that is not known. */
+  leftMs: optional(u53),
+});
+export type PartitionWait = Of<typeof partitionWait>;
+
 /** How many partitions of a table are in which health (docs/develop/client-typescript.md, "Administration"). */
 export const tableHealth = struct({
   tableId: u32,
@@ -354,6 +368,7 @@ export const tableHealth = struct({
   /** Why partitions cannot be written, with the next step. Absent from an older meta server. */
   writeProblems: optional(list(struct({ text: str, indices: list(u32, 65_536) }), 1000)),
   copies: optional(list(replicaCopy, COPIES_MAX)),
+  waits: optional(list(partitionWait, 65_536)),
 });
 
 export const ListTables = defineRpc({
@@ -528,6 +543,8 @@ export const Balance = defineRpc({
     spaceLimits: withDefault(list(str, 100), []),
     /** The copies in progress, including those of repairs. */
     copies: optional(list(replicaCopy, COPIES_MAX)),
+    /** The size of the repairs and planned moves that have not begun. With `isMore`, there are further moves. */
+    pendingBytes: optional(u53),
   },
 });
 

@@ -20,6 +20,7 @@ import * as hand from "../codec/hand_codec.ts";
 import { defineMessage, defineRpc } from "./rpc.ts";
 import { logHold } from "../log_hold.ts";
 import { replicaStatus } from "../types.ts";
+import { copyOrder } from "../copy_priority.ts";
 
 const head = { partition: u53, from: str, incarnation: u53, ballot: u53 };
 
@@ -91,6 +92,8 @@ export const GroupCheck = defineMessage({
     holds: optional(list(logHold, 10_000)),
     /** Grows with each check of a reign: `holds` of an earlier one are void; absent = from an older server. */
     serial: optional(u53),
+    /** For a learner. */
+    order: optional(copyOrder),
   },
 });
 
@@ -128,6 +131,8 @@ export const GroupCheckReply = defineMessage({
     takesDeletes: withDefault(bool, false),
     /** With `takesDeletes`: the remaining space is kept for deletes, so TTL changes are refused. */
     refusesTtls: withDefault(bool, false),
+    /** With the status `error`: its rows are corrupt, but it still logs and applies writes (§13). */
+    isLogging: optional(bool),
   },
 });
 

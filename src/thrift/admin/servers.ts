@@ -45,7 +45,11 @@ function* tablesHere(): Talk<TableInfo[]> {
 
 // ---- disks ---------------------------------------------------------------------------------------------
 
-type StoredReplica = Pick<ReplicaReport, "status" | "disk"> & { readonly partition: string };
+type StoredReplica = Pick<ReplicaReport, "status" | "disk"> & {
+  readonly partition: string;
+  /** Its status in the group during a disk move. */
+  readonly role?: string;
+};
 
 const DISK = struct({
   tag: [1, text],
@@ -94,8 +98,8 @@ function diskRow(
     path,
     capacityMb: Math.floor(totalBytes / MIB),
     availableMb: Math.floor(freeBytes / MIB),
-    primaries: byTable(own.filter(({ status }) => status === "primary")),
-    secondaries: byTable(own.filter(({ status }) => status === "secondary")),
+    primaries: byTable(own.filter(({ status, role = status }) => role === "primary")),
+    secondaries: byTable(own.filter(({ status, role = status }) => role === "secondary")),
   };
 }
 
@@ -125,9 +129,6 @@ const migrateDisk = adminMessage({
       throw invalid(`${name} is ${place}, not on ${from}`);
     }
     const { output } = yield* ask(RemoteCommand, { command: "disk-migrate", args: [name, to] });
-    // A member moves when it has left its group. Tools ask no other server for that.
-    const waits = /^(shard \d+: )?waits/m.test(output);
-    if (waits) yield* ask(RemoteCommand, { command: "leave-group", args: [name] });
     return { hint: output };
   },
 });

@@ -447,3 +447,47 @@ Deno.test("ReplicaCore repeats its request as soon as meta wants the same", () =
   group.step("A", { kind: "tick" });
   assert.equal(asked, 2);
 });
+
+/** C is lost, and A, the former primary, is a corrupt secondary of B. */
+function withCorruptSecondary(): Group {
+  const group = formed();
+  group.crash("C");
+  group.step("A", { kind: "peerDown", node: "C" });
+  group.run();
+  group.step("A", DAMAGED);
+  group.run();
+  group.propose("B", "UPGRADE_TO_PRIMARY", "B");
+  group.run();
+  group.step("A", DAMAGED);
+  group.run();
+  return group;
+}
+
+Deno.test("A corrupt member keeps its group writable until it is replaced, and serves no reads", () => {
+  const group = withCorruptSecondary();
+  group.member("A").holdLog = true;
+  group.put("B", "w", "k", "v");
+  group.step("B", { kind: "flush" });
+  group.run();
+  assert.equal(group.reply("w"), undefined, "The corrupt member must log the write");
+  group.member("A").holdLog = false;
+  group.run();
+  assert.equal(group.reply("w")?.error, Err.OK);
+  assert.equal(group.core("A").freshAt, -Infinity);
+  group.restart("C");
+  group.propose("B", "ADD_SECONDARY", "C");
+  group.pass(3000);
+  assert.deepEqual([group.config.primary, group.config.secondaries], ["B", ["C"]]);
+});
+
+Deno.test("A corrupt member whose log or engine fails does not count", () => {
+  for (const kind of ["appendFailed", "applyFailed"]) {
+    const group = withCorruptSecondary();
+    group.step("A", { kind, reason: "broken" });
+    group.pass(100);
+    assert.equal(group.core("A").status, "error");
+    group.put("B", "w", "k", "v");
+    group.run();
+    assert.notEqual(group.reply("w")?.error, Err.OK);
+  }
+});

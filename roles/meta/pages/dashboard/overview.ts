@@ -183,7 +183,12 @@ function withProblems(
       indices.map((index) => [index, text] as const)
     ),
   );
-  const partitions = table.partitions.map((one): PartitionView => {
+  const waits = new Map(
+    health?.waits?.map(({ partition, ...wait }) => [formatPartition(partition), wait]),
+  );
+  const partitions = table.partitions.map((view): PartitionView => {
+    const wait = waits.get(view.partition);
+    const one = wait === undefined ? view : { ...view, wait };
     const writeProblem = texts.get(one.index);
     if (writeProblem === undefined) return one;
     return {

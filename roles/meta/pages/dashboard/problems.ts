@@ -124,7 +124,22 @@ function ofTable({ name, partitions, maxReplicaCount }: TableView): Problem[] {
   tell("warning", having("degraded"), members);
   const learning = partitions.filter(({ learners }) => learners.length > 0);
   tell("info", learning, "being copied to another server");
+  const waiting = partitions.filter(({ wait }) => wait !== undefined);
+  const byReason = [...Map.groupBy(waiting, ({ wait }) => wait!.reason).values()];
+  for (const same of byReason.sort((a, b) => b.length - a.length).slice(0, EXAMPLES_MAX)) {
+    tell("info", same, waitText(same));
+  }
   return problems;
+}
+
+/** The longest times of partitions that wait for the same reason. */
+function waitText(same: readonly PartitionView[]): string {
+  const [waited, left] = (["waitedMs", "leftMs"] as const).map((key) =>
+    Math.ceil(Math.max(...same.map(({ wait }) => wait![key] ?? 0)) / 1000)
+  );
+  const past = waited === 0 ? "" : ` for ${duration(waited!)}`;
+  const future = left === 0 ? "" : `, with about ${duration(left!)} left`;
+  return `waiting${past}${future}: ${same[0]!.wait!.reason}`;
 }
 
 /** Tables that cannot be healed before there are more servers. */

@@ -8,6 +8,7 @@ import type { ServerPoint } from "../../watch/server_history.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { AvailabilityShares } from "../../watch/prober.ts";
+import type { PartitionWait } from "../../../../src/schema/messages/meta_rpc.ts";
 
 /** See the file comment. */
 export interface Problem {
@@ -27,6 +28,8 @@ export interface PartitionView {
   readonly health: Health;
   /** Why it cannot be written, with the next step. */
   readonly writeProblem?: string;
+  /** What its repair or move is waiting for. */
+  readonly wait?: Omit<PartitionWait, "partition">;
   /** "" = none. */
   readonly primary: string;
   readonly secondaries: readonly string[];

@@ -168,19 +168,24 @@ export class PartSource implements Job {
   /** Keeps the log: also a replica that was opened anew is told. */
   keepLog(): void {
     const isDone = this.#state === "failed" || this.#state === "finished";
-    if (isDone) this.#store?.keepLog(this.#who, Infinity);
+    if (isDone) this.#store?.retained.release(this.#who);
     else if (this.#frozen) this.#keepLogAfter(this.#frozen.tablesDecree);
   }
 
   #keepLogAfter(decree: Decree): void {
     const driver = this.#host.driver(this.#order.partition);
-    driver?.store.keepLog(this.#who, decree + 1, this.#host.logBytesMax(driver.bytes));
+    driver?.store.retained.claim(
+      this.#who,
+      "consumer",
+      decree + 1,
+      this.#host.logBytesMax(driver.bytes),
+    );
   }
 
   async stop(isWanted: boolean): Promise<void> {
     this.#isOver = true;
     this.#cancel();
-    if (!isWanted) this.#store?.keepLog(this.#who, Infinity);
+    if (!isWanted) this.#store?.retained.release(this.#who);
     await this.#working;
     if (!isWanted) await this.#folder.remove();
   }

@@ -11,6 +11,7 @@ import type { DiskSpaceLevel } from "../../../../src/schema/messages/health_rpc.
 import type { DataDir } from "../../../../storage/replicas/data_dir.ts";
 import type { Ballast } from "../../../../storage/fs/ballast.ts";
 import { deviceOf, type DiskSpace, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import type { ReplicaDisk } from "../../../../storage/replicas/replica_store.ts";
 
 /** What a room is made from. */
 export interface DiskRoomOptions {
@@ -87,6 +88,8 @@ interface Place {
   readonly device: number | string;
   full: boolean;
   isScarce: boolean;
+  /** What can be written before it is scarce. */
+  spareBytes: number;
   /** It has almost no free space, whatever `stopBytes` is and whether or not a write was refused. */
   isAlmostOut: boolean;
   /** Only deletes may use the remaining space. */
@@ -129,6 +132,7 @@ export class DiskRoom {
       device,
       full: false,
       isScarce: false,
+      spareBytes: Infinity,
       isAlmostOut: false,
       isLow: false,
       isExhausted: false,
@@ -179,10 +183,8 @@ export class DiskRoom {
   }
 
   /** The room for writes below a data directory. */
-  of(path: string): {
+  of(path: string): ReplicaDisk & {
     readonly isFull: boolean;
-    /** It will be, if nothing is given back. */
-    readonly isScarce: boolean;
     /** Sets bytes aside until the next look, for work that frees space. @returns False if they do not fit */
     reserve(bytes: number): boolean;
     refused(error: unknown): void;
@@ -196,6 +198,11 @@ export class DiskRoom {
       },
       get isScarce() {
         return place.full || place.isScarce;
+      },
+      device: place.device,
+      get spareBytes() {
+        // A disk that refuses writes despite its free space, as under a quota, does not show how much it lacks.
+        return place.full && place.spareBytes >= 0 ? -Infinity : place.spareBytes;
       },
       reserve(bytes) {
         if (bytes > place.freeBytes) return false;
@@ -262,7 +269,8 @@ export class DiskRoom {
       ? 0
       : boundOf(stopBytes, totalBytes, largestReplicaBytes?.()) - bound;
     place.reason = "the disk is nearly full";
-    place.isScarce = spareBytes - forCompaction < SCARCE * bound;
+    place.spareBytes = spareBytes - forCompaction - SCARCE * bound;
+    place.isScarce = place.spareBytes < 0;
     const full = spareBytes - forCompaction < (place.full ? resume : bound);
     this.#set(place, full, freeBytes / resume);
   }
@@ -307,7 +315,7 @@ export function roomForRetry(
   room: ReturnType<DiskRoom["of"]>,
   bytesToReopen: () => number,
   clock: Clock,
-): Omit<ReturnType<DiskRoom["of"]>, "isScarce"> {
+): Pick<ReturnType<DiskRoom["of"]>, "refused" | "reserve" | "isFull"> {
   let measuredAt = -Infinity;
   return {
     refused: room.refused,

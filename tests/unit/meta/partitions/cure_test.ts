@@ -804,10 +804,96 @@ Deno.test("MetaCore abandons a copy for a returning member only if the log still
     w.run(1000);
     report(lost, { maxPrepared, bytes: 8e9 });
     w.run(3000);
-    const last = w.proposals.slice(-2).map(({ message }) => `${message.change} ${message.node}`);
+    w.node(spare).obeys = false;
+    w.node(primary).obeys = true;
+    w.run(2000);
     const expected = maxPrepared === 499
-      ? [`DOWNGRADE_TO_INACTIVE ${spare}`, `ADD_SECONDARY ${lost}`]
-      : [`ADD_SECONDARY ${spare}`, `ADD_SECONDARY ${spare}`];
-    assert.deepEqual(last, expected);
+      ? [`ADD_SECONDARY_FOR_LB ${lost} 0`, `DOWNGRADE_TO_INACTIVE ${spare}`]
+      : [`ADD_SECONDARY ${spare} 2`, `ADD_SECONDARY ${spare} 2`];
+    assert.deepEqual(lastProposals(w, 2), expected);
+  }
+});
+
+/** Each with its server and priority. */
+function lastProposals(w: World, count = 1): string[] {
+  return w.proposals.slice(-count).map(({ message: { change, node, order } }) =>
+    `${change} ${node} ${order?.priority ?? ""}`.trim()
+  );
+}
+
+const COPY = { phase: "snapshot", bytesDone: 5, bytesAll: 9, bytesPerSecond: 2 };
+const waitOf = (w: World) => w.ok("listTables", { status: undefined }).health[0]!.waits![0]!;
+
+Deno.test("A new meta leader continues the wait for a lost server, shows it, and can drain that server", () => {
+  const { w, id, primary, lost, spare, report } = absent(1);
+  w.run(15_000);
+  report(primary, { status: "primary", bytes: 8e9, shortMs: 300_000 });
+  w.restartMeta();
+  w.run(20_000);
+  const { reason, waitedMs, leftMs } = waitOf(w);
+  assert.deepEqual([reason, waitedMs, leftMs], [`${lost} is expected back`, 320_000, 100_000]);
+  assert.equal(w.ok("balance", { action: "status" }).pendingBytes, 8e9);
+  w.ok("drain", { node: lost, drained: true });
+  w.run(2000);
+  assert.ok(w.stored(id).secondaries.includes(spare));
+});
+
+Deno.test("A new meta leader adopts a running repair, and moves it elsewhere when it stalls", () => {
+  const { w, id, spare, report } = absent(1);
+  w.run(15_000);
+  w.node(spare).obeys = false;
+  report(spare, { status: "learner", copy: COPY });
+  w.addNode("n5:1");
+  w.restartMeta();
+  w.run(60_000);
+  assert.deepEqual([waitOf(w).reason, waitOf(w).leftMs], [`${spare} is receiving a copy`, 2000]);
+  report(spare, { status: "learner", copy: { ...COPY, isStalled: true } });
+  w.run(2000);
+  assert.ok(lastProposals(w, 3).includes(`DOWNGRADE_TO_INACTIVE ${spare}`));
+  assert.ok(w.stored(id).secondaries.includes("n5:1"));
+});
+
+Deno.test("A repair takes the place of a move, and a new table waits for neither", () => {
+  const w = new World(3, { addSecondaryMax: 1, replicaAssignDelayMs: 0 });
+  const ids = ["moved", "repaired"].map((name) => w.table(name));
+  w.addNode("n4:1");
+  w.node("n4:1").obeys = false;
+  for (const { partition, ballot, primary } of ids.map((id) => w.stored(id))) {
+    w.node(primary).reports.set(
+      partition,
+      w.report(partition, ballot, { status: "primary", bytes: 8e9 }),
+    );
+    w.sync(w.node(primary));
+  }
+  w.run(2000);
+  const [moved, repaired] = ids.map((id) => w.stored(id));
+  w.ok("moveReplica", {
+    move: {
+      partition: moved.partition,
+      kind: "copySecondary",
+      from: moved.secondaries[0],
+      to: "n4:1",
+    },
+  });
+  assert.deepEqual(lastProposals(w), ["ADD_SECONDARY_FOR_LB n4:1 3"]);
+  const [node] = repaired.secondaries;
+  w.ok("blackList", { action: "add", node });
+  w.ok("updateConfig", w.request(repaired, "DOWNGRADE_TO_INACTIVE", node, node));
+  assert.deepEqual(lastProposals(w, 2), ["ADD_SECONDARY n4:1 2", "DOWNGRADE_TO_INACTIVE n4:1"]);
+  const { copies } = w.ok("balance", { action: "status" });
+  assert.deepEqual(copies!.map(({ partition }) => partition), [repaired.partition]);
+  w.table("new");
+  w.run(15_000);
+  assert.ok(lastProposals(w, 4).includes("ADD_SECONDARY n4:1 0"));
+});
+
+Deno.test("A primary that steps down unasked is not chosen again", () => {
+  const w = new World(2);
+  const id = w.table("temp", 1, 2);
+  for (let i = 0; i < 2; i++) {
+    const { primary, secondaries } = w.stored(id);
+    w.ok("updateConfig", w.request(w.stored(id), "DOWNGRADE_TO_SECONDARY", primary, primary));
+    assert.equal(w.stored(id).primary, secondaries[0]);
+    w.table(`other${i}`, 1, 1);
   }
 });

@@ -62,3 +62,9 @@ Deno.test("OlderSearch waits for who does not answer, but not for ever", () => {
   }
   assert.deepEqual(patient.next([20], undefined, ["a"], 5000), ask("a", 20));
 });
+
+Deno.test("OlderSearch starts at the birth of a split's child if a hold names an earlier mutation", () => {
+  const search = new OlderSearch();
+  search.heard("a", 20, true);
+  assert.deepEqual(search.next(olderPlaces([hold(20)], 100, 0), undefined, ["a"], 0), ask("a", 20));
+});

@@ -11,6 +11,7 @@ import type { TakeIn } from "../../../../storage/replicas/part_dir.ts";
 import type { ReplicaStore, StagedGeneration } from "../../../../storage/replicas/replica_store.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
+import { RetainedLog } from "../../../../storage/replicas/retained_log.ts";
 
 /** No partition becomes two. */
 export const NO_CHILDREN = {
@@ -40,7 +41,10 @@ export class FakeStore implements ReplicaStore {
   readonly isScarce = false;
   readonly older = NO_OLDER_LOG;
   readonly logBytes = 0;
-  limitReserve = () => 0;
+  readonly retained = new RetainedLog(
+    () => ({ log: { bytes: 0, recentBytes: () => 0 }, older: this.older, saved: [] }),
+    0,
+  );
   trimLog = () => Promise.resolve();
   readonly base = LOG_BEGIN;
   readonly table = tableInfo();
@@ -68,7 +72,6 @@ export class FakeStore implements ReplicaStore {
       payload,
     };
   }
-  keepLog(): void {}
   writeLog(): void {}
   unsyncedBytes = Infinity;
 

@@ -110,3 +110,10 @@ Deno.test("The progress line of a drain sums up the running copies, and is clear
   assert.match(lines[0]!, /^Copying 2 replicas: 200 B of 800 B, 20 B\/s, about 30.* left$/);
   assert.deepEqual(lines.slice(1), [""]);
 });
+
+Deno.test("The time left of a drain includes the copies that have not begun", () => {
+  const lines: string[] = [];
+  const show = copyWatcher({ output: { progress: () => (line: string) => lines.push(line) } });
+  show([{ bytesDone: 100, bytesAll: 200, bytesPerSecond: 10 }], { pendingBytes: 400 });
+  assert.match(lines[0]!, /100 B of 200 B, then 400 B more, 10 B\/s, about 50.* left$/);
+});

@@ -14,10 +14,11 @@ import {
   type Manifest,
   ReplicaDir,
 } from "../../../../storage/replicas/replica_dir.ts";
-import { copyReplica, UnsettledCopyError } from "../../../../storage/replicas/replica_copy.ts";
+import { ReplicaCopier, UnsettledCopyError } from "../../../../storage/replicas/replica_copy.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { seeded } from "../../../support/seed.ts";
+import { SnapshotDir } from "../../../../storage/replicas/snapshot_dir.ts";
 
 const DIRS = [{ tag: "a", path: "/a" }, { tag: "b", path: "/b" }, { tag: "c", path: "/c" }];
 const PARTITION = partitionId(1, 3);
@@ -338,7 +339,7 @@ function countOpen(files: MemoryFiles): () => number {
   return () => count;
 }
 
-Deno.test("copyReplica() leaves one whole replica whenever the machine stops", async () => {
+Deno.test("ReplicaCopier leaves one whole replica whenever the machine stops", async () => {
   let copied = 0;
   for (let seed = 0; seed < 120; seed++) {
     const files = new MemoryFiles();
@@ -352,7 +353,8 @@ Deno.test("copyReplica() leaves one whole replica whenever the machine stops", a
       if (--calls <= 0) throw new FilesError("io", "the machine stops");
     };
     const opened = countOpen(files);
-    const outcome = await copyReplica(files, PARTITION, { from: "/a", to: "/b" }).then(
+    const copier = new ReplicaCopier(files, PARTITION, { from: "/a", to: "/b" });
+    const outcome = await copier.commit().finally(() => copier.cleanUp().catch(() => {})).then(
       () => "done",
       (error) => error instanceof UnsettledCopyError ? "unsettled" : "failed",
     );
@@ -371,6 +373,36 @@ Deno.test("copyReplica() leaves one whole replica whenever the machine stops", a
     assert.deepEqual(files.readFile(`${found!.dir.enginePath}/000001.ldb`), rows, `seed ${seed}`);
   }
   assert.ok(copied > 20 && copied < 110, `${copied} copied`);
+});
+
+Deno.test("ReplicaCopier verifies SST files in advance, and copies only the changes when it commits", async () => {
+  const files = new MemoryFiles();
+  await open(files, DIRS.slice(0, 2));
+  const { enginePath: engine, logPath: log } = await ReplicaDir.create(files, "/a", MANIFEST);
+  const put = (path: string, text: string) => files.writeFileAtomic(path, utf8(text));
+  const textOf = (path: string) => new TextDecoder().decode(files.readFile(path));
+  const format = { corruptionOf: async (path) => textOf(path) === "bad" ? "bad block" : undefined };
+  const links = new SnapshotDir(files, format, "/a/links");
+  const round = async (copier: ReplicaCopier, tables: Record<string, string>) => {
+    for (const [name, text] of Object.entries(tables)) await put(`/a/links/${name}`, text);
+    const snapshot = Object.keys(tables).map((name) => ({ name, bytes: 1, isTable: true }));
+    for (const file of await copier.pending(links, snapshot)) await file.copy(async () => {});
+  };
+  const [failing, copier] = [1, 2].map(() =>
+    new ReplicaCopier(files, PARTITION, { from: "/a", to: "/b" }, format)
+  );
+  await assert.rejects(round(failing, { "9.ldb": "bad" }), { kind: "corruption" });
+  for (const name of "1234") await put(`${log}/${name}`, "old");
+  await round(copier, { "1.ldb": "compacted", "2.ldb": "early" });
+  for (const name of ["2.ldb", "2.ldb.link", "3.ldb"]) await put(`${engine}/${name}`, "late");
+  files.remove(`${log}/1`);
+  for (const name of "34") await put(`${log}/${name}`, "new");
+  await copier.commit();
+  const { enginePath, logPath } = ReplicaDir.open(files, "/b", PARTITION);
+  const found = [enginePath, logPath].flatMap((dir) =>
+    files.list(dir).sort().map((name) => `${name} ${textOf(`${dir}/${name}`)}`)
+  );
+  assert.deepEqual(found, ["2.ldb early", "3.ldb late", "2 old", "3 new", "4 new"]);
 });
 
 Deno.test("DataDirs keep the identity of meta's store over restarts and power losses", async () => {

@@ -43,13 +43,12 @@ function optionsOf(files: MemoryFiles) {
   };
 }
 
-async function newStore(files: MemoryFiles, isScarce = () => false): Promise<ReplicaStore> {
+async function newStore(files: MemoryFiles): Promise<ReplicaStore> {
   // A server makes its data directory durable when it starts.
   for (const dir of ["/", "/data"]) await files.syncDir(dir);
   const stores = new StoredReplicas({
     ...optionsOf(files),
     openEngine: () => Promise.resolve(new MemoryEngine()),
-    isScarce,
   }, () => 0);
   return (await stores.create(partitionId(1, 0), undefined)).store;
 }
@@ -119,15 +118,14 @@ Deno.test("StoredReplica knows who needs its log after an image, whenever the ma
   assert.deepEqual(ReplicaDir.open(files, "/data", partitionId(1, 0)).manifest.holds, holds);
 });
 
-Deno.test("StoredReplica keeps its log for others, but not until its disk refuses writes", async () => {
-  let isScarce = false;
-  const store = await newStore(emptyDisk(), () => isScarce);
+Deno.test("StoredReplica keeps its log for others, but not beyond the server's budget", async () => {
+  const store = await newStore(emptyDisk());
   await fillLog(store);
   const holds = [{ name: "dup/1", from: 5, bytesMax: 1e9 }];
   const at = { decree: 60, ballot: 1, sessions: new Uint8Array(0), holds };
   await store.checkpoint(at);
   assert.ok(store.firstDecree <= 5);
-  isScarce = true;
+  store.retained.limits = { ...store.retained.limits, consumer: 0 };
   await store.checkpoint(at);
   assert.ok(store.firstDecree > 5);
 });
@@ -501,7 +499,8 @@ Deno.test("StoredReplica trims its reserve by size and age, but no log that is h
   await store.checkpoint({ decree: 55, ballot: 1, sessions: new Uint8Array(0) });
   assert.equal(store.firstDecree, 1);
   const trim = async (from: number, bytesMax: number, heldFrom = Infinity) => {
-    assert(store.limitReserve({ from, bytesMax }) > 0);
+    store.retained.claim("reserve", "reserve", from, bytesMax);
+    assert(store.retained.demand([]).reserve < store.logBytes);
     await store.trimLog(2, () => [{ name: "feed", from: heldFrom, bytesMax: 1e9 }]);
     return store.firstDecree;
   };
@@ -536,7 +535,7 @@ async function idleStore(holds: LogHold[], table = tableInfo()) {
 Deno.test("StoredReplica saves the positions of holds before it trims the log behind them", async () => {
   const hold = { name: "feed/search", from: 2, bytesMax: 1e9, id: 7 };
   const { store, restart } = await idleStore([hold]);
-  store.limitReserve({ from: 0, bytesMax: 0 });
+  store.retained.claim("reserve", "reserve", 0, 0);
   // The consumer has caught up. The replica is idle, so no checkpoint has saved that.
   await store.trimLog(1, () => [{ ...hold, from: 50 }]);
   const { store: again, recovered } = await restart();
@@ -548,7 +547,7 @@ Deno.test("StoredReplica saves the positions of holds before it trims the log be
 Deno.test("StoredReplica keeps the log of changes.keep after a restart, before meta has described the table", async () => {
   const table = tableInfo({ revision: 2, envs: new Map([["changes.keep", "1G"]]) });
   const { store } = await (await idleStore([], table)).restart();
-  store.limitReserve({ from: 0, bytesMax: 0 });
+  store.retained.claim("reserve", "reserve", 0, 0);
   await store.trimLog(1, () => []);
   assert.equal(store.firstDecree, 1);
   await store.close();
@@ -557,7 +556,7 @@ Deno.test("StoredReplica keeps the log of changes.keep after a restart, before m
 Deno.test("StoredReplica keeps the log at the saved position of a hold that moves during a checkpoint", async () => {
   const hold = { name: "feed/search", from: 2, bytesMax: 1e9, id: 7 };
   const { store, restart } = await idleStore([hold]);
-  store.limitReserve({ from: 0, bytesMax: 0 });
+  store.retained.claim("reserve", "reserve", 0, 0);
   let from = 10;
   const at = { decree: 60, ballot: 1, sessions: new Uint8Array(0), holds: [hold] };
   await store.checkpoint(at, () => [{ ...hold, from: from += 10 }]);
@@ -581,12 +580,12 @@ Deno.test("A consumer continues at the end of a log that retention has deleted e
   // The newest segment always stays. This one has no mutation.
   store.append({ kind: "ballot", ballot: 1, reconcileEnd: 61 });
   await store.syncLog();
-  store.limitReserve({ from: 0, bytesMax: 0 });
+  store.retained.claim("reserve", "reserve", 0, 0);
   await store.trimLog(1, () => []);
   assert(store.firstDecree > 61);
   assert.deepEqual(await oldestPosition({ core: { committed: 61 }, store }), end);
 
-  store.limitReserve({ from: 0, bytesMax: Infinity });
+  store.retained.claim("reserve", "reserve", 0, Infinity);
   await commit(62, 50);
   await commit(63, 50);
   const replica = { core: { committed: 63 }, store: (await restart()).store };

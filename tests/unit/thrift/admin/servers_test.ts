@@ -41,7 +41,7 @@ const OUTPUT: Record<string, string> = {
     `shard 1: ${JSON.stringify({ partition: "3.1", status: "secondary", disk: "ssd2" })}`,
   ].join("\n"),
   tables: `shard 0: ${JSON.stringify(TABLE)}\nshard 1: ${JSON.stringify(TABLE)}`,
-  "disk-migrate 2.1 ssd2": "shard 1: waits until 2.1 has left its group, then moves it to ssd2",
+  "disk-migrate 2.1 ssd2": "shard 1: 2.1 moves to ssd2",
   "leave-group 2.1": "2.1 leaves its group",
   "add-disk a:/mnt/a": "{}",
 };
@@ -92,7 +92,7 @@ Deno.test("Administration: a replica moves only from the disk it is on", () => {
   };
   const hint = OUTPUT["disk-migrate 2.1 ssd2"];
   assert.deepEqual(migrate(1, "ssd1"), { err: "ERR_OK", hint });
-  assert.equal(commands.at(-1), "leave-group 2.1");
+  assert.equal(commands.at(-1), "disk-migrate 2.1 ssd2");
   const wrong = migrate(1, "ssd2");
   assert.deepEqual(wrong, {
     err: "ERR_INVALID_PARAMETERS",

@@ -23,6 +23,8 @@ import { followOverview } from "./live_charts.js";
 export const title = "Server";
 
 const CHART_HEIGHT = 140;
+/** Whether a server is safe to stop depends on all the others, so it is checked at this interval. */
+const STOP_CHECK_MS = 2000;
 
 /** What an operation answers, or why it does not: a dead server has no settings. */
 async function part(operation, args, draw) {
@@ -45,16 +47,24 @@ function stopText({ may_stop: may, alive, draining, would_stop: would = [], drai
 
 export async function show(holder, [node = ""]) {
   const [state, details] = [element("div"), element("div", { className: "page" })];
+  let isChecking = false;
+  const checkStop = async () => {
+    // A response that is overdue must not leave an outdated verdict on the page.
+    if (isChecking) {
+      return state.replaceChildren(quiet("Checking whether the server can be stopped"));
+    }
+    isChecking = true;
+    const stop = await part("may_stop", { node }, (result) => {
+      const [text, className] = stopText(result);
+      return element("p", { text, className });
+    });
+    isChecking = false;
+    if (stop.textContent !== state.textContent) state.replaceChildren(stop);
+  };
+  const stopTimer = setInterval(checkStop, STOP_CHECK_MS);
   const again = async () => {
-    const [stop, sections] = await Promise.all([
-      part("may_stop", { node }, (result) => {
-        const [text, className] = stopText(result);
-        return element("p", { text, className });
-      }),
-      sectionsOf(node),
-    ]);
-    state.replaceChildren(stop);
-    details.replaceChildren(...sections);
+    void checkStop();
+    details.replaceChildren(...await sectionsOf(node));
   };
   const { requests, latency, sync, cpu, memory, disk } = CHARTS;
   const load = new ChartGrid([requests, latency, sync, cpu, memory, disk], CHART_HEIGHT);
@@ -81,6 +91,7 @@ export async function show(holder, [node = ""]) {
     details,
   );
   return () => {
+    clearInterval(stopTimer);
     for (const one of [live, load, engine]) one.close();
   };
 }

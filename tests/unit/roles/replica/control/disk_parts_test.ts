@@ -1,12 +1,10 @@
-// The parts of a server that know its data directories: placement, reports, probes, moves.
+// The parts of a server that know its data directories: placement, reports and probes.
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../../src/base/files.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
-import type { PeerMessage } from "../../../../../src/schema/messages/replica_rpc.ts";
 import type { ReplicaReport } from "../../../../../src/schema/types.ts";
-import { DiskMoves } from "../../../../../roles/replica/shard/disk_moves.ts";
 import {
   asideOf,
   describeDisks,
@@ -15,8 +13,6 @@ import {
 } from "../../../../../roles/replica/control/disk_report.ts";
 import { ReplicaPlaces } from "../../../../../storage/replicas/replica_places.ts";
 import { DiskWatch } from "../../../../../roles/replica/control/disk_watch.ts";
-import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
-import type { ShardReplicas } from "../../../../../roles/replica/shard/shard_replicas.ts";
 import { DataDirs } from "../../../../../storage/replicas/data_dir.ts";
 import { MemoryFiles } from "../../../../sim/memory_files.ts";
 
@@ -162,89 +158,6 @@ Deno.test("DiskWatch waits for the directory of the shared logs, however long it
   files.fault = () => {};
   await watch.probeAll();
   assert.deepEqual(watch.found, { good: DIRS, bad: [] });
-});
-
-/** One replica on disk a. */
-function moving(status: string, ballot: number, transient = false) {
-  const core = { status, ballot, transient };
-  const driver = { partition: P, core } as unknown as ReplicaDriver;
-  const moves: string[] = [];
-  const replicas = {
-    drivers: new Map([[P, driver]]),
-    stores: {
-      locate: () => "a",
-      refusal: (_p: number, tag: string) => tag === "b" ? undefined : "No",
-    },
-    move: (_partition: number, tag: string) => moves.push(tag) > 0,
-    intercepts: (_driver: ReplicaDriver, _message: PeerMessage): boolean => false,
-  };
-  const clock = { now: () => ({ mono: now, wall: now }) };
-  const starter = new DiskMoves(replicas as unknown as ShardReplicas, clock);
-  const check = (role: string, at: number) =>
-    replicas.intercepts(
-      driver,
-      { kind: "groupCheck", body: { role, ballot: at } } as unknown as PeerMessage,
-    );
-  return { starter, core, moves, check };
-}
-let now = 0;
-
-Deno.test("DiskMoves close a replica only when it has left its group", () => {
-  const { starter, core, moves, check } = moving("secondary", 9);
-  assert.throws(() => starter.start(["1.3"]), /Expected a partition and a disk/);
-  assert.throws(() => starter.start(["1.3", "x"]), /No/);
-  assert.match(starter.start(["1.3", "a"]), /is on a/);
-  assert.equal(check("learner", 10), false, "no order asks for a move");
-  assert.match(starter.start(["1.3", "b"]), /^waits/);
-  starter.tick();
-  assert.equal(check("secondary", 10), false);
-  assert.equal(check("learner", 8), false, "an old word");
-  assert.deepEqual(moves, []);
-  // The prepare of the new ballot came first.
-  core.ballot = 10;
-  assert.equal(check("learner", 10), true);
-  assert.deepEqual(moves, ["b"]);
-  assert.equal(check("learner", 11), false, "once");
-});
-
-Deno.test("DiskMoves close a replica that learns as soon as it has heard that it is no member", () => {
-  const { starter, core, moves, check } = moving("secondary", 9);
-  starter.start(["1.3", "b"]);
-  core.ballot = 10;
-  core.status = "learner";
-  assert.equal(check("learner", 10), false, "it learns already");
-  // The next word of the primary comes before the next tick.
-  core.status = "inactive";
-  assert.equal(check("learner", 10), true);
-  assert.deepEqual(moves, ["b"]);
-});
-
-Deno.test("DiskMoves take what is idle at once, refuse primaries, and give up in time", () => {
-  const idle = moving("inactive", 1);
-  assert.match(idle.starter.start(["1.3", "b"]), /moves to b/);
-  assert.throws(() => moving("primary", 1).starter.start(["1.3", "b"]), {
-    codeName: "INVALID_STATE",
-  });
-  const late = moving("secondary", 1);
-  late.starter.start(["1.3", "b"]);
-  now += 61_000;
-  late.starter.tick();
-  late.core.status = "inactive";
-  late.starter.tick();
-  assert.deepEqual(late.moves, []);
-});
-
-Deno.test("DiskMoves take a member that waits for meta's word for a member", () => {
-  const { starter, core, moves } = moving("inactive", 9, true);
-  assert.match(starter.start(["1.3", "b"]), /^waits/);
-  starter.tick();
-  core.status = "primary";
-  core.transient = false;
-  starter.tick();
-  assert.deepEqual(moves, [], "Meta has answered, and it leads on");
-  core.status = "inactive";
-  starter.tick();
-  assert.deepEqual(moves, ["b"]);
 });
 
 Deno.test("The shards of a server together use all its disks evenly", () => {

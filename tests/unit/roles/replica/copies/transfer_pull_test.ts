@@ -14,6 +14,8 @@ import { appliedOp } from "../../../../../storage/rows/apply.ts";
 import { ImageExport } from "../../../../../storage/rows/image.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../../src/schema/write_batch.ts";
+import { CopyRate } from "../../../../../roles/replica/copies/copy_rate.ts";
+import { makePaces } from "../../../../../roles/replica/link/shared_memory.ts";
 
 /** Sources that give images of a few chunks, and learners that share their turns. */
 class Story {
@@ -27,11 +29,13 @@ class Story {
   pull(
     address: string,
     partition: number,
+    priority = 2,
   ): { readonly pull: Pull; readonly done: Promise<number> } {
     const pull: Pull = {
       partition,
       from: "n1",
       signature: 1,
+      priority: () => priority,
       cancelled: false,
       progress: new CopyProgress(() => 0, () => {}),
     };
@@ -98,4 +102,54 @@ Deno.test("pullImage() puts no image together from two", async () => {
     story.later = later;
     await assert.rejects(story.pull("a:1", 1).done, /chunk of another snapshot/);
   }
+});
+
+Deno.test("A more urgent image preempts a running one, which then continues where it was", async () => {
+  const story = new Story();
+  const move = story.pull("a:1", 1, 3);
+  while (story.asked.length === 0) await null;
+  await Promise.all(
+    [move, story.pull("a:1", 2, 3), story.pull("a:1", 3, 1)].map(({ done }) => done),
+  );
+  assert.match(story.asked.map((asked) => asked[4]).join(""), /^13+1+2+$/);
+  assert.equal(new Set(story.asked).size, story.asked.length);
+});
+
+Deno.test("Copies of different shards share a rate by their priority", () => {
+  let now = 0;
+  const [clock, { copiesSent }] = [{ now: () => ({ mono: now, wall: now }) }, makePaces()];
+  const [urgent, move] = [1, 3].map((priority) => ({
+    ...{ priority, at: 0, bytes: 0 },
+    rate: new CopyRate(clock, { copyBytesPerSecond: 1000 }, copiesSent),
+  }));
+  const run = (copies, until: number) => {
+    for (; now < until; now++) {
+      for (const copy of copies.filter(({ at }) => at <= now)) {
+        copy.bytes += 10;
+        copy.at = now + copy.rate.take(10, copy.priority);
+      }
+    }
+  };
+  run([urgent, move], 60_000);
+  assert.ok(urgent.bytes >= 60_000 && move.bytes < 2000, `${urgent.bytes}, ${move.bytes}`);
+  run([move], 120_000);
+  assert.equal(Math.round((urgent.bytes + move.bytes) / 1000), 120);
+});
+
+Deno.test("A copy is stalled if its attempts get no further or it is silent, but not while it is queued", () => {
+  let now = 0;
+  const progress = new CopyProgress(() => now, () => {});
+  const failAt = (bytes: number): boolean => {
+    progress.attempt(1, "snapshot");
+    progress.begin(100, bytes);
+    progress.fail();
+    return progress.report!.isStalled === true;
+  };
+  assert.equal([1, 2, 3, 4, 5, 6, 6, 0, 6, 6].findIndex(failAt), 9);
+  progress.attempt(2, "snapshot");
+  now += 3_600_000;
+  progress.queue();
+  assert.equal(progress.isStalled, false);
+  now += 121_000;
+  assert.equal(progress.isStalled, true);
 });

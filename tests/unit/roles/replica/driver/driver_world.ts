@@ -39,6 +39,7 @@ class FakeCore implements ReplicaMachine {
   readonly events: ReplicaEvent[] = [];
   script: (event: ReplicaEvent) => ReplicaEffect[] = () => [];
 
+  copyPriority = () => 2;
   learnerSignature(): number {
     return 0;
   }

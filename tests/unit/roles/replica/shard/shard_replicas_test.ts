@@ -18,6 +18,7 @@ import type {
 import { FakeStore, NO_CHILDREN } from "../fake_store.ts";
 import { turn, World } from "../driver/driver_world.ts";
 import { UnopenedChildError } from "../../../../../storage/replicas/child_dir.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const keepAll: ReplicaStores["keepLogs"] = (lost) => {
   return Promise.resolve({ kept: lost.map((one) => ({ ...one, path: "kept" })), bytes: 1 });
@@ -35,7 +36,6 @@ class ReplicasWorld {
   /** What is in a directory that fails. */
   dropped: number[] = [];
   isFull = false;
-  copy = (_onBytes) => {};
   keepLogs = keepAll;
   repairOutcome = "repaired";
   create: () => Promise<OpenedReplica> = () => Promise.reject(new Error("Not expected"));
@@ -62,11 +62,7 @@ class ReplicasWorld {
         refusal: () => undefined,
         ...NO_CHILDREN,
         bear: () => this.bear(),
-        move: async (_partition, tag, onBytes) => {
-          await this.copy(onBytes);
-          this.moved.push(tag);
-          return { bytes: 1 };
-        },
+        move: async ({ dirs }) => void this.moved.push(dirs.to),
         repairLogs: async () =>
           new Map([[this.partition, { outcome: this.repairOutcome, reason: "" }]]),
         drop: () => this.dropped,
@@ -77,7 +73,6 @@ class ReplicasWorld {
       build: () => this.world.driver,
       opened() {},
       onChange: () => void this.told++,
-      paceCopy: (bytes) => bytes,
       now: () => this.now,
       pause: () => new Promise((resolve) => this.#pauses.push(resolve)),
     });
@@ -119,13 +114,18 @@ Deno.test("ShardReplicas keeps a replica whose log cannot be saved for want of s
 Deno.test("ShardReplicas moves a replica off a full disk when the end of its log is saved", async () => {
   const full = new ReplicasWorld();
   full.isFull = true;
-  assert.equal(full.replicas.move(full.partition, "data2"), true);
+  const { driver } = full.world;
+  driver.finish = (reason, fate) => full.replicas.close(driver, reason, fate);
+  full.reopen = async () => ({ store: full.store, recovered: NEW_REPLICA, maxReplicaCount: 1 });
+  const moved = full.replicas.move({ partition: full.partition, dirs: { to: "data2" } });
+  assert.equal(full.replicas.reports().length, 1);
   await full.retry();
   assert.deepEqual([full.moved, full.covered], [[], 0]);
   full.isFull = false;
   await full.retry();
   assert.deepEqual([full.moved, full.aside], [["data2"], []]);
-  assert.equal(full.replicas.isClosed(full.partition), true);
+  await moved;
+  await waitFor("the replica to reopen", () => full.replicas.drivers.has(full.partition));
 });
 
 Deno.test("ShardReplicas ends on a full disk with everything closed, nothing given up, and says so", async () => {
@@ -169,7 +169,6 @@ Deno.test("ShardReplicas opens a replica that found no room at the start when th
       await late.retry();
       assert.equal(late.covered, 0, "only the shared log may have the end of its log");
       assert.deepEqual(replicas.reports().map(({ status }) => status), ["inactive"]);
-      assert.equal(replicas.move(partition, "data2"), false);
     }
     if (isOver) {
       await assert.rejects(replicas.closeAll(), /needs the shared log for 1.0/);
@@ -402,21 +401,3 @@ for (const kind of ["io", "noSpace"]) {
     assert.deepEqual([replicas.drivers.has(partition), shard.aside], [true, []]);
   });
 }
-
-Deno.test("A moving replica is reported until it stalls, needs no shared log, and stays in place at a shutdown", async () => {
-  const shard = new ReplicasWorld();
-  const reported = () =>
-    shard.replicas.reports().map(({ status, copy }) => [status, copy?.bytesDone]);
-  shard.copy = async (onBytes) => {
-    for (let i = 0; i < 100; i++) await onBytes(10);
-  };
-  shard.replicas.move(shard.partition, "data2");
-  await shard.retry();
-  assert.deepEqual([reported(), shard.covered], [[["learner", 20]], Infinity]);
-  shard.now += 61_000;
-  assert.deepEqual(reported(), []);
-  await shard.retry();
-  assert.deepEqual(reported(), [["learner", 30]]);
-  await Promise.all([shard.replicas.closeAll(), shard.retry()]);
-  assert.deepEqual([reported(), shard.moved], [[["inactive", undefined]], []]);
-});

@@ -257,7 +257,7 @@ Deno.test("By default, a backup keeps as much log as its replica is large", () =
     await story.must("copied");
     const driver = story.cluster.nodes[0]!.inbox.drivers.get(P)!;
     let keptBytes = 0;
-    driver.store.keepLog = (who, _from, bytesMax) =>
+    driver.store.retained.claim = (who, _purpose, _from, bytesMax) =>
       void (who.startsWith("backup") && (keptBytes = bytesMax));
     await waitFor("the limit of a small replica", () => keptBytes === 2 ** 30);
     Object.defineProperty(driver, "bytes", { get: () => 1e10, set() {} });

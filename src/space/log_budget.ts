@@ -1,0 +1,52 @@
+// Divides the disk space for retained log among the replicas on one disk. Log that only saves a copy gives way long before the
+// disk is nearly full, and that of consumers only afterwards. docs/operate/disk-space.md, "Log budget".
+
+import { fairShare } from "./log_reserve.ts";
+
+/**
+ * What log is retained for, beyond recovery. A `consumer` is a subscription, a backup or another cluster, which cannot
+ * continue without it. For the other purposes it saves a copy.
+ */
+export type LogPurpose = "consumer" | "learner" | "absent" | "reserve";
+
+/** Bytes of one replica's log. All are counted from its end, so they overlap. */
+export type LogBytes = Readonly<Record<LogPurpose, number>>;
+
+/** The log that a replica has, and how much of it each purpose wants. */
+export interface LogDemand extends LogBytes {
+  readonly total: number;
+}
+
+/** The disk of the replicas. */
+export interface LogSpace {
+  /** What can be written before it is nearly full; negative beyond that. */
+  readonly spareBytes: number;
+  /** The shards that use it, each with its own replicas. */
+  readonly shards: number;
+  /** It has been nearly full for long enough that all shards have deleted the log that only saves a copy. */
+  readonly isStillScarce: boolean;
+}
+
+/** The limits for each of the replicas. Within a purpose, the longest logs are shortened first. */
+export function divideLogBudget(demands: readonly LogDemand[], space: LogSpace): LogBytes[] {
+  const { spareBytes, shards, isStillScarce } = space;
+  const total = sumOf(demands.map((one) => one.total));
+  let granted = demands.map((one) => one.consumer);
+  const consumer = isStillScarce ? fairShare(granted, Math.max(0, total + spareBytes)) : Infinity;
+  const limits = demands.map(() => ({ consumer, learner: 0, absent: 0, reserve: 0 }));
+  if (spareBytes <= 0) return limits;
+  // Half of the space that would be spare without this log, so that rows and consumers can always grow.
+  let budget = (total - sumOf(granted) + spareBytes / shards) / 2;
+  for (const purpose of ["learner", "absent", "reserve"] as const) {
+    const extras = demands.map((one, i) => Math.max(0, one[purpose] - granted[i]!));
+    const share = fairShare(extras, budget);
+    for (const [i, limit] of limits.entries()) limit[purpose] = granted[i]! + share;
+    granted = granted.map((bytes, i) => bytes + Math.min(extras[i]!, share));
+    budget = Math.max(0, budget - sumOf(extras));
+  }
+  return limits;
+}
+
+function sumOf(sizes: readonly number[]): number {
+  return sizes.reduce((sum, bytes) => sum + bytes, 0);
+}
