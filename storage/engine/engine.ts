@@ -23,6 +23,26 @@ export interface RangeOptions {
   readonly values?: boolean;
   /** The engine may leave out rows that have expired. Only for ranges of user rows with their values. */
   readonly live?: LiveRead;
+  /** Charged with the rows that are returned. @default The range counts as long, and bypasses the block cache */
+  readonly budget?: RangeBudget | undefined;
+}
+
+/** The bytes that a request may read from ranges while it counts as short. docs/internals/storage.md, "Range reads". */
+export interface RangeBudget {
+  /** Infinity once the request counts as long. */
+  readonly leftBytes: number;
+  /** Lifts the limit. @throws {EngineError} `deferred` if the request has to start again when it is its turn. */
+  extend(): void;
+  /** Charges bytes, and calls {@link extend} if fewer are left. */
+  spend(bytes: number): void;
+}
+
+/** What a row costs a budget besides its key and value: about the memory of its objects. */
+export const BUDGET_ROW_BYTES = 256;
+
+/** Whether a request has a budget, and has stayed within it so far. */
+export function isShort(budget: RangeBudget | undefined): boolean {
+  return budget !== undefined && budget.leftBytes < Infinity;
 }
 
 /** A memtable or a batch that open iterators keep in memory. All of them refer to the same object. */
@@ -75,7 +95,12 @@ export interface RowMemory {
    * @returns Their bytes, and what gives them back.
    * @throws {EngineError}
    */
-  load(wanted: RowRange, aheadRows?: number, aheadBytes?: number): Promise<LoadedRows>;
+  load(
+    wanted: RowRange,
+    aheadRows?: number,
+    aheadBytes?: number,
+    budget?: RangeBudget,
+  ): Promise<LoadedRows>;
   /** A collection is new: no row begins with these bytes of a raw key, but for those that are written from now on. */
   begin(from: Uint8Array): void;
 }
@@ -193,6 +218,8 @@ export interface ReplicaEngine extends Database {
   /** Ranges that are known in memory as reads see them. */
   readonly kept: RowMemory;
   readonly watchers: RowWatchers;
+  /** The paths of SST files whose reads have failed with an I/O error. The service that checks them takes them out. */
+  readonly unreadableFiles?: Set<string> | undefined;
   /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */
   readonly failure: EngineError | undefined;
   /**
@@ -215,11 +242,12 @@ export interface ReplicaEngine extends Database {
  * Why an engine call failed, as far as a caller reacts differently. `noSpace`: what was written before is as good
  * as it was, but the database may refuse everything until it is opened anew. `noFile`: it could not have one more
  * file, and goes on as it was; trying again may help. `skipped`: said at the end of a range that went past damaged
- * blocks: what it gave before lacks their rows.
+ * blocks: what it gave before lacks their rows. `deferred`: see {@link RangeBudget.extend}.
  */
 export type EngineErrorKind =
   | "corruption"
   | "skipped"
+  | "deferred"
   | "noSpace"
   | "noFile"
   | "io"

@@ -4,7 +4,13 @@ import { EMPTY, successor } from "../../src/base/bytes.ts";
 import { compareHeads } from "../../src/schema/read_view.ts";
 import type { ChangeCursor, WriteBatch } from "../../src/schema/write_batch.ts";
 import type { Probe } from "../../src/space/empty_spans.ts";
-import type { EngineIterator, Entry, PinnedBuffer, RangeOptions } from "./engine.ts";
+import {
+  BUDGET_ROW_BYTES,
+  type EngineIterator,
+  type Entry,
+  type PinnedBuffer,
+  type RangeOptions,
+} from "./engine.ts";
 
 /** A change may delete a stored row, so a merge reads up to this many more rows than it needs, or as many as it has skipped. */
 const SPARE_ROWS = 8;
@@ -99,7 +105,7 @@ export class MergingIterator implements EngineIterator {
 
   async #merge(count: number, bytesMax: number): Promise<Entry[]> {
     const changes = this.#changes;
-    const { reverse = false, values = true } = this.#options;
+    const { reverse = false, values = true, budget } = this.#options;
     const entries: Entry[] = [];
     for (let bytes = 0, skipped = 0; entries.length < count && bytes < bytesMax;) {
       if (this.#at === this.#block.length && !this.#hasEnded) {
@@ -114,6 +120,7 @@ export class MergingIterator implements EngineIterator {
       if (order <= 0) this.#at++;
       if (order >= 0) {
         entry = changes.value && [changes.key!, values ? changes.value : EMPTY];
+        if (entry) budget?.spend(entry[0].length + entry[1].length + BUDGET_ROW_BYTES);
         changes.next();
       }
       if (entry === undefined) skipped++;

@@ -18,7 +18,7 @@ import {
 } from "../../src/schema/row_span.ts";
 import { VALUE_HEADER_BYTES } from "../../src/schema/value_format.ts";
 import { type ChangeCursor, WriteBatch } from "../../src/schema/write_batch.ts";
-import type { Engine, LoadedRows, RowMemory } from "./engine.ts";
+import type { Engine, LoadedRows, RangeBudget, RowMemory } from "./engine.ts";
 import { hashOf, RecentRows } from "./recent_rows.ts";
 
 /** The budget of the spans of all databases of a thread. */
@@ -126,16 +126,30 @@ export class RowCache implements RowMemory {
     return span?.hasStartOf(range) ? span : undefined;
   }
 
-  async load(range: RowRange, aheadRows = 0, aheadBytes = 0): Promise<LoadedRows> {
+  async load(
+    range: RowRange,
+    aheadRows = 0,
+    aheadBytes = 0,
+    budget?: RangeBudget,
+  ): Promise<LoadedRows> {
     const { from, to } = range;
     // Requests for the same long range share one load. A failure is reported to the request that started it.
     const running = range.count > LONG_LOAD_ROWS && this.#spans.near(from)
       .find((span) => span.missed && equalBytes(span.from, from) && equalBytes(span.to, to));
-    if (running) await running.loading!.catch(() => {});
+    if (running) {
+      budget?.extend();
+      await running.loading!.catch(() => {});
+    }
     const known = this.#spans.near(from).find((span) => !span.missed && span.readAll(range));
     const span = known ?? this.#add(from, to);
     span.users++;
-    if (known === undefined) await (span.loading = this.#fill(span, range, aheadRows, aheadBytes));
+    if (known === undefined) {
+      await (span.loading = this.#fill(
+        span,
+        range,
+        this.#read(range, aheadRows, aheadBytes, budget),
+      ));
+    }
     // A released span stays until the next eviction even if it exceeds the limit, because queued requests may need it too.
     const release = (): void => {
       span.users--;
@@ -144,9 +158,9 @@ export class RowCache implements RowMemory {
     return { identity: span, bytes: span.bytes, release };
   }
 
-  async #fill(span: CachedSpan, range: RowRange, rows: number, bytes: number): Promise<void> {
+  async #fill(span: CachedSpan, range: RowRange, reading: Promise<KnownRows>): Promise<void> {
     const missed = span.missed = new WriteBatch();
-    const known = await this.#read(range, rows, bytes).catch((error) => {
+    const known = await reading.catch((error) => {
       this.#drop(span);
       throw error;
     });
@@ -162,9 +176,14 @@ export class RowCache implements RowMemory {
     this.#dropCovered(span);
   }
 
-  async #read(range: RowRange, aheadRows: number, aheadBytes: number): Promise<KnownRows> {
+  async #read(
+    range: RowRange,
+    aheadRows: number,
+    aheadBytes: number,
+    budget: RangeBudget | undefined,
+  ): Promise<KnownRows> {
     const { from, to, reverse, count } = range;
-    const iterator = this.#source.range({ gte: from, lt: to, reverse });
+    const iterator = this.#source.range({ gte: from, lt: to, reverse, budget });
     const most = Math.max(count, aheadRows);
     const rows: Entry[] = [];
     let [bytes, total, hasEnded] = [0, 0, false];

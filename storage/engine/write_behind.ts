@@ -59,6 +59,8 @@ export interface WriteBehindOptions {
     /** Sets space aside on a disk that is still full. @returns False if there is not enough */
     reserve?(bytes: number): boolean;
   };
+  /** The set to which the database adds; see {@link ReplicaEngine.unreadableFiles}. */
+  readonly unreadableFiles?: Set<string>;
   /** Sees every batch the database has taken. */
   readonly written?: (rows: number, ms: number) => void;
 }
@@ -107,6 +109,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     range: (options) => this.range(options),
   });
   readonly watchers: RowWatchers = new RowWatchers();
+  readonly unreadableFiles: Set<string> | undefined;
   readonly #empty = new EmptySpans();
   readonly #batchBytes: number;
   readonly #batchMs: number;
@@ -151,6 +154,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     this.#later = options.later ?? later;
     this.#now = options.now ?? (() => performance.now());
     this.#written = options.written;
+    this.unreadableFiles = options.unreadableFiles;
     this.#room = options.room;
     this.#memory = options.memory;
   }
@@ -209,7 +213,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   range(options: RangeOptions): EngineIterator {
     if (this.#closing !== undefined) throw closedError();
     const [start, end] = boundsOf(options);
-    const { reverse = false, values = true, live } = options;
+    const { reverse = false, values = true, live, budget } = options;
     const range = end && { start, end, reverse };
     const left = range && this.#empty.skip(range, live);
     if (left !== undefined && left !== range) {
@@ -217,7 +221,7 @@ export class WriteBehindEngine implements ReplicaEngine {
       // A reverse range first seeks forward from its bound, so an inclusive bound on a row saves the tombstones after that row.
       const lte = left.end.at(-1) === 0 ? left.end.subarray(0, -1) : left.end;
       const upper = compareBytes(lte, end!) < 0 ? { lte } : { lt: end! };
-      options = { gte: left.start, ...upper, reverse, values };
+      options = { gte: left.start, ...upper, reverse, values, budget };
     }
     const stored = this.#engine.range(options);
     const probe = range && this.#loads === 0 ? this.#empty.probe(range, live) : undefined;
@@ -261,9 +265,9 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   get damage(): string | undefined {
-    // That it has failed for want of space says nothing about its rows.
-    return this.#engine.damage ??
-      (isShortOfRoom(this.#failure) ? undefined : this.#failure?.message);
+    // A lack of space or an I/O error says nothing about its rows.
+    const isIntact = isShortOfRoom(this.#failure) || this.#failure?.kind === "io";
+    return this.#engine.damage ?? (isIntact ? undefined : this.#failure?.message);
   }
 
   async makeFiles(): Promise<void> {

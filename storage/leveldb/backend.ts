@@ -23,6 +23,10 @@ export interface BackendOptions {
   /** The files have been checked before, or there are none. */
   readonly isInUse: boolean;
   readonly createIfMissing: boolean;
+  /** Names its data directory. Each one has its own share of the engine's threads. */
+  readonly disk: string;
+  /** Receives the paths of the SST files whose reads have failed with an I/O error. */
+  readonly unreadableFiles: Set<string> | undefined;
   /** The database's part of the memory budget, which replaces the first two sizes and is released on close. */
   readonly memory: EngineLease | undefined;
 }
@@ -31,6 +35,13 @@ export interface BackendOptions {
 export interface Cursor {
   /** Returns up to so many rows, and fewer if they are large. An empty page means the end. */
   page(rowsMax: number): Promise<Entry[]>;
+  /**
+   * As `page`, but returns `undefined` and stays in place if the page would exceed a budget. It may not follow a call of `page`,
+   * or the end. The published addon cannot bound a page, and lacks it.
+   */
+  shortPage?(rowsMax: number, budgetBytes: number): Promise<Entry[] | undefined>;
+  /** The next page is known to be empty. */
+  readonly hasEnded?: boolean;
   seek(key: Uint8Array): void;
   close(): Promise<void> | void;
 }
@@ -54,7 +65,7 @@ export interface BackendStatus extends Omit<EngineActivity, "inputBytes"> {
 }
 
 /**
- * Values are returned as they are stored, including their row checksums. Errors are `EngineError`s or carry LevelDB's message.
+ * Values are returned as they are stored, including their row checksums. Errors are `EngineError`s or have a code (level_errors.ts).
  * No method may be called after `close`, which needs all writes to have settled and all cursors and snapshots to be closed.
  */
 export interface Backend {

@@ -10,6 +10,7 @@ import process from "node:process";
 import { equalBytes } from "../../src/base/bytes.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
+import { hashOfGroup } from "../../src/schema/key_format.ts";
 import { hashOf } from "../engine/recent_rows.ts";
 
 /**
@@ -51,7 +52,14 @@ const LOOKUP_MS_MAX = 1.5;
 
 interface Wanted {
   readonly key: Uint8Array;
-  readonly done: () => void;
+  /** Shared by the keys of one call of `fetch`. */
+  readonly request: { missing: number; readonly done: () => void };
+}
+
+/** The rows of a hash key usually share a block, which only one thread should read. */
+function areNeighbors({ key, request }: Wanted, next: Wanted | undefined): boolean {
+  const hasHashKey = key[0] !== 0 || key[1] !== 0;
+  return request === next?.request && hasHashKey && hashOfGroup(key) === hashOfGroup(next.key);
 }
 
 /** A row as the database has it; no value: there is none. */
@@ -200,14 +208,15 @@ export class ColdReads {
   }
 
   /** Reads rows for lookups that follow. It does not fail: the lookup says what is wrong with a row. */
-  async fetch(keys: readonly Uint8Array[]): Promise<void> {
+  fetch(keys: readonly Uint8Array[]): Promise<void> {
+    if (keys.length === 0) return Promise.resolve();
     this.#fetched += keys.length;
     if (this.#isCold && this.#fetched >= PROBE_EVERY && this.#isQuick) this.#probeIfCalm(keys[0]!);
-    const all = keys.map((key) =>
-      new Promise<void>((done) => this.#waiting.push({ key: new Uint8Array(key), done }))
-    );
-    this.#start();
-    await Promise.all(all);
+    return new Promise((done) => {
+      const request = { missing: keys.length, done };
+      for (const key of keys) this.#waiting.push({ key: new Uint8Array(key), request });
+      this.#start();
+    });
   }
 
   #probeIfCalm(key: Uint8Array): void {
@@ -224,14 +233,16 @@ export class ColdReads {
 
   #start(): void {
     while (this.#running < RUNNING_MAX && this.#waiting.length > 0) {
-      const count = Math.ceil(this.#waiting.length / (RUNNING_MAX - this.#running));
+      const waiting = this.#waiting;
+      let count = Math.ceil(waiting.length / (RUNNING_MAX - this.#running));
+      while (count < KEYS_MAX && areNeighbors(waiting[count - 1]!, waiting[count])) count++;
       const batch = this.#waiting.splice(0, Math.min(KEYS_MAX, count));
       const changes = this.#changes;
       const startedAt = performance.now();
       const end = () => {
         this.#running--;
         this.#isQuick = performance.now() - startedAt < QUICK_MS;
-        for (const { done } of batch) done();
+        for (const { request } of batch) if (--request.missing === 0) request.done();
         this.#start();
       };
       this.#running++;

@@ -7,6 +7,7 @@ import { renewedSet } from "../../src/base/renewed.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import {
+  BUDGET_ROW_BYTES,
   type ClosableDatabase,
   type ClosedDatabase,
   closedError,
@@ -16,8 +17,10 @@ import {
   type EngineSnapshot,
   type Entry,
   FORMAT_KEY,
+  isShort,
   NO_ACTIVITY,
   type PinnedBuffer,
+  type RangeBudget,
   type RangeOptions,
 } from "../engine/engine.ts";
 import { openBackend } from "./addon/level_library.ts";
@@ -26,7 +29,7 @@ import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { openBackends } from "./current_version.ts";
 import { removeLeftovers } from "./leftovers.ts";
-import { engineError, openError } from "./level_errors.ts";
+import { engineError, noteUnreadable, openError } from "./level_errors.ts";
 import { RowCheck } from "./row_checksum.ts";
 
 const MIB = 1024 * 1024;
@@ -45,6 +48,8 @@ async function open(dir: string, given: LevelOptions): Promise<Backend> {
     manifestBytesMax: given.manifestBytesMax ?? 4 * MIB,
     isInUse: given.isInUse ?? false,
     createIfMissing: given.createIfMissing ?? true,
+    disk: given.disk ?? "",
+    unreadableFiles: given.unreadableFiles,
     memory,
   };
   try {
@@ -71,7 +76,10 @@ export async function openLevelEngine(
   const backend = await open(dir, options);
   try {
     // Servers that wrote no row checksums stored the data version as a single byte. A new database gets checksums.
-    const check = new RowCheck(backend.get(FORMAT_KEY)?.length !== 1);
+    const check = new RowCheck(
+      backend.get(FORMAT_KEY)?.length !== 1,
+      (error) => noteUnreadable(options.unreadableFiles, dir, error),
+    );
     return new LevelEngine(backend, dir, check, options.memory);
   } catch (error) {
     options.memory?.release();
@@ -214,7 +222,7 @@ class LevelEngine implements ClosableDatabase {
   range(options: RangeOptions): EngineIterator {
     try {
       const [cursor, pinned] = [this.#open.cursor(options), this.#memory?.pinned()];
-      return new LevelIterator(cursor, this.#check, options.values ?? true, this.#readers, pinned);
+      return new LevelIterator(cursor, this.#check, options, this.#readers, pinned);
     } catch (error) {
       throw engineError("Cannot open a range", error);
     }
@@ -326,6 +334,7 @@ class LevelIterator implements EngineIterator {
   readonly #cursor: Cursor;
   readonly #check: RowCheck;
   readonly #hasValues: boolean;
+  readonly #budget: RangeBudget | undefined;
   readonly #readers: Set<Reader>;
   #closing: Promise<void> | undefined;
 
@@ -333,28 +342,40 @@ class LevelIterator implements EngineIterator {
   constructor(
     cursor: Cursor,
     check: RowCheck,
-    hasValues: boolean,
+    { values = true, budget }: RangeOptions,
     readers: Set<Reader>,
     readonly pinned: readonly PinnedBuffer[] | undefined,
   ) {
     this.#cursor = cursor;
     this.#check = check;
-    this.#hasValues = hasValues;
+    this.#hasValues = values;
+    this.#budget = budget;
     this.#readers = readers.add(this);
   }
 
   async next(count: number, bytesMax: number = Infinity): Promise<Entry[]> {
+    const [cursor, budget] = [this.#cursor, this.#budget];
     const entries: Entry[] = [];
     try {
       for (let bytes = 0; entries.length < count && bytes < bytesMax;) {
         if (this.#closing !== undefined) throw closedError();
-        const page = await this.#cursor.page(count - entries.length);
-        if (page.length === 0) break;
+        if (cursor.hasEnded === true) break;
+        const page = await (isShort(budget)
+          ? cursor.shortPage?.(count - entries.length, budget!.leftBytes)
+          : cursor.page(count - entries.length));
+        if (page === undefined) {
+          budget!.extend();
+          continue;
+        }
+        if (page.length === 0) {
+          break;
+        }
         const before = bytes;
         for (const [key, stored] of page) {
           entries.push([key, this.#hasValues ? this.#check.open(key, stored)! : stored]);
           bytes += key.length + stored.length;
         }
+        budget?.spend(bytes - before + BUDGET_ROW_BYTES * page.length);
         // A scan without values discards them, which produces garbage without any network traffic.
         threadMemory.allocated(bytes - before);
       }

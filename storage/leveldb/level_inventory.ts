@@ -69,8 +69,8 @@ function readManifest(dir: string): FoundManifest {
     return { version: readVersion(dir), reason: "" };
   } catch (error) {
     const { code, message } = error as Error & { code?: string };
-    // Want of open files, or a right that is missing, says nothing of what is stored.
-    if (code !== undefined && code !== "ENOENT" && code !== "EIO") throw error;
+    // An I/O error, or a lack of descriptors or permissions, says nothing about what is stored.
+    if (code !== undefined && code !== "ENOENT") throw error;
     return { version: undefined, reason: message };
   }
 }
@@ -89,8 +89,7 @@ export function inventoryOf(dir: string): LevelInventory {
   }
 }
 
-/** What the file system says. A sector that cannot be read is damage, which trying again does not mend. */
+/** Converts the error of reading a file. */
 export function unreadable(what: string, cause: unknown): EngineError {
-  const kind = (cause as { code?: unknown }).code === "EIO" ? "corruption" : fileErrorKind(cause);
-  return new EngineError(kind, `${what}: ${String(cause)}`, { cause });
+  return new EngineError(fileErrorKind(cause), `${what}: ${String(cause)}`, { cause });
 }

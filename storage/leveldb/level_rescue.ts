@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { compareBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import { EngineError, type Entry, META_KEY_PREFIX } from "../engine/engine.ts";
+import { readPages } from "../fs/broken_pages.ts";
 import { corruptionIn } from "./level_tables.ts";
 import { compactedLinks } from "./table_links.ts";
 import { takeInventory } from "./level_inventory.ts";
@@ -118,7 +119,7 @@ export class LevelRescue {
       if (rest.length > 0) sources.push({ first: rest[0]!.key, open: () => rest.values() });
     }
     for (const name of this.#tables) {
-      const open = () => versionsInTable(`${this.#dir}/${name}`, from, this.#report);
+      const open = () => versionsInTable(`${this.#dir}/${name}`, from, this.#report, readPages);
       const look = open();
       const { value } = look.next();
       look.return();

@@ -44,12 +44,13 @@ export function* versionsInTable(
   path: string,
   from: Uint8Array,
   report: Report,
+  read: typeof readPages = readBytes,
 ): Generator<Version, void> {
   const name = basename(path);
   const file = opened(path);
   if (file === undefined) return report(`SST file ${name}: it is missing`);
   try {
-    const table = new TableFile(file, (reason) => report(`Table ${name}: ${reason}`));
+    const table = new TableFile(file, read, (reason) => report(`Table ${name}: ${reason}`));
     for (const block of table.blocks(from)) {
       try {
         for (const version of versionsIn(block)) {
@@ -65,6 +66,12 @@ export function* versionsInTable(
   }
 }
 
+function readBytes(file: FileHandle, offset: number, size: number): Uint8Array {
+  const bytes = new Uint8Array(size);
+  file.read(bytes, offset);
+  return bytes;
+}
+
 function opened(path: string): FileHandle | undefined {
   try {
     return diskFiles.open(path, "read");
@@ -76,10 +83,12 @@ function opened(path: string): FileHandle | undefined {
 
 class TableFile {
   readonly #file: FileHandle;
+  readonly #readFile: typeof readPages;
   readonly #size: number;
   readonly #report: Report;
 
-  constructor(file: FileHandle, report: Report) {
+  constructor(file: FileHandle, read: typeof readPages, report: Report) {
+    this.#readFile = read;
     this.#file = file;
     this.#size = file.size();
     this.#report = report;
@@ -155,7 +164,7 @@ class TableFile {
 
   #read({ offset, size }: Handle): Uint8Array {
     if (offset < 0 || offset + size > this.#size) throw new Damage(`no block at ${offset}`);
-    return readPages(this.#file, offset, size);
+    return this.#readFile(this.#file, offset, size);
   }
 }
 

@@ -50,7 +50,10 @@ export class RowCheck {
   readonly hasChecksums: boolean;
   damage: string | undefined;
 
-  constructor(hasChecksums: boolean) {
+  readonly #onFailure: ((error: EngineError) => void) | undefined;
+
+  constructor(hasChecksums: boolean, onFailure?: (error: EngineError) => void) {
+    this.#onFailure = onFailure;
     this.hasChecksums = hasChecksums;
   }
 
@@ -70,6 +73,7 @@ export class RowCheck {
   failed(what: string, cause: unknown): EngineError {
     const error = engineError(what, cause);
     if (error.kind === "corruption") this.damage ??= error.message;
+    this.#onFailure?.(error);
     return error;
   }
 }

@@ -4,7 +4,7 @@
 
 import { readdir } from "node:fs/promises";
 import { basename, dirname } from "node:path";
-import { type Database, EngineError } from "../engine/engine.ts";
+import { EngineError, type ReplicaEngine } from "../engine/engine.ts";
 import { isTableDamage, verifyTable } from "./level_tables.ts";
 
 /** LevelDB ignores files with this suffix. */
@@ -39,10 +39,10 @@ export async function corruptionOf(path: string): Promise<string | undefined> {
  * Verifies every block that the current rows of a database come from: the files in use, and then the compacted files that
  * still have a link. It yields the size of each piece, so that the caller sets the pace.
  *
- * @throws {EngineError} `corruption`
+ * @throws {EngineError} `corruption`, or an error of the file system.
  */
 export async function* verifyDatabase(
-  database: Pick<Database, "tableFiles">,
+  database: Pick<ReplicaEngine, "tableFiles" | "unreadableFiles">,
 ): AsyncGenerator<number, void> {
   const paths = database.tableFiles();
   if (paths.length === 0) return;
@@ -52,7 +52,8 @@ export async function* verifyDatabase(
     } catch (error) {
       const isMissing = codeOf(error) === "ENOENT";
       if (isMissing && !database.tableFiles().includes(path)) return;
-      if (!isMissing && !isTableDamage(error) && codeOf(error) !== "EIO") throw error;
+      if (codeOf(error) === "EIO") database.unreadableFiles?.add(path);
+      if (!isMissing && !isTableDamage(error)) throw error;
       const reason = isMissing ? "it is missing" : (error as Error).message;
       throw new EngineError("corruption", describe(path, reason), { cause: error });
     }

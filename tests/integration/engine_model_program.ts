@@ -55,6 +55,19 @@ function assertBytes(found, wanted, what) {
   assert(found && wanted ? Buffer.compare(found, wanted) === 0 : found === wanted, what);
 }
 
+/** Most ranges start with short pages, and some of those continue with long ones. */
+function randomBudget() {
+  return {
+    leftBytes: [Infinity, 2000, 65_536, 1e6][random.below(4)],
+    extend() {
+      this.leftBytes = Infinity;
+    },
+    spend(bytes) {
+      assert((this.leftBytes -= bytes) >= 0, "A short page exceeds its budget");
+    },
+  };
+}
+
 /** Reads the rows from `first` to `last` in random pages, from a snapshot that is `ageMs` old. */
 async function checkRange(engine, model, first, last, ageMs = 0) {
   const reverse = random.chance(0.5);
@@ -62,7 +75,7 @@ async function checkRange(engine, model, first, last, ageMs = 0) {
   const upper = isWhole
     ? { lt: nextHashKey(HASH_KEYS[Math.floor(last / WIDTH)]) }
     : { lte: KEYS[last] };
-  const range = engine.range({ gte: KEYS[first], ...upper, reverse });
+  const range = engine.range({ gte: KEYS[first], ...upper, reverse, budget: randomBudget() });
   // A snapshot of the published addon would hold up writes.
   const snapshot = isBuiltAddon ? engine.snapshot() : undefined;
   try {

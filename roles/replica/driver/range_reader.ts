@@ -5,7 +5,12 @@
 
 import { compareBytes } from "../../../src/base/bytes.ts";
 import { isExpired } from "../../../src/schema/value_format.ts";
-import type { EngineIterator, Entry } from "../../../storage/engine/engine.ts";
+import {
+  type EngineIterator,
+  type Entry,
+  isShort,
+  type RangeBudget,
+} from "../../../storage/engine/engine.ts";
 
 /** Rows and bytes of one block. */
 export interface BlockSize {
@@ -27,6 +32,8 @@ export interface ReaderOptions {
   readonly nowSeconds?: number;
   /** The range will be read to its end: the next block is read while this one is used. @default false */
   readonly readsAhead?: boolean;
+  /** That of the range. A short read does not read ahead, because that would spend its budget. */
+  readonly budget?: RangeBudget | undefined;
   /** Rows that are not shown are passed over. @default all are */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** For a row that the caller will discard, returns a later key before which it discards all. Only for ascending ranges. */
@@ -62,7 +69,8 @@ export class RangeReader {
   async fill(rows = Infinity): Promise<boolean> {
     if (this.#at < this.#block.length) return true;
     if (this.#ended) return false;
-    const { readsAhead, endOfTurn, nowSeconds } = this.#options;
+    const { budget, endOfTurn, nowSeconds } = this.#options;
+    const readsAhead = this.#options.readsAhead === true && !isShort(budget);
     const isFirst = this.#block.length === 0;
     const isSkipping = !isFirst && nowSeconds !== undefined &&
       this.#block.every(([, stored]) => isExpired(stored, nowSeconds));

@@ -31,7 +31,12 @@ import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts"
 import type { Filter } from "../../../src/schema/types.ts";
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { LiveRead } from "../../../src/space/empty_spans.ts";
-import type { RangeOptions, ReplicaEngine } from "../../../storage/engine/engine.ts";
+import {
+  isShort,
+  type RangeBudget,
+  type RangeOptions,
+  type ReplicaEngine,
+} from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes } from "../../../storage/rows/match.ts";
 import {
   checkMiss,
@@ -103,6 +108,8 @@ export interface ReadScope extends LiveRead {
   readonly isShared?: (() => boolean) | undefined;
   /** The caller that it is read for. @default one without a name, which waits for ever */
   readonly caller?: Caller | undefined;
+  /** @default ranges count as long */
+  readonly budget?: RangeBudget | undefined;
 }
 
 /** A response, or why there is none. */
@@ -204,7 +211,7 @@ export async function readMultiGetRange(
   let complete = false;
   const form = formOf(scope.redis, request);
   const shows = shownRows(scope, form);
-  const iterator = scope.engine.range({ ...range, reverse, live: scope });
+  const iterator = scope.engine.range({ ...range, reverse, live: scope, budget: scope.budget });
   const reader = new RangeReader(iterator, { ...scope, shows });
   const hasHead = request.startSortKey.length === 0 && request.startInclusive;
   const values = hasHead && !noValue ? rangeValues(scope, form) : undefined;
@@ -228,7 +235,7 @@ export async function readMultiGetRange(
     }
     complete = !(await reader.fill(1));
   } finally {
-    await Promise.all([reader.close(), values?.close()]);
+    await (values ? Promise.all([reader.close(), values.close()]) : reader.close());
   }
   if (reverse) rows.reverse();
   return { rows, complete, stoppedAt: complete || rows.count > 0 ? undefined : last };
@@ -240,8 +247,12 @@ export function shownRows({ shows }: ReadScope, form: RangeForm): ReadScope["sho
 }
 
 /** What converts the values of a range; `undefined` if they are returned as they are stored. */
-export function rangeValues({ engine }: ReadScope, form: RangeForm): RangeValues | undefined {
-  return form === "stored" ? undefined : new RangeValues(engine, form);
+export function rangeValues(
+  { engine, budget }: ReadScope,
+  form: RangeForm,
+): RangeValues | undefined {
+  if (form === "stored") return undefined;
+  return new RangeValues({ range: (options) => engine.range({ ...options, budget }) }, form);
 }
 
 /** Whether a read has to end where it is: its time is over, or its caller has left. @param deadline Monotonic ms */
@@ -264,11 +275,12 @@ export async function readSortKeyCount(
   { hashKey, from }: RequestOf<typeof SortKeyCount>,
 ): Promise<Answer<typeof SortKeyCount>> {
   if (hashKey.length > HASH_KEY_BYTES_MAX) return Err.INVALID_ARGUMENT;
-  const { engine, limits, nowSeconds, now } = scope;
+  const { engine, limits, nowSeconds, now, budget } = scope;
   const takesParts = from !== undefined;
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
   const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
-  const reader = new RangeReader(engine.range({ ...range, live: scope }), {
+  const reader = new RangeReader(engine.range({ ...range, live: scope, budget }), {
+    budget,
     shows: shownRows(scope, formOf(scope.redis, { stored: false })),
     readsAhead: true,
     atOnce: () => COUNTED_AT_ONCE,
@@ -277,7 +289,7 @@ export async function readSortKeyCount(
   let last = EMPTY;
   try {
     while (await reader.fill()) {
-      await nextSlice(scope);
+      if (last !== EMPTY || !isShort(budget)) await nextSlice(scope);
       for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
         last = entry[0];
         if (!isExpired(entry[1], nowSeconds)) count++;

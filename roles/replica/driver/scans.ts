@@ -141,18 +141,18 @@ export class ScanContexts {
     if (this.size >= scope.limits.scanContextsMax && !this.giveWay()) return Err.BUSY;
     const bounds = scanRange(request);
     if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
-    const { engine, nowSeconds, skipped, endOfTurn, isShared } = scope;
+    const { engine, nowSeconds, skipped, endOfTurn, isShared, budget } = scope;
     const form = scanForm(scope, request);
     const head = form === "fitting" ? headAt(scope, request.startKey) : undefined;
     const shows = shownRows(scope, form);
-    const range = { ...bounds, live: { nowSeconds, skipped } };
+    const range = { ...bounds, live: { nowSeconds, skipped }, budget };
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;
       const goesOn = scan.idleUntil > 0;
       return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
     };
     const skipTo = (key: Uint8Array): Uint8Array | undefined => nextCandidate(key, request);
-    const options = { readsAhead: true, skipTo, atOnce, endOfTurn, shows, nowSeconds };
+    const options = { readsAhead: true, skipTo, atOnce, endOfTurn, shows, nowSeconds, budget };
     const reader = new RangeReader(engine.range(range), options);
     const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
     const values = request.countOnly || request.noValue ? undefined : rangeValues(scope, form);
@@ -300,7 +300,8 @@ async function readBatch(
   let examined = 0;
   let stopped = false;
   let place: Uint8Array | undefined;
-  while (!stopped && await reader.fill(limits.scanExaminedMax - examined)) {
+  // One row more than wanted shows whether the scan continues.
+  while (!stopped && await reader.fill(Math.max(rowsMax - rows.count + 1, examined))) {
     let last: Uint8Array | undefined;
     for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
       examined++;
@@ -321,7 +322,7 @@ async function readBatch(
     if (request.countOnly && request.returnPlace && last !== undefined) place = last.slice();
   }
   if (place !== undefined) rows.add(place, undefined, undefined);
-  return { rows, count: request.countOnly ? matched : 0, more: await reader.fill() };
+  return { rows, count: request.countOnly ? matched : 0, more: await reader.fill(rowsMax) };
 }
 
 /** Whether a row lives, and passes the filters. */

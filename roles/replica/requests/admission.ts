@@ -26,7 +26,7 @@ import { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
 import { reportReadFailure } from "./read_failure.ts";
 import { ReadHolds } from "./read_holds.ts";
-import { RangeQueue } from "./range_queue.ts";
+import { DEFERRED, RangeTurns } from "./range_turns.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
 import { fetchCold } from "../driver/cold_rows.ts";
@@ -36,7 +36,7 @@ import type { PartitionGuard } from "../driver/partition_guard.ts";
 import type { ScanContexts } from "../driver/scans.ts";
 import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
-import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
+import type { RangeBudget, ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { KeyPlacement } from "../../../src/schema/redis_colocation.ts";
 import { isMisplaced } from "../../../storage/rows/redis/placement.ts";
 
@@ -110,11 +110,11 @@ export class Admission {
   clusters: ReadonlyMap<number, string> = new Map();
   readonly longEvaluations: LongEvaluations;
   readonly readHolds: ReadHolds = new ReadHolds();
+  readonly ranges: RangeTurns;
   readonly #host: AdmissionHost;
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
   readonly #shedder: LoadShedder;
-  readonly #rangeLoads: RangeQueue;
   readonly #readGrants = new BatchGrants();
   readonly #writeGrants = new BatchGrants();
   readonly #staleRoutes = new StaleRoutes();
@@ -125,7 +125,7 @@ export class Admission {
     this.#host = host;
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
-    this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
+    this.ranges = new RangeTurns(host.clock, host.endOfTurn);
     this.longEvaluations = host.longEvaluations ?? new LongEvaluations();
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
@@ -193,28 +193,35 @@ export class Admission {
     const { clock, logger, flush } = this.#host;
     const missing = pending.missing!;
     pending.loadedFrom ??= clock.now().mono;
-    const run = () => {
+    const resume = (): void => {
+      pending.retry();
+      flush();
+    };
+    const run = (budget?: RangeBudget): Promise<void> | undefined => {
       const engine = this.driverOf(partition)?.engine;
       if (engine === undefined) return void pending.fail(Err.INVALID_STATE);
       const late = this.#shedder.expired(pending.call.deadline, clock.now().mono);
       if (late !== undefined) return void pending.fail(Err.BUSY, SHED_DETAILS[late]);
-      return missing.load(engine).then((refusal) => {
+      return missing.load(engine, budget).then((refusal) => {
         if (refusal !== undefined) return pending.fail(refusal.code, refusal.detail);
-        const resume = (): void => {
-          pending.retry();
-          flush();
-        };
         return missing.isLong ? this.longEvaluations.run(resume) : resume();
       }, (error) => {
+        if (error === DEFERRED) {
+          missing.release();
+          return resume();
+        }
         const rpc = pending.call.rpc?.name ?? "";
         pending.fail(Err.INVALID_STATE, reportReadFailure(logger, rpc, error));
       });
     };
     if (!missing.hasRanges) return void run();
     // The queue must not drop it at its deadline, because it has to release its rows.
-    const turn = this.#rangeLoads.take(Infinity, () => this.load(partition, pending));
+    const turn = this.ranges.queueOf("load", pending).take(
+      Infinity,
+      () => this.load(partition, pending),
+    );
     if (turn === "full") pending.fail(Err.BUSY, "Too many range reads are queued");
-    else if (turn === "run") this.#rangeLoads.hold(run);
+    else if (turn === "run") this.ranges.hold("load", pending, run);
   }
 
   /** The checks that the reads of a batch share. @returns `undefined` if the read was refused. */

@@ -8,7 +8,7 @@ import { Err } from "../../../src/base/errors.ts";
 import { unionOf } from "../../../src/base/key_ranges.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
-import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
+import type { RangeBudget, ReplicaEngine } from "../../../storage/engine/engine.ts";
 import type { LongEvaluations } from "../../../src/runtime/long_evaluations.ts";
 import type { RowRange } from "../../../src/schema/row_span.ts";
 
@@ -65,6 +65,8 @@ export class PendingRequest {
   hasYielded = false;
   /** It has waited for the locks that it found on arrival. Only scans use this. */
   hasWaitedForLocks = false;
+  /** It has exceeded the budget of a short range read, or is known to. */
+  isLongRead = false;
   /** When it first waited for rows, monotonic ms; `undefined` if it has not. */
   loadedFrom: number | undefined = undefined;
 
@@ -161,7 +163,10 @@ export class MissingRows {
   }
 
   /** Brings everything into memory. @returns Why the request cannot continue, if so. @throws {EngineError} */
-  async load(engine: ReplicaEngine): Promise<{ code: number; detail?: string } | undefined> {
+  async load(
+    engine: ReplicaEngine,
+    budget?: RangeBudget,
+  ): Promise<{ code: number; detail?: string } | undefined> {
     const tooMuch = (detail: string) => ({ code: Err.INVALID_DATA, detail });
     if (this.hasRanges && ++this.#rounds > ROUNDS_MAX) {
       return tooMuch("The rows that the command reads change faster than they can be loaded");
@@ -184,7 +189,7 @@ export class MissingRows {
     for (const range of this.#ranges.splice(0)) {
       const count = Math.max(range.count, ahead, ROWS_MIN);
       this.#rows += count;
-      const { identity, bytes, release } = await engine.kept.load(range, count, aheadBytes);
+      const { identity, bytes, release } = await engine.kept.load(range, count, aheadBytes, budget);
       this.#releases.push(release);
       if (!counted.has(identity)) this.#bytes += bytes;
       counted.add(identity);
@@ -197,7 +202,9 @@ export class MissingRows {
           return { code: Err.BUSY, detail: "Another request is using the memory for large reads" };
         }
       }
-      if (this.#rounds >= ROUNDS_USUAL) await this.#loadNeighbours(engine, range);
+      if (this.#rounds < ROUNDS_USUAL) continue;
+      budget?.extend();
+      await this.#loadNeighbours(engine, range);
     }
     this.#isLong ||= this.#lacksTurn || this.#bytes >= LONG_BYTES;
     this.#lacksTurn = false;

@@ -1,4 +1,4 @@
-// Range reads take turns: each holds rows in memory until it answers, and what LevelDB's threads have read for all of
+// Long range reads take turns: each holds rows in memory until it answers, and what LevelDB's threads have read for all of
 // them is made into objects by the event loop, in one turn if it comes back in one. So only so many run at a time, and
 // the others wait as the requests they are, until the turn in which one of them answers is over: if the next began at
 // once, what it reads would come back into the same turn, which then would not end. Invariant: at most
@@ -8,7 +8,7 @@ import { type Clock, monoOf } from "../../../src/base/clock.ts";
 import { shedCounts } from "../../../src/base/shed_counts.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
-/** Range reads that run at the same time, per shard. With 8 MiB each they hold 32 MiB at most. */
+/** Long range reads that run at the same time, per shard. With 8 MiB each they hold 32 MiB at most. */
 export const RANGES_RUNNING_MAX = 4;
 /**
  * And if several came back in one turn: they wait for this thread, not for the disk. Scans of 100 rows, 32
@@ -37,7 +37,8 @@ export class RangeQueue {
   /** Runs once per turn in which reads have answered. */
   readonly #onTurnEnd = () => this.#turnEnds();
   #running = 0;
-  #runningMax = RANGES_RUNNING_MAX;
+  #runningMax: number;
+  readonly #isAdaptive: boolean;
   /** In this turn of the event loop; above 0, its end is awaited. */
   #answered = 0;
   #isCalling = false;
@@ -45,8 +46,17 @@ export class RangeQueue {
   #waiting: Waiting[] = [];
   #head = 0;
 
-  /** @param endOfTurn Runs work at the end of the turn of the event loop; absent: at once. */
-  constructor(clock: Clock, endOfTurn: (work: () => void) => void = (work) => work()) {
+  /**
+   * @param endOfTurn Runs work at the end of the turn of the event loop; absent: at once.
+   * @param slots A fixed number of running reads, for short ones.
+   */
+  constructor(
+    clock: Clock,
+    endOfTurn: (work: () => void) => void = (work) => work(),
+    slots?: number,
+  ) {
+    this.#runningMax = slots ?? RANGES_RUNNING_MAX;
+    this.#isAdaptive = slots === undefined;
     this.#clock = clock;
     this.#endOfTurn = endOfTurn;
   }
@@ -70,36 +80,33 @@ export class RangeQueue {
    * may ask again, unless too many wait. None overtakes those that wait. `late` hears of one whose deadline passed first.
    */
   take(deadline: number, go: () => void, late: () => void = () => {}): "run" | "wait" | "full" {
-    if (this.#running < this.#runningMax && (this.#isCalling || this.waiting === 0)) {
-      this.#running++;
-      return "run";
-    }
+    if (this.tryTake()) return "run";
     if (this.waiting >= WAITING_MAX) return "full";
     this.#waiting.push({ queuedAt: monoOf(this.#clock), deadline, go, late });
     return "wait";
   }
 
-  /** Runs a read that has the turn, and gives the turn back when it has answered. */
-  hold(read: () => Promise<void> | undefined): void {
-    let reading: Promise<void> | undefined;
-    try {
-      reading = read()?.finally(() => this.done());
-    } finally {
-      if (reading === undefined) this.done();
-    }
+  /** Takes a turn only if that needs no waiting. */
+  tryTake(): boolean {
+    const isFree = this.#running < this.#runningMax && (this.#isCalling || this.waiting === 0);
+    if (isFree) this.#running++;
+    return isFree;
   }
 
   /** A read has answered. */
   done(): void {
     this.#running--;
+    if (!this.#isAdaptive && this.waiting === 0) return;
     if (this.#answered++ === 0) this.#endOfTurn(this.#onTurnEnd);
   }
 
   #turnEnds(): void {
     const isBusy = this.#answered > 1;
-    this.#runningMax = isBusy
-      ? RUNNING_WHILE_BUSY
-      : Math.min(RANGES_RUNNING_MAX, this.#runningMax + 1);
+    if (this.#isAdaptive) {
+      this.#runningMax = isBusy
+        ? RUNNING_WHILE_BUSY
+        : Math.min(RANGES_RUNNING_MAX, this.#runningMax + 1);
+    }
     try {
       // Thousands of waiting reads may be refused or have expired, so they are started within the scheduler's budget.
       if (this.waiting > 0) schedulerOf(this.#clock).repeat(this.#startNext);

@@ -38,7 +38,8 @@ import {
 import { reportReadFailure } from "./read_failure.ts";
 import { registerGets } from "./gets_handler.ts";
 import type { PendingRequest } from "./pending_request.ts";
-import { RangeQueue } from "./range_queue.ts";
+import { DEFERRED } from "./range_turns.ts";
+import type { RangeBudget } from "../../../storage/engine/engine.ts";
 import { type ReadSizeMarks, ReadWatch } from "./read_watch.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import {
@@ -70,7 +71,9 @@ export interface ReadHost {
 /** How one kind of read is served. */
 interface ReadKind<Q, A> extends ReadNeeds<Q> {
   readonly rpc: Rpc<Q, A>;
-  /** Whether it goes over many rows, and so takes turns. @default never */
+  /** Whether it reads a range, which may prove long. @default never */
+  readonly isRange?: (request: Q) => boolean;
+  /** Whether it is known to go over many rows, and so takes turns from the start. @default never */
   readonly isLong?: (request: Q) => boolean;
   /** It may go over any number of rows, and takes turns with its like only. @default false */
   readonly isUnbounded?: boolean;
@@ -121,15 +124,10 @@ const KEPT_SCANS_MS = 600_000;
 class ReadDesk {
   readonly watch: ReadWatch;
   readonly #host: ReadHost;
-  readonly #turns: RangeQueue;
-  /** Of what may take seconds, so that nothing short waits for it. */
-  readonly #unboundedTurns: RangeQueue;
 
   constructor(host: ReadHost) {
     this.#host = host;
     this.watch = new ReadWatch(host.logger);
-    this.#turns = new RangeQueue(host.clock, host.endOfTurn);
-    this.#unboundedTurns = new RangeQueue(host.clock, host.endOfTurn);
   }
 
   serve<Q extends ReadHead, A extends object>(
@@ -153,13 +151,15 @@ class ReadDesk {
     now: Now,
     pending: PendingRequest,
   ): void {
-    const read = () =>
-      this.#read(kind, request, call, replica, now, pending.loadedFrom ?? now.mono);
-    if (kind.isLong?.(request) !== true) return void read();
-    const turns = kind.isUnbounded === true ? this.#unboundedTurns : this.#turns;
+    const read = (budget?: RangeBudget): Promise<void> | undefined =>
+      this.#read(kind, request, call, replica, now, pending, budget);
+    pending.isLongRead ||= kind.isLong?.(request) === true;
+    if (!pending.isLongRead && kind.isRange?.(request) !== true) return void read();
+    const { admission } = this.#host;
+    const rangeKind = kind.isUnbounded === true ? "count" : "read";
+    const turns = admission.ranges.queueOf(rangeKind, pending);
     // A scan that is under way is not refused: its progress would be lost, and it waits for each response anyway.
     const isNew = request.stale !== undefined && kind.isUnbounded !== true;
-    const { admission } = this.#host;
     if (isNew && admission.shedsRangeRead(request.partition, refusable(call), turns.delayMs)) {
       return;
     }
@@ -170,21 +170,23 @@ class ReadDesk {
     };
     const turn = turns.take(call.deadline, pending.retry, late);
     if (turn === "full") return call.fail(Err.BUSY, "Too many range reads are queued");
-    if (turn === "run") turns.hold(read);
+    if (turn === "run") admission.ranges.hold(rangeKind, pending, read);
   }
 
-  /** @param startedAt Monotonic ms. @returns A promise while the read goes on. */
+  /** @returns A promise while the read goes on. */
   #read<Q extends ReadHead, A extends object>(
     kind: ReadKind<Q, A>,
     request: Q,
     call: IncomingCall<A>,
     replica: Readable,
     now: Now,
-    startedAt: number,
+    pending: PendingRequest,
+    budget: RangeBudget | undefined,
   ): Promise<void> | undefined {
+    const startedAt = pending.loadedFrom ?? now.mono;
     let result;
     try {
-      const scope = scopeOf(this.#host, replica, now, call);
+      const scope = scopeOf(this.#host, replica, now, call, budget);
       result = kind.read(scope, request, replica, userOf(call), call);
     } catch (error) {
       return this.#fail(kind, call, error);
@@ -203,7 +205,7 @@ class ReadDesk {
         if (!isOurs) return call.fail(Err.PARENT_PARTITION_MISUSED);
         this.#finish(kind, request, call, replica, startedAt, answer);
       },
-      (error) => this.#fail(kind, call, error),
+      (error) => error === DEFERRED ? pending.retry() : this.#fail(kind, call, error),
     );
   }
 
@@ -307,7 +309,8 @@ function registerRanges(handle: Handle): void {
         ? guard.owns(hashKey, EMPTY)
         : sortKeys.every((sortKey) => guard.owns(hashKey, sortKey)),
     // By few sort keys it is a point read, by range it is not.
-    isLong: ({ sortKeys }) => sortKeys.length === 0 || sortKeys.length > POINTS_AT_ONCE,
+    isRange: ({ sortKeys }) => sortKeys.length === 0,
+    isLong: ({ sortKeys }) => sortKeys.length > POINTS_AT_ONCE,
     read: (scope, request) =>
       request.sortKeys.length > 0
         ? readMultiGetKeys(scope, request)
@@ -318,14 +321,14 @@ function registerRanges(handle: Handle): void {
   handle({
     rpc: SortKeyCount,
     followsKey: true,
-    isLong: () => true,
+    isRange: () => true,
     isUnbounded: true,
     owns: (guard, { hashKey }) => hashKey.length === 0 || guard.owns(hashKey, EMPTY),
     read: readSortKeyCount,
   });
   handle({
     rpc: GetScanner,
-    isLong: () => true,
+    isRange: () => true,
     owns: (guard, request, nowMs, call) => {
       const { partition } = request;
       const knows = (splitAt: number) =>
@@ -359,6 +362,7 @@ function scopeOf(
   { engine, guard, skipped }: Readable,
   now: Now,
   caller: Caller,
+  budget: RangeBudget | undefined,
 ): ReadScope {
   const { limits } = guard;
   const nowSeconds = secondsSince2016(now.wall);
@@ -375,5 +379,6 @@ function scopeOf(
     shows,
     redis: guard.envs.redis,
     caller,
+    budget,
   };
 }

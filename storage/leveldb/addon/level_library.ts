@@ -2,12 +2,13 @@
 // only then. docs/internals/storage.md, "Loading the addon".
 
 import { existsSync, readdirSync } from "node:fs";
+import { utf8 } from "../../../src/base/bytes.ts";
 import type { Backend, BackendOptions } from "../backend.ts";
 import { refusalToOpen } from "../level_errors.ts";
 import { inventoryOf } from "../level_inventory.ts";
 import { createIfMissing } from "../new_database.ts";
 import { LINK_SUFFIX } from "../table_links.ts";
-import { loadFailure } from "./built/binding.ts";
+import { loadFailure, native } from "./built/binding.ts";
 import { openBuilt } from "./built/built_backend.ts";
 
 /** Why this thread uses the published addon; `undefined` if it uses the built one. */
@@ -20,6 +21,21 @@ const published = isBuiltAddon ? undefined : await import("./published/published
 
 /** Why LevelDB's memory mapping could not be turned off in this thread; `undefined` if it is off. */
 export const mappingError: string | undefined = published?.mappingError;
+
+/** What the databases of all threads do on one disk. The published addon reports nothing, so both fields stay 0. */
+export interface DiskActivity {
+  /** The serial number of the oldest running read, or 0. */
+  readonly oldestRead: number;
+  readonly syncedFiles: number;
+}
+
+/** Returns the activity of the databases that were opened with this `disk`, without any I/O. */
+export function diskActivity(disk: string): DiskActivity {
+  const [oldestRead = 0, syncedFiles = 0] = isBuiltAddon
+    ? new Float64Array(native.measureDisk(utf8(disk)))
+    : [];
+  return { oldestRead, syncedFiles };
+}
 
 /** Checks the files of a database, and opens it. */
 export async function openBackend(dir: string, options: BackendOptions): Promise<Backend> {

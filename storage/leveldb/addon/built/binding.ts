@@ -12,6 +12,19 @@ type Bytes = Uint8Array;
 /** The files that overlap a range, both bounds included. Those with a number below `firstNewFile` are called old. */
 export type FileRange = [start: Bytes, end: Bytes, firstNewFile: number];
 
+/** native/reader.h describes the fields of a request and the encoding of a page. */
+export type PageRequest = [
+  snapshot: number,
+  from: Bytes,
+  to: Bytes | undefined,
+  isReverse: boolean,
+  hasValues: boolean,
+  rowsMax: number,
+  bytesMax: number,
+];
+/** The rows of a range, in two buffers. */
+export type Page = [keys: ArrayBuffer, values: ArrayBuffer];
+
 /**
  * The caller numbers its databases and snapshots with {@link newHandle}. Arguments are copied before a call returns.
  * native/database.h describes the steps, and asserts which of them may overlap.
@@ -24,15 +37,15 @@ export interface Binding {
   setShare(blockBytes: number, indexBytes: number, descriptors: number): void;
   /** Returns the fields of `CacheUsage` as doubles. */
   measureCaches(): ArrayBuffer;
-  /** Uses the processor's CRC-32C instruction, if it has one. */
-  crc32c(bytes: Bytes): number;
+  /** Returns two doubles: the serial number of the disk's oldest running read or 0, and its count of synced SST files. */
+  measureDisk(disk: Bytes): ArrayBuffer;
   /** The handle must be closed even if this fails. */
   open(
     db: number,
     directory: Bytes,
+    disk: Bytes,
     tableBytes: number,
     compression: boolean,
-    createIfMissing: boolean,
     fillsCache: boolean,
   ): Promise<unknown>;
   /** No job or snapshot of the database may be left. Its memtables are discarded. */
@@ -43,17 +56,11 @@ export interface Binding {
   snapshot(db: number, snapshot: number): void;
   release(snapshot: number): void;
   getAt(snapshot: number, key: Bytes): ArrayBuffer | undefined;
-  /** native/reader.h describes the arguments and the encoding of a page. */
-  readPage(
-    snapshot: number,
-    from: Bytes,
-    to: Bytes | undefined,
-    isReverse: boolean,
-    hasValues: boolean,
-    restarts: boolean,
-    rowsMax: number,
-    bytesMax: number,
-  ): Promise<[keys: ArrayBuffer, values: ArrayBuffer]>;
+  readPage(...request: [...PageRequest, restarts: boolean]): Promise<Page>;
+  /** Returns at once if the caches have the page. The result is empty if the page exceeds the budget. */
+  readShortPage(
+    ...request: [...PageRequest, budgetBytes: number, rowBytes: number]
+  ): Page | Promise<Page | []>;
   /** Returns the files of a snapshot as a manifest record. */
   describe(snapshot: number): ArrayBuffer;
   /** Returns doubles. */
@@ -154,13 +161,15 @@ export interface Statistics {
   /** An append to the manifest has failed, so the database must be reopened. */
   readonly isManifestBroken: boolean;
   readonly level0Files: number;
+  /** The last flush could not create its empty log file, and has changed nothing. */
+  readonly lacksLog: boolean;
   /** Valid until the next measurement. */
   readonly levelBytes: Float64Array;
 }
 
-const fields = new Float64Array(18);
+const fields = new Float64Array(19);
 const fieldBytes = new Uint8Array(fields.buffer);
-const levelBytes = fields.subarray(11);
+const levelBytes = fields.subarray(12);
 
 /** Reads the state of a database, without any I/O. */
 export function measure(db: number): Statistics {
@@ -177,6 +186,7 @@ export function measure(db: number): Statistics {
     cacheMisses: fields[8]!,
     isManifestBroken: fields[9] === 1,
     level0Files: fields[10]!,
+    lacksLog: fields[11] === 1,
     levelBytes,
   };
 }

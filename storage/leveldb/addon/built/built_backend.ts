@@ -14,7 +14,7 @@ import {
   type Cursor,
   type PinnedVersion,
 } from "../../backend.ts";
-import { engineError, fileErrorKind } from "../../level_errors.ts";
+import { engineError, fileErrorKind, noteUnreadable } from "../../level_errors.ts";
 import { tableFileName, versionOf } from "../../level_manifest.ts";
 import { measure, native, newHandle } from "./binding.ts";
 import { type CompactedDatabase, Compactions, LEVEL_0_FILES_MAX } from "./compactions.ts";
@@ -30,15 +30,15 @@ export async function openBuilt(
   options: BackendOptions,
   damage: string | undefined,
 ): Promise<Backend> {
-  const { tableBytes, compression, createIfMissing, cacheBytes } = options;
+  const { tableBytes, compression, disk, cacheBytes } = options;
   const handle = newHandle();
   try {
     await native.open(
       handle,
       utf8(dir),
+      utf8(disk),
       tableBytes,
       compression,
-      createIfMissing,
       cacheBytes !== 0,
     );
   } catch (error) {
@@ -200,15 +200,16 @@ class BuiltBackend implements Backend, CompactedDatabase {
     return flushing;
   }
 
-  /** A step that could not create a file has changed nothing, and may be retried. Every other failure lasts. */
+  /** A step that could not read or create a file has changed nothing, and may be retried. Every other failure lasts. */
   failed(what: string, cause: unknown): EngineError {
     let error = engineError(what, cause);
     if (error.kind === "corruption") this.damage ??= error.message;
-    if (error.kind === "noFile" || (error.kind === "noSpace" && /\.log: /.test(error.message))) {
+    if (noteUnreadable(this.#options.unreadableFiles, this.#dir, error)) return error;
+    const { lacksLog, isManifestBroken } = measure(this.handle);
+    if (error.kind === "noFile" || (error.kind === "noSpace" && lacksLog)) {
       // With the kind `noSpace`, the replica is reopened when the shortage has ended.
-      const kind = measure(this.handle).isManifestBroken ? "noSpace" : "noFile";
-      error = new EngineError(kind, error.message, { cause });
-      if (kind === "noFile") return error;
+      error = new EngineError(isManifestBroken ? "noSpace" : "noFile", error.message, { cause });
+      if (!isManifestBroken) return error;
     }
     this.failure ??= error;
     this.#account();

@@ -3,10 +3,10 @@
 import { assert } from "../../../../src/base/assert.ts";
 import { compareBytes, successor } from "../../../../src/base/bytes.ts";
 import { getU32LE } from "../../../../src/base/integers.ts";
-import type { Entry, RangeOptions } from "../../../engine/engine.ts";
+import { BUDGET_ROW_BYTES, type Entry, type RangeOptions } from "../../../engine/engine.ts";
 import { boundsOf } from "../../../engine/iterators.ts";
 import { type Cursor, PAGE_BYTES } from "../../backend.ts";
-import { native } from "./binding.ts";
+import { native, type Page, type PageRequest } from "./binding.ts";
 
 /** The built addon's cursor. */
 export class PackedCursor implements Cursor {
@@ -16,8 +16,8 @@ export class PackedCursor implements Cursor {
   readonly #to: Uint8Array | undefined;
   readonly #isReverse: boolean;
   readonly #hasValues: boolean;
-  /** The key of the last seek. */
-  #target: Uint8Array | undefined;
+  /** After a seek or a short page, it replaces the bound at which the range starts. */
+  #start: Uint8Array | undefined;
   #state: "starting" | "continuing" | "ended" = "starting";
   #reading: Promise<unknown> | undefined;
 
@@ -31,29 +31,51 @@ export class PackedCursor implements Cursor {
     this.#hasValues = range.values ?? true;
   }
 
+  get hasEnded(): boolean {
+    return this.#state === "ended";
+  }
+
   async page(rowsMax: number): Promise<Entry[]> {
+    if (this.hasEnded) return [];
+    const reading = native.readPage(...this.#request(rowsMax), this.#state === "starting");
+    this.#state = "continuing";
+    return this.#unpack(await this.#await(reading));
+  }
+
+  async shortPage(rowsMax: number, budgetBytes: number): Promise<Entry[] | undefined> {
+    assert(this.#state === "starting", "A short page follows a long one, or the end");
+    const result = native.readShortPage(...this.#request(rowsMax), budgetBytes, BUDGET_ROW_BYTES);
+    const page = Array.isArray(result) ? result : await this.#await(result);
+    if (page.length === 0) return undefined;
+    const rows = this.#unpack(page);
+    if (!this.hasEnded) {
+      this.#start = this.#isReverse ? rows.at(-1)![0] : successor(rows.at(-1)![0]);
+    }
+    return rows;
+  }
+
+  #request(rowsMax: number): PageRequest {
     assert(this.#reading === undefined, "A cursor is read twice at the same time");
-    if (this.#state === "ended") return [];
-    const target = this.#target;
-    const reading = this.#reading = native.readPage(
+    return [
       this.#snapshot,
-      target !== undefined && !this.#isReverse ? target : this.#from,
-      target !== undefined && this.#isReverse ? successor(target) : this.#to,
+      this.#isReverse ? this.#from : this.#start ?? this.#from,
+      this.#isReverse ? this.#start ?? this.#to : this.#to,
       this.#isReverse,
       this.#hasValues,
-      this.#state === "starting",
       Math.ceil(Math.min(rowsMax, PAGE_BYTES)),
       PAGE_BYTES,
-    );
-    this.#state = "continuing";
+    ];
+  }
+
+  async #await<T>(reading: Promise<T>): Promise<T> {
     try {
-      return this.#unpack(...await reading);
+      return await (this.#reading = reading);
     } finally {
       this.#reading = undefined;
     }
   }
 
-  #unpack(keys: ArrayBuffer, values: ArrayBuffer): Entry[] {
+  #unpack([keys, values]: Page): Entry[] {
     const bytes = new Uint8Array(keys);
     if (bytes[0] === 1) this.#state = "ended";
     const rows: Entry[] = [];
@@ -72,7 +94,7 @@ export class PackedCursor implements Cursor {
     assert(this.#reading === undefined, "A cursor is moved while it is read");
     const isInside = compareBytes(key, this.#from) >= 0 &&
       (this.#to === undefined || compareBytes(key, this.#to) < 0);
-    this.#target = new Uint8Array(key);
+    this.#start = this.#isReverse ? successor(key) : new Uint8Array(key);
     this.#state = isInside ? "starting" : "ended";
   }
 

@@ -48,17 +48,27 @@ struct Call : Arguments {
   std::shared_ptr<Reader>& reader() const { return context().readers.at(Number(0)); }
   FileRange range() const { return {Copy(1), Copy(2), Number(3)}; }
 
-  napi_value Run(ThreadPool& pool, Promises::Work work, const void* owner = nullptr) const {
-    return context().promises.Run(env, pool, std::move(work), owner);
+  PageRequest page() const {
+    assert(Number(5) > 0 && Number(6) > 0);
+    return {{Copy(1), OptionalCopy(2)}, Flag(3), Flag(4), Number(5), Number(6)};
+  }
+
+  napi_value Run(ThreadPool& pool, const Database* db, Promises::Work work) const {
+    return context().promises.Run(env, pool, std::move(work), db->disk(), db);
+  }
+
+  napi_value Run(ThreadPool& pool, Promises::Work work) const {
+    return Run(pool, database().get(), std::move(work));
   }
 
   napi_value RunCompaction(Promises::Work work) const {
     database()->is_interrupted = false;
-    return Run(pools.compactions, std::move(work), database().get());
+    return Run(pools.compactions, std::move(work));
   }
 };
 
 napi_value Configure(const Call& call) {
+  pools.starter.Submit([] {});
   pools.reads.SetLimit(call.Number(0));
   pools.writes.SetLimit(call.Number(1));
   pools.flushes.SetLimit(call.Number(2));
@@ -86,14 +96,15 @@ napi_value MeasureCaches(const Call& call) {
   return NewDoubles(call.env, {std::begin(numbers), std::end(numbers)});
 }
 
-napi_value Crc32c(const Call& call) {
-  const Slice bytes = call.Bytes(0);
-  return NewNumber(call.env, leveldb::crc32c::Value(bytes.data(), bytes.size()));
+napi_value MeasureDisk(const Call& call) {
+  Disk* disk = Disk::Named(call.Copy(0));
+  return NewDoubles(call.env, {double(disk->OldestRead()), double(disk->syncs)});
 }
 
 napi_value Open(const Call& call) {
-  auto db = call.context().databases[call.Number(0)] = std::make_shared<Database>();
-  const OpenOptions options{call.Number(2), call.Flag(3), call.Flag(4), call.Flag(5)};
+  auto db = std::make_shared<Database>(Disk::Named(call.Copy(2)));
+  call.context().databases[call.Number(0)] = db;
+  const OpenOptions options{call.Number(3), call.Flag(4), call.Flag(5)};
   return call.Run(pools.reads, [db, options, directory = call.Copy(1)](Results*) {
     return db->Open(directory, options);
   });
@@ -103,7 +114,8 @@ napi_value Close(const Call& call) {
   std::shared_ptr<Database> db = std::move(call.database());
   call.context().databases.erase(call.Number(0));
   assert(db.use_count() == 1);
-  return call.Run(pools.reads, [db = std::move(db)](Results*) mutable {
+  const Database* closing = db.get();
+  return call.Run(pools.reads, closing, [db = std::move(db)](Results*) mutable {
     db.reset();
     return Status::OK();
   });
@@ -157,17 +169,39 @@ napi_value Release(const Call& call) {
   return nullptr;
 }
 
+// A refused page has no buffers.
+Status Deliver(const Status& status, Page* page, Results* results) {
+  if (!status.ok()) return status.IsNotSupportedError() ? Status::OK() : status;
+  results->push_back(std::move(page->keys));
+  results->push_back(std::move(page->values));
+  return status;
+}
+
 napi_value ReadPage(const Call& call) {
-  PageRequest request{call.Copy(1), call.OptionalCopy(2), call.Flag(3),  call.Flag(4),
-                      call.Flag(5), call.Number(6),       call.Number(7)};
-  assert(request.rows_max > 0 && request.bytes_max > 0);
-  return call.Run(pools.reads, [reader = call.reader(), request](Results* results) {
+  auto work = [reader = call.reader(), request = call.page(), restarts = call.Flag(7)](Results* to) {
     Page page;
-    const Status status = reader->Read(request, &page);
-    results->push_back(std::move(page.keys));
-    results->push_back(std::move(page.values));
-    return status;
-  });
+    return Deliver(reader->Read(request, restarts, &page), &page, to);
+  };
+  return call.Run(pools.reads, call.reader()->database.get(), std::move(work));
+}
+
+// The entries that a short page may pass on the event loop and in a thread. One takes about 0.1 µs.
+constexpr size_t kInlineSteps = 512, kShortSteps = 4096;
+
+napi_value ReadShortPage(const Call& call) {
+  const PageRequest request = call.page();
+  const size_t bytes = call.Number(7), row_bytes = call.Number(8);
+  Page cached;
+  Results results;
+  Deliver(call.reader()->ReadShort(request, {bytes, row_bytes, kInlineSteps, 0}, &cached), &cached,
+          &results);
+  if (!results.empty()) return NewArray(call.env, results);
+  const PageLimits limits{bytes, row_bytes, kShortSteps, bytes};
+  auto work = [reader = call.reader(), request, limits](Results* to) {
+    Page page;
+    return Deliver(reader->ReadShort(request, limits, &page), &page, to);
+  };
+  return call.Run(pools.reads, call.reader()->database.get(), std::move(work));
 }
 
 napi_value Describe(const Call& call) {
@@ -236,16 +270,18 @@ napi_value CompactRange(const Call& call) {
 }
 
 napi_value Expedite(const Call& call) {
-  ThreadPool::Job job = pools.compactions.Withdraw(call.database().get());
-  if (job) pools.urgent.Submit(std::move(job), call.database().get());
+  const Database* db = call.database().get();
+  ThreadPool::Job job = pools.compactions.Withdraw(db->disk(), db);
+  if (job) pools.urgent.Submit(std::move(job), db->disk(), db);
   return nullptr;
 }
 
 napi_value Interrupt(const Call& call) {
-  call.database()->is_interrupted = true;
+  Database* db = call.database().get();
+  db->is_interrupted = true;
   // A queued compaction now has nothing to do, and must not wait for those of other databases.
-  ThreadPool::Job job = pools.compactions.Withdraw(call.database().get());
-  if (!job) job = pools.urgent.Withdraw(call.database().get());
+  ThreadPool::Job job = pools.compactions.Withdraw(db->disk(), db);
+  if (!job) job = pools.urgent.Withdraw(db->disk(), db);
   if (job) job();
   return nullptr;
 }
@@ -275,7 +311,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
     {"descriptorLimit", Entry<DescriptorLimit>},
     {"setShare", Entry<SetShare>},
     {"measureCaches", Entry<MeasureCaches>},
-    {"crc32c", Entry<Crc32c>},
+    {"measureDisk", Entry<MeasureDisk>},
     {"open", Entry<Open>},
     {"close", Entry<Close>},
     {"get", Entry<Get>},
@@ -284,6 +320,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
     {"snapshot", Entry<Snapshot>},
     {"release", Entry<Release>},
     {"readPage", Entry<ReadPage>},
+    {"readShortPage", Entry<ReadShortPage>},
     {"describe", Entry<Describe>},
     {"fileNumbers", Entry<FileNumbers>},
     {"property", Entry<Property>},
@@ -312,6 +349,11 @@ void OnThreadExit(void* argument) {
 
 }  // namespace
 }  // namespace pegasus
+
+// ../../file_checksum.ts calls this through FFI.
+extern "C" [[gnu::visibility("default")]] uint32_t pegasus_crc32c(const char* bytes, uint32_t size) {
+  return leveldb::crc32c::Value(bytes, size);
+}
 
 NAPI_MODULE_INIT() {
   auto* context = new pegasus::Context{pegasus::Promises(env)};

@@ -2,6 +2,7 @@
 // because that cannot be interrupted or run beside a flush.
 
 #include <algorithm>
+#include <utility>
 
 #include "database.h"
 #include "db/filename.h"
@@ -125,8 +126,12 @@ Status Database::RunCompaction(bool may_move, Pick pick) {
     MutexLock lock(&db_->mutex_);
     if (is_merged && status.ok() && !is_move) {
       for (const Files& level : compaction->inputs_) {
-        for (const FileMetaData* file : level) obsolete_.insert(file->number);
+        for (const FileMetaData* file : level) {
+          obsolete_.insert(file->number);
+          merge_input_ += file->file_size;
+        }
       }
+      for (const FileMetaData& file : output.files) merge_output_ += file.file_size;
     }
     delete compaction;
   }
@@ -153,20 +158,40 @@ static size_t CheapestFile(const std::vector<FileMetaData*>& files,
   return std::min_element(costs.begin(), costs.end()) - costs.begin();
 }
 
+static size_t OldestFile(const std::vector<FileMetaData*>& files) {
+  const auto is_older = [](FileMetaData* a, FileMetaData* b) { return a->number < b->number; };
+  return std::min_element(files.begin(), files.end(), is_older) - files.begin();
+}
+
+// A small file above large ones is never the cheapest, although it may make all of their rows
+// obsolete. The oldest file therefore gets this share of all written bytes, and what it frees.
+constexpr double kAgeShare = 1.0 / 20;
+// The credit is at most the size of this many files, so that it is not spent in a burst.
+constexpr double kAgeCreditFiles = 8;
+
 Status Database::Compact() {
-  return RunCompaction(true, [this] {
+  const double file_bytes = db_->options_.max_file_size, written = written_bytes_;
+  age_credit_ += kAgeShare * (written - std::exchange(credited_bytes_, written));
+  age_credit_ = std::min(age_credit_, kAgeCreditFiles * file_bytes);
+  merge_input_ = merge_output_ = 0;
+  bool is_by_age = false;
+  const Status status = RunCompaction(true, [&] {
     const Version* version = db_->versions_->current();
     const int level = version->compaction_level_;
     // LevelDB takes the file after its pointer. In key order, 60 MB of random writes after a
     // sequential load rewrote 3 GB, because small files each overlapped ten large ones.
     if (level > 0 && version->compaction_score_ >= 1) {
       const Files& files = version->files_[level];
-      const size_t index = CheapestFile(files, version->files_[level + 1]);
+      is_by_age = age_credit_ >= file_bytes;
+      const size_t index =
+          is_by_age ? OldestFile(files) : CheapestFile(files, version->files_[level + 1]);
       db_->versions_->compact_pointer_[level] =
           index == 0 ? "" : files[index - 1]->largest.Encode().ToString();
     }
     return db_->versions_->PickCompaction();
   });
+  if (is_by_age) age_credit_ += (merge_input_ - merge_output_) - merge_output_;
+  return status;
 }
 
 Database::Files Database::FilesIn(Version* version, int level, const FileRange& range) {

@@ -8,10 +8,9 @@
 #include "db/db_iter.h"
 #include "db/filename.h"
 #include "db/table_cache.h"
-#include "leveldb/filter_policy.h"
+#include "hash_key_filter.h"
 #include "row_checksum.h"
 #include "table/merger.h"
-#include "table_files.h"
 #include "thread_pool.h"
 #include "util/mutexlock.h"
 
@@ -20,17 +19,14 @@ namespace pegasus {
 using namespace leveldb;
 
 Status Database::Open(const std::string& directory, const OpenOptions& given) {
-  static Env* const env = new TableEnv;
-  // The published addon uses the same filter.
-  static const FilterPolicy* const filter = NewBloomFilterPolicy(10);
+  static const FilterPolicy* const filter = new HashKeyFilter;
   Options options;
-  options.env = env;
+  options.env = &env_;
   options.filter_policy = filter;
   options.block_cache = &blocks_;
   options.table_cache = &indexes_;
   options.max_file_size = given.table_bytes;
   options.compression = given.compression ? kSnappyCompression : kNoCompression;
-  options.create_if_missing = given.create_if_missing;
   point_reads_.fill_cache = given.fills_cache;
   DB* db;
   Status status = DB::Open(options, directory, &db);
@@ -84,13 +80,39 @@ Status Database::Get(const Snapshot& snapshot, Slice key, ValueSink* value) {
   return status;
 }
 
-Iterator* Database::NewIterator(const Snapshot& snapshot) {
+Iterator* Database::NewIterator(const Snapshot& snapshot, ReadOptions options, RangeState* range) {
   const auto& [active, frozen, version] = *snapshot.sources;
-  std::vector<Iterator*> parts{active->NewIterator()};
-  if (frozen != nullptr) parts.push_back(frozen->NewIterator());
-  ReadOptions options;
-  options.fill_cache = false;
-  version->AddIterators(options, &parts);
+  const KeyRange& keys = range->keys;
+  const Slice hash_key = keys.to ? CommonHashKey(keys.from, *keys.to) : Slice();
+  const InternalKey start = Before(keys.from), end = Before(keys.to.value_or(""));
+  const InternalKey filtered = Before(hash_key);
+  options.fill_cache &= point_reads_.fill_cache;
+  std::vector<Iterator*> parts;
+  const auto add = [&](Iterator* rows) { parts.push_back(new BoundedIterator(rows, range)); };
+  const auto overlaps = [&](const FileMetaData* file) {
+    return file->largest.user_key().compare(keys.from) >= 0 &&
+           keys.EndsAfter(file->smallest.user_key());
+  };
+  const auto add_file = [&](const FileMetaData* file) {
+    if (!overlaps(file)) return;
+    Table* table;
+    Iterator* rows = db_->table_cache_->NewIterator(options, file->number, file->file_size, &table);
+    const bool is_filtered = table != nullptr && !hash_key.empty();
+    if (is_filtered && !table->MayHave(filtered.Encode(), start.Encode(), end.Encode())) delete rows;
+    else add(rows);
+  };
+  add(active->NewIterator());
+  if (frozen != nullptr) add(frozen->NewIterator());
+  for (const FileMetaData* file : version->files_[0]) add_file(file);
+  for (int level = 1; level < kLevels; level++) {
+    const Files& files = version->files_[level];
+    const size_t first = FindFile(db_->internal_comparator_, files, start.Encode());
+    if (first + 1 < files.size() && overlaps(files[first + 1])) {
+      add(version->NewConcatenatingIterator(options, level));
+    } else if (first < files.size()) {
+      add_file(files[first]);
+    }
+  }
   Iterator* merged = NewMergingIterator(&db_->internal_comparator_, parts.data(), parts.size());
   return NewDBIterator(db_.get(), BytewiseComparator(), merged, snapshot.sequence, ++iterators_);
 }
@@ -114,6 +136,7 @@ Statistics Database::Measure() {
   result.written_bytes = written_bytes_;
   result.cache_hits = cache_hits_;
   result.cache_misses = cache_misses_;
+  result.lacks_log = lacks_log_;
   result.is_manifest_broken = is_manifest_broken_;
   MutexLock lock(&db_->mutex_);
   result.needs_compaction = db_->versions_->NeedsCompaction();
@@ -190,6 +213,7 @@ Status Database::Flush() {
   // Each flush replaces the empty log, because a missing log reveals a truncated manifest.
   const uint64_t log = NewFileNumber();
   Status status = WriteStringToFile(db_->env_, "", LogFileName(directory, log));
+  lacks_log_ = !status.ok();
   if (!status.ok()) return status;
   FileMetaData file;
   file.number = NewFileNumber();

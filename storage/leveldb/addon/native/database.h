@@ -9,10 +9,12 @@
 #include <optional>
 #include <unordered_set>
 
+#include "bounded_iterator.h"
 #include "db/db_impl.h"
 #include "db/memtable.h"
 #include "db/version_set.h"
 #include "shared_cache.h"
+#include "table_files.h"
 
 namespace pegasus {
 
@@ -23,13 +25,14 @@ constexpr int kLevels = leveldb::config::kNumLevels;
 
 struct OpenOptions {
   size_t table_bytes;
-  bool compression, create_if_missing, fills_cache;
+  bool compression, fills_cache;
 };
 
 // JavaScript reads this as an array of doubles.
 struct Statistics {
   double active_bytes, frozen_bytes, needs_compaction, obsolete_files, manifest_bytes, next_file;
   double written_bytes, cache_hits, cache_misses, is_manifest_broken, level0_files;
+  double lacks_log;
   double level_bytes[kLevels];
 };
 
@@ -55,13 +58,16 @@ class Database {
     leveldb::SequenceNumber sequence;
   };
 
+  explicit Database(Disk* disk) : env_(disk) {}
   Status Open(const std::string& directory, const OpenOptions& options);
   ~Database();
 
+  Disk* disk() const { return env_.disk; }
   Snapshot Now();
   Status Get(const Snapshot& snapshot, Slice key, leveldb::ValueSink* value);
-  // It may read indexes, and the result must not outlive the snapshot.
-  leveldb::Iterator* NewIterator(const Snapshot& snapshot);
+  // It may read indexes, and the result must not outlive the snapshot or the range.
+  leveldb::Iterator* NewIterator(const Snapshot& snapshot, leveldb::ReadOptions options,
+                                 RangeState* range);
   uint64_t ApproximateSize(Slice start, Slice end);
   Statistics Measure();
   // Encodes the files of a snapshot as a manifest record.
@@ -76,7 +82,7 @@ class Database {
   // Makes the frozen memtable durable. After a failure it stays readable.
   Status Flush();
 
-  // Runs the cheapest compaction of the level that LevelDB considers most urgent, if any.
+  // Compacts a file of the level that LevelDB considers most urgent, if any.
   Status Compact();
   // Merges the first files of a range into the next level, or rewrites its first old file in place.
   // `last_key` receives the largest key of those files, unless there are none.
@@ -124,10 +130,17 @@ class Database {
   std::atomic<uint32_t> iterators_{0};
   std::atomic<bool> is_writing_{false}, is_flushing_{false}, is_compacting_{false};
   std::atomic<bool> is_manifest_broken_{false};
+  // The last flush could not create its empty log, and has changed nothing.
+  std::atomic<bool> lacks_log_{false};
   CacheClient blocks_{&caches.blocks, &cache_hits_, &cache_misses_};
   CacheClient indexes_{&caches.indexes, nullptr, &caches.index_misses};
   leveldb::ReadOptions point_reads_;
+  TableEnv env_;
   std::unique_ptr<leveldb::DBImpl> db_;
+
+  // Only compactions use these: what those of the oldest files may still write, the `written_bytes_`
+  // that it reflects, and the input and output of the last merge.
+  double age_credit_ = 0, credited_bytes_ = 0, merge_input_ = 0, merge_output_ = 0;
 
   // Serializes changes of the set of files. It is the only lock that is held during I/O, and reads
   // and writes do not take it. It comes before `db_->mutex_`.

@@ -34,11 +34,27 @@ inline napi_value NewDoubles(napi_env env, const std::vector<double>& numbers) {
   return NewBuffer(env, {reinterpret_cast<const char*>(numbers.data()), 8 * numbers.size()});
 }
 
+// ../../level_errors.ts classifies these codes.
+inline const char* CodeOf(const Status& status) {
+  if (status.IsCorruption() || status.IsInvalidArgument()) return "CORRUPTION";
+  switch (status.error_number) {
+    case EAGAIN: return "LOCKED";
+    case ENOSPC: case EDQUOT: return "ENOSPC";
+    case EMFILE: case ENFILE: return "EMFILE";
+    case EACCES: case EPERM: case EROFS: return "EACCES";
+    case ENOENT: return "ENOENT";
+    default: return "EIO";
+  }
+}
+
+// The property `unreadableFile` is the number of the SST file whose read has failed, or 0.
 inline napi_value NewError(napi_env env, const Status& status) {
   const std::string text = status.ToString();
-  napi_value message = nullptr, error = nullptr;
+  napi_value code = nullptr, message = nullptr, error = nullptr;
+  napi_create_string_utf8(env, CodeOf(status), NAPI_AUTO_LENGTH, &code);
   napi_create_string_utf8(env, text.data(), text.size(), &message);
-  napi_create_error(env, nullptr, message, &error);
+  napi_create_error(env, code, message, &error);
+  napi_set_named_property(env, error, "unreadableFile", NewNumber(env, status.unreadable_file));
   return error;
 }
 
@@ -98,11 +114,20 @@ class Arguments {
     return length == 0 ? Slice() : Slice(static_cast<char*>(bytes), length);
   }
 
-  napi_value values_[8];
+  napi_value values_[9];
 };
 
 // What a job produces. JavaScript receives an array of buffers, with a hole for each absent one.
 using Results = std::vector<std::optional<std::string>>;
+
+inline napi_value NewArray(napi_env env, const Results& results) {
+  napi_value array = nullptr;
+  napi_create_array_with_length(env, results.size(), &array);
+  for (size_t i = 0; i < results.size(); i++) {
+    if (results[i]) napi_set_element(env, array, i, NewBuffer(env, *results[i]));
+  }
+  return array;
+}
 
 // Settles promises on a JavaScript thread, whose event loop stays alive while a job is pending.
 class Promises {
@@ -118,7 +143,7 @@ class Promises {
     napi_unref_threadsafe_function(env, wake_);
   }
 
-  napi_value Run(napi_env env, ThreadPool& pool, Work work, const void* owner = nullptr) {
+  napi_value Run(napi_env env, ThreadPool& pool, Work work, const Disk* disk, const void* owner) {
     napi_deferred deferred = nullptr;
     napi_value promise = nullptr;
     napi_create_promise(env, &deferred, &promise);
@@ -130,7 +155,7 @@ class Promises {
       work = nullptr;
       Post(std::move(outcome));
     };
-    pool.Submit(std::move(job), owner);
+    pool.Submit(std::move(job), disk, owner);
     return promise;
   }
 
@@ -170,15 +195,6 @@ class Promises {
       else napi_reject_deferred(env, deferred, NewError(env, status));
       if (--self->pending_ == 0) napi_unref_threadsafe_function(env, self->wake_);
     }
-  }
-
-  static napi_value NewArray(napi_env env, const Results& results) {
-    napi_value array = nullptr;
-    napi_create_array_with_length(env, results.size(), &array);
-    for (size_t i = 0; i < results.size(); i++) {
-      if (results[i]) napi_set_element(env, array, i, NewBuffer(env, *results[i]));
-    }
-    return array;
   }
 
   napi_threadsafe_function wake_;

@@ -6,51 +6,65 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "disk.h"
 #include "leveldb/env.h"
 #include "shared_cache.h"
+#include "util/logging.h"
 
 namespace pegasus {
 
 using leveldb::Slice;
 using leveldb::Status;
 
-inline Status SystemError(const std::string& path) {
-  return Status::IOError(path, strerror(errno));
-}
+inline Status SystemError(const std::string& path) { return Status::SystemError(path, errno); }
 
 // Borrows a descriptor for each read, so that a file's index can stay cached without one.
 class TableReader : public leveldb::RandomAccessFile {
  public:
-  explicit TableReader(std::string path) : path_(std::move(path)) {}
+  TableReader(std::string path, Disk* disk) : path_(std::move(path)), disk_(disk) {}
   ~TableReader() override { caches.descriptors.Erase(key_); }
 
   Status Read(uint64_t offset, size_t size, Slice* result, char* scratch) const override {
+    const Disk::Read running(disk_);
     SharedCache::Entry* entry = caches.descriptors.Lookup(key_);
     if (entry == nullptr) {
       const intptr_t fd = open(path_.c_str(), O_RDONLY | O_CLOEXEC);
-      if (fd < 0) return SystemError(path_);
+      if (fd < 0) return ReadError();
       entry = caches.descriptors.Insert(key_, reinterpret_cast<void*>(fd), 1, Close);
     }
-    const ssize_t count = pread(reinterpret_cast<intptr_t>(entry->value), scratch, size, offset);
-    Status status = count < 0 ? SystemError(path_) : Status::OK();
+    const int fd = reinterpret_cast<intptr_t>(entry->value);
+    Status status;
+    // A read that runs into a failing page is short, and only the next one reports the error.
+    for (size_t done = 0; done < size && status.ok();) {
+      const ssize_t count = pread(fd, scratch + done, size - done, offset + done);
+      if (count > 0) done += count;
+      else if (count == 0) status = Status::Corruption("truncated block read");
+      else if (errno != EINTR) status = ReadError();
+    }
     caches.descriptors.Release(entry);
-    *result = Slice(scratch, count < 0 ? 0 : count);
-    // LevelDB would parse a footer without checking its length.
-    if (status.ok() && result->size() < size) return Status::Corruption("truncated block read");
+    *result = Slice(scratch, status.ok() ? size : 0);
     return status;
   }
 
  private:
+  Status ReadError() const {
+    Status status = SystemError(path_);
+    Slice name(strrchr(path_.c_str(), '/') + 1);
+    leveldb::ConsumeDecimalNumber(&name, &status.unreadable_file);
+    return status;
+  }
+
   static void Close(const Slice&, void* fd) { close(reinterpret_cast<intptr_t>(fd)); }
 
   const std::string path_;
+  Disk* const disk_;
   const SharedCache::Key key_{SharedCache::NewId(), 0};
 };
 
 // Writes in large pieces, because a system call for each block is much of a compaction's time.
 class TableWriter : public leveldb::WritableFile {
  public:
-  TableWriter(std::string path, int fd) : path_(std::move(path)), fd_(fd) {
+  TableWriter(std::string path, int fd, Disk* disk) : path_(std::move(path)), fd_(fd), disk_(disk) {
     buffer_.reserve(kPieceBytes);
   }
   ~TableWriter() override { close(fd_); }
@@ -66,7 +80,9 @@ class TableWriter : public leveldb::WritableFile {
   }
   Status Flush() override { return Status::OK(); }
   Status Sync() override {
-    return Drain() && fdatasync(fd_) == 0 ? Status::OK() : SystemError(path_);
+    if (!Drain() || fdatasync(fd_) != 0) return SystemError(path_);
+    disk_->syncs++;
+    return Status::OK();
   }
   Status Close() override { return Drain() ? Status::OK() : SystemError(path_); }
 
@@ -87,15 +103,18 @@ class TableWriter : public leveldb::WritableFile {
 
   const std::string path_;
   const int fd_;
+  Disk* const disk_;
   std::string buffer_;
 };
 
 class TableEnv : public leveldb::EnvWrapper {
  public:
-  TableEnv() : EnvWrapper(Env::Default()) {}
+  explicit TableEnv(Disk* disk) : EnvWrapper(Env::Default()), disk(disk) {}
+
+  Disk* const disk;
 
   Status NewRandomAccessFile(const std::string& path, leveldb::RandomAccessFile** file) override {
-    *file = new TableReader(path);
+    *file = new TableReader(path, disk);
     return Status::OK();
   }
 
@@ -103,7 +122,7 @@ class TableEnv : public leveldb::EnvWrapper {
     if (path.substr(path.size() - 4) != ".ldb") return target()->NewWritableFile(path, file);
     const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     if (fd < 0) return SystemError(path);
-    *file = new TableWriter(path, fd);
+    *file = new TableWriter(path, fd, disk);
     return Status::OK();
   }
 

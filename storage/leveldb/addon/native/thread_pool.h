@@ -5,29 +5,39 @@
 
 #include <pthread.h>
 
+#include <chrono>
 #include <condition_variable>
 #include <functional>
 #include <list>
+#include <map>
 #include <mutex>
 #include <vector>
 
+#include "disk.h"
+
 namespace pegasus {
 
-// Runs jobs in their order of arrival. Threads start on demand and never exit.
+// Runs jobs in their order of arrival. Threads start on demand and never exit. Each disk may run a
+// few jobs even while the pool is at its limit, so a hung disk cannot stop the others.
 class ThreadPool {
  public:
   using Job = std::function<void()>;
 
-  explicit ThreadPool(const char* name) : name_(name) {}
+  // A thread inherits the priority of its creator, so `starter` creates those of this pool.
+  ThreadPool(const char* name, size_t reserved, ThreadPool* starter)
+      : name_(name), reserved_(reserved), starter_(starter) {}
 
   void SetLimit(size_t threads) {
     std::lock_guard lock(mutex_);
     limit_ = threads;
   }
 
-  void Submit(Job job, const void* owner = nullptr) {
+  void Submit(Job job, const Disk* disk = nullptr, const void* owner = nullptr) {
     std::unique_lock lock(mutex_);
-    queue_.push_back({std::move(job), owner});
+    Lane& lane = lanes_[disk];
+    lane.queue.push_back({std::move(job), owner, ++arrivals_});
+    if (!MayRun(lane)) return;
+    Admit(&lane);
     if (!idle_.empty()) {
       // The most recently used thread has the warmest caches and allocator arena.
       Sleeper* sleeper = idle_.back();
@@ -35,71 +45,118 @@ class ThreadPool {
       sleeper->is_woken = true;
       lock.unlock();
       sleeper->signal.notify_one();
-    } else if (threads_ < limit_) {
-      pthread_t thread;
-      if (pthread_create(&thread, nullptr, Work, this) == 0) threads_++;
-      if (threads_ == 0) {
-        fputs("The storage engine cannot start a thread; raise the task limit\n", stderr);
-        abort();
-      }
+    } else if (threads_ < running_) {
+      threads_++;
+      lock.unlock();
+      if (starter_ == nullptr) StartThread();
+      else starter_->Submit([this] { StartThread(); });
     }
   }
 
-  // Removes the first job of an owner that has not started. The result is empty if there is none.
-  Job Withdraw(const void* owner) {
+  // Removes the first waiting job of an owner. The result is empty if there is none.
+  Job Withdraw(const Disk* disk, const void* owner) {
     std::lock_guard lock(mutex_);
-    for (auto entry = queue_.begin(); entry != queue_.end(); ++entry) {
+    std::list<Entry>& queue = lanes_[disk].queue;
+    for (auto entry = queue.begin(); entry != queue.end(); ++entry) {
       if (entry->owner != owner) continue;
       Job job = std::move(entry->job);
-      queue_.erase(entry);
+      queue.erase(entry);
       return job;
     }
     return nullptr;
   }
 
  private:
+  struct Lane;
   struct Entry {
     Job job;
     const void* owner;
+    uint64_t arrival;
+    Lane* lane;
+  };
+  // The jobs of one disk. Invariant: they wait only while the lane may run no more.
+  struct Lane {
+    std::list<Entry> queue;
+    size_t running = 0;
   };
   struct Sleeper {
     std::condition_variable signal;
     bool is_woken;
   };
 
-  static void* Work(void* argument) {
-    auto* pool = static_cast<ThreadPool*>(argument);
-    pthread_setname_np(pthread_self(), pool->name_);
-    for (Sleeper self;;) pool->Take(&self)();
+  bool MayRun(const Lane& lane) const { return running_ < limit_ || lane.running < reserved_; }
+
+  void Admit(Lane* lane) {
+    lane->queue.front().lane = lane;
+    admitted_.splice(admitted_.end(), lane->queue, lane->queue.begin());
+    lane->running++;
+    running_++;
   }
 
-  Job Take(Sleeper* self) {
-    std::unique_lock lock(mutex_);
-    while (queue_.empty()) {
-      self->is_woken = false;
-      idle_.push_back(self);
-      self->signal.wait(lock, [self] { return self->is_woken; });
+  // Passes the place of a finished job on. A lane below its reserve keeps it.
+  void Finish(Lane* finished) {
+    finished->running--;
+    running_--;
+    if (finished->running < reserved_ && !finished->queue.empty()) return Admit(finished);
+    Lane* oldest = nullptr;
+    for (auto& [disk, lane] : lanes_) {
+      if (lane.queue.empty() || !MayRun(lane)) continue;
+      if (!oldest || lane.queue.front().arrival < oldest->queue.front().arrival) oldest = &lane;
     }
-    Job job = std::move(queue_.front().job);
-    queue_.pop_front();
-    return job;
+    if (oldest != nullptr) Admit(oldest);
+  }
+
+  void StartThread() {
+    pthread_t thread;
+    const auto work = [](void* pool) -> void* { static_cast<ThreadPool*>(pool)->Work(); };
+    if (pthread_create(&thread, nullptr, work, this) == 0) return;
+    std::lock_guard lock(mutex_);
+    if (--threads_ > 0) return;
+    fputs("The storage engine cannot start a thread; raise the task limit\n", stderr);
+    abort();
+  }
+
+  [[noreturn]] void Work() {
+    pthread_setname_np(pthread_self(), name_);
+    std::unique_lock lock(mutex_);
+    for (Sleeper self;;) {
+      while (admitted_.empty()) {
+        self.is_woken = false;
+        idle_.push_back(&self);
+        // A wait without a timeout needs a newer libstdc++ than RHEL 9 has.
+        while (!self.is_woken) self.signal.wait_for(lock, std::chrono::hours(1));
+      }
+      Entry entry = std::move(admitted_.front());
+      admitted_.pop_front();
+      lock.unlock();
+      entry.job();
+      entry.job = nullptr;
+      lock.lock();
+      Finish(entry.lane);
+    }
   }
 
   const char* const name_;
+  const size_t reserved_;
+  ThreadPool* const starter_;
   std::mutex mutex_;
-  std::list<Entry> queue_;
+  std::map<const Disk*, Lane> lanes_;
+  // These count as running, and wait only for a thread to wake up.
+  std::list<Entry> admitted_;
   std::vector<Sleeper*> idle_;
-  size_t threads_ = 0;
-  size_t limit_ = 1;
+  uint64_t arrivals_ = 0;
+  size_t threads_ = 0, running_ = 0, limit_ = 1;
 };
 
 struct Pools {
-  ThreadPool reads{"engine-read"};
-  ThreadPool writes{"engine-write"};
-  ThreadPool flushes{"engine-flush"};
-  ThreadPool compactions{"engine-compact"};
+  // Its thread starts when the addon is first loaded, which is before any caller lowers its priority.
+  ThreadPool starter{"engine-start", 1, nullptr};
+  ThreadPool reads{"engine-read", 8, &starter};
+  ThreadPool writes{"engine-write", 0, &starter};
+  ThreadPool flushes{"engine-flush", 2, &starter};
+  ThreadPool compactions{"engine-compact", 1, &starter};
   // The compactions that a write is waiting for.
-  ThreadPool urgent{"engine-urgent"};
+  ThreadPool urgent{"engine-urgent", 1, &starter};
 };
 
 // It is never destroyed, because its threads still run while the process exits.

@@ -26,7 +26,7 @@ const MARKER = "INTERRUPTED";
  *
  * @param rowBytesMax Bytes of rows to check, newest tables first; indexes and filters are always checked.
  * @returns What is damaged, or `undefined`.
- * @throws {EngineError} `corruption` if a sector cannot be read, `noFile` if no more files may be open, `io` for
+ * @throws {EngineError} `noFile` if no more files may be open, `io` for
  * anything else the file system refused.
  */
 export async function findDamage(
@@ -64,7 +64,11 @@ async function checkTable(
       await threadScheduler.pause();
       const { offset, length } = step.value;
       const bytes = new Uint8Array(length);
-      step = check.next(bytes.subarray(0, readSync(descriptor, bytes, 0, length, offset)));
+      let filled = 0;
+      for (let count = 1; count > 0 && filled < length; filled += count) {
+        count = readSync(descriptor, bytes, filled, length - filled, offset + filled);
+      }
+      step = check.next(bytes.subarray(0, filled));
     }
     return step.value;
   } finally {

@@ -21,7 +21,7 @@ import {
   PAGE_BYTES,
   type PinnedVersion,
 } from "../../backend.ts";
-import { engineError, refusalToOpen } from "../../level_errors.ts";
+import { engineError, noteUnreadable, refusalToOpen } from "../../level_errors.ts";
 import { readVersion, tableFileName } from "../../level_manifest.ts";
 import { RowSeal } from "../../row_checksum.ts";
 import { TableLinks } from "./compacted_files.ts";
@@ -33,6 +33,7 @@ import { ClassicLevel } from "./library.ts";
 import { LogWriteBack } from "./log_write_back.ts";
 import { MemtableEstimate } from "./memtable_estimate.ts";
 import { findDamage, noteCleanClose, noteInterruption } from "./open_checks.ts";
+import { readError } from "./read_errors.ts";
 
 export { mappingError } from "./library.ts";
 
@@ -122,11 +123,24 @@ class PublishedBackend implements Backend {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.#sized(this.#fillsCache ? this.#db.getSync(key) : this.#db.getSync(key, UNCACHED));
+    try {
+      return this.#sized(
+        this.#fillsCache ? this.#db.getSync(key) : this.#db.getSync(key, UNCACHED),
+      );
+    } catch (error) {
+      throw this.#readError(error);
+    }
+  }
+
+  #readError(error: unknown): unknown {
+    return readError(this.#dir, error, () => {
+      for (const path of this.tableFiles()) this.#options.unreadableFiles?.add(path);
+    });
   }
 
   async getMany(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const rows = await this.#db.getMany(keys, { fillCache: this.#fillsCache });
+    const rows = await this.#db.getMany(keys, { fillCache: this.#fillsCache })
+      .catch((error) => Promise.reject(this.#readError(error)));
     return rows.map((row) => this.#sized(row));
   }
 
@@ -145,8 +159,9 @@ class PublishedBackend implements Backend {
       page: async (rowsMax): Promise<Entry[]> => {
         const rows = await iterator.nextv(rowsMax).catch((cause) => {
           const error = this.#recorded("Cannot read a range", cause);
-          // The addon steps over corrupt blocks, and reports that only at the end of the range.
-          throw error.kind === "corruption" ? new EngineError("skipped", error.message) : error;
+          // The addon steps over corrupt and unreadable blocks, and reports that only at the end of the range.
+          const hasSkipped = error.kind === "corruption" || error.kind === "io";
+          throw hasSkipped ? new EngineError("skipped", error.message) : error;
         });
         if (rows.length > 0) heldBytes = rowsMax * PAGE_ROW_BYTES;
         return rows.map(([key, value = EMPTY]) => {
@@ -252,7 +267,8 @@ class PublishedBackend implements Backend {
   }
 
   #recorded(what: string, cause: unknown): EngineError {
-    const error = engineError(what, cause);
+    const error = engineError(what, this.#readError(cause));
+    noteUnreadable(this.#options.unreadableFiles, this.#dir, error);
     if (error.kind === "corruption") this.#damage ??= error.message;
     return error;
   }

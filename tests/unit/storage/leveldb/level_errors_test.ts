@@ -9,7 +9,7 @@ Deno.test("openError() tells damage from what an operator can mend", () => {
     return openError("/d", new Error("Database failed to open", { cause })).kind;
   };
   assert.equal(kindOf("No such file or directory"), "corruption");
-  assert.equal(kindOf("Input/output error"), "corruption");
+  assert.equal(kindOf("Input/output error"), "io");
   assert.equal(kindOf("Permission denied"), "io");
   assert.equal(kindOf("Too many open files"), "noFile");
   assert.equal(kindOf("EMFILE: too many open files, open 'CURRENT'"), "noFile");

@@ -61,7 +61,9 @@ Deno.test("RangeQueue serves any number of waiting reads that answer at once", (
   const turns = busy();
   let answered = 0;
   const serve = () => {
-    if (turns.take(1000, serve) === "run") turns.hold(() => void answered++);
+    if (turns.take(1000, serve) !== "run") return;
+    answered++;
+    turns.done();
   };
   for (let i = 0; i < 10_000; i++) serve();
   assert.equal(turns.waiting, 10_000);
