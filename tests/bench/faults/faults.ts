@@ -48,6 +48,21 @@ function network(title: string, inject: (scene: Scene) => void): Fault {
   };
 }
 
+function dataDisk(title: string, fault: "hung" | "badSector", files: string, offset = 0): Fault {
+  return {
+    title,
+    setup: { dataDisk: true },
+    targets: ["pegasus"],
+    async run({ system, dir, victim, last }) {
+      const disk = system.dataDisk!;
+      disk.inject(fault, `${dir}/${victim}/data/${files}`, offset);
+      await last();
+      disk.heal();
+      return evidence(disk.hits, "system calls affected");
+    },
+  };
+}
+
 /** By the name that `--only` takes. */
 export const FAULTS: Readonly<Record<string, Fault>> = {
   "none": {
@@ -78,6 +93,8 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       return evidence(disk.delayedSyncs, "syncs delayed");
     },
   },
+  "hung-disk": dataDisk("Hung data disk", "hung", "*"),
+  "bad-sector": dataDisk("A bad sector in each SST file", "badSector", "*.ldb", 8192),
   "cpu": {
     title: "10% of the CPU",
     async run({ system, victim, last }) {

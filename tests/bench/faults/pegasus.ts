@@ -2,8 +2,10 @@
 // default settings, unless a fault needs another setup.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
-import { openCluster } from "../../../src/client/mod.ts";
+import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { FakeClock } from "../../support/fake_clock.ts";
+import { FaultyDisk } from "../../support/faults/faulty_disk.ts";
+import { randomBytes, seeded } from "../../support/seed.ts";
 import { startHostedCluster } from "../../support/faults/hosted_cluster.ts";
 import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { CLIENT } from "../../support/faults/hosts.ts";
@@ -29,6 +31,17 @@ async function startZooKeeper({ hosts }: Site): Promise<string> {
   return `zookeeper://${address}/faults`;
 }
 
+/** Puts rows into a server's SST files that are too large for a short range, and so stay uncached. @returns A read of one. */
+async function storeRecords(library: Cluster, server: string): Promise<() => Promise<void>> {
+  const [table, random, count] = [library.table(TABLE), seeded("records"), 4 * PARTITIONS];
+  for (let i = 0; i < count; i++) await table.set(`${i}`, "", randomBytes(random, 70_000));
+  await library.admin.remoteCommand(server, "checkpoint", []);
+  return async () => {
+    const { rows } = await table.multiGet(`${random.below(count)}`, { noValue: true });
+    if (rows.length !== 1) throw new Error("A stored row is missing");
+  };
+}
+
 export async function startPegasus(site: Site, setup: Setup): Promise<System> {
   const { movesClock, zooKeeper } = setup;
   const { dir, hosts, servers, disks } = site;
@@ -37,11 +50,16 @@ export async function startPegasus(site: Site, setup: Setup): Promise<System> {
   const smallDisk = setup.smallDisk === undefined
     ? undefined
     : new SmallDisk(pathsOf(dir, setup.smallDisk).dataDir, SMALL_DISK_MIB);
+  const dataDisk = setup.dataDisk ? await FaultyDisk.create(`${dir}/faults`) : undefined;
+  const victimEnv = {
+    ...movesClock && { ...fake.env, PEGASUS_HTTP: http },
+    ...dataDisk && { ...dataDisk.env, PEGASUS_LOG_DIR: `${dir}/${VICTIM}/shared-log` },
+  };
   const cluster = await startHostedCluster({
     ...{ dir, hosts, servers: [META, ...zooKeeper ? [STANDBY] : [], ...servers] },
     coordinator: zooKeeper ? await startZooKeeper(site) : undefined,
     through: (name) => disks.get(name)?.through ?? [],
-    envOf: (name) => movesClock && name === VICTIM ? { ...fake.env, PEGASUS_HTTP: http } : {},
+    envOf: (name) => name === VICTIM ? victimEnv : {},
   });
   const envs = new Map(setup.gateway ? [["redis.types", "all"]] : []);
   await cluster.probe.createTable(TABLE, PARTITIONS, REPLICAS, envs);
@@ -54,7 +72,9 @@ export async function startPegasus(site: Site, setup: Setup): Promise<System> {
   const gateway = setup.gateway ? await startGateway(cluster, flags) : undefined;
   const library = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
   const table = library.table(TABLE);
+  const readStored = dataDisk && await storeRecords(library, cluster.addressOf(VICTIM));
   const get = async (key: string) => {
+    await readStored?.();
     const value = await table.get(key, "");
     return value && fromUtf8(value);
   };
@@ -64,7 +84,7 @@ export async function startPegasus(site: Site, setup: Setup): Promise<System> {
     return (Date.parse(response.headers.get("date")!) - Date.now()) / 1000;
   };
   return {
-    ...{ admin: library.admin, smallDisk, gateway },
+    ...{ admin: library.admin, smallDisk, dataDisk, gateway },
     client: gateway?.client ?? {
       get,
       put: async (key, value) => {

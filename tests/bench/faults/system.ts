@@ -3,6 +3,7 @@
 import type { Admin } from "../../../src/client/admin.ts";
 import type { SmallDisk } from "../../support/small_disk.ts";
 import type { FakeClock } from "../../support/fake_clock.ts";
+import type { FaultyDisk } from "../../support/faults/faulty_disk.ts";
 import type { Hosts } from "../../support/faults/hosts.ts";
 import type { SlowDisk } from "../../support/faults/slow_disk.ts";
 
@@ -48,6 +49,8 @@ export interface Setup {
   readonly zooKeeper?: boolean;
   /** The server whose data is on a disk that can be filled. */
   readonly smallDisk?: string;
+  /** The victim has a data disk apart from its log disk, and each get also reads a hash key from SST files. */
+  readonly dataDisk?: boolean;
   /** The load goes through a Redis gateway in its own process. */
   readonly gateway?: boolean;
 }
@@ -59,9 +62,10 @@ export interface System {
   readonly servers: readonly string[];
   /** The wall clock of the victim, if the store was started with a movable one. */
   readonly clock?: { readonly fake: FakeClock; readonly offsetSeconds: () => Promise<number> };
-  /** Only pegasus has these, and the last two only if its {@link Setup} asks for them. */
+  /** Only pegasus has these, and the last three only if its {@link Setup} asks for them. */
   readonly admin?: Admin;
   readonly smallDisk?: SmallDisk | undefined;
+  readonly dataDisk?: FaultyDisk | undefined;
   readonly gateway?: Gateway | undefined;
   /** The server that gets the fault, and the peer that it loses in a partial partition. */
   victims(): Promise<readonly [victim: string, peer: string]>;

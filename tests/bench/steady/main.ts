@@ -9,6 +9,7 @@ import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
 import { jsonValues } from "./json_values.ts";
 import { catchUp, type PhaseResult, PHASES, runPhase } from "./phases.ts";
+import { measureRecords, READS } from "./records.ts";
 import { fill, kvrocks, VALUE_BYTES, withPegasus, type WithStore } from "./stores.ts";
 
 const STORES: Readonly<Record<string, WithStore>> = {
@@ -32,6 +33,13 @@ const USAGE: Usage = {
     "--compressible": { value: "", help: "store JSON documents instead of random bytes" },
     "--memory": { value: "N", help: "MiB for each server, including the page cache (360)" },
     "--times": { value: "M", help: "size of the data relative to that memory (10)" },
+    "--records": {
+      value: "N",
+      help:
+        `read N records of ten rows instead, with 600 MiB and rounds of 2 s; the workloads are ${
+          Object.keys(READS).join(", ")
+        }`,
+    },
     "--json": { value: "", help: "print one JSON object per result" },
   },
   exitCodes: "Exit codes: 0 measured; 1 an operation failed; 2 wrong flags; 130 interrupted.",
@@ -40,10 +48,14 @@ const USAGE: Usage = {
 const given = flagsOrExit(USAGE);
 const number = (flag: string, fallback: number) => Number(given.flags.get(flag) ?? fallback);
 const stores = namesOf(USAGE, given, "--stores", Object.keys(STORES));
-const phases = namesOf(USAGE, given, "--only", Object.keys(PHASES));
-const mebibytes = number("--memory", 360);
-const records = Math.round(number("--times", 10) * mebibytes * 1024 * 1024 / VALUE_BYTES);
-const seconds = number("--seconds", 120);
+const hasRecords = given.flags.has("--records");
+const phases = namesOf(USAGE, given, "--only", Object.keys(hasRecords ? READS : PHASES));
+const mebibytes = number("--memory", hasRecords ? 600 : 360);
+const records = number(
+  "--records",
+  Math.round(number("--times", 10) * mebibytes * 1024 * 1024 / VALUE_BYTES),
+);
+const seconds = number("--seconds", hasRecords ? 2 : 120);
 const fixedRate = number("--rate", 3000);
 const values = given.flags.has("--compressible")
   ? jsonValues(VALUE_BYTES)
@@ -74,13 +86,16 @@ function print(store: string, workload: string, result: PhaseResult): void {
 
 await buildAddonIfPossible();
 console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], records, seconds }));
-if (!isJson) {
+if (!isJson && !hasRecords) {
   const highest = ["op/s", "Catch-up, s", "CPU, µs/op", `Ratio of ${stores[0]}`, "P99, ms"];
   const fixed = [`At ${fixedRate}/s: read P50`, "Read P99", "Write P99", "CPU, µs/op"];
   printHeader(["Store", "Workload"], [...highest, ...fixed]);
 }
 try {
-  for (const name of stores) {
+  if (hasRecords) {
+    await measureRecords({ records, mebibytes, seconds, names: phases, isJson, signal });
+  }
+  for (const name of hasRecords ? [] : stores) {
     await STORES[name]!(mebibytes, async (store) => {
       await fill(store, records, signal);
       await catchUp(store, signal);

@@ -37,6 +37,8 @@ export interface PhaseResult {
   readonly catchUpSeconds: number;
   /** The servers' CPU time per operation, including the time to catch up. */
   readonly cpuUs: number;
+  /** What the servers have written per operation, to files and sockets. */
+  readonly writtenBytes: number;
   readonly p99Ms: number;
   /** At the fixed rate. A latency is absent if the workload lacks that kind of operation. */
   readonly fixed: {
@@ -97,11 +99,12 @@ export async function runPhase(
   fixedRate: number,
 ): Promise<PhaseResult> {
   const workload = PHASES[name]!;
-  const cpuBefore = cpuUs(store.pids());
+  const [cpuBefore, writtenBefore] = [cpuUs(store.pids()), writtenBytes(store)];
   const full = await runWorkload(store, workload, 0, extent, name);
   const catchUpSeconds = await catchUp(store, extent.signal);
   const rate = full.operations / (full.seconds + catchUpSeconds);
   const cpu = (cpuUs(store.pids()) - cpuBefore) / full.operations;
+  const written = (writtenBytes(store) - writtenBefore) / full.operations;
   const shorter = { ...extent, seconds: extent.seconds / 2 };
   const fixedBefore = cpuUs(store.pids());
   const paced = await runWorkload(store, workload, fixedRate, shorter, `fixed ${name}`);
@@ -113,5 +116,12 @@ export async function runPhase(
     ...reads && { readP50Ms: reads.p50 / 1000, readP99Ms: reads.p99 / 1000 },
     ...writes && { writeP99Ms: writes.p99 / 1000 },
   };
-  return { rate, catchUpSeconds, cpuUs: cpu, p99Ms: full.latency.p99 / 1000, fixed };
+  return {
+    rate,
+    catchUpSeconds,
+    cpuUs: cpu,
+    writtenBytes: written,
+    p99Ms: full.latency.p99 / 1000,
+    fixed,
+  };
 }

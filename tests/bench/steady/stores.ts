@@ -92,27 +92,47 @@ export function kvrocks(isSyncing: boolean): WithStore {
     const settings = [`rocksdb.write_options.sync ${isSyncing ? "yes" : "no"}`];
     // By default it does not compress, which is its best setting for random bytes.
     if (!(values instanceof Values)) settings.push("rocksdb.compression snappy");
-    const server = await startKvrocks("single", undefined, mebibytes, settings);
-    const limits = new MemoryLimits(mebibytes * MIB);
-    const idle: RespClient[] = [];
-    const send = async (...words: Word[]) => {
-      const client = idle.pop() ?? await RespClient.connect(server.addresses[0]!);
-      return await client.command(...words).finally(() => idle.push(client));
-    };
-    try {
-      for (const pid of server.pids) limits.take(pid);
-      await use({
-        pids: () => [...server.pids],
+    await withKvrocks(mebibytes, settings, (send, pids) =>
+      use({
+        pids,
         get: (key) => send("GET", key),
         set: (key, ttl) => send("SET", key, values.next(), ...ttl ? ["EX", String(ttl)] : []),
         setMany: (keys) => send("MSET", ...keys.flatMap((key) => [key, values.next()])),
-      });
-    } finally {
-      for (const client of idle) client.close();
-      await server.stop();
-      limits.close();
-    }
+      }));
   };
+}
+
+/** Has a connection for each outstanding command. */
+export class RespPool {
+  readonly #idle: RespClient[] = [];
+  constructor(readonly address: string) {}
+
+  readonly send = async (...words: Word[]) => {
+    const client = this.#idle.pop() ?? await RespClient.connect(this.address);
+    return await client.command(...words).finally(() => this.#idle.push(client));
+  };
+
+  [Symbol.dispose]() {
+    for (const client of this.#idle) client.close();
+  }
+}
+
+/** Runs `use` with an empty Kvrocks under a memory limit. */
+export async function withKvrocks(
+  mebibytes: number,
+  settings: readonly string[],
+  use: (send: RespPool["send"], pids: Store["pids"]) => Promise<void>,
+): Promise<void> {
+  const server = await startKvrocks("single", undefined, mebibytes, settings);
+  const limits = new MemoryLimits(mebibytes * MIB);
+  try {
+    for (const pid of server.pids) limits.take(pid);
+    using pool = new RespPool(server.addresses[0]!);
+    await use(pool.send, () => [...server.pids]);
+  } finally {
+    await server.stop();
+    limits.close();
+  }
 }
 
 /** Writes every record once, in batches. */
