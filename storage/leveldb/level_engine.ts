@@ -371,7 +371,7 @@ class LevelIterator implements EngineIterator {
           break;
         }
         const before = bytes;
-        for (const [key, stored] of page) {
+        for (const { 0: key, 1: stored } of page) {
           entries.push([key, this.#hasValues ? this.#check.open(key, stored)! : stored]);
           bytes += key.length + stored.length;
         }

@@ -171,3 +171,20 @@ Deno.test("A full level gives up the file that is cheapest to merge", BUILT, asy
   await engine.close();
   Deno.removeSync(dir, { recursive: true });
 });
+
+Deno.test("Rows that shrink under ascending keys give up their space", BUILT, async () => {
+  const dir = Deno.makeTempDirSync();
+  const engine = await openLevelEngine(dir, SMALL);
+  const flush = async (row, bytes) => {
+    await put(engine, row, bytes).then(() => engine.flush());
+    await waitFor("the compactions", () => engine.activity().backlogBytes === 0, { intervalMs: 2 });
+  };
+  for (let row = 0; row < 100; row++) {
+    await flush(row, 4e6);
+    if (row >= 30) await flush(row - 30, 10);
+  }
+  const bytes = engine.tableFiles().reduce((sum, path) => sum + Deno.statSync(path).size, 0);
+  assert(bytes < 2 * 30 * 4e6, `${bytes} bytes`);
+  await engine.close();
+  Deno.removeSync(dir, { recursive: true });
+});

@@ -14,8 +14,8 @@ import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 /** More keys than this are looked up in pieces: 256 warm rows take 0.6 ms. */
 export const POINTS_AT_ONCE = 256;
 
-/** What is to be read, and what takes it. */
-export interface PointsRequest {
+/** The replica that is read, and its caller. */
+export interface PointsScope {
   readonly engine: ReplicaEngine;
   /** Seconds since 2016. */
   readonly nowSeconds: number;
@@ -24,6 +24,10 @@ export interface PointsRequest {
   readonly caller?: Caller | undefined;
   readonly scheduler?: Scheduler | undefined;
   readonly redis?: RedisLayout | undefined;
+}
+
+/** What is to be read, and what takes it. */
+export interface PointsRequest {
   readonly count: number;
   readonly keyAt: (i: number) => Uint8Array;
   readonly rowsMax: number;
@@ -38,18 +42,18 @@ export interface PointsRequest {
  * @returns False if a living row was left out because of a bound.
  * @throws {EngineError}
  */
-export function readPoints(request: PointsRequest): boolean | Promise<boolean> {
-  if (request.count > POINTS_AT_ONCE) return readInPieces(request);
-  const walk = new Walk(request, request.engine);
+export function readPoints(scope: PointsScope, request: PointsRequest): boolean | Promise<boolean> {
+  if (request.count > POINTS_AT_ONCE) return readInPieces(scope, request);
+  const walk = new Walk(scope, request, scope.engine);
   walk.go(Infinity);
   return walk.complete;
 }
 
-async function readInPieces(request: PointsRequest): Promise<boolean> {
-  const snapshot = await snapshotOf(request.engine);
+async function readInPieces(scope: PointsScope, request: PointsRequest): Promise<boolean> {
+  const snapshot = await snapshotOf(scope.engine);
   try {
-    const walk = new Walk(request, snapshot);
-    while (!walk.go(await nextSlice(request)));
+    const walk = new Walk(scope, request, snapshot);
+    while (!walk.go(await nextSlice(scope)));
     return walk.complete;
   } finally {
     snapshot.close();
@@ -71,6 +75,7 @@ function snapshotOf(engine: ReplicaEngine): Promise<EngineSnapshot> {
 /** One request on its way through its keys. */
 class Walk {
   complete = true;
+  readonly #scope: PointsScope;
   readonly #request: PointsRequest;
   readonly #source: Pick<Engine, "get">;
   #at = 0;
@@ -78,14 +83,16 @@ class Walk {
   #bytes = 0;
   #withSortKeys: ReadonlySet<string> | undefined;
 
-  constructor(request: PointsRequest, source: Pick<Engine, "get">) {
+  constructor(scope: PointsScope, request: PointsRequest, source: Pick<Engine, "get">) {
+    this.#scope = scope;
     this.#request = request;
     this.#source = source;
   }
 
   /** Goes on until `end`, monotonic ms: a look at the clock costs 40 ns, a row 2 us. @returns Whether it has come to its end. */
   go(end: number): boolean {
-    const { count, keyAt, nowSeconds, rowsMax, bytesMax, add, now, redis } = this.#request;
+    const { count, keyAt, rowsMax, bytesMax, add } = this.#request;
+    const { nowSeconds, now, redis } = this.#scope;
     while (this.#at < count) {
       const i = this.#at++;
       const key = keyAt(i);

@@ -9,6 +9,7 @@ import {
   startsWithBytes,
   successor,
 } from "../../../src/base/bytes.ts";
+import { slab } from "../../../src/base/byte_slab.ts";
 import { Err, type ErrorCode } from "../../../src/base/errors.ts";
 import type {
   BatchGet,
@@ -146,8 +147,7 @@ export function readBatchGet(
   const rows = new RowBlock();
   return withRows(
     rows,
-    readPoints({
-      ...scope,
+    readPoints(scope, {
       count: keys.length,
       keyAt: (i) => keys[i]!,
       rowsMax: Infinity,
@@ -168,14 +168,15 @@ export function readMultiGetKeys(
 ): Answer<typeof MultiGet> | Promise<Answer<typeof MultiGet>> {
   const { hashKey, sortKeys, noValue } = request;
   if (hashKey.length > HASH_KEY_BYTES_MAX) return Err.INVALID_ARGUMENT;
+  const { rowsMax, bytesMax } = multiGetBounds(scope.limits, request);
   const rows = new RowBlock();
   return withRows(
     rows,
-    readPoints({
-      ...scope,
-      ...multiGetBounds(scope.limits, request),
+    readPoints(scope, {
+      rowsMax,
+      bytesMax,
       count: sortKeys.length,
-      keyAt: (i) => encodeKey(hashKey, sortKeys[i]!),
+      keyAt: (i) => encodeKey(hashKey, sortKeys[i]!, slab),
       add: (i, value, expireTs) => {
         const key = sortKeys[i]!;
         rows.add(key, noValue ? undefined : value, expireTs || undefined);
@@ -211,8 +212,9 @@ export async function readMultiGetRange(
   let complete = false;
   const form = formOf(scope.redis, request);
   const shows = shownRows(scope, form);
-  const iterator = scope.engine.range({ ...range, reverse, live: scope, budget: scope.budget });
-  const reader = new RangeReader(iterator, { ...scope, shows });
+  const { engine, budget, nowSeconds, endOfTurn } = scope;
+  const iterator = engine.range({ gte: range.gte, lt: range.lt, reverse, live: scope, budget });
+  const reader = new RangeReader(iterator, { shows, budget, nowSeconds, endOfTurn });
   const hasHead = request.startSortKey.length === 0 && request.startInclusive;
   const values = hasHead && !noValue ? rangeValues(scope, form) : undefined;
   try {
@@ -278,8 +280,8 @@ export async function readSortKeyCount(
   const { engine, limits, nowSeconds, now, budget } = scope;
   const takesParts = from !== undefined;
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
-  const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
-  const reader = new RangeReader(engine.range({ ...range, live: scope, budget }), {
+  const [gte, lt] = [encodeKey(hashKey, from ?? EMPTY), nextHashKey(hashKey)];
+  const reader = new RangeReader(engine.range({ gte, lt, live: scope, budget }), {
     budget,
     shows: shownRows(scope, formOf(scope.redis, { stored: false })),
     readsAhead: true,
@@ -322,14 +324,16 @@ export function matchesFilter(key: Uint8Array, filter: Filter): boolean {
 }
 
 /** The later of two lower bounds, the earlier of two upper bounds; `undefined` if nothing lies between. */
-export function narrow(low: Bound, high: Bound): RangeOptions | undefined {
+export function narrow(low: Bound, high: Bound): KeyBounds | undefined {
   const order = compareBytes(low.key, high.key);
   if (order > 0 || (order === 0 && !(low.inclusive && high.inclusive))) return undefined;
   return {
-    ...(low.inclusive ? { gte: low.key } : { gt: low.key }),
-    ...(high.inclusive ? { lte: high.key } : { lt: high.key }),
+    gte: low.inclusive ? low.key : successor(low.key),
+    lt: high.inclusive ? successor(high.key) : high.key,
   };
 }
+
+type KeyBounds = Required<Pick<RangeOptions, "gte" | "lt">>;
 
 /** One end of a range. */
 export interface Bound {
@@ -357,7 +361,7 @@ function multiGetBounds(limits: ReadLimits, request: MultiGetRequest) {
   };
 }
 
-function multiGetRange(request: MultiGetRequest): RangeOptions | undefined {
+function multiGetRange(request: MultiGetRequest): KeyBounds | undefined {
   const { hashKey, startSortKey, stopSortKey } = request;
   let low: Bound = { key: encodeKey(hashKey, startSortKey), inclusive: request.startInclusive };
   let high: Bound = stopSortKey.length === 0

@@ -4,7 +4,7 @@
 
 import { OldClients } from "./old_clients.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
-import type { Clock, Now } from "../../../src/base/clock.ts";
+import { type Clock, monoOf, type Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
@@ -234,7 +234,7 @@ class ReadDesk {
     guard.readBytes.charge(bytes);
     if (kind.watch === undefined && !isTraced) return;
     const rows = size?.rows(answer) ?? 1;
-    const end = clock.now().mono;
+    const end = monoOf(clock);
     if (isTraced) {
       traces.read(refusable(call), request, guard.envs.slowReadMs, startedAt, end, rows);
     }
@@ -372,7 +372,7 @@ function scopeOf(
     limits,
     nowSeconds,
     skipped,
-    now: () => clock.now().mono,
+    now: () => monoOf(clock),
     endOfTurn,
     scheduler: schedulerOf(clock),
     isShared,

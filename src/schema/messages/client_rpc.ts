@@ -291,7 +291,7 @@ export const MultiGet = defineRpc({
      */
     stoppedAt: optional(bytes),
   },
-  direct: { response: "generated" },
+  direct: { request: "generated", response: "generated" },
 });
 
 export const SortKeyCount = defineRpc({
@@ -313,6 +313,7 @@ export const SortKeyCount = defineRpc({
     /** The sort key from which on rows are not counted yet. */
     rest: optional(bytes),
   },
+  direct: { request: "generated", response: "generated" },
 });
 
 export const BatchGet = defineRpc({

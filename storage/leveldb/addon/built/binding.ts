@@ -22,8 +22,6 @@ export type PageRequest = [
   rowsMax: number,
   bytesMax: number,
 ];
-/** The rows of a range, in two buffers. */
-export type Page = [keys: ArrayBuffer, values: ArrayBuffer];
 
 /**
  * The caller numbers its databases and snapshots with {@link newHandle}. Arguments are copied before a call returns.
@@ -56,11 +54,13 @@ export interface Binding {
   snapshot(db: number, snapshot: number): void;
   release(snapshot: number): void;
   getAt(snapshot: number, key: Bytes): ArrayBuffer | undefined;
-  readPage(...request: [...PageRequest, restarts: boolean]): Promise<Page>;
-  /** Returns at once if the caches have the page. The result is empty if the page exceeds the budget. */
+  readPage(
+    ...request: [...PageRequest, restarts: boolean]
+  ): Promise<[keys: ArrayBuffer, values: ArrayBuffer]>;
+  /** Returns at once if the caches have the page, with `undefined` for no rows. The promised array is empty if the page exceeds the budget. */
   readShortPage(
     ...request: [...PageRequest, budgetBytes: number, rowBytes: number]
-  ): Page | Promise<Page | []>;
+  ): ArrayBuffer | undefined | Promise<[ArrayBuffer?]>;
   /** Returns the files of a snapshot as a manifest record. */
   describe(snapshot: number): ArrayBuffer;
   /** Returns doubles. */

@@ -2,6 +2,7 @@
 // which failures last. All waiting happens in promises, so it holds no thread. docs/internals/storage.md, "The built addon".
 
 import { assert } from "../../../../src/base/assert.ts";
+import { slab } from "../../../../src/base/byte_slab.ts";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { type CompactionControl, EngineError, type RangeOptions } from "../../../engine/engine.ts";
@@ -85,7 +86,7 @@ class BuiltBackend implements Backend, CompactedDatabase {
   }
 
   async getMany(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const values = await native.getMany(this.handle, keys);
+    const values = await native.getMany(this.handle, keys.map((key) => slab.copy(key)));
     return keys.map((_, i) => viewOf(values[i]));
   }
 

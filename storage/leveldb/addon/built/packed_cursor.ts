@@ -1,12 +1,13 @@
-// Reads a range of a native snapshot. Each page crosses the boundary in two buffers, of which its rows are views.
+// Reads a range of a native snapshot. Each page crosses the boundary in one or two buffers, of which its rows are views.
 
 import { assert } from "../../../../src/base/assert.ts";
+import { slab } from "../../../../src/base/byte_slab.ts";
 import { compareBytes, successor } from "../../../../src/base/bytes.ts";
 import { getU32LE } from "../../../../src/base/integers.ts";
 import { BUDGET_ROW_BYTES, type Entry, type RangeOptions } from "../../../engine/engine.ts";
 import { boundsOf } from "../../../engine/iterators.ts";
 import { type Cursor, PAGE_BYTES } from "../../backend.ts";
-import { native, type Page, type PageRequest } from "./binding.ts";
+import { native, type PageRequest } from "./binding.ts";
 
 /** The built addon's cursor. */
 export class PackedCursor implements Cursor {
@@ -25,8 +26,9 @@ export class PackedCursor implements Cursor {
     this.#snapshot = snapshot;
     this.#release = release;
     const [from, to] = boundsOf(range);
-    this.#from = new Uint8Array(from);
-    this.#to = to && new Uint8Array(to);
+    // Node-API would move a small array of its own out of the JavaScript heap, which costs more than a seek.
+    this.#from = slab.copy(from);
+    this.#to = to && slab.copy(to);
     this.#isReverse = range.reverse ?? false;
     this.#hasValues = range.values ?? true;
   }
@@ -39,15 +41,22 @@ export class PackedCursor implements Cursor {
     if (this.hasEnded) return [];
     const reading = native.readPage(...this.#request(rowsMax), this.#state === "starting");
     this.#state = "continuing";
-    return this.#unpack(await this.#await(reading));
+    const [keys, values] = await this.#await(reading);
+    return this.#unpack(new Uint8Array(keys), keys.byteLength, values, 0);
   }
 
   async shortPage(rowsMax: number, budgetBytes: number): Promise<Entry[] | undefined> {
     assert(this.#state === "starting", "A short page follows a long one, or the end");
     const result = native.readShortPage(...this.#request(rowsMax), budgetBytes, BUDGET_ROW_BYTES);
-    const page = Array.isArray(result) ? result : await this.#await(result);
-    if (page.length === 0) return undefined;
-    const rows = this.#unpack(page);
+    if (result === undefined) {
+      this.#state = "ended";
+      return [];
+    }
+    const page = result instanceof Promise ? (await this.#await(result))[0] : result;
+    if (page === undefined) return undefined;
+    const bytes = new Uint8Array(page);
+    const keysEnd = getU32LE(bytes, bytes.length - 4);
+    const rows = this.#unpack(bytes, keysEnd, page, keysEnd);
     if (!this.hasEnded) {
       this.#start = this.#isReverse ? rows.at(-1)![0] : successor(rows.at(-1)![0]);
     }
@@ -75,11 +84,11 @@ export class PackedCursor implements Cursor {
     }
   }
 
-  #unpack([keys, values]: Page): Entry[] {
-    const bytes = new Uint8Array(keys);
+  #unpack(bytes: Uint8Array, keysEnd: number, values: ArrayBuffer, valueAt: number): Entry[] {
+    const keys = bytes.buffer;
     if (bytes[0] === 1) this.#state = "ended";
     const rows: Entry[] = [];
-    for (let at = 1, valueAt = 0; at < bytes.length;) {
+    for (let at = 1; at < keysEnd;) {
       const key = new Uint8Array(keys, at + 8, getU32LE(bytes, at));
       const value = new Uint8Array(values, valueAt, getU32LE(bytes, at + 4));
       rows.push([key, value]);

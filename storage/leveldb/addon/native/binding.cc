@@ -21,6 +21,8 @@ struct Context {
   std::unordered_map<uint64_t, std::shared_ptr<Database>> databases;
   std::unordered_map<uint64_t, std::shared_ptr<Reader>> readers;
   Share share{};
+  // Reused for the pages that are read on this thread.
+  Page page;
 };
 
 std::atomic<size_t> descriptors_max{0};
@@ -169,18 +171,13 @@ napi_value Release(const Call& call) {
   return nullptr;
 }
 
-// A refused page has no buffers.
-Status Deliver(const Status& status, Page* page, Results* results) {
-  if (!status.ok()) return status.IsNotSupportedError() ? Status::OK() : status;
-  results->push_back(std::move(page->keys));
-  results->push_back(std::move(page->values));
-  return status;
-}
-
 napi_value ReadPage(const Call& call) {
   auto work = [reader = call.reader(), request = call.page(), restarts = call.Flag(7)](Results* to) {
     Page page;
-    return Deliver(reader->Read(request, restarts, &page), &page, to);
+    const Status status = reader->Read(request, restarts, &page);
+    to->push_back(std::move(page.keys));
+    to->push_back(std::move(page.values));
+    return status;
   };
   return call.Run(pools.reads, call.reader()->database.get(), std::move(work));
 }
@@ -191,15 +188,18 @@ constexpr size_t kInlineSteps = 512, kShortSteps = 4096;
 napi_value ReadShortPage(const Call& call) {
   const PageRequest request = call.page();
   const size_t bytes = call.Number(7), row_bytes = call.Number(8);
-  Page cached;
-  Results results;
-  Deliver(call.reader()->ReadShort(request, {bytes, row_bytes, kInlineSteps, 0}, &cached), &cached,
-          &results);
-  if (!results.empty()) return NewArray(call.env, results);
+  Page& cached = call.context().page;
+  cached.keys.assign(1, 0);
+  cached.values.clear();
+  if (call.reader()->ReadShort(request, {bytes, row_bytes, kInlineSteps, 0}, &cached).ok()) {
+    return cached.keys.size() == 1 ? nullptr : NewBuffer(call.env, cached.Join());
+  }
   const PageLimits limits{bytes, row_bytes, kShortSteps, bytes};
-  auto work = [reader = call.reader(), request, limits](Results* to) {
+  auto work = [reader = call.reader(), request, limits](Results* results) {
     Page page;
-    return Deliver(reader->ReadShort(request, limits, &page), &page, to);
+    const Status status = reader->ReadShort(request, limits, &page);
+    if (status.ok()) results->push_back(std::move(page.Join()));
+    return status.IsNotSupportedError() ? Status::OK() : status;
   };
   return call.Run(pools.reads, call.reader()->database.get(), std::move(work));
 }

@@ -88,6 +88,7 @@ Iterator* Database::NewIterator(const Snapshot& snapshot, ReadOptions options, R
   const InternalKey filtered = Before(hash_key);
   options.fill_cache &= point_reads_.fill_cache;
   std::vector<Iterator*> parts;
+  parts.reserve(kLevels);
   const auto add = [&](Iterator* rows) { parts.push_back(new BoundedIterator(rows, range)); };
   const auto overlaps = [&](const FileMetaData* file) {
     return file->largest.user_key().compare(keys.from) >= 0 &&

@@ -29,6 +29,14 @@ struct Page {
   // little-endian u32, and its key.
   std::string keys{'\0'};
   std::string values;
+
+  // A short page is one buffer: both parts, and then the size of the first as little-endian u32.
+  std::string& Join() {
+    const size_t size = keys.size();
+    keys.reserve(size + values.size() + 4);
+    leveldb::PutFixed32(&keys.append(values), size);
+    return keys;
+  }
 };
 
 class Reader {

@@ -150,6 +150,10 @@ class PublishedBackend implements Backend {
   }
 
   cursor({ gte, gt, lt, lte, reverse = false, values = true }: RangeOptions): Cursor {
+    // A reverse range first seeks forward from its bound, so an inclusive one saves the tombstones after its row.
+    if (reverse && lte === undefined && lt?.at(-1) === 0) {
+      [lt, lte] = [undefined, lt.subarray(0, -1)];
+    }
     const bounds = { ...gte && { gte }, ...gt && { gt }, ...lt && { lt }, ...lte && { lte } };
     const iterator = this.#snapshots.read((snapshot) =>
       this.#db.iterator({ ...bounds, snapshot, reverse, values, highWaterMarkBytes: PAGE_BYTES })

@@ -24,10 +24,7 @@ const put = (i: number, value: string, expireTs = 0): BodyOp => ({
 function read(engine: Engine, options: { count?: number; rowsMax?: number; bytesMax?: number }) {
   const rows: string[] = [];
   let ms = 0;
-  const done = readPoints({
-    engine,
-    nowSeconds: 1000,
-    now: () => ms += 0.05,
+  const done = readPoints({ engine, nowSeconds: 1000, now: () => ms += 0.05 }, {
     count: options.count ?? COUNT,
     keyAt: keyOf,
     rowsMax: options.rowsMax ?? Infinity,
