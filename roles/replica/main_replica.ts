@@ -39,6 +39,8 @@ import { asideOf, describeDisks, logSpace } from "./control/disk_report.ts";
 import { DiskAdder } from "./control/disk_adder.ts";
 import { DiskWatch } from "./control/disk_watch.ts";
 import { HealthProbes } from "./control/health_probes.ts";
+import { DISK_CHECK_MS, HungDisks } from "./control/hung_disks.ts";
+import { diskActivity } from "../../storage/leveldb/addon/level_library.ts";
 import { SyncProbe } from "./control/sync_probe.ts";
 import { serverCommands } from "./shard/remote_commands.ts";
 import { collectControl } from "./shard/replica_metrics.ts";
@@ -174,6 +176,7 @@ class ReplicaServer implements RunningReplica {
   readonly #dirs: DataDirs;
   readonly #disks: DiskWatch;
   readonly #syncProbe: SyncProbe;
+  readonly #hungDisks: HungDisks;
   readonly #shards: ShardLink[] = [];
   readonly #paces = makePaces();
   readonly #memory: SharedArrayBuffer;
@@ -204,6 +207,12 @@ class ReplicaServer implements RunningReplica {
       onRecovered: () => this.#control?.onReport({ kind: "requestConfigSync" }),
     });
     this.#syncProbe = new SyncProbe(files, dirs.plan.logDir);
+    this.#hungDisks = new HungDisks({
+      logger,
+      dirs: () => dirs.good,
+      activityOf: diskActivity,
+      probeOf: (path) => path === dirs.plan.logDir ? undefined : new SyncProbe(files, path),
+    });
     this.#memory = makeMemory(this.#shardCount);
     this.#lease = new LeaseGate(options.clock, this.#memory);
     const onEvent = logClockEvents(callbackOf(logger));
@@ -397,6 +406,7 @@ class ReplicaServer implements RunningReplica {
         return () => clearTimeout(timer);
       },
       syncDisk: logs.fsync === "none" ? undefined : () => this.#syncProbe.sync(),
+      hungDisk: () => this.#hungDisks.evidence,
       cpuMs: () => {
         const { user, system } = nodeProcess.cpuUsage();
         return (user + system) / 1000 / this.#shardCount;
@@ -433,8 +443,10 @@ class ReplicaServer implements RunningReplica {
 
   #startTicking(control: NodeDriver): void {
     const watch = this.#shardCount === 1 ? undefined : new Watch(this.#memory);
+    let ticks = 0;
     this.#stopTicking = everyBeat(TICK_MS, () => {
-      const health = watch?.look() ?? { kind: "well" };
+      if (++ticks % (DISK_CHECK_MS / TICK_MS) === 0) this.#hungDisks.check();
+      const health = watch?.look(this.#hungDisks.evidence !== undefined) ?? { kind: "well" };
       if (health.kind === "well") {
         this.#trouble = "";
         return control.tick();
@@ -536,7 +548,7 @@ class ReplicaServer implements RunningReplica {
     await first?.stopServing();
     this.#stopTicking();
     await this.#disks.stop();
-    await this.#syncProbe.close();
+    await Promise.all([this.#syncProbe.close(), this.#hungDisks.close()]);
     const closing = this.#shards.map((shard) => shard.close());
     // One that fails must not let the process end while others close their engines.
     await Promise.allSettled(closing);

@@ -32,7 +32,17 @@ export type WriteSession = Pick<WriteRequest, "session" | "sequence" | "answered
 /** What a service may tell the replication core. */
 export type ServiceEvent = Extract<
   ReplicaEvent,
-  { kind: "hold" | "release" | "holdLog" | "partReady" | "ingest" | "checkpointDue" | "damaged" }
+  {
+    kind:
+      | "hold"
+      | "release"
+      | "holdLog"
+      | "partReady"
+      | "ingest"
+      | "checkpointDue"
+      | "damaged"
+      | "readFailed";
+  }
 >;
 
 /** The token of a cut is who hears of it. */

@@ -25,6 +25,7 @@ import { startForeignRows } from "./services/maintenance/foreign_rows.ts";
 import { startAddonReport } from "./services/maintenance/addon_report.ts";
 import { startTransactions } from "./services/txn/transaction_service.ts";
 import { startEngineCaches } from "./services/maintenance/engine_caches.ts";
+import { startReadErrors } from "./services/maintenance/read_errors.ts";
 import { startScrubber } from "./services/maintenance/scrubber.ts";
 import { startSpaceReport } from "./services/maintenance/space_report.ts";
 import { startSweeper } from "./services/maintenance/sweeper.ts";
@@ -39,6 +40,7 @@ export const SERVICES: readonly StartService[] = [
   startAddonReport,
   startEngineCaches,
   startScrubber,
+  startReadErrors,
   startDuplication,
   (host) => startSweeper(host, host.find(DuplicationService).duplication, editResumer(host)),
   startCompactions,

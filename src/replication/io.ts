@@ -118,6 +118,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
   | { readonly kind: "checkpointFailed"; readonly reason: string }
   /** Something that is stored here is not what was written. Repeated as long as the replica goes on. */
   | { readonly kind: "damaged"; readonly reason: string }
+  /** A read of the engine has met an I/O error, which may pass. */
+  | { readonly kind: "readFailed" }
   /** The image asked for by fetchImage is installed, durable, and has replaced engine and log generation. */
   | {
     readonly kind: "imageInstalled";

@@ -242,6 +242,12 @@ export function onDamaged(s: ReplicaState, reason: string): void {
   continueHandOver(s);
 }
 
+/** Another member serves the rows, and this one keeps its data and rejoins from the log. Without meta, it could not leave (§13). */
+export function onReadFailed(s: ReplicaState): void {
+  const mayLeave = s.connected && !s.outage.isActive && s.damage === undefined;
+  if (mayLeave && s.status === "primary" && s.config.secondaries.length > 0) giveWay(s);
+}
+
 /** A primary leaves its group to the others. */
 function giveWay(s: ReplicaState): void {
   const primary = s.primary!;

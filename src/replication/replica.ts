@@ -62,6 +62,7 @@ import {
   onDamaged,
   onMetaContact,
   onProposal,
+  onReadFailed,
   onRemoveReplica,
   tickMembership,
   withdrawRemoval,
@@ -379,9 +380,7 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
     case "write":
       return onWrite(s, event.request);
     case "flush":
-      s.gapAsked = 0;
-      formMutations(s);
-      return flushAck(s);
+      return onFlush(s);
     case "message":
       return onMessage(s, event.message);
     case "appended":
@@ -396,6 +395,8 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       return onCheckpointed(s, event);
     case "checkpointFailed":
       return onEngineFailed(s, `Checkpoint failed: ${event.reason}`);
+    case "readFailed":
+      return onReadFailed(s);
     case "damaged":
       return onDamaged(s, event.reason);
     case "imageInstalled":
@@ -443,6 +444,12 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       s.closing = true;
       return failQueue(s, Err.INVALID_STATE);
   }
+}
+
+function onFlush(s: ReplicaState): void {
+  s.gapAsked = 0;
+  formMutations(s);
+  flushAck(s);
 }
 
 function onMessage(s: ReplicaState, message: PeerMessage): void {

@@ -3,9 +3,15 @@
 // operation that returned did all of it, and every failure is a FilesError that says which file.
 // Proven equal to its twin (tests/sim/memory_files.ts) by tests/conformance/files_suite.ts.
 
-import { withTimeout } from "../../src/base/async.ts";
+import { Semaphore, withTimeout } from "../../src/base/async.ts";
 import { messageOf } from "../../src/base/errors.ts";
-import { type FileHandle, type Files, FilesError, RAISE_FILE_LIMIT } from "../../src/base/files.ts";
+import {
+  type FileHandle,
+  type Files,
+  FilesError,
+  isDamaged,
+  RAISE_FILE_LIMIT,
+} from "../../src/base/files.ts";
 import { parentOf } from "./durable_dir.ts";
 
 const LOCK_NAME = "LOCK";
@@ -39,7 +45,7 @@ export const diskFiles: Files = {
     }
   },
 
-  readFile: (path) => attempt("read", path, () => Deno.readFileSync(path)),
+  readFile: (path) => rereading(path, () => Deno.readFileSync(path)),
 
   async writeFileAtomic(path, bytes) {
     const temporary = `${path}.tmp`;
@@ -152,6 +158,28 @@ function lockExclusively(file: Deno.FsFile): boolean {
   return true;
 }
 
+/** The runtime may have only 32 threads for all files, and a hung disk must leave some to the shared log and the other disks. */
+const SYNCS_PER_DISK = 16;
+const syncs = new Map<string, Semaphore>();
+
+/** Returns the limit that the replicas of a data directory share, if the path belongs to one. */
+function syncsOf(path: string): Semaphore | undefined {
+  const dataDir = /^.*(?=\/replicas\/\d)/.exec(path)?.[0];
+  if (dataDir === undefined) return undefined;
+  if (!syncs.has(dataDir)) syncs.set(dataDir, new Semaphore(SYNCS_PER_DISK));
+  return syncs.get(dataDir);
+}
+
+/** Recovery takes an unreadable log or manifest for a corrupt one, so a single failed request must not decide that. */
+function rereading<T>(path: string, read: () => T): T {
+  try {
+    return attempt("read", path, read);
+  } catch (error) {
+    if (!isDamaged(error)) throw error;
+    return attempt("read", path, read);
+  }
+}
+
 class DiskFile implements FileHandle {
   readonly #path: string;
   readonly #file: Deno.FsFile;
@@ -180,7 +208,7 @@ class DiskFile implements FileHandle {
   }
 
   read(bytes: Uint8Array, position: number): number {
-    try {
+    return rereading(this.#path, () => {
       this.#seek(position);
       let done = 0;
       while (done < bytes.length) {
@@ -190,9 +218,7 @@ class DiskFile implements FileHandle {
       }
       this.#cursor = position + done;
       return done;
-    } catch (error) {
-      throw toFilesError("read", this.#path, error);
-    }
+    });
   }
 
   /** Logs are written from one end to the other: of a write of 240 bytes the seek was 1.8 us of 4. */
@@ -212,7 +238,8 @@ class DiskFile implements FileHandle {
 
   async sync(): Promise<void> {
     try {
-      await this.#file.syncData();
+      const sync = (): Promise<void> => this.#file.syncData();
+      await (syncsOf(this.#path)?.run(sync) ?? sync());
     } catch (error) {
       throw toFilesError("sync", this.#path, error);
     }

@@ -435,6 +435,12 @@ export class Faults {
     const partition = this.#env.watch.anyConfig(chance)?.partition;
     const machines = this.#machines.filter(() => chance.chance(0.5));
     if (partition === undefined) return;
+    // The others meet a read error, which loses nothing.
+    for (const machine of this.#machines) {
+      if (!machines.includes(machine)) {
+        machine.process?.replica(partition)?.hear({ kind: "readFailed" });
+      }
+    }
     for (const { process } of machines) {
       const replica = process?.replica(partition);
       if (process === undefined || replica === undefined || !this.#budget.harm(replica)) continue;

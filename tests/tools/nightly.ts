@@ -14,6 +14,7 @@ const PARTS: readonly { readonly task: string; readonly isSoak?: true }[] = [
   },
   { task: "test:external --timeout 1500" },
   { task: "test:long" },
+  { task: "test tests/long/engine_sanitizers_test.ts --timeout 7200", isSoak: true },
   { task: `chaos --seed ${seed}` },
   { task: `test:redis --seed ${seed}` },
   { task: "sim:mutants" },

@@ -37,6 +37,8 @@ export interface HealthProbesOptions {
   readonly after: (ms: number, run: () => void) => () => void;
   /** Syncs a small file beside the shared log, and never rejects. Absent if writes do not wait for syncs. */
   readonly syncDisk: (() => Promise<void>) | undefined;
+  /** Returns the evidence of a hung data directory, if there is one. */
+  readonly hungDisk?: () => string | undefined;
   /** CPU time that the process has used, divided by the number of shards. */
   readonly cpuMs: () => number;
   /** The current value of `min-replica-count`. */
@@ -92,7 +94,7 @@ export class HealthProbes {
   #alertUntil = -Infinity;
   #isAlertOrdered = false;
   #round = { startedAt: 0, cpuMs: 0 };
-  #report: HealthReport;
+  #report: Omit<HealthReport, "hungDisk">;
   #isStopped = false;
 
   constructor(options: HealthProbesOptions) {
@@ -138,8 +140,13 @@ export class HealthProbes {
     this.#isStopped = true;
   }
 
-  /** The measurements of the last complete round. A heartbeat that is slightly early also completes a round. */
+  /** Returns the report for a heartbeat. A hung disk does not wait for the end of a round. */
   report(): HealthReport {
+    return { ...this.#lastRound(), hungDisk: this.#options.hungDisk?.() };
+  }
+
+  /** The measurements of the last complete round. A heartbeat that is slightly early also completes a round. */
+  #lastRound(): Omit<HealthReport, "hungDisk"> {
     const { clock, cpuMs, minMembers } = this.#options;
     const now = clock.now().mono;
     const elapsedMs = now - this.#round.startedAt;

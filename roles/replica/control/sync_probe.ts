@@ -1,4 +1,4 @@
-// A small file beside the shared log whose syncs show how fast that disk is. It is unlinked while it is open, so it never
+// A small file whose syncs show how fast its disk is. It is unlinked while it is open, so it never
 // appears in a listing or outlives the process.
 
 import { type FileHandle, type Files, FilesError } from "../../../src/base/files.ts";
@@ -13,9 +13,9 @@ export class SyncProbe {
   #file: FileHandle | undefined;
   #running: Promise<void> | undefined;
 
-  constructor(files: Files, logDir: string) {
+  constructor(files: Files, dir: string) {
     this.#files = files;
-    this.#path = `${logDir}/sync-probe`;
+    this.#path = `${dir}/sync-probe`;
   }
 
   /** Writes and syncs one sector, and never rejects: full and failing disks are detected elsewhere. One call at a time. */

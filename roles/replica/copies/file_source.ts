@@ -96,7 +96,9 @@ export class FileSource {
     }
     const length = Math.min(request.length, rate.chunkBytes);
     const data = await served.dir.read(file.name, request.offset, length).catch((error) => {
-      if (error?.code === "EIO") this.#damaged(served, `Table ${file.name}: ${messageOf(error)}`);
+      if (error?.code === "EIO") {
+        driver.engine?.unreadableFiles?.add(`${driver.store.enginePath}/${file.name}`);
+      }
       throw error;
     });
     return {

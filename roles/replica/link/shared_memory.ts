@@ -9,10 +9,12 @@ import { CopyPriority } from "../../../src/schema/copy_priority.ts";
 const LEASE_BYTES = 32;
 /** Bytes before the signs of life. */
 const HEAD_BYTES = LEASE_BYTES + CLUSTER_TIME_BYTES;
-/** Looks of the control part without a sign after which a shard counts as stuck: 5 s at 50 ms. */
-const LOOKS_STUCK = 100;
+/** Looks of the control part without a sign after which a shard counts as stuck: 5 s at 100 ms. */
+const LOOKS_STUCK = 50;
 /** And after which it is given up: 60 s. What holds a thread for so long does not end. */
-const LOOKS_LOST = 1200;
+const LOOKS_LOST = 600;
+/** While a disk hangs, a shard that is silent for 1 s is blocked on it, and cannot hand its partitions over. */
+const LOOKS_BLOCKED = 10;
 
 /** Memory for so many shards; without shards of other threads it need not be shared. */
 export function makeMemory(shardCount: number): SharedArrayBuffer {
@@ -83,7 +85,7 @@ export class Watch {
   }
 
   /** Called at every tick of the control part. */
-  look(): Health {
+  look(isDiskHung: boolean = false): Health {
     let worst = -1;
     for (let shard = 0; shard < this.#seen.length; shard++) {
       const now = Atomics.load(this.#beats, shard);
@@ -92,7 +94,7 @@ export class Watch {
       if (worst < 0 || this.#silent[shard]! > this.#silent[worst]!) worst = shard;
     }
     const looks = this.#silent[worst] ?? 0;
-    if (looks < LOOKS_STUCK) return WELL;
+    if (looks < (isDiskHung ? LOOKS_BLOCKED : LOOKS_STUCK)) return WELL;
     return { kind: looks < LOOKS_LOST ? "stuck" : "lost", shard: worst };
   }
 }

@@ -39,7 +39,11 @@ import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { raiseEvaluationLimits } from "../../server/evaluation_limits.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
-import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
+import {
+  GenerationSource,
+  replicasDir,
+  sharedLogDir,
+} from "../../../storage/replicas/replica_dir.ts";
 import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
 import { atEndOfTurn, turnsAreFast } from "../../../src/runtime/event_loop.ts";
 import { openKerberos } from "../../process/kerberos.ts";
@@ -239,6 +243,8 @@ export class Shard implements ShardLink {
     const settings = this.#plan.settings.engine;
     const batchMs = batchMsOf(this.#engines++);
     const room = this.#room.of(dir);
+    const disk = this.#places.paths.find((path) => dir.startsWith(`${replicasDir(path)}/`));
+    const unreadableFiles = new Set<string>();
     const open = (state: EngineState): Promise<ClosableDatabase> =>
       openLevelEngine(dir, {
         ...settings,
@@ -247,6 +253,8 @@ export class Shard implements ShardLink {
           settings,
           diskSpaceOf(dir).totalBytes,
         ),
+        disk,
+        unreadableFiles,
         isInUse: state !== "stored",
         createIfMissing: state === "new",
       });
@@ -265,7 +273,13 @@ export class Shard implements ShardLink {
     const written = (rows: number, ms: number): void => this.#metrics?.applied(rows, ms);
     const memory = threadMemory.accounts.write_behind;
     const retryRoom = roomForRetry(room, () => this.#bytesToReopen(dir), this.#around.clock);
-    return new WriteBehindEngine(engine, { written, batchMs, room: retryRoom, memory });
+    return new WriteBehindEngine(engine, {
+      written,
+      batchMs,
+      room: retryRoom,
+      memory,
+      unreadableFiles,
+    });
   }
 
   /** The number of replicas that are stored, or were found at the start. */

@@ -10,6 +10,7 @@ import { listNames } from "../../../src/base/name_list.ts";
 import type { ReplicaEvent } from "../../../src/replication/io.ts";
 import type { ReplicaReport, TableInfo } from "../../../src/schema/types.ts";
 import { EngineError, isShortOfRoom } from "../../../storage/engine/engine.ts";
+import { isDeviceError } from "../../../storage/leveldb/level_errors.ts";
 import type { RecoveredReplica } from "../../../storage/replicas/recover_shard.ts";
 import { isUnusable, type StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
 import type { Fate, ReplicaDriver } from "../driver/replica_driver.ts";
@@ -284,7 +285,13 @@ export class ShardReplicas {
     this.#opening.delete(partition);
     logger.error("Cannot open a replica", { ...nameOf(partition), error: String(error) });
     const closed = this.#closed.get(partition);
-    if (closed !== undefined && isUnusable(error)) {
+    // Only the periodic attempts count, so that a short outage of the disk costs no copy.
+    const hasDeviceFailed = isDeviceError(error);
+    if (hasDeviceFailed && !this.#retrying.has(partition)) {
+      this.ioFailures.blame(partition, this.#options.now());
+    }
+    const isReplaced = hasDeviceFailed && event.kind === "message" && this.keepsFailing(partition);
+    if (closed !== undefined && (isReplaced || isUnusable(error))) {
       if (event.kind === "message") {
         // The word of a primary to a learner, which may begin with nothing: the others have everything.
         const again = () => this.open(partition, closed.table, event);

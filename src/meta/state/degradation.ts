@@ -95,6 +95,8 @@ interface Server {
   /** Those of them in which its disk was stalled. */
   stalled: number;
   cause: "disk" | "cpu";
+  /** The evidence of the last slow round, if that was a hung disk. */
+  hungDisk?: string | undefined;
   /** The measurement and the peers' median in the last slow round. */
   ownMs: number;
   peersMs: number;
@@ -271,8 +273,17 @@ function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: R
   const peersSync = medianOfOthers(servers.map(({ report }) => report.syncMs));
   const peersLag = medianOfOthers(servers.map(({ report }) => report.lagMs));
   const peersCpu = medianOfOthers(servers.map(({ report }) => report.cpuPercent));
+  const hungCount = servers.filter(({ report }) => report.hungDisk !== undefined).length;
   for (const server of servers) {
-    const { syncMs, lagMs, cpuPercent } = server.report;
+    const { syncMs, lagMs, cpuPercent, hungDisk } = server.report;
+    // If the disks of most servers hang, they share their storage, and no exclusion would help.
+    if (hungDisk !== undefined && hungCount < servers.length / 2) {
+      server.stalled |= 1;
+      server.slow |= 1;
+      server.cause = "disk";
+      server.hungDisk = hungDisk;
+      continue;
+    }
     // A hot partition, a compaction or a bulk load costs CPU time, whereas a starved server gets no more than its peers.
     const isBusy = cpuPercent >= 1.5 * peersCpu(cpuPercent) + 2 || hasBulkWork(server.node);
     const diskFloorMs = isBusy ? BUSY_DISK_FACTOR * floorMs : floorMs;
@@ -290,6 +301,7 @@ function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: R
 function markSlow(server: Server, cause: Server["cause"], ownMs: number, peersMs: number): void {
   server.slow |= 1;
   server.cause = cause;
+  server.hungDisk = undefined;
   server.ownMs = ownMs;
   server.peersMs = peersMs;
 }
@@ -319,13 +331,14 @@ function worseOf(a: Finding, b: Finding): Finding {
   return LEVELS.indexOf(b.level) > LEVELS.indexOf(a.level) ? b : a;
 }
 
-function localFinding({ slow, cause, ownMs, peersMs }: Server): Finding {
-  const rounds = countOf(slow);
+function localFinding({ slow, cause, ownMs, peersMs, hungDisk }: Server): Finding {
+  // The server has already watched a hung disk for long enough.
+  const rounds = hungDisk !== undefined && slow % 2 === 1 ? WINDOW_ROUNDS : countOf(slow);
   const level = levelOf(rounds);
   if (level === "healthy") return HEALTHY;
   const what = cause === "disk" ? "a disk sync takes" : "its event loop lags by";
-  const evidence = `${what} ${ownMs} ms, against ${peersMs} ms on its peers ` +
-    `(slow in ${rounds} of the last ${WINDOW_ROUNDS} rounds)`;
+  const evidence = hungDisk ?? `${what} ${ownMs} ms, against ${peersMs} ms on its peers ` +
+      `(slow in ${rounds} of the last ${WINDOW_ROUNDS} rounds)`;
   return { level, cause, evidence, score: rounds };
 }
 

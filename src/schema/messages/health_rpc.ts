@@ -6,6 +6,7 @@ import {
   choice,
   list,
   type Of,
+  optional,
   str,
   struct,
   u16,
@@ -55,6 +56,8 @@ export const healthReport = struct({
     PROBED_PEERS_MAX,
   ),
   space: withDefault(diskSpaceLevel, "ample"),
+  /** Names a data directory whose reads or syncs do not return, for people. */
+  hungDisk: optional(str),
 });
 export type HealthReport = Of<typeof healthReport>;
 

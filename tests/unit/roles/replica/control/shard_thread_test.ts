@@ -99,10 +99,10 @@ Deno.test("Watch finds the thread that stands still, and sees it come back", () 
     return watch.look();
   };
   for (let i = 0; i < 200; i++) assert.equal(look([0, 1, 2]).kind, "well");
-  for (let i = 0; i < 99; i++) assert.equal(look([0, 2]).kind, "well");
+  for (let i = 0; i < 49; i++) assert.equal(look([0, 2]).kind, "well");
   assert.deepEqual(look([0, 2]), { kind: "stuck", shard: 1 });
   assert.equal(look([0, 1, 2]).kind, "well");
-  for (let i = 0; i < 1199; i++) assert.notEqual(look([1, 2]).kind, "lost");
+  for (let i = 0; i < 599; i++) assert.notEqual(look([1, 2]).kind, "lost");
   assert.deepEqual(look([1, 2]), { kind: "lost", shard: 0 });
 });
 

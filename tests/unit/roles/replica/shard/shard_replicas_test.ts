@@ -401,3 +401,19 @@ for (const kind of ["io", "noSpace"]) {
     assert.deepEqual([replicas.drivers.has(partition), shard.aside], [true, []]);
   });
 }
+
+Deno.test("A database that cannot be read is replaced only after several periodic attempts", async () => {
+  const { world, opened, attempt } = await afterIoError();
+  world.reopen = () =>
+    Promise.reject(new EngineError("io", "Unreadable", { cause: { code: "EIO" } }));
+  const invite = async () => {
+    world.replicas.open(world.partition, undefined, { kind: "message" });
+    for (let i = 0; i < 3; i++) await turn();
+  };
+  await attempt("repaired");
+  for (let i = 0; i < 5; i++) await invite();
+  for (let i = 0; i < 3; i++) await world.retry();
+  assert.deepEqual([opened, world.aside], [[], []]);
+  await invite();
+  assert.deepEqual([opened, world.aside], [["created"], ["err"]]);
+});
