@@ -108,8 +108,12 @@ export async function compile(
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
   addon ??= await addonFor(target);
-  const compiler = [Deno.execPath(), ...compilerArgs(root, target, part, addon)];
-  await withCommit(root, () => run(compiler, { cwd: root, env }, (said) => explain(said, target)));
+  // The arguments list the files to include, among them the one that records the commit.
+  const compiler = (): string[] => [Deno.execPath(), ...compilerArgs(root, target, part, addon)];
+  await withCommit(
+    root,
+    () => run(compiler(), { cwd: root, env }, (said) => explain(said, target)),
+  );
   if (target === Deno.build.target) {
     await run([part, "--version"], {}, () => "The executable does not start:");
   }

@@ -51,6 +51,8 @@ async function build(
     cwd: ROOT,
   });
   assert.equal(copied.code, 0, copied.err);
+  Deno.mkdirSync(`${dir}/.git`);
+  Deno.writeTextFileSync(`${dir}/.git/HEAD`, "0123abcd".repeat(5));
   const installed = await run([Deno.execPath(), "install", "--quiet", "--frozen"], {
     cwd: dir,
     env,
@@ -138,7 +140,7 @@ async function useCluster(
     assert.equal(code, 0, `${args.join(" ")}: ${out}${err}`);
     return out;
   };
-  assert.match(await done("--version"), /^pegasus \d+\.\d+\.\d+ /);
+  assert.match(await done("--version"), /^pegasus \d+\.\d+\.\d+ .*commit 0123abcd/);
   assert.match(await done("spark", "adapter"), /^class PegasusDataSource/m);
   const started = await done(...[
     "onebox",
