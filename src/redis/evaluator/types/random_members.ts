@@ -38,10 +38,6 @@ export const ROWS_PER_DRAW = TREE_SHAPE.leafRows / 4;
 const INDEXED_DRAWS_MAX = 256;
 /** A script or transaction that needs more takes this many runs of neighbors. */
 const RUNS = 64;
-/** SPOP takes more members than this from windows, because each independent draw loads a range, which costs ten removals. */
-const INDEPENDENT_POPS_MAX = 16;
-/** It does so if it takes at most one member in this many. A pass over the set is cheaper otherwise. */
-const WINDOWED_SHARE = 16;
 /** The memory for the rows that one command reads or shuffles, and what each takes besides its key and value. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 const ROW_BYTES = 100;
@@ -80,34 +76,6 @@ function ranksInRuns(random: Prng, length: number, count: number): number[] {
     .map((i) => (start + i + gaps[Math.floor(i * RUNS / total)]!) % length);
 }
 
-function windowCount(count: number): number {
-  return Math.max(INDEPENDENT_POPS_MAX, Math.ceil(2 * Math.sqrt(count)));
-}
-
-/**
- * Different ranks in random order. The ranks are divided into equal parts, and each part contributes its share from one random
- * window. The parts are rotated by a random rank, so every rank has the same chance.
- */
-function ranksInWindows(random: Prng, length: number, count: number): number[] {
-  const windows = windowCount(count);
-  const rotation = random.below(length);
-  const ranks = Array.from({ length: windows }, (_, i) => {
-    const before = (total: number, part: number): number => Math.floor(total * part / windows);
-    const share = before(count, i + 1) - before(count, i);
-    const partLength = before(length, i + 1) - before(length, i);
-    const width = Math.min(partLength, Math.max(ROWS_PER_DRAW, 2 * share));
-    const start = rotation + before(length, i) + random.below(partLength - width + 1);
-    return randomRanks(random, width, share).map((offset) => (start + offset) % length);
-  }).flat();
-  return randomRanks(random, count, count).map((i) => ranks[i]!);
-}
-
-function popsFromWindows(from: Collection, count: number): boolean {
-  const windows = windowCount(count);
-  return count > INDEPENDENT_POPS_MAX && count * WINDOWED_SHARE <= from.size &&
-    windows <= INDEXED_DRAWS_MAX && fitsInMemory(from, windows * TREE_SHAPE.leafRows);
-}
-
 function drawFrom(random: Prng, rows: RankedRows, count: number): readonly Row[] {
   if (count >= rows.length) return rows.slice(0);
   return randomRanks(random, rows.length, count).map((rank) => rows.slice(rank, rank + 1)[0]!);
@@ -128,10 +96,6 @@ export function draw(from: Collection, count: number, isRead = false): readonly 
   if (members > COUNTED_MAX && wanted < members) {
     const isCountable = (): boolean => members <= BASE_LIMITS.rows && fitsInMemory(from, members);
     if (mayIndex(context, head!) || hasIndex(from)) {
-      if (!isRead && popsFromWindows(from, count)) {
-        const rows = new Ranks(from.key, head!).rowsAt(ranksInWindows(random, members, count));
-        if (rows.length === count || context.lacksRows()) return rows;
-      }
       const isFew = wanted === 1 ||
         (wanted <= INDEXED_DRAWS_MAX && fitsInMemory(from, wanted * ROWS_PER_DRAW));
       const rows = isFew || !isCountable() ? drawByIndex(random, from, count, isFew) : undefined;

@@ -162,19 +162,22 @@ Deno.test("Draws from more members than one command may count are uniform", () =
   assert.equal(context.stored("k").repairableProblem, undefined);
 });
 
-Deno.test("SPOP of a batch reads fewer rows than independent draws, and favors no member", () => {
+Deno.test("SPOP of a batch draws independently, and favors no member", () => {
   const context = indexed("set");
-  context.call("srandmember", "k", 250);
-  const independent = context.cost.rows;
+  const ranks = new Map(NAMES.toSorted().map((name, rank) => [name, rank]));
+  let neighbors = 0;
   const counts = new Map(NAMES.map((name) => [name, 0]));
   const firsts = Array(10).fill(0);
   for (let i = 0; i < 200; i++) {
     const popped = context.call("spop", "k", 250);
-    assert.ok(context.cost.rows < independent, `${context.cost.rows} of ${independent} rows`);
+    const drawn = new Set(popped.map((name) => ranks.get(name)));
+    neighbors += [...drawn].filter((rank) => drawn.has(rank + 1)).length;
     assert.equal(context.call("sadd", "k", popped), 250);
     for (const name of popped) counts.set(name, counts.get(name) + 1);
     firsts[Math.floor(10 * NAMES.indexOf(popped[0]) / NAMES.length)]++;
   }
+  const expected = 200 * 250 * 249 / NAMES.length;
+  assert.ok(Math.abs(neighbors / expected - 1) < 0.2, `${neighbors} pairs of neighbors`);
   const chiSquared = (all, mean) => all.reduce((sum, n) => sum + (n - mean) ** 2 / mean, 0);
   assert.ok(chiSquared(firsts, 20) < 45, String(firsts));
   assert.ok(chiSquared([...counts.values()], 200 * 250 / NAMES.length) < 1.15 * NAMES.length);
