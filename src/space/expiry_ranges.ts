@@ -26,12 +26,19 @@ export interface ScanResult {
   readonly removedBytes: number;
 }
 
+/** Rows whose expiry times are close together. Their bytes are taken to come due evenly from `first` to `last`. */
+interface Bucket {
+  first: number;
+  last: number;
+  bytes: number;
+}
+
 interface Range {
   start: string;
   /** Size at the last scan. */
   bytes: number;
-  /** Bytes that are not due yet, by expiry time. */
-  readonly later: Map<number, number>;
+  /** Bytes that are not due yet, by the end of their bucket's interval. */
+  readonly later: Map<number, Bucket>;
   nextAt: number;
   dueBytes: number;
   /** Seconds since 2016; Infinity if nothing is due. */
@@ -56,8 +63,10 @@ const URGENT_BYTES_MIN = 64 * 1024;
 /** Neighbouring ranges are merged up to this size, and beyond it when there are too many. */
 const RANGE_BYTES = 2 * 1024 * 1024;
 const RANGES_MAX = 64;
-/** Expiry times are rounded up by at most this fraction of the remaining TTL. */
+/** A bucket spans at most this fraction of the remaining TTL, which bounds the number of buckets. */
 const ROUNDING = 1 / 8;
+/** Within a bucket, expiry times are rounded up by at most this many seconds. */
+const ROUNDING_SECONDS_MAX = 4096;
 
 /** See the file comment. All times are seconds since 2016. */
 export class ExpiryRanges {
@@ -171,8 +180,8 @@ export class ExpiryRanges {
 
   #count(range: Range, { at, bytes }: ExpiringRow, now: number): void {
     const step = 2 ** Math.floor(Math.log2(Math.max(1, (at - now) * ROUNDING)));
-    const rounded = Math.max(now, Math.ceil(at / step) * step);
-    range.later.set(rounded, (range.later.get(rounded) ?? 0) + bytes);
+    const rounded = Math.max(now, roundUp(at, Math.min(step, ROUNDING_SECONDS_MAX)));
+    addBucket(range, roundUp(rounded, step), { first: rounded, last: rounded, bytes });
     range.nextAt = Math.min(range.nextAt, rounded);
     this.#nextAt = Math.min(this.#nextAt, rounded);
   }
@@ -202,10 +211,31 @@ export class ExpiryRanges {
     first.dueBytes += second.dueBytes;
     first.dueSince = Math.min(first.dueSince, second.dueSince);
     first.nextAt = Math.min(first.nextAt, second.nextAt);
-    for (const [time, bytes] of second.later) {
-      first.later.set(time, (first.later.get(time) ?? 0) + bytes);
-    }
+    for (const [end, bucket] of second.later) addBucket(first, end, bucket);
   }
+}
+
+function roundUp(time: number, step: number): number {
+  return Math.ceil(time / step) * step;
+}
+
+function addBucket({ later }: Range, end: number, added: Bucket): void {
+  const bucket = later.get(end);
+  if (bucket === undefined) return void later.set(end, added);
+  bucket.first = Math.min(bucket.first, added.first);
+  bucket.last = Math.max(bucket.last, added.last);
+  bucket.bytes += added.bytes;
+}
+
+/** Removes the bytes that are due from a bucket, and returns their number. */
+function takeDue(bucket: Bucket, now: number): number {
+  const { first, last, bytes } = bucket;
+  if (now < first) return 0;
+  const share = (now - first + ROUNDING_SECONDS_MAX) / (last - first + ROUNDING_SECONDS_MAX);
+  const due = Math.ceil(bytes * Math.min(1, share));
+  bucket.first = Math.min(last, now + ROUNDING_SECONDS_MAX);
+  bucket.bytes -= due;
+  return due;
 }
 
 function emptyRange(start: string): Range {
@@ -230,12 +260,10 @@ function advance(range: Range, now: number): void {
   if (range.nextAt <= now) {
     range.dueSince = Math.min(range.dueSince, now);
     range.nextAt = Infinity;
-    for (const [time, bytes] of range.later) {
-      if (time > now) range.nextAt = Math.min(range.nextAt, time);
-      else {
-        range.dueBytes += bytes;
-        range.later.delete(time);
-      }
+    for (const [end, bucket] of range.later) {
+      range.dueBytes += takeDue(bucket, now);
+      if (bucket.last <= now) range.later.delete(end);
+      else range.nextAt = Math.min(range.nextAt, bucket.first);
     }
   }
   range.urgentSince = kindOf(range) === "urgent" ? Math.min(range.urgentSince, now) : Infinity;
