@@ -27,6 +27,9 @@ const TOLD: ReadonlySet<number> = new Set([Err.PROTOCOL_VERSION, Err.BUSY, Err.U
 /** With so many calls in flight the next one may wait for others to share its socket write. */
 const CALLS_BUSY = 4;
 
+/** An address without a connection is forgotten after this long without a call, ms. */
+const UNUSED_MS = 600_000;
+
 /** A frame that waits for a connection; a message if it has no call. */
 interface Waiting {
   readonly rpc: AnyRpc;
@@ -144,6 +147,13 @@ export class ClientPeer implements ConnectionUser {
       this.#waitingBytes += bytes.length;
       if (current === undefined && this.#cancelDial === undefined) this.#dial(now);
     }
+  }
+
+  /** Whether nothing is connected or waiting, and nothing has been sent for a long time, as after a server's removal. */
+  isUnused(now: number): boolean {
+    return now - this.#usedAt >= UNUSED_MS && this.#current === undefined &&
+      this.#cancelDial === undefined &&
+      this.#retired.size === 0 && this.#waiting.length === 0 && !this.#isWanted;
   }
 
   /** Looks at the clock: deadlines, the attempt to connect, the next attempt. */

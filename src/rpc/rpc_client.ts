@@ -141,6 +141,8 @@ export class TcpRpcClient implements RpcClient {
         closed.then(() => this.#wires.delete(closed));
       },
     });
+    const now = this.#context.timers.now();
+    for (const [known, one] of this.#peers) if (one.isUnused(now)) this.disconnect(known);
     this.#peers.set(address, peer);
     this.#stopTicks ??= this.#context.timers.every(TICK_MS, (unreadMs) => this.#tick(unreadMs));
     return peer;

@@ -380,3 +380,21 @@ Deno.test("RpcClient disconnect() loses calls in flight and dials again on deman
     client.disconnect("127.0.0.1:1");
   });
 });
+
+Deno.test("A client forgets the addresses that have long been unreachable and unused", async () => {
+  const timers = new ManualTimers();
+  const client = new TcpRpcClient({
+    ...optionsOf(CLIENT),
+    timers,
+    dialMap: { get: (address) => (dialed.push(address), gone) },
+  });
+  const dialed: string[] = [];
+  const [server, gone] = await startServer("127.0.0.1:0");
+  await server.close(0);
+  const call = (address: string) => codeOf(client.call(address, Echo, { body }, 1000));
+  for (const address of ["a:1", "b:1", "a:1"]) await call(address);
+  timers.advance(600_000);
+  for (const address of ["c:1", "a:1"]) await call(address);
+  await client.close();
+  assert.deepEqual(dialed, ["a:1", "b:1", "c:1", "a:1"]);
+});
