@@ -118,6 +118,18 @@ export function absentColumns(
   );
 }
 
+/** The error for a record without a key column, which skipping other columns cannot fix. */
+export function absentKey(names: readonly string[]): Error | undefined {
+  if (names.includes("hash_key") || names.includes(`hash_key${BASE64}`)) return undefined;
+  const others = names.filter((name) => name !== "" && name !== NO_FIELD && !KNOWN.has(name));
+  if (others.length === 0) return undefined;
+  const listed = others.slice(0, 20).map((name) => JSON.stringify(name)).join(", ");
+  return new Error(
+    `There is no "hash_key" among ${listed}: name the key column with --key NAME, ` +
+      "or map the columns with --columns NAME=hash_key,NAME=value",
+  );
+}
+
 /** Whether two names are the same column. */
 export function isSameName(one: string, other: string): boolean {
   return one === other || plain(one) === plain(other);
@@ -152,7 +164,7 @@ export function rowsOf(
         throw new Error(`There are more fields than the ${names.length} named columns`);
       }
       const others = names.filter((one) => one !== "" && one !== NO_FIELD && !isKnown(one));
-      throw absentColumns(names, options) ??
+      throw absentColumns(names, options) ?? absentKey(names) ??
         uselessColumns((name === "" ? [name, ...others] : others).map(strange));
     }
     const isBase64 = name.endsWith(BASE64);

@@ -213,7 +213,8 @@ const { rawJSON, isRawJSON } = JSON as unknown as {
 
 /** Whether a value is stored as its JSON: an array, or an object that does not stand for bytes. */
 function isNested(value: unknown): boolean {
-  return typeof value === "object" && value !== null && !isRawJSON(value) && !("base64" in value);
+  if (typeof value !== "object" || value === null || isRawJSON(value)) return false;
+  return !("base64" in value) || Object.keys(value).length > 1;
 }
 
 function cellOf(name: string, value: unknown): Cell {

@@ -13,6 +13,7 @@ import { messageOf } from "../../src/base/errors.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import {
   absentColumns,
+  absentKey,
   type Cell,
   fieldNamed,
   type FieldOptions,
@@ -253,7 +254,8 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
   for (const [name, value] of given) add({ name, type: "BYTE_ARRAY" }, () => value, true);
   if (useless.length > 0) {
     const names = [...stored.map(({ name }) => name), ...given.map(([name]) => name)];
-    throw absentColumns(names.map((name) => fieldNamed(name, options)), options) ??
+    const fields = names.map((name) => fieldNamed(name, options));
+    throw absentColumns(fields, options) ?? (key === undefined ? absentKey(fields) : undefined) ??
       uselessColumns(useless);
   }
   const has = (wanted: string) => columns.some(({ field }) => isSameName(field, wanted));

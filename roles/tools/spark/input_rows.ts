@@ -103,9 +103,15 @@ function keyOf(column: Column, valueOf: ValueOf): Uint8Array {
   return key;
 }
 
-/** Limits a timestamp to what a row can store: 1970-01-01 has passed, and 9999-12-31 becomes a day in 2152. */
+/** Limits a timestamp to what a row can store: 9999-12-31 becomes a day in 2152. */
 function expirySeconds(us: number): number {
-  return Math.min(Math.max(1, Math.ceil(us / 1e6)), EPOCH_2016_SECONDS + EXPIRE_TS_MAX);
+  const seconds = Math.ceil(us / 1e6);
+  if (seconds === 0) {
+    throw new Error(
+      "The expiry time 1970-01-01T00:00:00Z is ambiguous: use null for no expiry, or a later past time to delete the row",
+    );
+  }
+  return Math.min(Math.max(1, seconds), EPOCH_2016_SECONDS + EXPIRE_TS_MAX);
 }
 
 /** A number as text. @param scale Converts the microseconds of a timestamp */

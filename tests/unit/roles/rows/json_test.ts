@@ -79,3 +79,15 @@ Deno.test("A nested value is stored as its JSON with every digit, but cannot be 
   assert.throws(() => jsonFields('{"hashKey":[],"value":"v"}'), /cannot be a key/);
   assert.throws(() => jsonFields('{"id":{}}', { key: "id" }), /cannot be a key/);
 });
+
+Deno.test("Only an object whose sole member is base64 stands for bytes", () => {
+  const photo = '{"name":"a.png","base64":"aGk="}';
+  const { cells } = jsonFields(`{"id":1,"photo":${photo},"raw":{"base64":"aGk="}}`, { key: "id" });
+  assert.deepEqual([cells[1], [...cells[2]]], [photo, [104, 105]]);
+  assert.throws(() => jsonFields(`{"hash_key":${photo},"value":""}`), /cannot be a key/);
+});
+
+Deno.test("Records without a key column get the advice to name one", async () => {
+  const [[, problem]] = await readAll('{"id":1,"name":"Ada"}');
+  assert.match(problem, /"id", "name": name the key column with --key/);
+});

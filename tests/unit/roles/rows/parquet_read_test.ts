@@ -89,8 +89,7 @@ Deno.test("ends are moments, and seconds only where their name says since when",
 
 Deno.test("columns that mean nothing are refused by name, renamed ones are read, a key column makes cells", async () => {
   const [users, names] = [{ ...KEYS, name: "userId" }, { ...VALUES, name: "name" }];
-  const other =
-    /^Error: "userId", "name" are not among the row fields .*; --ignore_columns "userId,name" skips them$/;
+  const other = /^Error: There is no "hash_key" among "userId", "name": .*--key NAME.*--columns/;
   await assert.rejects(read(fileOf(users, names)), other);
   const renamed = new Map([["userId", "hash_key"], ["name", "value"]]);
   assert.deepEqual(await read(fileOf(users, names), { renamed }), ["a||1", "b||2"]);

@@ -226,3 +226,15 @@ Deno.test("a read that finds no column fails if the cause is evident, and otherw
   }
   assert.match(warnings.join("\n"), /^.*stored as "age".*\n.*names such as "age".*$/);
 });
+
+Deno.test("the expiry timestamp 0 is refused, because it could mean no expiry or a deletion", () => {
+  const write = (type, expiry) =>
+    store(schemaOf(`id int, age int, until ${type}`), { key: "id", expiryColumn: "until" }, [[
+      1,
+      36,
+      expiry,
+    ]]);
+  assert.throws(() => write("timestamp", 0n), /ambiguous: use null/);
+  for (const expiry of [null, 1_000_000n]) assert.equal(write("timestamp", expiry).length, 1);
+  assert.equal(write("bigint", 0n).length, 1);
+});
