@@ -50,6 +50,12 @@ export function warningsOf(words: readonly Word[]): string[] {
         "and other text in double quotes, with \\\\ for a backslash",
     );
   }
+  if (words.some((word) => word.doubt === "apostrophe")) {
+    warnings.push(
+      "a quote inside a word made everything up to the next one a single argument, including any commands. " +
+        `Write an apostrophe as in "O'Brien" or O\\'Brien`,
+    );
+  }
   const option = redisSetOption(words);
   if (option !== undefined && option === option.toUpperCase()) {
     warnings.push(

@@ -5,6 +5,7 @@ import { createInterface, type Interface } from "node:readline";
 import process from "node:process";
 import { environment, expandHome, isFolder } from "./io.ts";
 import { complete, type KnownNames } from "./complete.ts";
+import { History } from "./history.ts";
 import { clearLine, searchHistory } from "./history_search.ts";
 import type { Screen } from "./pager.ts";
 import { COMMANDS } from "./commands/all.ts";
@@ -14,7 +15,6 @@ import { sleep } from "../../src/base/async.ts";
 import { counted } from "../../src/base/format.ts";
 import { suspendJob } from "../process/job_control.ts";
 
-const HISTORY_LINES_MAX = 1000;
 /** A paste has ended when no input has arrived for this long. */
 const PASTE_GAP_MS = 200;
 
@@ -23,18 +23,15 @@ const screen = process.stdout.isTTY ? process.stdout : process.stderr;
 
 /** Reads and runs lines until exit or Ctrl-D. */
 export async function runPrompt(runner: Runner): Promise<void> {
-  const historyFile = historyPath();
   // Completion may come late; a cluster that does not answer must not hold the prompt back.
   let names: Omit<KnownNames, "clusters"> = { tables: [], nodes: [] };
   const learnNames = () => void runner.names().then((found) => names = found);
   learnNames();
-  const history = readHistory(historyFile);
+  const history = new History();
   const editor = createInterface({
     input: process.stdin,
     output: screen,
-    history,
-    historySize: HISTORY_LINES_MAX,
-    removeHistoryDuplicates: true,
+    ...history.options,
     completer: (line: string): [string[], string] => {
       const { candidates, word } = complete(line, COMMANDS, {
         ...names,
@@ -47,27 +44,25 @@ export async function runPrompt(runner: Runner): Promise<void> {
   const typed = new TypedLines(editor);
   runner.ask = (question) => typed.next(question);
   runner.askSecret = (question) => typed.secret(question);
-  searchHistory(process.stdin, editor, history);
+  searchHistory(process.stdin, editor, history.options.history);
   runner.isInteractive = true;
   runner.screen = readerScreen();
   runner.state.usesPager ??= wantsPager();
   editor.on("SIGINT", () => {
     if (typed.statement !== "") runner.failTransaction();
+    history.add(typed.statement);
     typed.forget();
     editor.setPrompt(promptText(runner));
     if (runner.isRunning) runner.interrupt();
     else dropLine(editor);
   });
   editor.on("SIGTSTP", () => suspend(editor, typed));
-  editor.on("history", (lines: string[]) => {
-    // Taken out of the list that the editor keeps.
-    if (typed.isSecret) lines.shift();
-    else if (lines.length > 0) rememberLine(historyFile, lines[0]!);
-  });
+  editor.on("history", (lines: string[]) => history.show(lines));
   try {
     for (;;) {
       const line = await nextStatement(runner, typed);
       if (line === undefined) break;
+      history.add(line);
       await runner.run(line, false);
       if (runner.state.isLeaving) break;
       if (runner.hasStopped) await typed.dropPasted();
@@ -197,7 +192,8 @@ class TypedLines {
     }
     if (!this.#isClosed) {
       this.#editor.setPrompt(prompt);
-      this.#editor.prompt();
+      // Text that was pasted or typed ahead keeps its cursor.
+      this.#editor.prompt(true);
     }
     while (this.#waiting.length === 0 && !this.#isClosed) {
       this.isAsking = true;
@@ -258,40 +254,4 @@ function dropLine(editor: Interface): void {
   screen.write("^C\n");
   clearLine(editor);
   editor.prompt();
-}
-
-function historyPath(): string | undefined {
-  const chosen = environment("PEGASUS_HISTORY");
-  if (chosen !== undefined && chosen !== "") return chosen;
-  const home = environment("HOME");
-  return home === undefined ? undefined : `${home}/.pegasus_history`;
-}
-
-/** Newest first, as readline keeps it; each line once. */
-function readHistory(path: string | undefined): string[] {
-  try {
-    if (path === undefined) return [];
-    const lines = Deno.readTextFileSync(path).split("\n").filter((line) => line !== "");
-    const kept = [...new Set(lines.reverse())].slice(0, HISTORY_LINES_MAX);
-    // Lines are only appended, so the file has to be made short again.
-    if (lines.length > 2 * HISTORY_LINES_MAX) writeHistory(path, kept.toReversed());
-    return kept;
-  } catch {
-    // No history yet, or no permission to read it: not worth a word.
-    return [];
-  }
-}
-
-/** Appended, because several prompts share the file. */
-function rememberLine(path: string | undefined, line: string): void {
-  if (path !== undefined) writeHistory(path, [line], true);
-}
-
-function writeHistory(path: string, lines: readonly string[], append = false): void {
-  try {
-    const text = lines.map((line) => `${line}\n`).join("");
-    Deno.writeTextFileSync(path, text, { mode: 0o600, append });
-  } catch {
-    // A read-only home costs the history, not the shell.
-  }
 }

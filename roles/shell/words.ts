@@ -18,8 +18,8 @@ export interface Word {
   readonly text: string;
   /** Quoted or escaped before its first "=", at least in part: never an option. --name="value" is one. */
   readonly quoted: boolean;
-  /** Why it may not be what was meant: an escape in single quotes was decoded, or it starts invalid JSON of several lines. */
-  readonly doubt?: "escape" | "json";
+  /** Why it may not be what was meant: an escape in single quotes was decoded, it starts invalid JSON of several lines, or apostrophes acted as quotes. */
+  readonly doubt?: "escape" | "json" | "apostrophe";
 }
 
 /** A line that is not a list of commands. Message for people. */
@@ -92,7 +92,24 @@ export function completePart(text: string, isLast: boolean): CompletePart {
   return isLast || scanner.openOffset === undefined ? part : { length: scanner.openOffset };
 }
 
+/** A statement of several lines as one, for the history. Line ends become escapes in quotes, and spaces in JSON. */
+export function asOneLine(statement: string): string {
+  const text = statement.replace(/\n$/, "");
+  const scanner = new LineScanner(text);
+  try {
+    scanner.run();
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem)) throw error;
+  }
+  return text.replace(
+    /\n([ \t]*)/g,
+    (_, indent: string, at: number) => scanner.quotedLineEnds.has(at) ? `\\x0a${indent}` : " ",
+  );
+}
+
 class LineScanner {
+  /** The offsets of the line feeds inside quotes. */
+  readonly quotedLineEnds = new Set<number>();
   /** Where the current command starts. */
   commandOffset = 0;
   /** The start of the command in whose quotes or JSON value the text has ended. */
@@ -127,8 +144,12 @@ class LineScanner {
         if (quote === "'" && !/[x']/.test(this.#line.charAt(this.#at))) this.#doubt ??= "escape";
         this.#escape();
       } else if (quote !== "") {
-        if (char === quote) quote = "";
-        else this.#push(char);
+        if (char === "\n") this.quotedLineEnds.add(this.errorOffset);
+        if (char !== quote) this.#push(char);
+        else {
+          if (this.#joinsWords(quoteOffset)) this.#doubt = "apostrophe";
+          quote = "";
+        }
       } else if (char === "'" || char === '"') {
         if (this.#depth > 0) throw new SyntaxProblem(BRACKETS_TEXT);
         [quote, quoteOffset] = [char, this.errorOffset];
@@ -152,6 +173,13 @@ class LineScanner {
     }
     this.#endCommand();
     return this.#commands;
+  }
+
+  /** Whether the quotes that have just closed look like the apostrophes of two words, as in O'Brien and D'Arcy. */
+  #joinsWords(openedAt: number): boolean {
+    const isLetter = (at: number): boolean => /[\p{L}\p{N}]/u.test(this.#line.charAt(at));
+    if (this.#doubt === "json" || !isLetter(openedAt - 1)) return false;
+    return (isLetter(this.#at) ? /[\s;]/ : /[\r\n]/).test(this.#line.slice(openedAt, this.#at));
   }
 
   #take(): string {

@@ -122,6 +122,28 @@ Deno.test("Prompts that run at the same time keep each other's history", async (
   });
 });
 
+Deno.test("Typing continues after a paste, and the history recalls a whole statement", async () => {
+  await inDir(async (dir) => {
+    const terminal = new Conversation(dir, SHELL);
+    await terminal.sees("pegasus> ");
+    await terminal.type("help set\rhelp time");
+    await terminal.sees("Common options");
+    await terminal.sees("pegasus> ");
+    await terminal.type("out\r");
+    await terminal.sees("Set or print the operation timeout");
+    await terminal.sees("pegasus> ");
+    await terminal.type('set h s {\r  "a": 1\r} --help\r');
+    await terminal.sees("Common options");
+    await terminal.sees("pegasus> ");
+    await terminal.type("\x1b[A");
+    const statement = 'set h s { "a": 1 } --help';
+    await terminal.sees(statement);
+    await terminal.type("\x15\x04");
+    assert.equal(await terminal.ends(), 0);
+    assert.equal(Deno.readTextFileSync(`${dir}/history`), `help set\nhelp timeout\n${statement}\n`);
+  });
+});
+
 Deno.test("Long output waits for a key, and what is typed then is no command", async () => {
   await inDir(async (dir) => {
     Deno.writeTextFileSync(`${dir}/long name.txt`, "");

@@ -23,6 +23,7 @@ can be typed in again. \`get --raw\` prints the bytes of a value unchanged.
 | \`#\` | Starts a comment. |
 | \`--\` | Ends the options. |
 | \`-\` as a file | With \`-e\`, standard input or output: \`zcat rows.csv.gz \\| pegasus shell --table users -e 'import -'\`. |
+| \`"O'Brien"\` | An apostrophe needs double quotes or a backslash. Otherwise it opens a quote, with a warning if that joins words or lines. |
 | \`~/rows.csv\` | A file in the home directory. Under \`deno task\`, relative paths start at the root of the checkout, with a warning if you are elsewhere. |
 | \`node\` | A server address, \`HOST:PORT\`. |
 | \`gpid\` | A partition: \`1.3\` is partition 3 of table 1. |
@@ -75,7 +76,7 @@ rolled back; a row that \`get\` does not find is not a failure.
 | --- | --- |
 | Ctrl-C | Cancel the running command or script, or discard the unfinished command. |
 | Ctrl-D | Exit. |
-| Ctrl-R | Search the history, which is kept in \`~/.pegasus_history\` or \`$PEGASUS_HISTORY\`. |
+| Ctrl-R | Search the history, which is kept in \`~/.pegasus_history\` or \`$PEGASUS_HISTORY\`. A statement of several lines is recalled as one line. |
 | Ctrl-Z | Suspend the shell until \`fg\`. |
 | Tab | Complete commands, options, tables, servers, clusters, table settings and files. |
 

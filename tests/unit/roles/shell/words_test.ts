@@ -11,7 +11,14 @@ import {
   progressLine,
   renderTable,
 } from "../../../../roles/shell/render.ts";
-import { escapeBytes, parseLine, quote, SyntaxProblem } from "../../../../roles/shell/words.ts";
+import { warningsOf } from "../../../../roles/shell/hints.ts";
+import {
+  asOneLine,
+  escapeBytes,
+  parseLine,
+  quote,
+  SyntaxProblem,
+} from "../../../../roles/shell/words.ts";
 
 const texts = (line: string) => parseLine(line).map((words) => words.map((word) => word.text));
 
@@ -134,4 +141,21 @@ Deno.test("progressLine tells share, rate and remaining time", () => {
   assert.equal(progressLine(0, 0, 7, 1), "7 rows, 7 rows/s");
   assert.deepEqual([59, 61, 7300].map(formatSeconds), ["59 s", "1 min 1 s", "2 h 1 min"]);
   assert.deepEqual([5, 1536, -1].map(formatBytes), ["5 B", "1.5 KiB", "-"]);
+});
+
+Deno.test("Apostrophes that join words or commands keep their meaning, with a warning", () => {
+  for (const gap of ["\n", "; "]) {
+    const [words] = parseLine(`set a n O'Brien${gap}set b n D'Arcy`);
+    assert.equal(words[3].text, `OBrien${gap}set b n DArcy`);
+    assert.match(warningsOf(words).join(), /apostrophe/);
+  }
+  for (const word of [`"O'Brien D'Arcy"`, "O\\'Brien", "'a\nb'", "--x='a\nb'", "a' b'"]) {
+    assert.deepEqual(warningsOf(parseLine(`set a n ${word}`)[0]), [], word);
+  }
+});
+
+Deno.test("A statement on one line keeps its quoted line ends", () => {
+  const text = `set h 'a\n\n b' "c\nd"\n`;
+  assert.ok(!asOneLine(text).includes("\n"));
+  assert.deepEqual(parseLine(asOneLine(text)), parseLine(text));
 });
