@@ -626,6 +626,7 @@ export class ShardInbox implements ReplicaDriverHost {
 
   #onTables(tables: readonly TableInfo[]): void {
     const changed = this.tables.update(tables);
+    this.tables.prune(this.clock.now().mono, () => this.replicas.reports());
     if (changed.size === 0) return;
     for (const driver of this.#drivers.values()) {
       if (changed.has(tableOf(driver.partition))) this.tables.describe(driver);

@@ -18,6 +18,9 @@ import {
 import { type TableInfo, tableInfo } from "../../../src/schema/types.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 
+/** The interval at which unused tables are forgotten, ms. */
+const PRUNE_MS = 3_600_000;
+
 /** Meta describes a table with each proposal for one of its partitions. */
 function isSame(a: TableInfo, b: TableInfo): boolean {
   return a.revision === b.revision && equalBytes(encode(tableInfo, a), encode(tableInfo, b));
@@ -33,12 +36,16 @@ interface Known {
 /** See the file comment. */
 export class ShardTables {
   readonly #tables = new Map<TableId, Known>();
+  /** The tables that meta has not described since the last pruning. */
+  #silent = new Set<TableId>();
+  #prunedAt = -Infinity;
 
   /** Takes newer descriptions; tables that are not mentioned stay. @returns Those that are not as they were. */
   update(tables: readonly TableInfo[]): Set<TableId> {
     const changed = new Set<TableId>();
     for (const info of tables) {
       const { tableId } = info;
+      this.#silent.delete(tableId);
       const known = this.#tables.get(tableId);
       const times = this.timesTold(tableId) + 1;
       if (known !== undefined && isSame(known.info, info)) {
@@ -49,6 +56,17 @@ export class ShardTables {
       changed.add(tableId);
     }
     return changed;
+  }
+
+  /** Forgets the tables that have no replica here and have not been described for an hour. @param now Monotonic ms. */
+  prune(now: number, stored: () => readonly { readonly partition: PartitionId }[]): void {
+    if (now - this.#prunedAt < PRUNE_MS) return;
+    this.#prunedAt = now;
+    if (this.#silent.size > 0) {
+      for (const { partition } of stored()) this.#silent.delete(tableOf(partition));
+      for (const tableId of this.#silent) this.#tables.delete(tableId);
+    }
+    this.#silent = new Set(this.#tables.keys());
   }
 
   /** How often meta has described a table since the start. */

@@ -32,3 +32,15 @@ Deno.test("a table that is described again as it was brings nothing new, but is 
   const envs = new Map([["default_ttl", "90"]]);
   assert.deepEqual([...tables.update([{ ...USERS, revision: 8, splitTo: 2000, envs }])], [3]);
 });
+
+Deno.test("a table without replicas is forgotten when meta has not described it for an hour", () => {
+  const tables = new ShardTables();
+  const knownAt = (now: number, ...described: number[]) => {
+    tables.update(described.map((tableId) => ({ ...USERS, tableId })));
+    tables.prune(now, () => [{ partition: 2 * 2 ** 16 }]);
+    return [...tables.names().keys()];
+  };
+  knownAt(0, 1, 2, 3);
+  assert.deepEqual(knownAt(3_599_000, 1), [1, 2, 3]);
+  assert.deepEqual(knownAt(3_600_000, 4), [1, 2, 4]);
+});
