@@ -302,12 +302,13 @@ async function writeManifest(
 }
 
 async function applyTail(
-  store: PartOrder["store"],
+  { store, pause }: PartOrder,
   part: BackupPart,
   applier: Applier,
 ): Promise<void> {
   let next = part.tablesDecree + 1;
-  for (const { object, sha256 } of tailsOf(part)) {
+  for (const { object, sha256, bytes } of tailsOf(part)) {
+    await pause?.(bytes);
     for (const mutation of mutationsIn(await fetchObject(store, object, sha256), object, next)) {
       if (!await applier.take(mutation)) return;
       next++;
@@ -322,7 +323,7 @@ async function bringForward(
   order: PartOrder,
   locks: OpenLocks | undefined,
 ): Promise<number> {
-  const { ref, store, untilUs = 0, decreeUs = 0, archive, ends = [] } = order;
+  const { ref, untilUs = 0, decreeUs = 0, archive, ends = [] } = order;
   const endOf = (partition: string) =>
     ends.find(({ index }) => index === indexOf(parsePartition(partition)!))?.untilUs ?? untilUs;
   const end = order.decree ?? 0;
@@ -344,7 +345,7 @@ async function bringForward(
     stops: splitsOf(part.partition),
     untilUs: end === 0 ? endOf(part.partition) : untilUs,
   });
-  if (has < part.decree) await applyTail(store, part, applier);
+  if (has < part.decree) await applyTail(order, part, applier);
   if (!applier.isThere && applier.decree < part.decree) {
     requireTail(part, ref.object);
     refuse(`ends at ${applier.decree}, not at ${part.decree}`);

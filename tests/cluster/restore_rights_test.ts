@@ -70,12 +70,12 @@ async function story(cluster: TestCluster): Promise<void> {
     openCluster({ meta: cluster.metas, timeoutMs: 20_000, auth: { user, password } });
   await using root = open(CLUSTER_USER, SECRET);
   const { users, backups } = root.admin;
-  await root.admin.createTable("t", { partitionCount: 4 });
+  await root.admin.createTable("t", { partitionCount: 12 });
   for (const name of ["ada", "bob"]) await users.create(name, { password: PASSWORD });
   await users.grant("ada", ["read", "write"], "t");
   await users.grant("bob", ["read", "write"], "t");
   // Random bytes: they take their time at the rate that the settings allow.
-  await root.table("t").batchSet(Array.from({ length: 200 }, (_, i) => {
+  await root.table("t").batchSet(Array.from({ length: 600 }, (_, i) => {
     return { hashKey: `h${i}`, sortKey: "s", value: crypto.getRandomValues(new Uint8Array(5000)) };
   }));
   const backup = await backups.start({ store: "here", tables: ["t"] });

@@ -55,7 +55,7 @@ export interface PartTools {
   readonly roomBytes: number;
   /** Stores rows, however long that takes. @throws {StoreError} If it cannot be */
   readonly write: (rows: readonly BatchRow[]) => Promise<void>;
-  /** Says how long to wait before so many bytes are read or written, ms. */
+  /** Returns the pause before a download, in ms. Writes are paced by a {@link WriteWindow}. */
   readonly pace: (bytes: number) => number;
   readonly signal: AbortSignal;
   readonly onProgress: (progress: PartProgress) => void;
@@ -204,7 +204,6 @@ class PartWork {
         this.#advance(bytes, 0);
         continue;
       }
-      await this.#wait(bytes);
       const startedAt = performance.now();
       const done = this.#tools.write(rows).then(
         () => {

@@ -35,6 +35,7 @@ async function withPart(
     store: MapStore,
     object: string,
   ) => Promise<void>,
+  pace = (_bytes: number) => 0,
 ): Promise<void> {
   const dir = Deno.makeTempDirSync();
   const store = new MapStore();
@@ -66,7 +67,7 @@ async function withPart(
           write: async (batch) => {
             for (const row of batch) rows.set(fromUtf8(row.hashKey as Uint8Array), row);
           },
-          pace: () => 0,
+          pace,
           signal: new AbortController().signal,
           onProgress: () => {},
           wall: () => (NOW + EPOCH_2016_SECONDS) * 1000,
@@ -149,3 +150,12 @@ Deno.test("Every level of verification notices a part that lists no tail", () =>
       await assert.rejects(run({ work, object, sha256 }), /lacks its log of mutations 2 to 2/);
     }
   }));
+
+Deno.test("A restore counts each downloaded byte once toward its rate limit", async () => {
+  let charged = 0;
+  await withPart(async (run, store, object) => {
+    await run({});
+    const { files, tail } = readRecord(await store.get(object), object);
+    assert.equal(charged, files.reduce((sum, { bytes }) => sum + bytes, tail.bytes));
+  }, (bytes) => (charged += bytes, 0));
+});
