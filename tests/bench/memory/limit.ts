@@ -50,12 +50,18 @@ function getAll({ client, plan }: Place, rows = rowsOf(plan)) {
 }
 
 /** Each of many clients keeps 16 operations on large values outstanding. */
-async function manyClients({ cluster }: Place, isWrite: boolean, meta = cluster.metas) {
+async function manyClients(
+  { cluster }: Place,
+  call: "get" | "set" | "multiGet",
+  meta = cluster.metas,
+) {
+  const isWrite = call === "set";
   const open = () => openCluster({ meta, timeoutMs: TIMEOUT_MS });
   const clients = Array.from({ length: CLIENTS }, open);
   try {
     return await closedLoop(16 * CLIENTS, (i) => i < (isWrite ? 16 : 32) * CLIENTS, (i, worker) => {
       const [table, key] = [clients[worker % CLIENTS]!.table("large"), `k${i % LARGE_ROWS}`];
+      if (call === "multiGet") return table.multiGet(key);
       return isWrite ? table.set(key, "", valueOf(i, LARGE_BYTES)) : table.get(key, "");
     });
   } finally {
@@ -122,14 +128,15 @@ export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>>
     ),
   read: (place) => getAll(place),
   idle,
-  "large-gets": (place) => manyClients(place, false),
-  "large-sets": (place) => manyClients(place, true),
+  "large-gets": (place) => manyClients(place, "get"),
+  "large-ranges": (place) => manyClients(place, "multiGet"),
+  "large-sets": (place) => manyClients(place, "set"),
   "slow-consumers": slowConsumers,
   proxy: (place) =>
     withRole(
       place.groups.get("proxy")!,
       ["proxy", `--clusters=${place.cluster.cluster}=${place.cluster.metas}`],
-      (address) => manyClients(place, false, [address]),
+      (address) => manyClients(place, "get", [address]),
     ),
   async gateway({ cluster, groups }) {
     await cluster.createTable("strings", 8, 1);
