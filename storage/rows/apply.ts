@@ -46,6 +46,10 @@ export { FORMAT_KEY };
 /** Row of how far the rules for rows have come: the record of src/schema/rule_pass.ts. */
 export const RULES_KEY: Uint8Array = metaKey("rules");
 
+/** Row of a decree at which no row needed a survey: u64 big-endian. */
+export const SURVEYED_KEY: Uint8Array = metaKey("surveyed");
+const SURVEYED_OP_BYTES = 2 + SURVEYED_KEY.length + 8;
+
 /** The encoded put of the applied decree: two lengths, the key, the decree and its timestamp. */
 const APPLIED_OP_BYTES = 2 + APPLIED_KEY.length + 16;
 
@@ -63,7 +67,7 @@ export function applyOps(
   applied: Decree,
   stands?: LogPosition,
 ): WriteBatch {
-  const batch = new WriteBatch(0, slab.take(APPLIED_OP_BYTES));
+  const batch = new WriteBatch(0, slab.take(APPLIED_OP_BYTES + SURVEYED_OP_BYTES));
   if (mutations.length === 0) return batch;
   let decree = applied;
   for (const mutation of mutations) {

@@ -139,6 +139,8 @@ export class Sweeper implements ShardService {
       compacted: () => this.counters.compactions++,
       failed: (space, error) => this.#failed("compact_deleted_rows", space, error),
     });
+    // A batch that is applied unobserved would cancel its replica's survey mark.
+    for (const partition of options.drivers.keys()) this.spaceOf(partition);
   }
 
   /** Starts what is due, in the background. Call it every 20 to 100 ms. */

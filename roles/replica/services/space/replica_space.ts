@@ -1,6 +1,7 @@
 // What one replica knows about its reclaimable space. It observes every applied batch: all replicas note deletes, and the
-// primary also notes rows that expire and orphaned members. Nothing is stored; a survey rebuilds it after a restart or a
-// failover. Invariant: a row is noted only once the engine has it, so a scan or a lookup that follows the note finds the row.
+// primary also notes rows that expire and orphaned members. A survey rebuilds it after a restart or a failover, unless
+// there is nothing to find (survey_mark.ts).
+// Invariant: a row is noted only once the engine has it, so a scan or a lookup that follows the note finds the row.
 // docs/internals/storage.md, "Reclamation".
 
 import { getU32BE } from "../../../../src/base/integers.ts";
@@ -19,6 +20,7 @@ import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_e
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { DeletedRows } from "./deleted_rows.ts";
 import { isEdited, isMember, type Orphans, orphansOf } from "./orphan_members.ts";
+import { SurveyMark } from "./survey_mark.ts";
 import type { Replica } from "../../replica.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
@@ -43,6 +45,10 @@ const INACTIVE_SECONDS = 30;
 const ORPHAN_SCANS_MAX = 4096;
 /** Partitions with collections are surveyed this often, for orphans that arrived after their head was deleted. */
 const SURVEY_SECONDS = 24 * 3600;
+/** A smaller replica is surveyed in seconds, and gets no mark. */
+const MARKED_BYTES_MIN = 4 * 1024 * 1024;
+/** A restart may forget deleted rows that take up to this part of a replica. */
+const FORGOTTEN_PART = 0.01;
 
 /** The bytes of a key that is kept as one character per byte. */
 export function keyBytes(key: string): Uint8Array {
@@ -58,11 +64,11 @@ export class ReplicaSpace {
   readonly deleted = new DeletedSpans();
   readonly queue: ExpiryQueue;
   readonly orphans: OrphanScan[] = [];
-  ranges = new ExpiryRanges(true);
+  ranges: ExpiryRanges;
   /** Whether this replica tracks expiry, because it is the primary. */
   isLeading = false;
-  /** Whether all rows have been read once since the engine was opened. */
-  isSurveyed = false;
+  /** Whether all rows have been read once since the engine was opened, or its mark made that unnecessary. */
+  isSurveyed: boolean;
   /** Whether a row with a TTL, or a member of a collection, has been seen. */
   hasTtl = false;
   hasMembers = false;
@@ -76,12 +82,16 @@ export class ReplicaSpace {
   #pending: { decree: number; rows: ExpiringRow[]; orphans: Orphans[] } | undefined;
   readonly #unsubscribe: () => void;
   readonly #deletedRows: DeletedRows;
+  readonly #mark: SurveyMark;
 
   /** @param memory For the expiry queue; `undefined` if expired rows are never deleted. */
   constructor(driver: Replica, clock: Clock, memory: QueueMemory | undefined) {
     this.driver = driver;
     this.engine = driver.store.engine;
     this.#clock = clock;
+    this.#mark = new SurveyMark(this.engine, driver.core.committed);
+    this.isSurveyed = this.#mark.isSet;
+    this.ranges = new ExpiryRanges(!this.isSurveyed);
     this.#deletedRows = new DeletedRows(this.engine, this.deleted);
     this.#sweeps = memory !== undefined;
     this.queue = new ExpiryQueue(memory ?? { bytes: 0, bytesMax: 0 });
@@ -108,6 +118,12 @@ export class ReplicaSpace {
   refresh(now: number): void {
     const { core, guard, skipped } = this.driver;
     this.#deletedRows.nextSecond();
+    if (
+      this.driver.engine === this.engine && core.applied === core.committed &&
+      !this.driver.store.isScarce
+    ) {
+      this.#mark.update(core.applied, this.#deservesMark);
+    }
     this.notePending(now);
     for (const rows of skipped.splice(0)) if (this.isLeading) this.ranges.addSkipped(rows, now);
     if (core.status === "primary") this.#ledAt = now;
@@ -128,6 +144,12 @@ export class ReplicaSpace {
   /** Whether no row can expire or become an orphan. */
   get isPermanent(): boolean {
     return this.isSurveyed && !this.hasTtl && !this.hasMembers;
+  }
+
+  get #deservesMark(): boolean {
+    const { bytes } = this.driver;
+    return this.isPermanent && (this.#mark.isSet || bytes >= MARKED_BYTES_MIN) &&
+      this.deleted.bytes <= FORGOTTEN_PART * bytes;
   }
 
   /** Has a row checked at its time: from the queue if that has space, else by a scan of its range. */
@@ -217,6 +239,7 @@ export class ReplicaSpace {
     }
     const orphans = this.#removesOrphans && this.hasMembers ? this.#orphansOf(ops) : [];
     if (rows.length > 0 || orphans.length > 0) this.#pending = { decree, rows, orphans };
+    this.#mark.stamp(ops, decree, this.#deservesMark);
   }
 
   #orphansOf(ops: WriteBatch): Orphans[] {

@@ -133,7 +133,7 @@ Deno.test("Expired rows that reads pass over are deleted before their range come
   withLevel(async (engine) => {
     const shard = await LeadShard.start({ sweepRowsPerSecond: 1, sweepQueueBytes: 0, engine });
     await pass(shard);
-    // Ranges round this expiry time up to a multiple of 2 ** 16 seconds.
+    // Ranges round this expiry time up by more than an hour.
     const ttl = 2 ** 19 + 2 ** 16 - shard.seconds % 2 ** 16 + 1;
     await fill(shard, names("a", 5000), shard.seconds + ttl);
     await seconds(shard, 2);
