@@ -2,7 +2,7 @@
 // number for each row, then the rows that are wanted. A target that has nothing in a range gets the next ones as they are:
 // so a comparison is the first copy, too. docs/internals/duplication.md, "Comparing".
 
-import { EMPTY, hashBytes } from "../base/bytes.ts";
+import { compareBytes, EMPTY, hashBytes } from "../base/bytes.ts";
 import { crc32 } from "../base/crc.ts";
 import type { SeenUntil } from "../schema/messages/dup_rpc.ts";
 import { clusterIdOf, isExpired, isTombstone, userDataOf } from "../schema/value_format.ts";
@@ -17,6 +17,22 @@ export function toRange(
   const ended = all.filter(({ value }) => isExpired(value, rest.nowSeconds) && !isTombstone(value));
   const due = living.length + deleted.length;
   return { ...rest, rows: [...living, ...deleted, ...ended], living: living.length, due };
+}
+
+/** Divides a range into at most `count` consecutive ones of similar size. */
+export function divideRange(range: Range, count: number): Range[] {
+  const rows = range.rows.toSorted((a, b) => compareBytes(a.key, b.key));
+  const sizeOf = ({ key, value }: StoredRow): number => key.length + value.length;
+  const share = rows.reduce((sum, row) => sum + sizeOf(row), 0) / count;
+  const parts: Range[] = [];
+  let [after, first, bytes] = [range.after, 0, 0];
+  for (const [i, row] of rows.slice(0, -1).entries()) {
+    bytes += sizeOf(row);
+    if (bytes < share) continue;
+    parts.push(toRange(rows.slice(first, i + 1), { ...range, after, until: row.key }));
+    [after, first, bytes] = [row.key, i + 1, 0];
+  }
+  return [...parts, toRange(rows.slice(first), { ...range, after })];
 }
 
 /** A row as it is stored. */
@@ -54,6 +70,8 @@ export type WalkEffect =
     readonly rowsMax: number;
     /** The row that reaches so many is the last one. */
     readonly bytesMax: number;
+    /** All rows will be sent, because the target had none of the previous range. */
+    readonly isCopy: boolean;
   }
   | {
     readonly kind: "compare";
@@ -143,7 +161,7 @@ export class Walk {
     if (this.#isReading) return undefined;
     this.#isReading = true;
     const rowsMax = this.#isCopying ? COPY_ROWS_MAX : ROWS_MAX;
-    return { kind: "readRange", after: this.#after, rowsMax, bytesMax };
+    return { kind: "readRange", after: this.#after, rowsMax, bytesMax, isCopy: this.#isCopying };
   }
 
   /** The answer to `readRange`. */

@@ -151,8 +151,8 @@ export const DupCompare = defineRpc({
     /** The range: above `after`, up to `until`; empty = from the first, to the last. */
     after: bytes,
     until: bytes,
-    /** `sum`: are these your rows? `versions`: which of these do you lack? `rows`: take them. */
-    step: choice("sum", "versions", "rows"),
+    /** `sum`: are these your rows? `versions`: which of these do you lack? `rows`: take them. `ahead`: take them, but record no progress. */
+    step: choice("sum", "versions", "rows", "ahead"),
     /** Seconds since 2016: what had ended by then does not count. */
     nowSeconds: u32,
     /** What the source had seen, itself included, when it read the range. */
@@ -182,6 +182,8 @@ export const DupCompare = defineRpc({
     target: targetRecord,
     /** With `versions` of a comparison that is a {@link LOOK}: rows of the target that the source has not like that. */
     others: withDefault(list(otherRow, OTHERS_MAX), []),
+    /** The target knows the step `ahead`. An earlier build refuses it. */
+    takesAhead: optional(bool),
   },
 });
 

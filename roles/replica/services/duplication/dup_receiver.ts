@@ -254,7 +254,8 @@ export class DupReceiver {
     const { driver, engine, role } = target;
     const { source, walk, after, until } = request;
     const from = readFrom(engine, source);
-    const question: Question = { ...request, rows: this.#rowsOf(target, request) };
+    const step = request.step === "ahead" ? "rows" : request.step;
+    const question: Question = { ...request, step, rows: this.#rowsOf(target, request) };
     const judge = new RangeJudge(question, {
       isFollower: !takesWrites(role),
       walk: from?.walk ?? 0,
@@ -289,13 +290,15 @@ export class DupReceiver {
       await iterator.close();
     }
     const { rows } = question;
-    const { verdict: { isEqual, hasNone, wanted }, compared, others } = judge;
+    const { verdict: { isEqual, hasNone, wanted }, others } = judge;
+    // The ranges before one that was sent ahead may never arrive.
+    const compared = request.step === "ahead" ? undefined : judge.compared;
     let state = from;
     if (walk !== LOOK && (rows.length > 0 || compared !== undefined)) {
       const op = { source, step: "compare", walk, rows, compared, seen } as const;
       ({ from: state } = await this.#merge(driver, op));
     }
-    const found = { isEqual, hasNone, wanted: [...wanted], dropped, others };
+    const found = { isEqual, hasNone, wanted: [...wanted], dropped, others, takesAhead: true };
     return { ...found, target: this.#stateOf(driver, source, state) };
   }
 

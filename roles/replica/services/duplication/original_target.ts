@@ -178,7 +178,7 @@ class OriginalTarget implements PeerPartitions {
       this.#state = { ...this.#state, compared: until, isComparing: until.length > 0 };
     }
     const nothing = { isEqual: false, wanted: [], dropped: 0, others: [] };
-    return { ...nothing, hasNone: true, target: this.#state };
+    return { ...nothing, hasNone: true, takesAhead: false, target: this.#state };
   }
 
   readonly #onTooLarge = async (row: StoredRow): Promise<void> => {

@@ -141,6 +141,7 @@ export class Shipper {
   readonly #dups = new WeakMap<TableInfo, TableDups>();
   /** As they were read last, by table: what is told again is no other duplication. */
   readonly #records = new Map<TableId, TableDups["dups"]>();
+  readonly #comparing = new Set<StreamLink>();
   readonly #peers = new Map<string, Peer>();
   #clusters: readonly ClusterRecord[] = [];
 
@@ -540,6 +541,7 @@ export class Shipper {
         peer: peer.original?.target(this.#ownerOf(partition, dup)) ?? peer.table,
         to: dup.cluster,
         isFirst: dup.isFirst === true,
+        comparing: this.#comparing,
         stream,
         heard: () => {
           const heard = back();

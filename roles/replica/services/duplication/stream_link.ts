@@ -19,6 +19,7 @@ import {
 } from "../../../../src/duplication/stream.ts";
 import { hasLost, isAnother, seenBySource } from "../../../../src/duplication/target.ts";
 import {
+  divideRange,
   type Range,
   rowNumbers,
   type StoredRow,
@@ -41,7 +42,7 @@ import {
   type SeenUntil,
   type TargetRecord,
 } from "../../../../src/schema/messages/dup_rpc.ts";
-import type { Rpc } from "../../../../src/schema/messages/rpc.ts";
+import type { ResponseOf, Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { readApplied, readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
 import {
@@ -74,6 +75,8 @@ export interface LinkOptions extends Pick<ShardHost, "clock" | "pause"> {
   /** Of what all streams send together. */
   readonly pace: BytePace;
   readonly counters: DupCounters;
+  /** The streams of the shard that are comparing rows, which share the messages in flight. */
+  readonly comparing?: Set<StreamLink>;
   /** The target shall compare all its rows with those here. @throws {StoreError} */
   readonly bringBack: () => Promise<void>;
   /** Writes an empty mutation, so that others hear how late it is here. */
@@ -98,6 +101,10 @@ export interface DupCounters {
 const LOG_READ = { bytesMax: 1024 * 1024, mutationsMax: 1000 };
 /** Reading ranges takes this part of the time at most, so that clients hardly notice. */
 const WALK_SHARE = 1 / 4;
+/** The same during a copy, whose rate is limited by the pace. */
+const COPY_SHARE = 1 / 2;
+/** Messages of a copy in flight, per stream and per shard. Every stream may have one. */
+const [STREAM_MESSAGES_MAX, SHARD_MESSAGES_MAX] = [4, 16];
 /** Rows that are looked at together: most ranges are equal, and cost a message each. */
 const LOOK_ROWS = 10_000;
 const LOOK_BYTES = 1024 * 1024;
@@ -139,6 +146,9 @@ export class StreamLink {
   #wantsAll = false;
   /** The next range of the walk has rows of a load that no log has yet. */
   #waitsForLoad = false;
+  #takesAhead = false;
+  /** The number of messages that the current range was read for. */
+  #messages = 1;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -176,6 +186,7 @@ export class StreamLink {
 
   close(): void {
     this.#isClosed = true;
+    this.#options.comparing?.delete(this);
   }
 
   /**
@@ -233,7 +244,9 @@ export class StreamLink {
   }
 
   #count(before: StreamView, after: StreamView, wall: number): void {
-    const { counters } = this.#options;
+    const { counters, comparing } = this.#options;
+    if (after.state === "comparing") comparing?.add(this);
+    else comparing?.delete(this);
     counters.retries += after.retries - before.retries;
     counters.skipped += after.skipped - before.skipped;
     counters.breaks += after.breaks - before.breaks;
@@ -373,11 +386,45 @@ export class StreamLink {
     effect: Extract<StreamEffect, { kind: "compare" }>,
     way: Way,
   ): Promise<StreamEvent> {
-    const { target, ...found } = await this.#judged(effect, way);
+    // After a failure, the next primary may run an earlier build.
+    this.#takesAhead = false;
+    const isDivided = this.#messages > 1 && effect.rows === effect.range.rows;
+    const { target, takesAhead = false, ...found } =
+      await (isDivided ? this.#copy(effect, way) : this.#judged(effect, way));
+    this.#takesAhead = takesAhead;
     return { kind: "compared", ...found, target: this.#heard(target) };
   }
 
-  async #judged(effect: Extract<StreamEffect, { kind: "compare" }>, way: Way = {}) {
+  /** Sends a range as concurrent messages. Only one whose predecessors are all confirmed may record progress or end the walk. */
+  async #copy(
+    effect: Extract<StreamEffect, { kind: "compare" }>,
+    way: Way,
+  ): Promise<ResponseOf<typeof DupCompare>> {
+    const send = (range: Range, isAhead: boolean): Promise<ResponseOf<typeof DupCompare>> =>
+      this.#judged({ ...effect, range, rows: range.rows }, way, isAhead);
+    const parts = divideRange(effect.range, this.#messages);
+    const last = effect.range.until.length === 0 ? parts.pop() : undefined;
+    // The pauses spread the compression over several iterations of the event loop.
+    const sent = parts.map((part, i) => this.#options.pause(i).then(() => send(part, i > 0)));
+    await Promise.allSettled(sent);
+    const responses = await Promise.all(sent);
+    const interrupted = responses.find(({ target }) =>
+      target.walk !== effect.walk || !target.isComparing
+    );
+    if (interrupted !== undefined) return interrupted;
+    if (last !== undefined) responses.push(await send(last, false));
+    return {
+      ...responses.at(-1)!,
+      hasNone: responses.every(({ hasNone }) => hasNone),
+      dropped: responses.reduce((sum, { dropped }) => sum + dropped, 0),
+    };
+  }
+
+  async #judged(
+    effect: Extract<StreamEffect, { kind: "compare" }>,
+    way: Way = {},
+    isAhead = false,
+  ) {
     const { walk, step, range, rows } = effect;
     const { after, until, seen, nowSeconds } = range;
     // A comparison that only looks is told of no deletes.
@@ -385,7 +432,7 @@ export class StreamLink {
     const numbers = step === "rows" ? EMPTY : rowNumbers(range.rows, walk);
     const question = {
       walk,
-      step,
+      step: isAhead ? "ahead" as const : step,
       after,
       until,
       seen: [...seen],
@@ -439,11 +486,16 @@ export class StreamLink {
   }
 
   async #readRange(
-    { after, rowsMax, bytesMax }: Extract<StreamEffect, { kind: "readRange" }>,
+    { after, rowsMax, bytesMax, isCopy }: Extract<StreamEffect, { kind: "readRange" }>,
   ): Promise<StreamEvent> {
     await this.#pauseBeforeRange();
     const own = readRoleRow(this.#engine);
-    const range = await this.#readRows(after, EMPTY, rowsMax, bytesMax);
+    const fair = Math.ceil(SHARD_MESSAGES_MAX / (this.#options.comparing?.size || 1));
+    const count = this.#messages = isCopy && this.#takesAhead
+      ? Math.min(STREAM_MESSAGES_MAX, fair)
+      : 1;
+    const share = isCopy ? COPY_SHARE : WALK_SHARE;
+    const range = await this.#readRows(after, EMPTY, count * rowsMax, count * bytesMax, share);
     // A forced switch removes such rows here, and a target that had got them would keep them.
     this.#waitsForLoad = own !== undefined && range.origin === undefined &&
       range.rows.some(({ value }) => isUnlogged(value, own));
@@ -462,6 +514,7 @@ export class StreamLink {
     end: Uint8Array,
     rowsMax: number,
     bytesMax: number,
+    timeShare = WALK_SHARE,
   ): Promise<Range> {
     const { driver, clock, to, isFirst, source: { count: ownCount } } = this.#options;
     const { index, count } = this.#options.stream;
@@ -498,7 +551,7 @@ export class StreamLink {
     }
     // Half of the rows have become another partition's: the target would take them for deleted.
     if (driver.guard.count !== ownCount) throw new StoreError(Err.INVALID_STATE);
-    this.#readRangeAt = since + (clock.now().mono - since) / WALK_SHARE;
+    this.#readRangeAt = since + (clock.now().mono - since) / timeShare;
     return toRange(rows, { after, until, seen, nowSeconds, ...origin && { origin } });
   }
 }

@@ -17,14 +17,22 @@ import type { Replica } from "../../../../../../roles/replica/replica.ts";
 import { DupReceiver } from "../../../../../../roles/replica/services/duplication/dup_receiver.ts";
 import { packRows } from "../../../../../../roles/replica/services/duplication/row_packing.ts";
 import { Partition } from "../../../../duplication/two_clusters.ts";
+import { sleep } from "../../../../../../src/base/async.ts";
+import { BytePace } from "../../../../../../src/base/byte_pace.ts";
+import { systemClock } from "../../../../../../src/base/clock.ts";
+import { Err, StoreError } from "../../../../../../src/base/errors.ts";
+import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
+import { StreamLink } from "../../../../../../roles/replica/services/duplication/stream_link.ts";
+import { readApplied } from "../../../../../../storage/rows/apply.ts";
+import { seeded } from "../../../../../support/seed.ts";
+import { virtualTest } from "../../../../../support/virtual_time.ts";
 
 type Call = <Q, A>(rpc: Rpc<Q, A>, cluster: number, fields: Partial<Q>) => Promise<A>;
 
 const WALL_MS = 1_800_000_000_000;
 
 /** A partition of the follower with ID 3, which gets its initial copy from cluster 1. */
-function follower(): Call {
-  const partition = new Partition(0, 1, () => WALL_MS);
+function follower(partition = new Partition(0, 1, () => WALL_MS)): Call {
   partition.run({ kind: "role", role: { term: 129, self: 3, masters: [1] } });
   const { engine } = partition;
   const driver = {
@@ -110,3 +118,66 @@ Deno.test("A recreated partition does not delete a lost row that the follower go
     assert.equal(await droppedBy(call, 2), dropped, `written at ${writtenUs}`);
   }
 });
+
+/** Copies 12 MB over a link that reorders messages. @returns The most messages that were in flight. */
+async function copy({ lostMessage = 0, earlierFrom = Infinity }): Promise<number> {
+  const random = seeded(`copy ${lostMessage}`);
+  const [from, to] = [0, 1].map(() => new Partition(0, 1, () => WALL_MS));
+  from.run({ kind: "role", role: { term: 129, self: 1, masters: [1] } });
+  const value = encodeValue(new Uint8Array(200_000), 0, 1, 1);
+  const rows = Array.from(
+    { length: 60 },
+    (_, i) => ({ key: encodeKey(utf8(`h${i}`), EMPTY), value }),
+  );
+  await from.engine.write(WriteBatch.from(rows));
+  const receive = follower(to);
+  let [sent, inFlight, most] = [0, 0, 0];
+  const call = async (_index, rpc, request) => {
+    const number = ++sent;
+    most = Math.max(most, ++inFlight);
+    await sleep(10 + random.below(100));
+    inFlight--;
+    const isEarlier = number >= earlierFrom;
+    if (number === lostMessage) throw new StoreError(Err.TIMEOUT);
+    if (isEarlier && request(0).step === "ahead") throw new StoreError(Err.INVALID_ARGUMENT);
+    return { ...await receive(rpc, 1, request(0)), ...(isEarlier && { takesAhead: undefined }) };
+  };
+  const link = new StreamLink({
+    clock: systemClock,
+    driver: {
+      engine: from.engine,
+      core: { committed: readApplied(from.engine) },
+      guard: { count: 1, ownsKey: () => true },
+    },
+    source: { cluster: 1, table: 1, index: 0, count: 1 },
+    peer: { call },
+    to: 3,
+    isFirst: true,
+    stream: { self: 1, index: 0, count: 1, begin: "rows", failMode: "slow", sinceUs: 1 },
+    heard: () => undefined,
+    seen: () => [],
+    pause: sleep,
+    pace: new BytePace(Infinity),
+    counters: {},
+  });
+  for (; link.view.state !== "following"; await sleep(100)) link.tick();
+  link.close();
+  assert.equal(rows.filter(({ key }) => to.engine.get(key) === undefined).length, 0);
+  return most;
+}
+
+virtualTest(
+  "An initial copy keeps several messages in flight, and is complete whichever one is lost",
+  async () => {
+    assert.equal(await copy({}), 4);
+    for (let lostMessage = 5; lostMessage <= 15; lostMessage++) await copy({ lostMessage });
+  },
+);
+
+virtualTest(
+  "An initial copy sends one message at a time to an earlier build, also after a rollback",
+  async () => {
+    assert.equal(await copy({ earlierFrom: 0 }), 1);
+    await copy({ earlierFrom: 6 });
+  },
+);
