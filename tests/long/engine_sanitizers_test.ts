@@ -64,10 +64,6 @@ for (const [sanitizer, library] of [["address", "libasan.so"], ["thread", "libts
     );
     Deno.removeSync(cwd, { recursive: true });
     assert(tests.success, tests.output);
-    assert.match(
-      tests.output,
-      /^ok \| \d+ passed[^|]*\| 0 failed \(/m,
-      build.output + tests.output,
-    );
+    assert.match(tests.output, /\{ levels: \d/, `The model test was skipped.\n${build.output}`);
   });
 }
