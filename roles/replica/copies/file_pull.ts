@@ -26,7 +26,7 @@ import {
   sessionsOp,
 } from "../../../storage/rows/apply.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
-import type { StageEngine } from "../driver/replica_driver.ts";
+import type { StageEngine } from "../driver/learning.ts";
 import { pullLog, type PullOptions, throttle, withRetries } from "./transfer_pull.ts";
 
 /** Files that are received at a time, so that the network, the disk and the verification overlap. */

@@ -14,7 +14,7 @@ import {
   SnapshotOpen,
   SnapshotRead,
 } from "../../../src/schema/messages/replica_rpc.ts";
-import type { Pull, ReplicaDriver, ReplicaDriverHost } from "../driver/replica_driver.ts";
+import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import { type Admission, refusable } from "../requests/admission.ts";
 import type { ReplicaSettings } from "../../../src/replication/io.ts";
 import type { ServerPaces } from "../link/shared_memory.ts";
@@ -25,6 +25,7 @@ import { FileSource } from "./file_source.ts";
 import { OlderLogs } from "./older_logs.ts";
 import { pullImage, pullLog, type PullOptions } from "./transfer_pull.ts";
 import { type Sharing, TransferSource } from "./transfer_source.ts";
+import type { LearningHost, Pull } from "../driver/learning.ts";
 
 /** A replica that is no longer a learner keeps the files that it has received for so long, in case the copy resumes. */
 const KEEP_FILES_MS = 10 * 60_000;
@@ -117,7 +118,7 @@ export class MemberCopies {
     });
   }
 
-  pullImage: ReplicaDriverHost["pullImage"] = (pull, stage) => {
+  pullImage: LearningHost["pullImage"] = (pull, stage) => {
     const { drivers, clock, random } = this.#options;
     const { partition } = pull;
     const files = this.#incoming.get(partition)?.files ??
@@ -127,7 +128,7 @@ export class MemberCopies {
     return pullImage(options, stage, () => files.run(options, random(), stage));
   };
 
-  pullLog: ReplicaDriverHost["pullLog"] = (pull, onChunk) => {
+  pullLog: LearningHost["pullLog"] = (pull, onChunk) => {
     return pullLog(this.#pullOptions(pull), pull, onChunk);
   };
 

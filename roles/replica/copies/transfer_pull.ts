@@ -10,7 +10,7 @@ import { LearnFetch } from "../../../src/schema/messages/replica_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { ImageImport, type InstalledImage } from "../../../storage/rows/image.ts";
-import { isInterruption, type Pull } from "../driver/replica_driver.ts";
+import { isInterruption, type Pull } from "../driver/learning.ts";
 import type { CopyRate } from "./copy_rate.ts";
 import type { FetchQueue } from "./fetch_queue.ts";
 

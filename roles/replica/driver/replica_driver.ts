@@ -4,12 +4,10 @@
 // being replaced or closed. Rules: docs/internals/log-format.md, and docs/internals/replication.md, "Durable decree" (§15).
 
 import { stackOf } from "../../../src/runtime/stack_trace.ts";
-import { assert } from "../../../src/base/assert.ts";
 import { clear } from "../../../src/base/arrays.ts";
-import { FilesError, isNoSpace } from "../../../src/base/files.ts";
+import { isNoSpace } from "../../../src/base/files.ts";
 import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
 import type {
-  NoteName,
   ReplicaEffect,
   ReplicaEvent,
   ReplicaMachine,
@@ -33,10 +31,9 @@ import {
 } from "../../../storage/engine/engine.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
-import { CopyProgress } from "./copy_progress.ts";
+import type { CopyProgress } from "./copy_progress.ts";
 import { PartitionGuard } from "./partition_guard.ts";
 import type { ReplicaStore, StagedGeneration } from "../../../storage/replicas/replica_store.ts";
-import type { SnapshotDir } from "../../../storage/replicas/snapshot_dir.ts";
 import { ScanContexts } from "./scans.ts";
 import {
   answer,
@@ -48,11 +45,9 @@ import {
   type WriteCall,
   type WriteTraces,
 } from "./write_calls.ts";
-import type { Clock } from "../../../src/base/clock.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
-import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../storage/wal/log.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
@@ -61,13 +56,10 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
 import { formatsAt, type KeyFormats } from "../../../src/schema/redis_formats.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
+import { Learning, type LearningHost } from "./learning.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
-export interface ReplicaDriverHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** The core noted something; it is in the log already. */
-  noted(event: NoteName): void;
+export interface ReplicaDriverHost extends LearningHost {
   /** Bulk-load files were ingested; writes waited for so long. */
   tookIn(driver: ReplicaDriver, ms: number): void;
   /** Whether a lease covers the replica now. */
@@ -81,13 +73,6 @@ export interface ReplicaDriverHost {
   send(to: NodeId, message: PeerMessage): void;
   /** Resolves when this turn of the event loop is over. */
   turnEnd(): Promise<void>;
-  /** Copies the primary's image into an engine that it stages, and returns what it stands for. */
-  pullImage(pull: Pull, stage: StageEngine): Promise<InstalledImage>;
-  /** Copies logged mutations first..last of the primary; `onChunk` gets them in order. */
-  pullLog(
-    pull: Pull & { readonly first: number; readonly last: number },
-    onChunk: (mutations: readonly Mutation[], done: boolean) => void,
-  ): Promise<void>;
   updateConfig(
     driver: ReplicaDriver,
     effect: Extract<ReplicaEffect, { kind: "updateConfig" }>,
@@ -120,31 +105,6 @@ export interface ReplicaDriverHost {
  * it stays as it is; it starts again at once; or it has had an I/O error, and starts again when its logs have been repaired.
  */
 export type Fate = "damaged" | "ahead" | "stays" | "reopen" | "ioError";
-
-/** Opens the engine of a new generation, which is empty or consists of received files. A copy calls it at most once. */
-export type StageEngine = (from?: SnapshotDir) => Promise<ReplicaEngine>;
-
-/** One copy from the primary. `cancelled` turns true when it is not wanted any more. */
-export interface Pull {
-  readonly partition: PartitionId;
-  readonly from: NodeId;
-  readonly signature: number;
-  readonly progress: CopyProgress;
-  /** Its current `CopyPriority`. */
-  readonly priority: () => number;
-  /** Whether so much of the fetched log is not applied yet that the next chunk should wait. */
-  readonly isBacklogged: () => boolean;
-  cancelled: boolean;
-}
-
-/** Whether a request of a copy failed for a reason that a retry may overcome. */
-export function isInterruption(error: unknown): error is StoreError {
-  const codes: number[] = [Err.BUSY, Err.TIMEOUT, Err.CONNECTION_LOST, Err.CONNECT_FAILED];
-  return error instanceof StoreError && codes.includes(error.code);
-}
-
-/** A learner may have gigabytes of log to fetch, and holds about this much of it in memory. */
-const BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 
 type DriverEvent = ReplicaEvent<WriteOp>;
 
@@ -183,10 +143,8 @@ export class ReplicaDriver implements Replica {
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
   readonly skipped: SkippedRows[] = [];
-  readonly progress: CopyProgress = new CopyProgress(
-    () => this.#host.clock.now().mono,
-    (bytes) => this.#onCopyRestarted(bytes),
-  );
+  readonly progress: CopyProgress;
+  readonly #learning: Learning;
   readonly #listeners = new Set<() => void>();
   readonly #batchListeners = new Set<(ops: WriteBatch, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
@@ -206,7 +164,6 @@ export class ReplicaDriver implements Replica {
   #closed = false;
   /** For want of space the database did not take a checkpoint: from then on it takes nothing until it is opened anew. */
   #flushRefused = false;
-  #pull: Pull | undefined = undefined;
   /** Callers who need a moment in which the engine stands exactly at the core's `applied`. */
   #quiescent: (() => void)[] = [];
   /** Events wait while a new generation is committed; see #install. */
@@ -230,6 +187,16 @@ export class ReplicaDriver implements Replica {
     this.partition = options.core.partition;
     this.store = options.store;
     this.#host = options.host;
+    this.#learning = new Learning(options.host, {
+      core: this.core,
+      store: this.store,
+      isClosed: () => this.#closed,
+      deliver: (event) => this.deliver(event),
+      install: (signature, staged, image) => this.#install(signature, staged, image),
+      closesForIo: (error) => this.#closesForIo(error),
+      waitsForRoom: (error) => this.#waitsForRoom(error),
+    });
+    this.progress = this.#learning.progress;
     this.scans = new ScanContexts(this.#host.chance());
     this.guard = new PartitionGuard(this.partition, options.partitionCount ?? 0);
     this.guard.hasForeignRows = options.store.hasForeignRows;
@@ -447,7 +414,7 @@ export class ReplicaDriver implements Replica {
    * done, or cannot be. A copy in flight is forgotten.
    */
   async saveAll(): Promise<void> {
-    if (this.#pull !== undefined) this.#pull.cancelled = true;
+    this.#learning.cancel();
     // For want of room nothing more can be saved, and the room may never come.
     this.store.engine.stopWaiting();
     // Twice: the first may have met a checkpoint or an apply that was on its way.
@@ -466,7 +433,7 @@ export class ReplicaDriver implements Replica {
     this.#closed = true;
     this.#readable = false;
     for (const proposal of this.#proposals) proposal.fail(Err.OUTCOME_UNKNOWN);
-    if (this.#pull !== undefined) this.#pull.cancelled = true;
+    this.#learning.cancel();
     this.store.engine.stopWaiting();
     while (this.#running.size > 0) await Promise.allSettled(this.#running);
     this.#takeQuiescent();
@@ -494,13 +461,11 @@ export class ReplicaDriver implements Replica {
       case "checkpoint":
         return this.#run(this.#checkpoint(effect));
       case "fetchImage":
-        return this.#run(this.#fetchImage(effect));
+        return this.#run(this.#learning.fetchImage(effect));
       case "fetchLog":
-        return this.#run(this.#fetchLog(effect));
+        return this.#run(this.#learning.fetchLog(effect));
       case "cancelFetch":
-        if (this.#pull !== undefined) this.#pull.cancelled = true;
-        this.#pull = undefined;
-        return this.progress.cancel();
+        return this.#learning.cancel();
       case "cutChild":
         return this.#run(this.#cutChild(effect));
       case "dropChild":
@@ -676,69 +641,16 @@ export class ReplicaDriver implements Replica {
     this.deliver(event);
   }
 
-  #startPull(from: NodeId, signature: number, phase: "snapshot" | "log"): Pull {
-    if (this.#pull !== undefined) this.#pull.cancelled = true;
-    const { partition, progress, core } = this;
-    const isBacklogged = (): boolean =>
-      (core.heldBytes ?? 0) > BACKLOG_BYTES_MAX && core.applied < core.report().maxPrepared;
-    const priority = (): number => core.copyPriority();
-    progress.attempt(signature, phase);
-    return this.#pull = {
-      partition,
-      from,
-      signature,
-      progress,
-      priority,
-      isBacklogged,
-      cancelled: false,
-    };
-  }
-
-  #onCopyRestarted(discardedBytes: number): void {
-    this.#host.noted("copyRestarted");
-    const details = { partition: formatPartition(this.partition), discardedBytes };
-    this.#host.logger.warn("The copy of a replica starts over", details);
-  }
-
-  async #fetchLog(effect: Extract<ReplicaEffect, { kind: "fetchLog" }>): Promise<void> {
-    const { from, signature, first, last } = effect;
-    const pull = this.#startPull(from, signature, "log");
-    try {
-      await this.#host.pullLog(Object.assign(pull, { first, last }), (mutations, done) => {
-        if (pull.cancelled) return;
-        if (done) pull.progress.succeed();
-        this.deliver({ kind: "logFetched", signature, mutations, done });
-      });
-    } catch (error) {
-      this.#onFetchFailed(pull, error);
-    }
-  }
-
-  async #fetchImage(effect: Extract<ReplicaEffect, { kind: "fetchImage" }>): Promise<void> {
-    const pull = this.#startPull(effect.from, effect.signature, "snapshot");
-    let staged = undefined as StagedGeneration | undefined;
-    const stage: StageEngine = async (from) => (staged = await this.store.stage(from)).engine;
-    try {
-      const image = await this.#host.pullImage(pull, stage);
-      assert(staged !== undefined, "A snapshot was copied without an engine");
-      await staged.engine.flush();
-      if (!pull.cancelled && !this.#closed) {
-        pull.progress.succeed();
-        return await this.#install(pull, staged, image);
-      }
-      await staged.discard();
-    } catch (error) {
-      await staged?.discard().catch((e) => this.#warn("Cannot discard a new generation", e));
-      this.#onFetchFailed(pull, error);
-    }
-  }
-
   /**
    * Replaces engine and private log by the new generation. The core stands still until it is done: nothing can
    * cancel the copy, and nothing is appended to a log that a restart would not read (I6). A manifest takes
    * about a millisecond, and a learner in this phase has nothing urgent to do.
    */
-  async #install(pull: Pull, staged: StagedGeneration, image: InstalledImage): Promise<void> {
+  async #install(
+    signature: number,
+    staged: StagedGeneration,
+    image: InstalledImage,
+  ): Promise<void> {
     this.#paused = true;
     try {
       await staged.commit(this.core.ballot, image.decree, this.core.holds, image.hasForeignRows);
@@ -747,7 +659,7 @@ export class ReplicaDriver implements Replica {
       this.#flushRefused = false;
       this.replayBytes = 0;
       this.measure();
-      this.#queue.unshift({ kind: "imageInstalled", signature: pull.signature, ...image });
+      this.#queue.unshift({ kind: "imageInstalled", signature, ...image });
     } finally {
       this.#paused = false;
       if (!this.#closed) this.#drain();
@@ -761,19 +673,6 @@ export class ReplicaDriver implements Replica {
     await Promise.all([scans.close(), this.#host.release(this)]);
   }
 
-  #onFetchFailed(pull: Pull, error: unknown): void {
-    const { cancelled, signature } = pull;
-    if (cancelled || this.#closesForIo(error)) return;
-    pull.progress.fail();
-    const local = !this.#waitsForRoom(error) &&
-      (error instanceof EngineError || error instanceof FilesError);
-    const reason = error instanceof Error ? error.message : String(error);
-    const details = { partition: formatPartition(this.partition), from: pull.from, reason };
-    this.#host.logger.info("A transfer from the primary failed", details);
-    const interrupted = isInterruption(error) ? { isInterrupted: true } : {};
-    this.deliver({ kind: "fetchFailed", signature, local, reason, ...interrupted });
-  }
-
   /** A bug in the core or here: this replica stops, the others go on. */
   #onBroken(error: unknown): void {
     if (this.#closed) return;
@@ -782,11 +681,6 @@ export class ReplicaDriver implements Replica {
     this.#host.logger.error("Replica stopped by an internal error", { partition, error: stack });
     // The data is as good as before, and every replica may meet the same bug: it is kept.
     this.finish("Internal error", "stays");
-  }
-
-  #warn(message: string, error: unknown): void {
-    const partition = formatPartition(this.partition);
-    this.#host.logger.warn(message, { partition, error: String(error) });
   }
 }
 

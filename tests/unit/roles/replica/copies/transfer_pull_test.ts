@@ -1,7 +1,7 @@
 // A learner's side of copying: whose turn it is with a source that several partitions learn from.
 
 import assert from "node:assert/strict";
-import type { Pull } from "../../../../../roles/replica/driver/replica_driver.ts";
+import type { Pull } from "../../../../../roles/replica/driver/learning.ts";
 import { CopyProgress } from "../../../../../roles/replica/driver/copy_progress.ts";
 import { FetchQueue } from "../../../../../roles/replica/copies/fetch_queue.ts";
 import { pullImage } from "../../../../../roles/replica/copies/transfer_pull.ts";
