@@ -55,7 +55,8 @@ Deno.test("A throttled copy shows its progress, keeps its log, and follows a new
       "-e",
       "app t -d",
     );
-    const [copy] = JSON.parse(shown).copies;
+    const { copies: [copy], waits: [wait] } = JSON.parse(shown);
+    assert.equal(wait.waits_for, `${to} is receiving a copy`);
     assert.deepEqual([copy.learner, copy.phase], [to, "snapshot"]);
     assert.ok(copy.copied > 0 && copy.copied < copy.total, shown);
     await write("during");

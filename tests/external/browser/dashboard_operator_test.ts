@@ -177,3 +177,22 @@ Deno.test(
       });
     }),
 );
+
+Deno.test(
+  "An open dashboard notices that a server is no longer safe to stop, and shows what partitions wait for",
+  needs("chromium"),
+  () =>
+    withCluster({ replicas: 3, settings: DEFAULT_TIMINGS }, async (cluster) => {
+      await cluster.createTable("notes", 1, 3);
+      await withBrowser(async (openPage) => {
+        const { page } = await openPage();
+        const desk = { page, server: `http://${cluster.httpOf("m1")}` };
+        await open(desk, `server/${cluster.addressOf("r1")}`);
+        await page.getByText("Safe to stop: all partitions").waitFor();
+        await cluster.kill("r3");
+        await page.getByText("Not safe to stop").waitFor();
+        await open(desk, "");
+        await page.getByText(/waiting for \d+ second/).first().waitFor();
+      });
+    }),
+);

@@ -191,6 +191,13 @@ Deno.test("problemsOf() names a server whose clock is ignored", () => {
   assert.match(text, /a:1 is 3 hours behind the cluster time/);
 });
 
+Deno.test("problemsOf() says what partitions are waiting for, and for how long", () => {
+  const wait = { reason: "b:1 is expected back", waitedMs: 90_000, leftMs: 330_000 };
+  const tables = [{ ...TABLE, partitions: [{ ...PARTITION, wait }] }];
+  const [{ text }] = problemsOf({ ...STEADY, nodes: [NODE], tables });
+  assert.match(text, /waiting for 90 seconds, with about 5 minutes left: b:1 is expected back/);
+});
+
 Deno.test("problemsOf() says what is wrong, worst first", () => {
   const nodes = [NODE, { ...NODE, node: "b:1" }];
   assert.deepEqual(problemsOf({ ...STEADY, nodes, tables: [TABLE] }), []);
