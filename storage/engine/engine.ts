@@ -8,6 +8,7 @@ import type { LiveRead } from "../../src/space/empty_spans.ts";
 import type { RowWatchers } from "./row_watchers.ts";
 import type { Entry, KnownRows, RowRange } from "../../src/schema/row_span.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import type { Checkpoint, LevelVersion } from "./checkpoint.ts";
 
 export type { Entry };
 
@@ -190,6 +191,14 @@ export interface Database extends Engine {
   activity?(): EngineActivity;
   /** Creates its files if there are none yet, for code that reads them directly. */
   makeFiles(): Promise<void>;
+  /**
+   * Links all that has been flushed into a directory, while writes and compactions continue. A later call adds only new files.
+   *
+   * @param linked The names in `dir`, which is updated. A caller that keeps it saves the listing of thousands of files.
+   */
+  checkpoint(dir: string, linked?: Set<string>): Promise<Checkpoint>;
+  /** The SST files now, which may be compacted at any time. */
+  version(): Promise<LevelVersion>;
   /** The paths of the table files in use now. */
   tableFiles(): string[];
   /**

@@ -25,6 +25,7 @@ import {
 import { LateIterator, MergingIterator } from "./iterators.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
+import type { Checkpoint, LevelVersion } from "./checkpoint.ts";
 
 /** With more rows of its own the database is made, too. */
 const ROWS_MAX = 16;
@@ -86,7 +87,7 @@ export class LazyEngine implements Database {
   }
 
   /** Notes a use. @returns The database, if the call may go straight to it. */
-  #use(): Engine | undefined {
+  #use(): Database | undefined {
     this.#wasUsed = true;
     return this.#waiting === 0 ? this.#engine : undefined;
   }
@@ -125,7 +126,7 @@ export class LazyEngine implements Database {
   }
 
   /** Runs a call on the open database, after all earlier ones. */
-  async #whenOpen<T>(run: (engine: Engine) => T | Promise<T>): Promise<T> {
+  async #whenOpen<T>(run: (engine: Database) => T | Promise<T>): Promise<T> {
     const ready = this.#use();
     if (ready !== undefined) return await run(ready);
     this.#opening ??= this.#retriable(this.#begin());
@@ -269,6 +270,14 @@ export class LazyEngine implements Database {
       cacheMisses: earlier.cacheMisses + now.cacheMisses,
       stalledMs: earlier.stalledMs + now.stalledMs,
     };
+  }
+
+  checkpoint(dir: string, linked?: Set<string>): Promise<Checkpoint> {
+    return this.#whenOpen((engine) => engine.checkpoint(dir, linked));
+  }
+
+  version(): Promise<LevelVersion> {
+    return this.#whenOpen((engine) => engine.version());
   }
 
   tableFiles(): string[] {

@@ -32,6 +32,7 @@ import { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import { EmptySpans } from "../../src/space/empty_spans.ts";
+import type { Checkpoint, LevelVersion } from "./checkpoint.ts";
 
 /** Bounds of what waits for the database. */
 export interface WriteBehindOptions {
@@ -286,6 +287,14 @@ export class WriteBehindEngine implements ReplicaEngine {
     // While applies wait, the database's own stalls are not counted a second time.
     const databaseMs = this.#stalledAt === undefined ? activity.stalledMs : 0;
     return { ...activity, stalledMs: this.#stalledMs + current + databaseMs };
+  }
+
+  checkpoint(dir: string, linked?: Set<string>): Promise<Checkpoint> {
+    return this.#engine.checkpoint(dir, linked);
+  }
+
+  version(): Promise<LevelVersion> {
+    return this.#engine.version();
   }
 
   tableFiles(): string[] {

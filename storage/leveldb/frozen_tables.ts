@@ -5,14 +5,21 @@
 
 import { inParallel } from "../../src/base/async.ts";
 import { utf8 } from "../../src/base/bytes.ts";
-import type { Decree } from "../../src/base/ids.ts";
+import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import { APPLIED_KEY, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
-import { type LevelVersion, manifestOf, tableFileName, tablesOf } from "./level_manifest.ts";
+import type { Checkpoint } from "../engine/checkpoint.ts";
+import { EngineError } from "../engine/engine.ts";
+import {
+  type LevelVersion,
+  manifestOf,
+  readVersion,
+  tableFileName,
+  tablesOf,
+} from "./level_manifest.ts";
 import { newestStored } from "./closed_level.ts";
-import { pinVersion } from "./current_version.ts";
-import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
-import { compactedLinks, LINKS_AT_ONCE } from "./table_links.ts";
+import type { PinnedVersion } from "./backend.ts";
+import type { RowCheck } from "./row_checksum.ts";
+import { compactedLinks, corruptionOf, LINKS_AT_ONCE } from "./table_links.ts";
 
 /** Files that are not pinned can be compacted before they are linked, so they are listed up to this many times. */
 const LOOKS_MAX = 100;
@@ -24,16 +31,18 @@ const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
  * away meanwhile stays there until the copy is opened. The copy also gets the links of compacted files that are corrupt or
  * not verified yet, because it has their rows.
  *
- * @param there The names in `to`, which is updated. A caller that keeps it saves the listing of thousands of files.
+ * @param there The names in `to`, which is updated.
+ * @param pin Lists the files of an open database, so that its manifest, which may have megabytes of history, is not parsed.
  */
 export async function linkTables(
   from: string,
   to: string,
   there: Set<string> = new Set(diskFiles.list(to)),
+  pin?: () => PinnedVersion | undefined,
 ): Promise<LevelVersion> {
   const isRepeated = there.values().some((name) => name.endsWith(".ldb"));
   for (let look = 0; look < LOOKS_MAX; look++) {
-    const { version, release } = pinVersion(from);
+    const { version, release } = pin?.() ?? { version: readVersion(from) };
     const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
       !there.has(name)
     );
@@ -55,8 +64,8 @@ export async function linkTables(
 }
 
 /** Completes the copy of a database that holds everything in tables. When it resolves, the copy survives power loss. */
-export async function freezeLevel(from: string, to: string, there?: Set<string>): Promise<void> {
-  await writeVersion(to, await linkTables(from, to, there));
+export async function freezeLevel(from: string, to: string): Promise<void> {
+  await writeVersion(to, await linkTables(from, to));
 }
 
 /** Makes tables that are in `dir` a database. When it resolves, the database survives power loss. */
@@ -102,23 +111,28 @@ async function copyTable(from: string, to: string): Promise<boolean> {
   return true;
 }
 
-/**
- * What the tables of a copy hold: the decree in them, and the timestamp of its mutation, 0 = not known.
- *
- * @throws {EngineError} `corruption`: it cannot be read.
- */
-export function appliedIn(
-  dir: string,
-  version: LevelVersion,
-): { readonly decree: Decree; readonly timestampUs: number } {
-  const stored = newestStored(
-    dir,
-    tablesOf(version),
-    APPLIED_KEY,
-    "Cannot read the applied decree",
-  );
-  // Numbers of 8 bytes each, and behind them a checksum in all but the oldest databases.
-  const check = new RowCheck((stored?.length ?? 0) % 8 === ROW_CHECKSUM_BYTES);
-  const source = { get: () => check.open(APPLIED_KEY, stored) };
-  return { decree: readApplied(source), timestampUs: readAppliedTimestamp(source) };
+/** The checkpoint whose files have been linked into `dir`. */
+export function checkpointOf(dir: string, version: LevelVersion, check: RowCheck): Checkpoint {
+  return {
+    version,
+    get: (key) =>
+      check.open(key, newestStored(dir, tablesOf(version), key, "Cannot read a checkpoint")),
+    seal: () => writeVersion(dir, version),
+    files: () => filesOf(dir, version),
+  };
+}
+
+async function filesOf(dir: string, version: LevelVersion): Promise<SnapshotFile[]> {
+  const names = diskFiles.list(dir);
+  for (const link of compactedLinks(names, version.tables)) {
+    const reason = await corruptionOf(`${dir}/${link}`);
+    if (reason === undefined) continue;
+    throw new EngineError("corruption", `A compacted SST file was corrupt. ${reason}`);
+  }
+  const files = tablesOf(version).sort((a, b) => a.level - b.level || a.number - b.number)
+    .map(({ number, bytes }) => ({ name: tableFileName(number), bytes, isTable: true }));
+  for (const name of names.filter((name) => /^(CURRENT|MANIFEST-\d+)$/.test(name))) {
+    files.push({ name, bytes: (await Deno.stat(`${dir}/${name}`)).size, isTable: false });
+  }
+  return files;
 }

@@ -5,9 +5,8 @@
 import { inParallel } from "../../src/base/async.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import type { Database } from "../engine/engine.ts";
-import { currentVersion } from "./current_version.ts";
 import { LINKS_AT_ONCE } from "./table_links.ts";
-import { linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
+import { linkTable, writeVersion } from "./frozen_tables.ts";
 import {
   type LevelTable,
   levelTableEntry,
@@ -29,8 +28,7 @@ const ALL = [new Uint8Array([0x00]), new Uint8Array([0xff, 0xff, 0xff])] as cons
 
 /** A database that goes on. */
 export interface OldTables {
-  readonly path: string;
-  readonly engine: Pick<Database, "flush" | "compact" | "isUnsealed">;
+  readonly engine: Pick<Database, "flush" | "compact" | "isUnsealed" | "checkpoint" | "version">;
 }
 
 /**
@@ -51,7 +49,7 @@ export async function joinAnyTables(
   }
   let { dir, run } = part;
   for (let isFolded = false;;) {
-    const problem = await joinTables(old?.path, dir, run, to);
+    const problem = await joinTables(old?.engine, dir, run, to);
     if (problem === undefined) return;
     if (problem.kind === "deep") {
       const { newest } = problem;
@@ -86,8 +84,8 @@ const STABLE_LEVEL = 3;
  * Empties the upper levels of a serving database if all lower ones are in use, so that {@link joinAnyTables} finds a free level.
  * That rewrites about 1 GB at most, whatever the size of the database.
  */
-export async function makeShallow({ path, engine }: OldTables): Promise<void> {
-  const levels = tablesOf(currentVersion(path)).map(({ level }) => level);
+export async function makeShallow({ engine }: OldTables): Promise<void> {
+  const levels = tablesOf(await engine.version()).map(({ level }) => level);
   const stable = new Set(levels.filter((level) => level >= STABLE_LEVEL));
   if (stable.size <= LEVEL_MAX - STABLE_LEVEL) return;
   await engine.compact(...ALL, { intoLevel: STABLE_LEVEL });
@@ -97,16 +95,16 @@ export async function makeShallow({ path, engine }: OldTables): Promise<void> {
  * Does most of the work of {@link joinAnyTables} while writes continue: it frees one level for the run and one for the last
  * flush, and links the SST files into `to`.
  */
-export async function prepareJoin({ path, engine }: OldTables, to: string): Promise<void> {
+export async function prepareJoin({ engine }: OldTables, to: string): Promise<void> {
   await engine.flush();
   for (const intoLevel of [1, 2]) {
-    const runs = runsOf(currentVersion(path));
+    const runs = runsOf(await engine.version());
     if (runs.length <= LEVEL_MAX - 2) break;
     const newest = userKey(runs[0]![0]!.smallest);
     const [start, end] = intoLevel === 1 ? [newest, newest] : ALL;
     await engine.compact(start, end, { intoLevel });
   }
-  await linkTables(path, to);
+  await engine.checkpoint(to);
   await diskFiles.syncDir(to);
 }
 
@@ -119,14 +117,14 @@ export async function prepareJoin({ path, engine }: OldTables, to: string): Prom
  * @returns Why there is none; `undefined` = there is.
  */
 export async function joinTables(
-  from: string | undefined,
+  from: Pick<Database, "checkpoint"> | undefined,
   runDir: string,
   run: TableRun,
   to: string,
 ): Promise<JoinProblem | undefined> {
   const old: LevelVersion = from === undefined
     ? { tables: new Map(), lastSequence: 0, nextFile: 2 }
-    : await linkTables(from, to);
+    : (await from.checkpoint(to)).version;
   const { lastSequence, nextFile } = old;
   if (run.rows > 0 && run.firstSequence <= lastSequence) return { kind: "older", lastSequence };
   const runs = [describeRun(run, nextFile), ...runsOf(old)];

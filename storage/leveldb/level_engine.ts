@@ -24,20 +24,22 @@ import {
   type RangeOptions,
 } from "../engine/engine.ts";
 import { openBackend } from "./addon/level_library.ts";
-import type { Backend, BackendOptions, Cursor } from "./backend.ts";
+import type { Backend, BackendOptions, Cursor, PinnedVersion } from "./backend.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
-import { openBackends } from "./current_version.ts";
+import { checkpointOf, linkTables } from "./frozen_tables.ts";
 import { removeLeftovers } from "./leftovers.ts";
 import { engineError, noteUnreadable, openError } from "./level_errors.ts";
 import { RowCheck } from "./row_checksum.ts";
+import type { Checkpoint, LevelVersion } from "../engine/checkpoint.ts";
 
 const MIB = 1024 * 1024;
 
 /** The options of a database, all of which have defaults. */
 export type LevelOptions = { [Name in keyof BackendOptions]?: BackendOptions[Name] | undefined };
 
-async function open(dir: string, given: LevelOptions): Promise<Backend> {
+/** Opens the backend of a {@link LevelEngine}, with the defaults of its options. */
+export async function openLevelBackend(dir: string, given: LevelOptions): Promise<Backend> {
   const { memory } = given;
   const options: BackendOptions = {
     writeBufferBytes: (memory ?? given).writeBufferBytes ?? 4 * MIB,
@@ -73,7 +75,7 @@ export async function openLevelEngine(
   dir: string,
   options: LevelOptions = {},
 ): Promise<ClosableDatabase> {
-  const backend = await open(dir, options);
+  const backend = await openLevelBackend(dir, options);
   try {
     // Servers that wrote no row checksums stored the data version as a single byte. A new database gets checksums.
     const check = new RowCheck(
@@ -92,7 +94,7 @@ export async function openLevelEngine(
 export async function describeLevel(
   dir: string,
 ): Promise<{ readonly stats: string; readonly tables: string }> {
-  const backend = await open(dir, { createIfMissing: false });
+  const backend = await openLevelBackend(dir, { createIfMissing: false });
   try {
     return { stats: backend.report("stats"), tables: backend.report("sstables") };
   } finally {
@@ -105,7 +107,8 @@ interface Reader {
   close(): Promise<void> | void;
 }
 
-class LevelEngine implements ClosableDatabase {
+/** An open database. */
+export class LevelEngine implements ClosableDatabase {
   readonly #backend: Backend;
   readonly #dir: string;
   readonly #check: RowCheck;
@@ -138,7 +141,6 @@ class LevelEngine implements ClosableDatabase {
       },
       (key) => void this.#timed(key),
     );
-    openBackends.set(dir, backend);
   }
 
   /** The backend, for a new operation. */
@@ -255,6 +257,20 @@ class LevelEngine implements ClosableDatabase {
     return Promise.resolve();
   }
 
+  async checkpoint(dir: string, linked?: Set<string>): Promise<Checkpoint> {
+    const backend = this.#open;
+    // If the database is closed meanwhile, its manifest lists the files.
+    const pin = (): PinnedVersion | undefined =>
+      this.#closing === undefined ? backend.pin() : undefined;
+    return checkpointOf(dir, await linkTables(this.#dir, dir, linked, pin), this.#check);
+  }
+
+  version(): Promise<LevelVersion> {
+    const { version, release } = this.#open.pin();
+    release?.();
+    return Promise.resolve(version);
+  }
+
   tableFiles(): string[] {
     return this.#open.tableFiles();
   }
@@ -303,7 +319,6 @@ class LevelEngine implements ClosableDatabase {
   }
 
   async #close(): Promise<void> {
-    openBackends.delete(this.#dir);
     for (const compaction of this.#compactions) compaction.abort(closedError());
     await Promise.allSettled([...this.#running, ...[...this.#readers].map((one) => one.close())]);
     assert(this.#running.size + this.#readers.size === 0, "A database was used while it closed");

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { encodeVarints, varint } from "../../src/base/varint.ts";
 import { crc32c } from "./file_checksum.ts";
+import type { LevelVersion } from "../engine/checkpoint.ts";
 
 const BLOCK_BYTES = 32 * 1024;
 /** Checksum, length and type in front of each piece of a record. */
@@ -27,16 +28,7 @@ const TAG = {
   PREVIOUS_LOG: 9,
 } as const;
 
-/** What a database consists of at one moment. */
-export interface LevelVersion {
-  /** Tables by number, each as the manifest describes it: level, number, size, smallest and largest key. */
-  readonly tables: Map<number, Uint8Array>;
-  lastSequence: number;
-  /** Above every number that was given to a file. */
-  nextFile: number;
-  /** Number of the oldest write-ahead log whose rows are in none of these tables; absent or 0 = there is none. */
-  log?: number;
-}
+export type { LevelVersion };
 
 /** What the manifest says of one table. */
 export interface LevelTable {

@@ -5,8 +5,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { compareBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
-import { FORMAT_KEY } from "../rows/apply.ts";
-import { EngineError, type Entry, META_KEY_PREFIX } from "../engine/engine.ts";
+import { EngineError, type Entry, FORMAT_KEY, META_KEY_PREFIX } from "../engine/engine.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { corruptionIn } from "./level_tables.ts";
 import { compactedLinks } from "./table_links.ts";

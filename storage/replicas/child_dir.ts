@@ -42,14 +42,6 @@ const SUFFIX = ".child";
 /** Holds the exactly-once window of the cut until the child is opened for the first time. */
 const BORN = "born";
 
-/** Copies a database, or what of it can be copied while it is written. It records the copied files in `copied`. */
-export type CopyEngine = (
-  from: string,
-  to: string,
-  isLast: boolean,
-  copied: Set<string>,
-) => Promise<void>;
-
 /** What a parent is asked for; as the effect of its core. */
 export interface ChildCut {
   /** Own count of the child. */
@@ -74,7 +66,6 @@ export interface UnbornChild {
 /** Makes the children of one replica, one after the other. */
 export class ChildMaker {
   readonly #files: Files;
-  readonly #copy: CopyEngine;
   readonly #generations: GenerationSource;
   /** What is being made ready: where, and under which generation. */
   #stage:
@@ -82,9 +73,8 @@ export class ChildMaker {
     | undefined;
   readonly #working = new Semaphore(1);
 
-  constructor(files: Files, copy: CopyEngine, generations: GenerationSource) {
+  constructor(files: Files, generations: GenerationSource) {
     this.#files = files;
-    this.#copy = copy;
     this.#generations = generations;
   }
 
@@ -101,12 +91,11 @@ export class ChildMaker {
     const stage = this.#stage ?? await this.#begin(`${place}${SUFFIX}.new`);
     const to = enginePath(stage.path, stage.generation);
     if (cut.decree === 0) {
-      await engine.makeFiles();
-      await this.#copy(parent.enginePath, to, false, stage.copied);
+      await engine.checkpoint(to, stage.copied);
       await files.syncDir(to);
       // The cut, during which writes pause, then flushes and links only what is written from now on.
       await engine.flush();
-      return await this.#copy(parent.enginePath, to, false, stage.copied);
+      return void await engine.checkpoint(to, stage.copied);
     }
     const birth = {
       decree: cut.decree + CHILD_DECREE_GAP,
@@ -128,7 +117,9 @@ export class ChildMaker {
       copies: 0,
       ...(boot === undefined ? {} : { boot }),
     };
-    const copied = engine.flush().then(() => this.#copy(parent.enginePath, to, true, stage.copied));
+    const copied = engine.flush().then(() => engine.checkpoint(to, stage.copied)).then((
+      checkpoint,
+    ) => checkpoint.seal());
     // Writes wait for all of it, and disks sync several files in the time of one.
     await Promise.all([
       copied,

@@ -4,15 +4,10 @@
 
 import type { FileHandle, Files } from "../../src/base/files.ts";
 import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
+import type { Database } from "../engine/engine.ts";
 
 /** What depends on the storage engine. The simulator has its own. */
 export interface SnapshotFormat {
-  /**
-   * Makes `to` a database with everything that `from` has flushed. Files that compaction will replace soon are listed first.
-   *
-   * @throws {EngineError} `corruption` if the rows come from a corrupt file that is no longer in use.
-   */
-  freeze(from: string, to: string): Promise<SnapshotFile[]>;
   /** Reads without blocking the event loop. It returns fewer bytes at the end of the file, possibly in a block of the pool. */
   read(path: string, offset: number, length: number): Promise<Uint8Array>;
   /** Verifies every block of an SST file, and returns what is corrupt in it, if anything. */
@@ -34,8 +29,11 @@ export class SnapshotDir {
     files.makeDir(path);
   }
 
-  freeze(enginePath: string): Promise<SnapshotFile[]> {
-    return this.#format.freeze(enginePath, this.#path);
+  /** Makes this a database with everything that `engine` has flushed. @returns The files of its checkpoint. */
+  async freeze(engine: Pick<Database, "checkpoint">): Promise<SnapshotFile[]> {
+    const checkpoint = await engine.checkpoint(this.#path);
+    await checkpoint.seal();
+    return await checkpoint.files();
   }
 
   read(name: string, offset: number, length: number): Promise<Uint8Array> {

@@ -18,7 +18,7 @@ import { encodeBallot } from "../wal/log_format.ts";
 import { type LogRecord, type PrivateLog, RecordKind } from "../wal/log.ts";
 import { OlderLog } from "../wal/older_log.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
-import { type ChildCut, ChildMaker, type CopyEngine } from "./child_dir.ts";
+import { type ChildCut, ChildMaker } from "./child_dir.ts";
 import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
 import type { GenerationSource, Manifest, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
@@ -46,8 +46,6 @@ export interface StoredReplicaOptions {
   readonly generations: GenerationSource;
   readonly openEngine: (dir: string, state: EngineState) => Promise<ReplicaEngine>;
   readonly privateSegmentBytes: number;
-  /** Copies databases for children. @default Nothing is split */
-  readonly copyEngine?: CopyEngine;
   /** Shortens the pause of an additive bulk load. @default Nothing is prepared */
   readonly prepareJoin?: PrepareJoin;
   /** @default Learners copy rows */
@@ -174,8 +172,7 @@ export class StoredReplica implements ReplicaStore {
     this.#imageBallot = imageBallotOf(dir.manifest.info);
     this.#mutationBallot = mutationBallot;
     this.#count = dir.manifest.ownCount ?? 0;
-    const copy = options.copyEngine ?? (() => Promise.reject(new Error("Nothing is split here")));
-    this.#children = new ChildMaker(options.files, copy, options.generations);
+    this.#children = new ChildMaker(options.files, options.generations);
   }
 
   get table(): TableInfo {

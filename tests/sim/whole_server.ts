@@ -384,7 +384,17 @@ export class WholeProcess implements SimProcess, WholeHome {
       },
     });
     this.#memories.push(behind.kept);
-    return Promise.resolve(new HashedEngine(behind, files.content));
+    const checkpoint = (to: string) => this.#checkpoint(dir, to);
+    return Promise.resolve(Object.assign(new HashedEngine(behind, files.content), { checkpoint }));
+  }
+
+  async #checkpoint(from: string, to: string) {
+    await this.#wait("copy", this.#env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
+    return {
+      // The directory of a snapshot is never opened as a database.
+      seal: () => to.includes("/copy.") || this.disk.copyEngine(from, to),
+      files: () => this.#snapshots()!.files(from, to),
+    };
   }
 
   /** Tables from outside come over those of a database. */
@@ -424,9 +434,6 @@ export class WholeProcess implements SimProcess, WholeHome {
       boot: storage.boot,
       wasUnsynced: !swarm.disk.fsync && !storage.wasClean,
       openEngine: (dir) => this.#openEngine(dir),
-      copyEngine: (from, to) =>
-        this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs)
-          .then(() => this.disk.copyEngine(from, to)),
       snapshots: this.#snapshots(),
       prepareJoin: ({ engine }) => engine.flush(),
       joinEngine: (old, { dir }, to) => this.#join(old?.path ?? "", dir, to),

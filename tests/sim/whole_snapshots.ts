@@ -27,7 +27,7 @@ export function wholeSnapshots(
   wait: () => Promise<void>,
   hit: (name: string) => void,
   paddingBytes = 0,
-): SnapshotFormat {
+): SnapshotFormat & { files(from: string, to: string): SnapshotFile[] } {
   const write = (dir: string, name: string, bytes: Uint8Array): SnapshotFile => {
     const file = files.open(`${dir}/${name}`, "createNew");
     try {
@@ -38,8 +38,7 @@ export function wholeSnapshots(
     return { name, bytes: bytes.length, isTable: name !== "CURRENT" };
   };
   return {
-    async freeze(from, to) {
-      await wait();
+    files(from, to) {
       const groups = Map.groupBy(disk.engine(from).content, ({ key }) => crc32(key) % TABLES);
       const tables = [...groups.values()].map((rows) => encodeBody([], rows))
         .map((bytes) => write(to, `${crc32(bytes)}.ldb`, bytes));

@@ -188,14 +188,14 @@ export class FileSource {
     engine: ReplicaEngine,
     dir: SnapshotDir,
   ): Promise<FileSnapshot> {
-    const { core, guard, store: { enginePath } } = driver;
+    const { core, guard } = driver;
     const [flushed, hadForeignRows] = [core.applied, guard.hasForeignRows];
     const checkEngine = (): void => {
       if (driver.engine !== engine) throw new Error("The database was replaced or closed");
     };
     await engine.flush();
     checkEngine();
-    const files = await dir.freeze(enginePath);
+    const files = await dir.freeze(engine);
     checkEngine();
     const { decree, sessions } = await new Promise<Pick<FileSnapshot, "decree" | "sessions">>(
       (resolve) =>

@@ -86,12 +86,11 @@ export class MovingReplica {
       const { applied } = core;
       replica.deliver({ kind: "checkpointDue" });
       await this.#wait(WAIT_MS, () => core.durable >= applied);
-      await store.engine.makeFiles();
       const dir = store.newSnapshotDir?.();
       if (dir === undefined) throw new Error("The replica's files cannot be linked");
       let isLast: boolean;
       try {
-        const files = await copier.pending(dir, await dir.freeze(store.enginePath));
+        const files = await copier.pending(dir, await dir.freeze(store.engine));
         const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
         isLast = round > 0 && bytes <= LAST_ROUND_BYTES;
         const isPaced = !isLast && round < PACED_ROUNDS;

@@ -24,7 +24,6 @@ import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
 import { COMMIT } from "../../process/commit.ts";
 import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
-import { freezeLevel, linkTables } from "../../../storage/leveldb/frozen_tables.ts";
 import { joinAnyTables, prepareJoin } from "../../../storage/leveldb/joined_tables.ts";
 import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
@@ -198,10 +197,6 @@ export class Shard implements ShardLink {
       boot: plan.storage.boot,
       wasUnsynced: logs.fsync === "none" && !plan.storage.wasClean,
       openEngine: (dir, state) => this.#openEngine(dir, state),
-      copyEngine: async (from, to, isLast, copied) => {
-        if (isLast) await freezeLevel(from, to, copied);
-        else await linkTables(from, to, copied);
-      },
       snapshots: LEVEL_SNAPSHOTS,
       prepareJoin,
       joinEngine: async (old, part, to) => {

@@ -124,7 +124,7 @@ export class MemoryFolder implements OwnFolder {
   }
 
   async freeze(
-    enginePath: string,
+    { enginePath }: { readonly enginePath: string },
     generation: number,
     { attempt, store }: Pick<FrozenPart, "attempt" | "store">,
   ): Promise<FrozenPart> {

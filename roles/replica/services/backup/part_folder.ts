@@ -10,11 +10,10 @@ import {
   type PartitionId,
 } from "../../../../src/base/ids.ts";
 import type { ObjectRef } from "../../../../src/schema/backup_records.ts";
-import { EngineError } from "../../../../storage/engine/engine.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import { appliedIn, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
+import type { Database } from "../../../../storage/engine/engine.ts";
+import { readApplied, readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
 import { readLevelTable, tableFileName } from "../../../../storage/leveldb/level_manifest.ts";
-import { compactedLinks, corruptionOf } from "../../../../storage/leveldb/table_links.ts";
 import { readRecord, recordText } from "../../../../storage/objects/record_text.ts";
 
 /** A table as it was linked. */
@@ -102,27 +101,20 @@ export class PartFolder {
    * @param generation Life of the replica's state.
    */
   async freeze(
-    enginePath: string,
+    { engine }: { readonly engine: Database },
     generation: number,
     { attempt, store }: Pick<FrozenPart, "attempt" | "store">,
   ): Promise<FrozenPart> {
     await this.clear();
     diskFiles.makeDir(this.path);
-    const version = await linkTables(enginePath, this.path);
-    const { lastSequence, nextFile } = version;
-    const needed = new Set([...version.tables.keys()].map(tableFileName));
+    const checkpoint = await engine.checkpoint(this.path);
+    const { version, version: { lastSequence, nextFile } } = checkpoint;
+    const needed = new Set((await checkpoint.files()).map(({ name }) => name));
     for (const name of diskFiles.list(this.path)) {
-      // Compacted away while the others were linked.
-      if (name.endsWith(".ldb") && !needed.has(name)) diskFiles.remove(`${this.path}/${name}`);
+      // Compacted away before or while the others were linked.
+      if (!needed.has(name)) diskFiles.remove(`${this.path}/${name}`);
     }
-    for (const link of compactedLinks(diskFiles.list(this.path), version.tables)) {
-      const reason = await corruptionOf(`${this.path}/${link}`);
-      if (reason !== undefined) {
-        throw new EngineError("corruption", `A compacted SST file was corrupt. ${reason}`);
-      }
-      diskFiles.remove(`${this.path}/${link}`);
-    }
-    const { decree, timestampUs } = appliedIn(this.path, version);
+    const [decree, timestampUs] = [readApplied(checkpoint), readAppliedTimestamp(checkpoint)];
     const tables: FrozenTable[] = [];
     for (const entry of version.tables.values()) {
       const { level, number, bytes, smallest, largest } = readLevelTable(entry);

@@ -263,8 +263,7 @@ export class PartSource implements Job {
     this.#keepLogAfter(core.applied);
     this.#logBytes = store.logBytes;
     await this.#checkpoint(core.applied);
-    await store.engine.makeFiles();
-    const frozen = await this.#folder.freeze(enginePath, generation, this.#order);
+    const frozen = await this.#folder.freeze(store, generation, this.#order);
     const now = this.#member().store;
     if (now !== store || now.enginePath !== enginePath) {
       throw new Problem("The replica was replaced while it was copied");

@@ -141,7 +141,7 @@ class Copy implements Job {
     if (collections !== undefined) await refuseMixing(driver, collections, signal);
     signal.throwIfAborted();
     if (driver.engine === undefined) throw new Error("The replica was closed");
-    if (!isReplacing) await makeShallow({ path: enginePath, engine: driver.engine });
+    if (!isReplacing) await makeShallow({ engine: driver.engine });
     if (driver.closed) throw new Error("The replica was closed");
     await keepPart(files, path, { load, run });
     driver.deliver({ kind: "partReady", load });

@@ -3,8 +3,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/leveldb/cold_reads.ts";
-import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
-import { openBackends } from "../../../../storage/leveldb/current_version.ts";
+import {
+  LevelEngine,
+  openLevelBackend,
+  openLevelEngine,
+} from "../../../../storage/leveldb/level_engine.ts";
+import { RowCheck } from "../../../../storage/leveldb/row_checksum.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
 const FAST_MS = 0.004;
@@ -147,8 +151,8 @@ Deno.test("While the process reads from a disk, only a database with quick looku
 
 Deno.test("A fetched row needs no second lookup, and is never older than the last write", async (t) => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_cold_" });
-  const engine = await openLevelEngine(dir);
-  const backend = openBackends.get(dir);
+  const backend = await openLevelBackend(dir, {});
+  const engine = new LevelEngine(backend, dir, new RowCheck(true), undefined);
   const get = backend.get.bind(backend);
   let lookups = 0;
   backend.get = (key) => (lookups++, get(key));

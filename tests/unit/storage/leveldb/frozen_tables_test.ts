@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import { freezeLevel, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
+import { freezeLevel } from "../../../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 
@@ -70,12 +70,12 @@ Deno.test("Tables that are compacted away while they are linked do not matter", 
     const writing = (async () => {
       for (let i = 0; !isOver; i++) await put(original, (i * 300) % 6000, 600, `b${i}`);
     })();
-    for (let i = 0; i < 20; i++) await linkTables(from, to);
+    for (let i = 0; i < 20; i++) await original.checkpoint(to);
     isOver = true;
     await writing;
     await original.flush();
     const expected = await rowsOf(original);
-    await freezeLevel(from, to);
+    await (await original.checkpoint(to)).seal();
     await original.close();
     const copy = await openLevelEngine(to, OPTIONS);
     assert.deepEqual(await rowsOf(copy), expected);

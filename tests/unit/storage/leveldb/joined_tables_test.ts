@@ -11,7 +11,7 @@ import {
   makeShallow,
 } from "../../../../storage/leveldb/joined_tables.ts";
 import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts";
-import { freezeLevel } from "../../../../storage/leveldb/frozen_tables.ts";
+import { freezeLevel, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
@@ -104,7 +104,7 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
     assert.equal(run.rows, 4000);
     note(fresh, "set");
     Deno.mkdirSync(`${dir}/new`);
-    const old = { path: `${dir}/old`, engine };
+    const old = { engine };
     await joinAnyTables(old, { dir: `${dir}/run`, run }, `${dir}/new`);
     // The old one goes on, and no reader sees what it writes.
     await engine.write(WriteBatch.from(rows(every(1, 0, 3000), "after")));
@@ -133,9 +133,9 @@ Deno.test("A run that was made before the newest rows is refused, and wins once 
     await engine.flush();
     const run = await makeRun(`${dir}/run`, 10, rows(every(2, 0, 5000), "set"));
     Deno.mkdirSync(`${dir}/new`);
-    const problem = await joinTables(`${dir}/old`, `${dir}/run`, run, `${dir}/new`);
+    const problem = await joinTables(engine, `${dir}/run`, run, `${dir}/new`);
     assert.ok(problem?.kind === "older" && problem.lastSequence >= 5000);
-    const old = { path: `${dir}/old`, engine };
+    const old = { engine };
     await joinAnyTables(old, { dir: `${dir}/run`, run }, `${dir}/new`);
     await engine.close();
     const joined = await openLevelEngine(`${dir}/new`, OPTIONS);
@@ -162,19 +162,20 @@ Deno.test("Run after run is taken in, and the database never has too many levels
       const ops = rows(every(3, night, 4000), `night${night}`);
       const run = await makeRun(`${dir}/run${night}`, NOW_US + night * 1e9, ops);
       for (const { key } of ops) expected.set(fromUtf8(key.subarray(3)), `night${night}`);
-      await makeShallow({ path: `${dir}/${night - 1}`, engine });
+      await makeShallow({ engine });
       await engine.write(WriteBatch.from(rows([0], `day${night}`)));
       expected.set("0000000", `day${night}`);
       await engine.flush();
       const counted = {
         flush: () => engine.flush(),
+        checkpoint: (to: string) => engine.checkpoint(to),
         compact: (start: Uint8Array, end: Uint8Array, control) => {
           if (start !== end) whole++;
           return engine.compact(start, end, control);
         },
       };
       Deno.mkdirSync(`${dir}/${night}`);
-      const old = { path: `${dir}/${night - 1}`, engine: counted };
+      const old = { engine: counted };
       await joinAnyTables(old, { dir: `${dir}/run${night}`, run }, `${dir}/${night}`);
       await engine.close();
       engine = await openLevelEngine(`${dir}/${night}`, OPTIONS);
@@ -245,12 +246,10 @@ Deno.test("A run is renewed again if the database overtakes its sequence numbers
     await freezeLevel(path, earlier);
     await write();
     const paths = [earlier];
-    const old = {
-      engine,
-      get path() {
-        return paths.shift() ?? path;
-      },
-    };
+    const checkpoint = async (to: string) => ({
+      version: await linkTables(paths.shift() ?? path, to),
+    });
+    const old = { engine: { checkpoint } };
     Deno.mkdirSync(`${dir}/joined`);
     await joinAnyTables(old, { dir: `${dir}/part`, run }, `${dir}/joined`);
     const joined = await openLevelEngine(`${dir}/joined`, OPTIONS);

@@ -89,7 +89,7 @@ Deno.test(
     await assert.rejects(Array.fromAsync(verifyDatabase(level.engine)), CORRUPT);
     assert.match([...new LevelRescue(level.dir).damage].join(), CORRUPT);
     const folder = new PartFolder({ dataDir: level.dir, backup: 1, partition: 1 });
-    await assert.rejects(folder.freeze(level.dir, 1, { attempt: 1, store: "s" }), CORRUPT);
+    await assert.rejects(folder.freeze(level, 1, { attempt: 1, store: "s" }), CORRUPT);
     Deno.mkdirSync(`${level.dir}/child`);
     await freezeLevel(level.dir, `${level.dir}/child`);
     const child = await openLevelEngine(`${level.dir}/child`, { isInUse: true });

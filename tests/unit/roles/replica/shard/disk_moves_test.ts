@@ -15,7 +15,6 @@ function shard(status = "secondary") {
   const replica = {
     ...{ engine: {}, core: { status, applied: 1, durable: 1 } },
     store: {
-      engine: { makeFiles() {} },
       table: { splitTo: 0 },
       newSnapshotDir: () => ({ freeze() {}, discard() {} }),
     },
