@@ -6,7 +6,11 @@
 import { stackOf } from "../../src/runtime/stack_trace.ts";
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
-import { programFingerprint, RESTART_NEEDED } from "../../storage/fs/program_files.ts";
+import {
+  isSameProgram,
+  programFingerprint,
+  RESTART_NEEDED,
+} from "../../storage/fs/program_files.ts";
 
 /** Functions for another thread. Arguments, answers and progress are plain data. */
 type Program<P> = { readonly [Name in keyof P]: (...args: never) => unknown };
@@ -115,7 +119,7 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
         if (data.kind === "fault") fail(data);
         else if (data.kind !== "loaded") line.take(data);
-        else if (data.fingerprint === fingerprint) resolve(loading);
+        else if (isSameProgram(fingerprint, data.fingerprint)) resolve(loading);
         else {
           loading.terminate();
           reject(fail({ message: RESTART_NEEDED }));
@@ -183,7 +187,9 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
     // The processes of builds up to 88cba0c5 do not check their threads.
-    if (data.fingerprint !== programFingerprint()) return plan.reject(new Error(RESTART_NEEDED));
+    if (!isSameProgram(data.fingerprint, programFingerprint())) {
+      return plan.reject(new Error(RESTART_NEEDED));
+    }
     if (data.givesWay) giveWay();
     plan.resolve(data.plan as Plan);
   };

@@ -47,6 +47,12 @@ export function programFingerprint(): string {
   return fingerprint ??= readFingerprint();
 }
 
+/** Whether a thread may work for a process. A process without source files has none that could have changed. */
+export function isSameProgram(ofProcess: string, ofThread: string): boolean {
+  // In a compiled executable, Deno 2.4 does not set `standalone` in threads, which therefore hash the embedded files.
+  return ofProcess === "" || ofProcess === ofThread;
+}
+
 /**
  * Runs a dynamic import. A module that it has loaded before stays available.
  *

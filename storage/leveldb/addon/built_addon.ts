@@ -58,8 +58,13 @@ export const PACKAGE_REMEDY =
 
 /** Whether this installation has LevelDB's sources. */
 export function hasEngineSources(): boolean {
-  return !Deno.build.standalone &&
-    existsSync(new URL("deps", import.meta.resolve("classic-level")));
+  try {
+    return !Deno.build.standalone &&
+      existsSync(new URL("deps", import.meta.resolve("classic-level")));
+  } catch {
+    // A compiled executable may not resolve the package to a file.
+    return false;
+  }
 }
 
 /** Tells how this installation gets the built addon on this machine. @param program How the user runs this program, if known */
