@@ -135,10 +135,10 @@ export interface ClientSecurityOptions {
   /** Encrypts connections. `{}` trusts the system's CAs. @default no encryption */
   readonly tls?: {
     /** PEM text: the authority of the servers. */
-    readonly ca?: string | Uint8Array | undefined;
+    readonly ca?: string | undefined;
     /** PEM texts: a certificate that says who we are, and its key. */
-    readonly cert?: string | Uint8Array | undefined;
-    readonly key?: string | Uint8Array | undefined;
+    readonly cert?: string | undefined;
+    readonly key?: string | undefined;
   };
 }
 
