@@ -346,13 +346,14 @@ export const ENGINE = group("Storage engine", ["replica"], {
     doc: "Open SST files that each open replica adds to the server's budget, which is at most a " +
       "quarter of the process's limit; other files are reopened when they are read",
   }),
-  databasesKeptOpen: int({
+  databasesKeptOpen: orAuto(int({
     default: 128,
     min: 0,
     max: 100_000,
     doc: "While a shard has more LevelDB databases open than this, it closes those that have not " +
-      "been used for 30 s; they reopen on demand",
-  }),
+      "been used for 30 s; they reopen on demand. auto closes them only if file descriptors " +
+      "or memory are short",
+  })),
   compression: bool({ default: true, doc: "Compress blocks with Snappy" }),
 }, "engine");
 
@@ -447,13 +448,14 @@ export const EXPIRY = group("Expired rows", ["replica"], {
 
 /** What a split leaves behind. */
 export const SPLITS = group("Splits", ["replica"], {
-  splitRemoveRowsPerSecond: int({
+  splitRemoveRowsPerSecond: orAuto(int({
     default: 20_000,
     min: 0,
     max: 10_000_000,
     doc: "Rate at which rows are scanned after a split to delete those of the other half, per " +
-      "server; a row of several KiB counts as several rows. 0 disables the cleanup",
-  }),
+      "server; a row of several KiB counts as several rows. auto scans 32 MiB per second, " +
+      "and 0 disables the cleanup",
+  })),
 });
 
 /** Rules of tables for their rows. */

@@ -37,6 +37,7 @@ import { EngineMemory, memtableBytesOn } from "../../../storage/engine/engine_me
 import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { raiseEvaluationLimits } from "../../server/evaluation_limits.ts";
+import { budgetedFiles, databasesKeptOpen } from "./open_databases.ts";
 import { threadMemory } from "../../../src/runtime/thread_memory.ts";
 import {
   GenerationSource,
@@ -261,7 +262,7 @@ export class Shard implements ShardLink {
     // A process may have ended after it made the database, and before the first checkpoint.
     const isNone = state === "new" && !files.exists(`${dir}/CURRENT`);
     const engine = new LazyEngine(openLater, isNone ? undefined : await open(state), {
-      mayClose: () => this.#engineMemory.openDatabases > settings.databasesKeptOpen,
+      mayClose: () => this.#engineMemory.openDatabases > this.#databasesKeptOpen,
       // Opening writes files, and a full disk must not prevent scans.
       mustBeOpen: () => room.isScarce,
     });
@@ -274,6 +275,13 @@ export class Shard implements ShardLink {
       room: retryRoom,
       memory,
       unreadableFiles,
+    });
+  }
+
+  get #databasesKeptOpen(): number {
+    return databasesKeptOpen(this.#plan.settings.engine.databasesKeptOpen, {
+      files: budgetedFiles() / this.#plan.shardCount,
+      isMemoryShort: threadMemory.scale < 1,
     });
   }
 

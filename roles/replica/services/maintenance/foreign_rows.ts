@@ -7,6 +7,9 @@ import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { closedError, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
+import { decode, encode } from "../../../../src/schema/codec/codec.ts";
+import { bytes, optional, struct, u32, u53 } from "../../../../src/schema/codec/field.ts";
+import { metaKey } from "../../../../storage/rows/apply.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { RowBudget, walkIn, type WalkOptions } from "./row_walk.ts";
@@ -27,6 +30,18 @@ interface Pass {
   compactFrom: Uint8Array;
 }
 
+/** The progress of a pass is written together with its deletes, so a restart resumes exactly where the engine is. */
+const PROGRESS_KEY = metaKey("split");
+const progressField = struct({
+  count: u32,
+  after: optional(bytes),
+  removed: u53,
+  uncompacted: u53,
+  compactFrom: bytes,
+});
+
+const AUTO_KIB_PER_SECOND = 32 * 1024;
+
 /** Each compaction also rewrites the upper levels and the files at its edges, so its range must be much larger than those. */
 const COMPACT_BYTES = 256 * 1024 * 1024;
 /** The upper levels grow with the replica, so the range is at least this part of it. */
@@ -34,8 +49,10 @@ const COMPACT_PART = 1 / 4;
 
 /** Starts the removal of a shard. */
 export function startForeignRows(host: ShardHost): ShardService {
-  const { splitRemoveRowsPerSecond } = host.settings.splits;
-  return new ForeignRows(walkIn(host, splitRemoveRowsPerSecond, host.paces?.splitCleanups));
+  const rate = host.settings.splits.splitRemoveRowsPerSecond;
+  const countsBytes = rate === "auto";
+  const options = walkIn(host, countsBytes ? AUTO_KIB_PER_SECOND : rate, host.paces?.splitCleanups);
+  return new ForeignRows({ ...options, countsBytes });
 }
 
 /** See the file comment. One per shard. */
@@ -73,7 +90,7 @@ class ForeignRows implements ShardService {
     if (driver === undefined) return;
     const visited = this.#visited;
     this.#step = this.#take(driver, rows).catch((error) => {
-      // The next config sync starts the pass again.
+      // The next config sync resumes the pass.
       const partition = formatPartition(driver.partition);
       reportFailure("remove_foreign_rows", error, [isClosedOrFull], { partition });
       this.#passes.delete(driver.partition);
@@ -109,19 +126,8 @@ class ForeignRows implements ShardService {
 
   async #take(driver: Replica, rows: number): Promise<void> {
     const { partition, guard } = driver;
-    let pass = this.#passes.get(partition);
-    if (pass === undefined) {
-      pass = {
-        engine: driver.store.engine,
-        count: guard.count,
-        after: undefined,
-        isOver: false,
-        removed: 0,
-        uncompacted: 0,
-        compactFrom: USER_KEYS_START,
-      };
-      this.#passes.set(partition, pass);
-    }
+    const pass = this.#passes.get(partition) ?? resumePass(driver.store.engine, guard.count);
+    this.#passes.set(partition, pass);
     if (pass.uncompacted >= Math.max(COMPACT_BYTES, COMPACT_PART * driver.bytes)) {
       await this.#compact(pass);
     } else if (pass.isOver) await this.#finish(driver, pass);
@@ -134,10 +140,11 @@ class ForeignRows implements ShardService {
       });
       // After one more split its rows are others.
       if (!isSame(pass, driver)) return;
-      if (foreign.count > 0) await pass.engine.write(foreign);
       pass.removed += foreign.count;
       pass.isOver = last === undefined;
       pass.after = last ?? pass.after;
+      foreign.put(PROGRESS_KEY, encode(progressField, pass));
+      await pass.engine.write(foreign);
     }
   }
 
@@ -151,6 +158,7 @@ class ForeignRows implements ShardService {
 
   async #finish(driver: Replica, pass: Pass): Promise<void> {
     await pass.engine.compact(pass.compactFrom, USER_KEYS_END, { signal: this.#closing.signal });
+    await pass.engine.write(WriteBatch.from([{ key: PROGRESS_KEY, value: undefined }]));
     await pass.engine.flush();
     if (!isSame(pass, driver)) return;
     await driver.foreignRowsGone();
@@ -162,6 +170,20 @@ class ForeignRows implements ShardService {
       removed,
     });
   }
+}
+
+/** Continues the stored pass, unless that belongs to an earlier split. @throws {EngineError} */
+function resumePass(engine: Engine, count: number): Pass {
+  const stored = engine.get(PROGRESS_KEY);
+  const progress = stored && decode(progressField, new Uint8Array(stored), "split cleanup");
+  const start = {
+    count,
+    after: undefined,
+    removed: 0,
+    uncompacted: 0,
+    compactFrom: USER_KEYS_START,
+  };
+  return { engine, isOver: false, ...(progress?.count === count ? progress : start) };
 }
 
 /**

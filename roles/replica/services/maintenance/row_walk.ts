@@ -13,6 +13,8 @@ import type { ShardHost } from "../../service.ts";
 export interface WalkOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Rows looked at per second, over all partitions of the server, see {@link ROW_BYTES}; 0 = none ever. */
   readonly rowsPerSecond: number;
+  /** A small row counts as a fraction of a row, which makes the rate one of KiB per second. */
+  readonly countsBytes?: boolean;
   /** Shares that rate with the other shards. */
   readonly paceMemory?: SharedArrayBuffer | undefined;
   /** Whether writes may be proposed now: the lease holds, nothing stops. */
@@ -51,6 +53,8 @@ const STEP_BYTES_MAX = 1024 * 1024;
  * size (geometric mean of four runs beside each other).
  */
 const ROW_BYTES = 1024;
+/** With `countsBytes`, this is added to each value for its key and its CPU time. */
+const ROW_OVERHEAD_BYTES = 128;
 
 /** Bytes of rows in one write of a walker: a mutation among those of clients. */
 export const WALK_WRITE_BYTES = 64 * 1024;
@@ -60,6 +64,7 @@ export const KEY_OVERHEAD_BYTES = 16;
 /** Rows that may be looked at, saved up for a second at most. A shard has the whole rate, and pauses for what others use. */
 export class RowBudget {
   readonly #clock: Clock;
+  readonly #countsBytes: boolean;
   readonly #bucket: TokenBucket;
   readonly #shared: BytePace | undefined;
   /** The rows that were spent but not yet charged to the shared rate. */
@@ -67,9 +72,12 @@ export class RowBudget {
   #pausedUntil = -Infinity;
   #isPaused = false;
 
-  constructor(options: Pick<WalkOptions, "rowsPerSecond" | "paceMemory" | "clock">) {
+  constructor(
+    options: Pick<WalkOptions, "rowsPerSecond" | "countsBytes" | "paceMemory" | "clock">,
+  ) {
     const { rowsPerSecond: perSecond, paceMemory, clock } = options;
     this.#clock = clock;
+    this.#countsBytes = options.countsBytes ?? false;
     this.#shared = paceMemory && new BytePace(perSecond, paceMemory);
     // Shards are charged afterward, so each saves up less to keep their combined burst small.
     const capacity = paceMemory ? Math.max(STEP_ROWS_MIN, perSecond / 5) : perSecond;
@@ -97,7 +105,10 @@ export class RowBudget {
 
   /** A row was looked at. @param share Of what a row costs. */
   spend(stored: Uint8Array, share = 1): void {
-    const rows = share * Math.max(1, Math.ceil(stored.length / ROW_BYTES));
+    const cost = this.#countsBytes
+      ? (stored.length + ROW_OVERHEAD_BYTES) / ROW_BYTES
+      : Math.max(1, Math.ceil(stored.length / ROW_BYTES));
+    const rows = share * cost;
     this.#bucket.take(rows);
     this.#uncharged += rows;
   }

@@ -89,7 +89,7 @@ Deno.test("The cleanup of busy replicas reaches the server's rate, on one shard 
   const [rate, seconds, value] = [20_000, 6, new Uint8Array(16 * 1024)];
   const rows = Array.from({ length: 64 }, () => [keyOf("own"), value]);
   const page = (count, bytes) => rows.slice(0, Math.min(count, Math.ceil(bytes / value.length)));
-  const engine = { range: () => ({ next: page, close() {} }) };
+  const engine = { range: () => ({ next: page, close() {} }), get() {}, write() {} };
   for (const busyShards of [1, 4]) {
     const [paces, kibibytes] = [makePaces(), Array(busyShards).fill(0)];
     let mono = 0;
@@ -124,5 +124,43 @@ Deno.test("The cleanup of busy replicas reaches the server's rate, on one shard 
     for (const removal of removals) await removal.close();
     const shares = kibibytes.map((count) => count * busyShards / (rate * seconds));
     assert.ok(shares.every((share) => share > 0.7 && share < 1.3), `${shares}`);
+  }
+});
+
+Deno.test("A cleanup resumes after a restart, but starts over after another split", async () => {
+  for (const count of [2, 4]) {
+    const engine = new MemoryEngine();
+    const keys = Array.from({ length: 1000 }, (_, i) => keyOf(`${1000 + i}`));
+    await engine.write(WriteBatch.from(keys.map((key) => ({ key, value: utf8("v") }))));
+    let [mono, visited] = [0, 0];
+    const ownsKey = (key) => (visited++, key.at(-1) % guard.count === 0);
+    const guard = { hasForeignRows: true, count: 2, ownsKey };
+    const core = { report: () => ({ durable: 5 }) };
+    const foreignRowsGone = () => guard.hasForeignRows = false;
+    const driver = {
+      partition: PARTITION,
+      isMember: true,
+      guard,
+      core,
+      store: { engine },
+      foreignRowsGone,
+    };
+    const runUntil = async (splitRemoveRowsPerSecond, isDone) => {
+      const removal = startForeignRows({
+        logger: SILENT,
+        clock: { now: () => ({ mono, wall: mono }) },
+        drivers: new Map([[PARTITION, driver]]),
+        settings: { splits: { splitRemoveRowsPerSecond } },
+      });
+      removal.command({ kind: "spareHalf", partition: PARTITION });
+      await waitFor(() => (mono += 1000, removal.tick(), isDone()));
+      await removal.close();
+    };
+    await runUntil(100, () => visited >= 300);
+    assert(visited < 1000);
+    guard.count = count;
+    await runUntil("auto", () => !guard.hasForeignRows);
+    assert.equal(visited === 1000, count === 2);
+    for (const key of keys) assert.equal(engine.get(key) !== undefined, ownsKey(key));
   }
 });
