@@ -3,8 +3,7 @@
 // So whether something is missing is found out first. Page: docs/internals/storage.md, "Corruption detection".
 
 import { readdirSync, statSync } from "node:fs";
-import { EngineError } from "../engine/engine.ts";
-import { fileErrorKind } from "./level_errors.ts";
+import { engineError } from "./level_errors.ts";
 import { type LevelVersion, readVersion, tableFileName } from "./level_manifest.ts";
 
 /** What is in the directory of a database. */
@@ -85,11 +84,6 @@ export function inventoryOf(dir: string): LevelInventory {
   try {
     return takeInventory(dir);
   } catch (error) {
-    throw unreadable(`Cannot list "${dir}"`, error);
+    throw engineError(`Cannot list "${dir}"`, error);
   }
-}
-
-/** Converts the error of reading a file. */
-export function unreadable(what: string, cause: unknown): EngineError {
-  return new EngineError(fileErrorKind(cause), `${what}: ${String(cause)}`, { cause });
 }

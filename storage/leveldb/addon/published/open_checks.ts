@@ -13,7 +13,8 @@ import {
 } from "node:fs";
 import { threadScheduler } from "../../../../src/runtime/scheduler.ts";
 import { unlistedTables } from "../../leftovers.ts";
-import { inventoryOf, unreadable } from "../../level_inventory.ts";
+import { engineError } from "../../level_errors.ts";
+import { inventoryOf } from "../../level_inventory.ts";
 import { BLOCK_READ_BYTES, isTableDamage, tableCheck } from "../../level_tables.ts";
 
 /** Bytes of rows that are checked when a database is opened; 0.8 GB/s, so 20 ms. */
@@ -44,7 +45,7 @@ export async function findDamage(
       left -= await checkTable(`${dir}/${name}`, left);
     } catch (error) {
       if ((error as { code?: unknown }).code === "ENOENT") return `SST file ${name} is missing`;
-      if (!isTableDamage(error)) throw unreadable(`Cannot read SST file "${dir}/${name}"`, error);
+      if (!isTableDamage(error)) throw engineError(`Cannot read SST file "${dir}/${name}"`, error);
       return `SST file ${name} is corrupt: ${error.message}`;
     }
   }

@@ -31,6 +31,8 @@ const REPORT: ReplicaReport = {
   foreignRows: false,
   splitProblem: "",
   count: 0,
+  replaces: undefined,
+  shortMs: undefined,
 };
 const LOST = { generation: 1, sequence: 5, report: REPORT, table: tableInfo(), dataDir: "/a" };
 
