@@ -123,7 +123,9 @@ async function checkDeletes(client, live) {
   await save({ operation, key: "id,name" }, "id int, name string", [3, "a"]);
   await save({ operation }, "hash_key int, sort_key string", [4, "a"]);
   await save(expiring, "id int, ends timestamp", [5, 10n ** 15n], [6, 253_402_214_400_000_000n]);
-  await save(expiring, "id int, a string, ends timestamp", [7, "x", 0n]);
+  const expire = (id, us) => save(expiring, "id int, a string, ends timestamp", [id, "x", us]);
+  await assert.rejects(expire(6, 0n), /ambiguous/);
+  await expire(7, 1_000_000n);
   const left = await Array.fromAsync(table.fullScan(), (row) => row.hashKey + row.sortKey);
   assert.deepEqual(left.sort(), ["2a", "3", "4", "6", "6a", "6id", "7"]);
   await assert.rejects(save({ operation, key: "id" }, "id string", [""]), /is empty/);
