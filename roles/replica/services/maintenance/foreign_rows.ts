@@ -28,9 +28,11 @@ interface Pass {
   /** The bytes of the rows that were visited since the last compaction, and the first of their keys. */
   uncompacted: number;
   compactFrom: Uint8Array;
+  /** The bytes of the rows that were visited since the progress was stored. */
+  unsaved: number;
 }
 
-/** The progress of a pass is written together with its deletes, so a restart resumes exactly where the engine is. */
+/** The row from which a pass resumes after a restart. */
 const PROGRESS_KEY = metaKey("split");
 const progressField = struct({
   count: u32,
@@ -39,6 +41,9 @@ const progressField = struct({
   uncompacted: u53,
   compactFrom: bytes,
 });
+
+/** Storing the progress costs a flush, so it happens after this many bytes and at shutdown. */
+const SAVE_BYTES = 32 * 1024 * 1024;
 
 const AUTO_KIB_PER_SECOND = 32 * 1024;
 
@@ -105,6 +110,14 @@ class ForeignRows implements ShardService {
   async close(): Promise<void> {
     this.#closing.abort(closedError());
     await this.#step;
+    for (const [id, pass] of [...this.#passes]) {
+      const driver = this.#options.drivers.get(id);
+      if (!pass?.unsaved || driver === undefined || !isSame(pass, driver)) continue;
+      await savePass(pass).catch((error) => {
+        const partition = formatPartition(id);
+        reportFailure("remove_foreign_rows", error, [isClosedOrFull], { partition });
+      });
+    }
   }
 
   /** The next member in turn. A busy one is not skipped, because under steady writes it would never finish. */
@@ -136,6 +149,7 @@ class ForeignRows implements ShardService {
       const last = await this.#budget.step(pass.engine, pass.after, rows, (key, stored) => {
         this.#visited++;
         pass.uncompacted += key.length + stored.length;
+        pass.unsaved += key.length + stored.length;
         if (!guard.ownsKey(key)) foreign.delete(key);
       });
       // After one more split its rows are others.
@@ -143,8 +157,8 @@ class ForeignRows implements ShardService {
       pass.removed += foreign.count;
       pass.isOver = last === undefined;
       pass.after = last ?? pass.after;
-      foreign.put(PROGRESS_KEY, encode(progressField, pass));
-      await pass.engine.write(foreign);
+      if (foreign.count > 0) await pass.engine.write(foreign);
+      if (pass.unsaved >= SAVE_BYTES) await savePass(pass);
     }
   }
 
@@ -172,6 +186,14 @@ class ForeignRows implements ShardService {
   }
 }
 
+/** Flushes the deletes first, because a power loss can keep a later batch and lose earlier ones. */
+async function savePass(pass: Pass): Promise<void> {
+  const value = encode(progressField, pass);
+  pass.unsaved = 0;
+  await pass.engine.flush();
+  await pass.engine.write(WriteBatch.from([{ key: PROGRESS_KEY, value }]));
+}
+
 /** Continues the stored pass, unless that belongs to an earlier split. @throws {EngineError} */
 function resumePass(engine: Engine, count: number): Pass {
   const stored = engine.get(PROGRESS_KEY);
@@ -183,7 +205,7 @@ function resumePass(engine: Engine, count: number): Pass {
     uncompacted: 0,
     compactFrom: USER_KEYS_START,
   };
-  return { engine, isOver: false, ...(progress?.count === count ? progress : start) };
+  return { engine, isOver: false, unsaved: 0, ...(progress?.count === count ? progress : start) };
 }
 
 /**

@@ -10,6 +10,7 @@ import type { ShardHost } from "../../../../../../roles/replica/service.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../../../src/schema/write_batch.ts";
 import { makePaces } from "../../../../../../roles/replica/link/shared_memory.ts";
+import { metaKey } from "../../../../../../storage/rows/apply.ts";
 import { waitFor } from "../../../../../support/wait.ts";
 
 const PARTITION = partitionId(1, 0);
@@ -89,7 +90,7 @@ Deno.test("The cleanup of busy replicas reaches the server's rate, on one shard 
   const [rate, seconds, value] = [20_000, 6, new Uint8Array(16 * 1024)];
   const rows = Array.from({ length: 64 }, () => [keyOf("own"), value]);
   const page = (count, bytes) => rows.slice(0, Math.min(count, Math.ceil(bytes / value.length)));
-  const engine = { range: () => ({ next: page, close() {} }), get() {}, write() {} };
+  const engine = { range: () => ({ next: page, close() {} }), get() {}, write() {}, flush() {} };
   for (const busyShards of [1, 4]) {
     const [paces, kibibytes] = [makePaces(), Array(busyShards).fill(0)];
     let mono = 0;
@@ -156,7 +157,11 @@ Deno.test("A cleanup resumes after a restart, but starts over after another spli
       await waitFor(() => (mono += 1000, removal.tick(), isDone()));
       await removal.close();
     };
+    const progressAtFlush = [];
+    const flush = engine.flush.bind(engine);
+    engine.flush = () => (progressAtFlush.push(engine.get(metaKey("split"))), flush());
     await runUntil(100, () => visited >= 300);
+    assert.deepEqual(progressAtFlush, [undefined], "The deletes are flushed before the progress.");
     assert(visited < 1000);
     guard.count = count;
     await runUntil("auto", () => !guard.hasForeignRows);
