@@ -27,3 +27,21 @@ export interface Checkpoint {
    */
   files(): Promise<SnapshotFile[]>;
 }
+
+/** One table of a run. */
+export interface RunTable {
+  readonly name: string;
+  readonly bytes: number;
+  /** Internal keys, as a manifest has them, hex. */
+  readonly smallest: string;
+  readonly largest: string;
+}
+
+/** Tables in the order of their keys. */
+export interface TableRun {
+  readonly tables: readonly RunTable[];
+  readonly rows: number;
+  /** Of its versions; 0 without rows. */
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+}

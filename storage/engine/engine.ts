@@ -8,7 +8,7 @@ import type { LiveRead } from "../../src/space/empty_spans.ts";
 import type { RowWatchers } from "./row_watchers.ts";
 import type { Entry, KnownRows, RowRange } from "../../src/schema/row_span.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
-import type { Checkpoint, LevelVersion } from "./checkpoint.ts";
+import type { Checkpoint, LevelVersion, TableRun } from "./checkpoint.ts";
 
 export type { Entry };
 
@@ -222,11 +222,29 @@ export interface ClosableDatabase extends Database {
   closedReader(): ClosedDatabase | undefined;
 }
 
+/** The operations on an engine's files with which copies and bulk loads become databases. */
+export interface FileFormat {
+  /** Reads without blocking the event loop. It returns fewer bytes at the end of the file, possibly in a block of the pool. */
+  read(path: string, offset: number, length: number): Promise<Uint8Array>;
+  /** Verifies every block of an SST file, and returns what is corrupt in it, if anything. */
+  corruptionOf(path: string): Promise<string | undefined>;
+  /** Makes `to` a durable database of the complete database in `from`. */
+  install(from: string, to: string): Promise<void>;
+  /** Runs the long compactions that a later `join` would need. */
+  makeShallow(old: Database): Promise<void>;
+  /** Does most of the work of a `join` into `to` while writes continue. */
+  prepareJoin(old: Database, to: string): Promise<void>;
+  /** Makes `to` a durable database of a bulk load's files, above the flushed rows of `old`. */
+  join(old: Database | undefined, part: { dir: string; run: TableRun }, to: string): Promise<void>;
+}
+
 /** The database of a serving replica, with its buffers (write_behind.ts). */
 export interface ReplicaEngine extends Database {
   /** Ranges that are known in memory as reads see them. */
   readonly kept: RowMemory;
   readonly watchers: RowWatchers;
+  /** An engine in memory has none. Its learners copy rows, and it ingests nothing. */
+  readonly format?: FileFormat | undefined;
   /** The paths of SST files whose reads have failed with an I/O error. The service that checks them takes them out. */
   readonly unreadableFiles?: Set<string> | undefined;
   /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */

@@ -17,6 +17,7 @@ import {
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
+  type FileFormat,
   isOutOfFiles,
   isShortOfRoom,
   NO_ACTIVITY,
@@ -62,6 +63,7 @@ export interface WriteBehindOptions {
   };
   /** The set to which the database adds; see {@link ReplicaEngine.unreadableFiles}. */
   readonly unreadableFiles?: Set<string>;
+  readonly format?: FileFormat;
   /** Sees every batch the database has taken. */
   readonly written?: (rows: number, ms: number) => void;
 }
@@ -111,6 +113,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   });
   readonly watchers: RowWatchers = new RowWatchers();
   readonly unreadableFiles: Set<string> | undefined;
+  readonly format: FileFormat | undefined;
   readonly #empty = new EmptySpans();
   readonly #batchBytes: number;
   readonly #batchMs: number;
@@ -156,6 +159,7 @@ export class WriteBehindEngine implements ReplicaEngine {
     this.#now = options.now ?? (() => performance.now());
     this.#written = options.written;
     this.unreadableFiles = options.unreadableFiles;
+    this.format = options.format;
     this.#room = options.room;
     this.#memory = options.memory;
   }

@@ -16,7 +16,8 @@ import {
   userKey,
 } from "./level_manifest.ts";
 import { renewRun } from "./run_writer.ts";
-import { describeRun, inspectSlowly, type TableRun } from "./table_run.ts";
+import { describeRun, inspectSlowly } from "./table_run.ts";
+import type { TableRun } from "../engine/checkpoint.ts";
 
 /** LevelDB has the levels 0 to 6. Level 0 is for what it writes itself: 8 tables there slow writes down. */
 const LEVEL_MAX = 6;
@@ -26,22 +27,17 @@ const LEVEL_BYTES = 10 * 1024 * 1024;
 /** All rows, and the replica's own. */
 const ALL = [new Uint8Array([0x00]), new Uint8Array([0xff, 0xff, 0xff])] as const;
 
-/** A database that goes on. */
-export interface OldTables {
-  readonly engine: Pick<Database, "flush" | "compact" | "isUnsealed" | "checkpoint" | "version">;
-}
-
 /**
  * As {@link joinTables}, and makes what stands in the way possible first, which takes as long as it takes.
  *
  * @param old Holds everything in tables; `undefined` = the run is everything.
  */
 export async function joinAnyTables(
-  old: OldTables | undefined,
+  old: Database | undefined,
   part: { readonly dir: string; readonly run: TableRun },
   to: string,
 ): Promise<void> {
-  if (old?.engine.isUnsealed === true) {
+  if (old?.isUnsealed === true) {
     throw new Error(
       "Its rows have no checksums because an older version wrote them: the replica must be " +
         "copied again",
@@ -49,13 +45,13 @@ export async function joinAnyTables(
   }
   let { dir, run } = part;
   for (let isFolded = false;;) {
-    const problem = await joinTables(old?.engine, dir, run, to);
+    const problem = await joinTables(old, dir, run, to);
     if (problem === undefined) return;
     if (problem.kind === "deep") {
       const { newest } = problem;
-      if (isFolded) await old!.engine.compact(...ALL, { intoLevel: 2 });
-      else await old!.engine.compact(newest, newest, { intoLevel: 1 });
-      await old!.engine.flush();
+      if (isFolded) await old!.compact(...ALL, { intoLevel: 2 });
+      else await old!.compact(newest, newest, { intoLevel: 1 });
+      await old!.flush();
       isFolded = true;
     } else {
       const renewed = `${part.dir}/renewed`;
@@ -84,7 +80,7 @@ const STABLE_LEVEL = 3;
  * Empties the upper levels of a serving database if all lower ones are in use, so that {@link joinAnyTables} finds a free level.
  * That rewrites about 1 GB at most, whatever the size of the database.
  */
-export async function makeShallow({ engine }: OldTables): Promise<void> {
+export async function makeShallow(engine: Database): Promise<void> {
   const levels = tablesOf(await engine.version()).map(({ level }) => level);
   const stable = new Set(levels.filter((level) => level >= STABLE_LEVEL));
   if (stable.size <= LEVEL_MAX - STABLE_LEVEL) return;
@@ -95,7 +91,7 @@ export async function makeShallow({ engine }: OldTables): Promise<void> {
  * Does most of the work of {@link joinAnyTables} while writes continue: it frees one level for the run and one for the last
  * flush, and links the SST files into `to`.
  */
-export async function prepareJoin({ engine }: OldTables, to: string): Promise<void> {
+export async function prepareJoin(engine: Database, to: string): Promise<void> {
   await engine.flush();
   for (const intoLevel of [1, 2]) {
     const runs = runsOf(await engine.version());

@@ -15,7 +15,7 @@ import {
 } from "./level_manifest.ts";
 import { versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
-import type { TableRun } from "./table_run.ts";
+import type { TableRun } from "../engine/checkpoint.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 

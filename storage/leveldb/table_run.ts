@@ -5,6 +5,7 @@
 
 import { compareBytes, EMPTY, fromHex, toHex } from "../../src/base/bytes.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
+import type { RunTable, TableRun } from "../engine/checkpoint.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { diskFiles } from "../fs/disk_files.ts";
@@ -12,24 +13,6 @@ import { type LevelTable, TAG_BYTES } from "./level_manifest.ts";
 import { isTableDamage, tableCheck } from "./level_tables.ts";
 import { versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
-
-/** One table of a run. */
-export interface RunTable {
-  readonly name: string;
-  readonly bytes: number;
-  /** Internal keys, as a manifest has them, hex. */
-  readonly smallest: string;
-  readonly largest: string;
-}
-
-/** Tables in the order of their keys. */
-export interface TableRun {
-  readonly tables: readonly RunTable[];
-  readonly rows: number;
-  /** Of its versions; 0 without rows. */
-  readonly firstSequence: number;
-  readonly lastSequence: number;
-}
 
 /** A table cannot be taken in. */
 export class RunProblem extends Error {

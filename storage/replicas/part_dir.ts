@@ -3,15 +3,17 @@
 // has it, so a start in between takes it in again. docs/internals/storage.md, "Bulk-load ingestion".
 
 import { userKey } from "../leveldb/level_manifest.ts";
+import { assert } from "../../src/base/assert.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
 import { RESULT_ROWS } from "../../src/schema/result_rows.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import type { ReplicaEngine } from "../engine/engine.ts";
-import type { TableRun } from "../leveldb/table_run.ts";
+import type { TableRun } from "../engine/checkpoint.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
+import type { PreparedJoin } from "./prepared_join.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
@@ -33,17 +35,6 @@ export interface TakeIn {
   /** The exactly-once window as of `decree`. */
   readonly sessions: Uint8Array;
 }
-
-/**
- * Makes a database in `to` of the part in `dir`, over the rows of another one.
- *
- * @param old Directory and engine of that, which holds everything in tables and goes on; `undefined` = no other rows.
- */
-export type JoinEngine = (
-  old: { readonly path: string; readonly engine: ReplicaEngine } | undefined,
-  part: { readonly dir: string; readonly run: TableRun },
-  to: string,
-) => Promise<void>;
 
 /** Where a part is made ready; {@link keepPart} gives it its plain name. */
 export function unfinishedPart(replicaPath: string, load: number): string {
@@ -93,21 +84,23 @@ export async function takeIn(
   options: {
     readonly files: Files;
     readonly openEngine: (dir: string) => Promise<ReplicaEngine>;
-    readonly joinEngine: JoinEngine;
+    readonly prepared: PreparedJoin | undefined;
   },
   dir: ReplicaDir,
   engine: ReplicaEngine,
   number: number,
   at: TakeIn,
-): Promise<ReplicaEngine> {
-  const { files, openEngine, joinEngine } = options;
+): Promise<{ engine: ReplicaEngine; loadedRows: number }> {
+  const { files, openEngine, prepared } = options;
+  assert(engine.format !== undefined, "An engine without files cannot ingest any");
   const place = pathOf(dir.path, at.load);
   const part = readChecked(files, `${place}/part`) as unknown as WaitingPart;
   const to = await dir.prepareEngine(number);
   await engine.flush();
   const own = readRoleRow(engine);
-  const old = at.replace && own === undefined ? undefined : { path: dir.enginePath, engine };
-  await joinEngine(old, { dir: place, run: part.run }, to);
+  const old = at.replace && own === undefined ? undefined : engine;
+  await prepared?.moveTo(to, old);
+  await engine.format.join(old, { dir: place, run: part.run }, to);
   const joined = await openEngine(to);
   try {
     await ensureFormat(joined);
@@ -123,7 +116,7 @@ export async function takeIn(
     await joined.close();
     throw error;
   }
-  return joined;
+  return { engine: joined, loadedRows: part.run.rows };
 }
 
 /** Result rows belong to the session window, which a replacing load preserves. */

@@ -6,15 +6,6 @@ import type { Files } from "../../src/base/files.ts";
 import { background } from "../../src/observe/background.ts";
 import { isClosedOrFull, isShortOfRoom, type ReplicaEngine } from "../engine/engine.ts";
 
-/** An open database and its directory. */
-interface Source {
-  readonly path: string;
-  readonly engine: ReplicaEngine;
-}
-
-/** Makes a database ready to be joined with a part, and links its files into `to`. */
-export type PrepareJoin = (old: Source, to: string) => Promise<void>;
-
 /** One directory of such links. */
 export class PreparedJoin {
   /** Set when the preparation has ended, even in a failure. */
@@ -25,13 +16,13 @@ export class PreparedJoin {
   #engine: ReplicaEngine | undefined;
   readonly #done: Promise<unknown>;
 
-  constructor(files: Files, prepare: PrepareJoin, old: Source, path: string) {
+  constructor(files: Files, engine: ReplicaEngine, path: string) {
     this.#files = files;
     this.#path = path;
     this.#done = background("prepare_ingestion", async () => {
       files.makeDir(path);
-      await prepare(old, path);
-      this.#engine = old.engine;
+      await engine.format?.prepareJoin(engine, path);
+      this.#engine = engine;
     }, [isClosedOrFull, isShortOfRoom]).finally(() => this.isDone = true);
   }
 

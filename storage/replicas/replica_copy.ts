@@ -10,7 +10,7 @@ import { EngineError } from "../engine/engine.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
 import { LINK_SUFFIX } from "../leveldb/table_links.ts";
 import { isPart, ReplicaDir, replicaPath, replicasDir } from "./replica_dir.ts";
-import type { SnapshotDir, SnapshotFormat } from "./snapshot_dir.ts";
+import type { SnapshotDir } from "./snapshot_dir.ts";
 
 /** Bytes read and written at a time, between two turns of the event loop. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -40,23 +40,16 @@ export class ReplicaCopier {
   readonly partition: PartitionId;
   readonly dirs: { readonly from: string; readonly to: string };
   readonly #files: Files;
-  readonly #format: Pick<SnapshotFormat, "corruptionOf"> | undefined;
   readonly #unborn: string;
   /** The complete files by their path in the replica's directory, with the fingerprints of their sources. SST files need none. */
   readonly #copied = new Map<string, string | undefined>();
   /** The source, once the copy has replaced it. */
   #replaced: ReplicaDir | undefined;
 
-  constructor(
-    files: Files,
-    partition: PartitionId,
-    dirs: ReplicaCopier["dirs"],
-    format?: Pick<SnapshotFormat, "corruptionOf">,
-  ) {
+  constructor(files: Files, partition: PartitionId, dirs: ReplicaCopier["dirs"]) {
     this.#files = files;
     this.partition = partition;
     this.dirs = dirs;
-    this.#format = format;
     this.#unborn = `${replicaPath(dirs.to, partition)}.new`;
   }
 
@@ -196,7 +189,7 @@ export class ReplicaCopier {
     } finally {
       file.close();
     }
-    const problem = await this.#format?.corruptionOf(`${this.#unborn}/${path}`);
+    const problem = await dir.format.corruptionOf(`${this.#unborn}/${path}`);
     if (problem !== undefined) {
       if (await dir.corruptionOf(name) !== undefined) throw new EngineError("corruption", problem);
       throw new FilesError("io", `A copied file is corrupt. ${problem}`);

@@ -114,9 +114,10 @@ export interface ReplicaStore {
    * applied, and nothing is meanwhile.
    *
    * @param release Called when the old engine is not handed out any more; it is closed when it is not read.
+   * @returns The number of bulk-loaded rows.
    * @throws {Error} The replica must be opened anew.
    */
-  takeIn(at: TakeIn, release: () => Promise<void>): Promise<void>;
+  takeIn(at: TakeIn, release: () => Promise<void>): Promise<number>;
   /** Starts the work of an additive {@link takeIn} that needs no pause. @returns Whether that has ended. */
   prepareTakeIn?(): boolean;
   /** Removes parts that will not be taken in. @param goes Of which loads */

@@ -4,27 +4,17 @@
 
 import type { FileHandle, Files } from "../../src/base/files.ts";
 import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
-import type { Database } from "../engine/engine.ts";
-
-/** What depends on the storage engine. The simulator has its own. */
-export interface SnapshotFormat {
-  /** Reads without blocking the event loop. It returns fewer bytes at the end of the file, possibly in a block of the pool. */
-  read(path: string, offset: number, length: number): Promise<Uint8Array>;
-  /** Verifies every block of an SST file, and returns what is corrupt in it, if anything. */
-  corruptionOf(path: string): Promise<string | undefined>;
-  /** Makes `to` a durable database of the files that were received in `from`. */
-  install(from: string, to: string): Promise<void>;
-}
+import type { Database, FileFormat } from "../engine/engine.ts";
 
 /** Gives access to a snapshot's files, and refuses names outside of its directory. */
 export class SnapshotDir {
   readonly #files: Files;
-  readonly #format: SnapshotFormat;
+  readonly format: FileFormat;
   readonly #path: string;
 
-  constructor(files: Files, format: SnapshotFormat, path: string) {
+  constructor(files: Files, format: FileFormat, path: string) {
     this.#files = files;
-    this.#format = format;
+    this.format = format;
     this.#path = path;
     files.makeDir(path);
   }
@@ -37,15 +27,15 @@ export class SnapshotDir {
   }
 
   read(name: string, offset: number, length: number): Promise<Uint8Array> {
-    return this.#format.read(this.#pathOf(name), offset, length);
+    return this.format.read(this.#pathOf(name), offset, length);
   }
 
   corruptionOf(name: string): Promise<string | undefined> {
-    return this.#format.corruptionOf(this.#pathOf(name));
+    return this.format.corruptionOf(this.#pathOf(name));
   }
 
   install(enginePath: string): Promise<void> {
-    return this.#format.install(this.#path, enginePath);
+    return this.format.install(this.#path, enginePath);
   }
 
   list(): string[] {

@@ -19,11 +19,11 @@ import { type LogRecord, type PrivateLog, RecordKind } from "../wal/log.ts";
 import { OlderLog } from "../wal/older_log.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
 import { type ChildCut, ChildMaker } from "./child_dir.ts";
-import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
+import { dropParts, type TakeIn, takeIn } from "./part_dir.ts";
 import type { GenerationSource, Manifest, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
-import { PreparedJoin, type PrepareJoin } from "./prepared_join.ts";
-import { SnapshotDir, type SnapshotFormat } from "./snapshot_dir.ts";
+import { PreparedJoin } from "./prepared_join.ts";
+import { SnapshotDir } from "./snapshot_dir.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
 import type { CheckpointOf, ReplicaDisk, ReplicaStore, StagedGeneration } from "./replica_store.ts";
@@ -46,12 +46,6 @@ export interface StoredReplicaOptions {
   readonly generations: GenerationSource;
   readonly openEngine: (dir: string, state: EngineState) => Promise<ReplicaEngine>;
   readonly privateSegmentBytes: number;
-  /** Shortens the pause of an additive bulk load. @default Nothing is prepared */
-  readonly prepareJoin?: PrepareJoin;
-  /** @default Learners copy rows */
-  readonly snapshots?: SnapshotFormat | undefined;
-  /** Lays tables from outside over a database. @default Nothing is taken in */
-  readonly joinEngine?: JoinEngine;
   /** This start of the operating system; "" or absent = not known. */
   readonly boot?: string;
   /**
@@ -422,13 +416,11 @@ export class StoredReplica implements ReplicaStore {
   }
 
   prepareTakeIn(): boolean {
-    const { files, prepareJoin } = this.#options;
-    if (prepareJoin === undefined || !files.exists(this.path)) return true;
-    const old = { path: this.enginePath, engine: this.#engine };
+    const { files } = this.#options;
+    if (!files.exists(this.path)) return true;
     this.#prepared ??= new PreparedJoin(
       files,
-      prepareJoin,
-      old,
+      this.#engine,
       `${this.path}/copy.${++this.#snapshotDirs}`,
     );
     return this.#prepared.isDone;
@@ -440,25 +432,22 @@ export class StoredReplica implements ReplicaStore {
     await prepared?.discard();
   }
 
-  async takeIn(at: TakeIn, release: () => Promise<void>): Promise<void> {
+  async takeIn(at: TakeIn, release: () => Promise<void>): Promise<number> {
     const { files, openEngine, generations } = this.#options;
-    const joinEngine: JoinEngine = async (old, part, to) => {
-      if (this.#options.joinEngine === undefined) throw new Error("Nothing is taken in here");
-      await this.#prepared?.moveTo(to, old?.engine);
-      await this.#options.joinEngine(old, part, to);
-    };
     const openJoined = (path: string) => openEngine(path, "inUse");
-    const how = { files, openEngine: openJoined, joinEngine };
+    const how = { files, openEngine: openJoined, prepared: this.#prepared };
     // What was made ready of a child has links to the old engine, whose numbers the new one uses for other tables.
     await this.#children.drop();
     // No manifest is written meanwhile: a checkpoint that is on its way stands for less than the new engine.
-    await this.#manifest.run(async () => {
+    return await this.#manifest.run(async () => {
       const old = this.#engine;
-      this.#engine = await takeIn(how, this.#dir, old, generations.next(), at);
+      const { engine, loadedRows } = await takeIn(how, this.#dir, old, generations.next(), at);
+      this.#engine = engine;
       const removed = this.#remove({ engine: old }, release());
       this.#cleanup = removed.then(() => this.dropParts((load) => load <= at.load)).catch((error) =>
         reportFailure("remove_old_files", error, [isClosedOrFull])
       );
+      return loadedRows;
     });
   }
 
@@ -467,10 +456,10 @@ export class StoredReplica implements ReplicaStore {
   }
 
   newSnapshotDir(): SnapshotDir | undefined {
-    const { files, snapshots } = this.#options;
+    const [{ files }, { format }] = [this.#options, this.#engine];
     // On a disk that is gone, the directory would be created below the mount point.
-    if (snapshots === undefined || !files.exists(this.path)) return undefined;
-    return new SnapshotDir(files, snapshots, `${this.path}/copy.${++this.#snapshotDirs}`);
+    if (format === undefined || !files.exists(this.path)) return undefined;
+    return new SnapshotDir(files, format, `${this.path}/copy.${++this.#snapshotDirs}`);
   }
 
   async stage(from?: SnapshotDir): Promise<StagedGeneration> {

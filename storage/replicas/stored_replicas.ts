@@ -303,13 +303,13 @@ export class StoredReplicas implements ReplicaStores {
   }
 
   copierOf(partition: PartitionId, tag: string): ReplicaCopier {
-    const { files, disks, snapshots } = this.#options;
+    const { files, disks } = this.#options;
     const [from, to] = [disks.locate(partition), disks.byTag(tag)];
     const refusal = this.refusal(partition, tag);
     if (from === undefined || to === undefined || refusal !== undefined) {
       throw new FilesError("noSpace", refusal ?? "The replica is not stored");
     }
-    return new ReplicaCopier(files, partition, { from: from.path, to: to.path }, snapshots);
+    return new ReplicaCopier(files, partition, { from: from.path, to: to.path });
   }
 
   async move(copier: ReplicaCopier): Promise<void> {

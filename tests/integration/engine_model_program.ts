@@ -124,7 +124,7 @@ async function load(engine, ops) {
   }
   await engine.flush();
   const run = await inspectSlowly(part, await writeRun(part, 1, [ops]), () => true);
-  await joinAnyTables({ path: dir, engine }, { dir: part, run }, joined);
+  await joinAnyTables(engine, { dir: part, run }, joined);
   await engine.close();
   rmSync(dir, { recursive: true });
   Deno.renameSync(joined, dir);

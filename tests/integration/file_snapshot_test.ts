@@ -20,7 +20,7 @@ import { encodeBody } from "../../src/schema/mutation_body.ts";
 import type { Database } from "../../storage/engine/engine.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
-import { LEVEL_SNAPSHOTS } from "../../storage/replicas/level_snapshots.ts";
+import { LEVEL_FORMAT } from "../../storage/leveldb/level_format.ts";
 import { SnapshotDir } from "../../storage/replicas/snapshot_dir.ts";
 import { applyOps, readApplied, readSessions } from "../../storage/rows/apply.ts";
 
@@ -72,7 +72,7 @@ class Pair {
   }
 
   #dir(kind: string): SnapshotDir {
-    return new SnapshotDir(diskFiles, LEVEL_SNAPSHOTS, `${this.root}/${kind}/${++this.#count}`);
+    return new SnapshotDir(diskFiles, LEVEL_FORMAT, `${this.root}/${kind}/${++this.#count}`);
   }
 
   async write(): Promise<void> {

@@ -35,6 +35,8 @@ import { ownsKey } from "../../src/schema/key_format.ts";
 export interface WholeHome extends WatchedServer {
   readonly disk: WholeDisk;
   readonly isDead: boolean;
+  /** Like an earlier build, it has no file snapshots. */
+  readonly copiesRows: boolean;
   deliver(partition: PartitionId, event: ReplicaEvent): void;
   /** Whether a replica knows that it holds rows of the other half. */
   hasForeignRows(partition: PartitionId): boolean;
@@ -56,6 +58,7 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
     this.server = server;
     this.core = core;
     this.#store = opened.store;
+    if (server.copiesRows) opened.store.newSnapshotDir = undefined;
     this.#holds = new HoldWatch(opened.store, server.disk.files, (name) => env.coverage.hit(name));
     this.commitsChecked = opened.recovered.applied;
     // The engine may hold everything that the log proves to be committed.

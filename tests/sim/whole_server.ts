@@ -385,7 +385,15 @@ export class WholeProcess implements SimProcess, WholeHome {
     });
     this.#memories.push(behind.kept);
     const checkpoint = (to: string) => this.#checkpoint(dir, to);
-    return Promise.resolve(Object.assign(new HashedEngine(behind, files.content), { checkpoint }));
+    const format = {
+      ...this.#snapshots(),
+      makeShallow: () => Promise.resolve(),
+      prepareJoin: (old) => old.flush(),
+      join: (old, part, to) => this.#join(old ? dir : "", part.dir, to),
+    };
+    return Promise.resolve(
+      Object.assign(new HashedEngine(behind, files.content), { checkpoint, format }),
+    );
   }
 
   async #checkpoint(from: string, to: string) {
@@ -393,7 +401,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     return {
       // The directory of a snapshot is never opened as a database.
       seal: () => to.includes("/copy.") || this.disk.copyEngine(from, to),
-      files: () => this.#snapshots()!.files(from, to),
+      files: () => this.#snapshots().files(from, to),
     };
   }
 
@@ -434,9 +442,6 @@ export class WholeProcess implements SimProcess, WholeHome {
       boot: storage.boot,
       wasUnsynced: !swarm.disk.fsync && !storage.wasClean,
       openEngine: (dir) => this.#openEngine(dir),
-      snapshots: this.#snapshots(),
-      prepareJoin: ({ engine }) => engine.flush(),
-      joinEngine: (old, { dir }, to) => this.#join(old?.path ?? "", dir, to),
       privateSegmentBytes,
       privateReserveBytes: swarm.disk.privateReserveBytes,
       streamedReplay: { ...swarm.replica, keptBytesMax },
@@ -477,9 +482,12 @@ export class WholeProcess implements SimProcess, WholeHome {
   }
 
   /** Every fifth start copies rows, as servers of earlier builds do. */
-  #snapshots(): ReturnType<typeof wholeSnapshots> | undefined {
+  get copiesRows(): boolean {
+    return this.#incarnation % 5 === 0 && !this.#env.swarm.snapshotPadding;
+  }
+
+  #snapshots(): ReturnType<typeof wholeSnapshots> {
     const { swarm, coverage } = this.#env;
-    if (this.#incarnation % 5 === 0 && !swarm.snapshotPadding) return undefined;
     const wait = () => this.#wait("copy", swarm.disk.syncTypicalMs, this.#syncMaxMs);
     return wholeSnapshots(
       this.disk,

@@ -7,7 +7,7 @@ import type { Files } from "../../src/base/files.ts";
 import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
 import { type BodyOp, encodeBody, opsOf } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
-import type { SnapshotFormat } from "../../storage/replicas/snapshot_dir.ts";
+import type { FileFormat } from "../../storage/engine/engine.ts";
 import type { WholeDisk } from "./whole_disk.ts";
 
 const TABLES = 2;
@@ -27,7 +27,7 @@ export function wholeSnapshots(
   wait: () => Promise<void>,
   hit: (name: string) => void,
   paddingBytes = 0,
-): SnapshotFormat & { files(from: string, to: string): SnapshotFile[] } {
+): Partial<FileFormat> & { files(from: string, to: string): SnapshotFile[] } {
   const write = (dir: string, name: string, bytes: Uint8Array): SnapshotFile => {
     const file = files.open(`${dir}/${name}`, "createNew");
     try {

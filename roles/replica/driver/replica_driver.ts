@@ -61,7 +61,7 @@ import { Learning, type LearningHost } from "./learning.ts";
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost extends LearningHost {
   /** Bulk-load files were ingested; writes waited for so long. */
-  tookIn(driver: ReplicaDriver, ms: number): void;
+  tookIn(driver: ReplicaDriver, ms: number, loadedRows: number): void;
   /** Whether a lease covers the replica now. */
   holdsLease(driver: ReplicaDriver): boolean;
   /** Turns the replica's queued writes into mutations now. */
@@ -565,12 +565,12 @@ export class ReplicaDriver implements Replica {
     const since = this.#host.clock.now().mono;
     this.#run(
       this.store.takeIn(effect, () => this.#releaseEngine()).then(
-        () => {
+        (loadedRows) => {
           this.measure();
           const ms = Math.round(this.#host.clock.now().mono - since);
           const details = { partition: formatPartition(this.partition), load: effect.load, ms };
           this.#host.logger.info("Bulk-loaded SST files ingested", details);
-          this.#host.tookIn(this, ms);
+          this.#host.tookIn(this, ms, loadedRows);
           this.#onApplied({ kind: "applied", decree: effect.decree });
         },
         (error) => {

@@ -24,7 +24,7 @@ import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
 import { COMMIT } from "../../process/commit.ts";
 import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
-import { joinAnyTables, prepareJoin } from "../../../storage/leveldb/joined_tables.ts";
+import { LEVEL_FORMAT } from "../../../storage/leveldb/level_format.ts";
 import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
@@ -60,7 +60,6 @@ import { RequestTraces } from "../requests/request_traces.ts";
 import { bytesToReopen } from "../../../storage/leveldb/leftovers.ts";
 import { BallastFile } from "../../../storage/fs/ballast.ts";
 import { DiskRoom, roomForRetry } from "../services/maintenance/disk_room.ts";
-import { LEVEL_SNAPSHOTS } from "../../../storage/replicas/level_snapshots.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
 import type { EngineState } from "../../../storage/replicas/stored_replica.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
@@ -198,12 +197,6 @@ export class Shard implements ShardLink {
       boot: plan.storage.boot,
       wasUnsynced: logs.fsync === "none" && !plan.storage.wasClean,
       openEngine: (dir, state) => this.#openEngine(dir, state),
-      snapshots: LEVEL_SNAPSHOTS,
-      prepareJoin,
-      joinEngine: async (old, part, to) => {
-        await joinAnyTables(old, part, to);
-        this.#metrics?.joined(part.run.rows);
-      },
       privateSegmentBytes: logs.privateLogSegmentBytes,
       privateReserveBytes: logs.privateLogReserveBytes,
       diskOf: (path) => this.#room.of(path),
@@ -275,6 +268,7 @@ export class Shard implements ShardLink {
       room: retryRoom,
       memory,
       unreadableFiles,
+      format: LEVEL_FORMAT,
     });
   }
 

@@ -508,9 +508,10 @@ export class ShardInbox implements ReplicaDriverHost {
     this.#metrics?.noted(event);
   }
 
-  tookIn({ versions }: ReplicaDriver, ms: number): void {
+  tookIn({ versions }: ReplicaDriver, ms: number, loadedRows: number): void {
     // What it remembers is of the old engine.
     versions?.forgetState();
+    this.#metrics?.joined(loadedRows);
     this.#metrics?.tookIn(ms);
   }
 

@@ -191,7 +191,7 @@ export function openServerSide(
     driver: (partition) => drivers.get(partition),
     fetch: loaded.fetchFrom(store),
     copied: () => {},
-    disk: { files: diskFiles, makeShallow: () => Promise.resolve() },
+    files: diskFiles,
   });
   loads.register(server);
   const all = [archiver, copies, restores, duplication, loads, transactionsOf(parts, around)];

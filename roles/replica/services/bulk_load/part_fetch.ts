@@ -8,7 +8,8 @@ import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 import { readVersion } from "../../../../storage/leveldb/level_manifest.ts";
-import { inspectSlowly, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
+import { inspectSlowly, RunProblem } from "../../../../storage/leveldb/table_run.ts";
+import type { TableRun } from "../../../../storage/engine/checkpoint.ts";
 import {
   partFile,
   readBulkPart,

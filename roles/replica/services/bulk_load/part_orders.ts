@@ -11,7 +11,6 @@ import { TakePart } from "../../../../src/schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
-import { makeShallow } from "../../../../storage/leveldb/joined_tables.ts";
 import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
@@ -39,8 +38,7 @@ export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger"> {
   readonly reserveBytes: number;
   /** Hears of bytes that came from stores. */
   readonly copied: (bytes: number) => void;
-  /** Where the replicas are, and what makes their databases ready to take tables in. @default the disks of this machine */
-  readonly disk?: { readonly files: Files; readonly makeShallow: typeof makeShallow };
+  readonly files: Files;
 }
 
 /** Parts that a shard fetches at a time. */
@@ -49,8 +47,6 @@ const FETCHES_MAX = 2;
 const RETRY_MS = 2000;
 /** A part that meta does not ask about is not wanted any more, ms. */
 const IDLE_MS = 3_600_000;
-
-const MACHINE = { files: diskFiles, makeShallow };
 
 const WAITING: Report = {
   state: "working",
@@ -115,7 +111,7 @@ class Copy implements Job {
     const { store, folder, sha256 } = this.#order;
     const { signal } = this.#abort;
     const to = unfinishedPart(path, load);
-    const { files, makeShallow } = this.#options.disk ?? MACHINE;
+    const { files } = this.#options;
     await makeDirDurable(files, to);
     signal.throwIfAborted();
     const isReplacing = replacesAll(driver, this.#order);
@@ -141,7 +137,7 @@ class Copy implements Job {
     if (collections !== undefined) await refuseMixing(driver, collections, signal);
     signal.throwIfAborted();
     if (driver.engine === undefined) throw new Error("The replica was closed");
-    if (!isReplacing) await makeShallow({ engine: driver.engine });
+    if (!isReplacing) await driver.engine.format?.makeShallow(driver.engine);
     if (driver.closed) throw new Error("The replica was closed");
     await keepPart(files, path, { load, run });
     driver.deliver({ kind: "partReady", load });
@@ -308,6 +304,7 @@ export function startLoads(host: ShardHost): ShardService {
   const parts = new PartOrders({
     clock,
     logger,
+    files: diskFiles,
     reserveBytes: replicaServer.dataDirReserveBytes,
     driver: (partition) => drivers.get(partition),
     fetch: threads.fetch,

@@ -14,7 +14,8 @@ import { isBuiltAddon } from "../../../../storage/leveldb/addon/level_library.ts
 import { freezeLevel, linkTables } from "../../../../storage/leveldb/frozen_tables.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
-import { inspectRun, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
+import { inspectRun, RunProblem } from "../../../../storage/leveldb/table_run.ts";
+import type { TableRun } from "../../../../storage/engine/checkpoint.ts";
 import { seeded } from "../../../support/seed.ts";
 import type { BodyOp } from "../../../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
@@ -104,7 +105,7 @@ Deno.test("Tables from outside lie over all old rows, for gets, ranges and compa
     assert.equal(run.rows, 4000);
     note(fresh, "set");
     Deno.mkdirSync(`${dir}/new`);
-    const old = { engine };
+    const old = engine;
     await joinAnyTables(old, { dir: `${dir}/run`, run }, `${dir}/new`);
     // The old one goes on, and no reader sees what it writes.
     await engine.write(WriteBatch.from(rows(every(1, 0, 3000), "after")));
@@ -135,7 +136,7 @@ Deno.test("A run that was made before the newest rows is refused, and wins once 
     Deno.mkdirSync(`${dir}/new`);
     const problem = await joinTables(engine, `${dir}/run`, run, `${dir}/new`);
     assert.ok(problem?.kind === "older" && problem.lastSequence >= 5000);
-    const old = { engine };
+    const old = engine;
     await joinAnyTables(old, { dir: `${dir}/run`, run }, `${dir}/new`);
     await engine.close();
     const joined = await openLevelEngine(`${dir}/new`, OPTIONS);
@@ -162,7 +163,7 @@ Deno.test("Run after run is taken in, and the database never has too many levels
       const ops = rows(every(3, night, 4000), `night${night}`);
       const run = await makeRun(`${dir}/run${night}`, NOW_US + night * 1e9, ops);
       for (const { key } of ops) expected.set(fromUtf8(key.subarray(3)), `night${night}`);
-      await makeShallow({ engine });
+      await makeShallow(engine);
       await engine.write(WriteBatch.from(rows([0], `day${night}`)));
       expected.set("0000000", `day${night}`);
       await engine.flush();
@@ -175,7 +176,7 @@ Deno.test("Run after run is taken in, and the database never has too many levels
         },
       };
       Deno.mkdirSync(`${dir}/${night}`);
-      const old = { engine: counted };
+      const old = counted;
       await joinAnyTables(old, { dir: `${dir}/run${night}`, run }, `${dir}/${night}`);
       await engine.close();
       engine = await openLevelEngine(`${dir}/${night}`, OPTIONS);
@@ -249,7 +250,7 @@ Deno.test("A run is renewed again if the database overtakes its sequence numbers
     const checkpoint = async (to: string) => ({
       version: await linkTables(paths.shift() ?? path, to),
     });
-    const old = { engine: { checkpoint } };
+    const old = { checkpoint };
     Deno.mkdirSync(`${dir}/joined`);
     await joinAnyTables(old, { dir: `${dir}/part`, run }, `${dir}/joined`);
     const joined = await openLevelEngine(`${dir}/joined`, OPTIONS);

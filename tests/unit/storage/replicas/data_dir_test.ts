@@ -389,7 +389,7 @@ Deno.test("ReplicaCopier verifies SST files in advance, and copies only the chan
     for (const file of await copier.pending(links, snapshot)) await file.copy(async () => {});
   };
   const [failing, copier] = [1, 2].map(() =>
-    new ReplicaCopier(files, PARTITION, { from: "/a", to: "/b" }, format)
+    new ReplicaCopier(files, PARTITION, { from: "/a", to: "/b" })
   );
   await assert.rejects(round(failing, { "9.ldb": "bad" }), { kind: "corruption" });
   for (const name of "1234") await put(`${log}/${name}`, "old");

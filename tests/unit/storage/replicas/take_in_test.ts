@@ -9,7 +9,7 @@ import { encodeMutation, type Mutation } from "../../../../src/schema/mutation.t
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import { joinAnyTables, prepareJoin } from "../../../../storage/leveldb/joined_tables.ts";
+import { LEVEL_FORMAT } from "../../../../storage/leveldb/level_format.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { writeRun } from "../../../../storage/leveldb/run_writer.ts";
 import { inspectSlowly } from "../../../../storage/leveldb/table_run.ts";
@@ -63,14 +63,13 @@ function storesIn(dir: string, incarnation: number, step: (what: string) => void
     disks,
     sharedLog: `${dir}/shared.0`,
     generations: new GenerationSource(incarnation),
-    openEngine: (path) => {
+    openEngine: async (path) => {
       step(`open ${path}`);
-      return openLevelEngine(path);
-    },
-    prepareJoin,
-    joinEngine: (old, part, to) => {
-      step(`join ${to}`);
-      return joinAnyTables(old, part, to);
+      const join = (old, part, to) => {
+        step(`join ${to}`);
+        return LEVEL_FORMAT.join(old, part, to);
+      };
+      return Object.assign(await openLevelEngine(path), { format: { ...LEVEL_FORMAT, join } });
     },
     privateSegmentBytes: 1 << 20,
     privateReserveBytes: 0,
