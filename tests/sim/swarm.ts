@@ -109,6 +109,8 @@ export interface LoadRates {
 export interface Swarm {
   /** In a scenario with long copies: every snapshot has files of this total size beside its rows, and servers have two disks. */
   readonly snapshotPadding?: number;
+  /** In a scenario with upgrades and rollbacks: the build that some processes run (earlier_build.ts). */
+  readonly earlierBuild?: { readonly Core: unknown; readonly version: number };
   readonly servers: number;
   /**
    * Metas hear of ended processes (docs/internals/meta.md, "Proof of process exit"), and cuts of a tcp network refuse connections in the

@@ -6,6 +6,7 @@ import { Err } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { ReplicaEvent, Translation } from "../../src/replication/io.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
+import { ALL_ANSWERED } from "../../src/schema/session_lifetime.ts";
 import { isRowDeleted } from "../../src/schema/result_rows.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
@@ -362,6 +363,7 @@ export class PartitionGhost {
         const { session, sequence } = record;
         // Such a record is no write: it accompanies the deletion of an earlier write's result row.
         if (isRowDeleted(record)) return;
+        if (record.answeredBelow === ALL_ANSWERED) this.#count("session.ended");
         const key = `${session}/${sequence}`;
         const earlier = this.#sequences.get(key);
         if (earlier !== undefined && sequence > 0) {

@@ -62,6 +62,7 @@ import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, SECOND_DIR, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
+import { chooseBuild } from "./earlier_build.ts";
 import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
@@ -522,6 +523,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       this.#answered(rpc, request, answer);
     });
     const client = rpcClientOf(this.#rpc, (rpc, response) => this.#heard(rpc, response));
+    const Core = chooseBuild(env, node, client);
     const logger = loggerOf((level, message, details) => this.#logged(level, message, details));
     const incarnation = this.#incarnation;
     schedulerOf(this).nextIteration = (task) => env.scheduler.after(1, "iteration", this, task);
@@ -530,8 +532,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const common = { node, incarnation, client, clock, logger, lease: this.#lease };
     const inbox: ShardInbox = new ShardInbox({
       ...common,
-      shard: 0,
-      shardCount: 1,
+      ...{ shard: 0, shardCount: 1 },
       settings: env.swarm.replica,
       leaseTerms: { ...this.#leases, safetyMs: env.swarm.server.leaseSafetyMs },
       stores,
@@ -545,7 +546,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       hooks: {
         random: () => this.#chance.uint32(),
         pause: (ms) => this.#pause("pause", ms),
-        machine: (core, replica) => new WholeReplica(env, this, core, replica),
+        machine: (how, now, replica) => new WholeReplica(env, this, new Core(how, now), replica),
         translator: (translator) => this.#watched(translator, clock),
       },
     });

@@ -5,7 +5,7 @@
 // pass the lease for every request. Rules: docs/internals/replication.md, "Reads" (§8), "Learning" (§11).
 
 import { sleep } from "../../../src/base/async.ts";
-import type { Clock } from "../../../src/base/clock.ts";
+import type { Clock, Now } from "../../../src/base/clock.ts";
 import {
   formatPartition,
   indexOf,
@@ -25,7 +25,7 @@ import type {
   WriteTranslator,
 } from "../../../src/replication/io.ts";
 import { withoutMember } from "../../../src/replication/config_steps.ts";
-import { ReplicaCore } from "../../../src/replication/replica.ts";
+import { ReplicaCore, type ReplicaOptions } from "../../../src/replication/replica.ts";
 import type { RpcClient, RpcServer } from "../../../src/rpc/contract.ts";
 import type { CallObserver } from "../../../src/rpc/options.ts";
 import {
@@ -79,8 +79,8 @@ interface ShardHooks {
   random(): number;
   /** Resolves after `ms`. */
   pause(ms: number): Promise<void>;
-  /** What the driver runs instead of the core. */
-  machine(core: ReplicaCore, opened: OpenedReplica): ReplicaMachine;
+  /** Creates the core that a driver runs. */
+  machine(options: ReplicaOptions, now: Now, opened: OpenedReplica): ReplicaMachine;
   /** What the core calls instead of the translator. */
   translator(translator: WriteTranslator, opened: OpenedReplica): WriteTranslator;
 }
@@ -89,7 +89,7 @@ interface ShardHooks {
 const PLAIN_HOOKS: ShardHooks = {
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]!,
   pause: sleep,
-  machine: (core) => core,
+  machine: (options, now) => new ReplicaCore(options, now),
   translator: (translator) => translator,
 };
 
@@ -305,7 +305,7 @@ export class ShardInbox implements ReplicaDriverHost {
       isWhole: (): boolean => driver.guard.isWhole,
       frameBytesMax: this.#options.frameBytesMax,
     });
-    const core = new ReplicaCore({
+    const options: ReplicaOptions = {
       partition: store.partition,
       self: node,
       incarnation,
@@ -319,9 +319,9 @@ export class ShardInbox implements ReplicaDriverHost {
       clusterVersion: () => this.clusterVersion,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
-    }, this.clock.now());
+    };
     const driver: ReplicaDriver = new ReplicaDriver({
-      core: this.#hooks.machine(core, opened),
+      core: this.#hooks.machine(options, this.clock.now(), opened),
       store,
       host: this,
       translator,
