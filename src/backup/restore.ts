@@ -15,6 +15,8 @@ import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
 import { fromHex } from "../base/bytes.ts";
 import { RESTORE_BLOCKED } from "../base/frozen_texts.ts";
 import { NAME_LEASE_MS } from "../schema/messages/meta_rpc.ts";
+import type { PartitionConfig } from "../schema/types.ts";
+import { type InstallOrder, PartInstall } from "./restore_install.ts";
 import type { GroupStage } from "./restore_group.ts";
 import {
   mayHold,
@@ -29,6 +31,9 @@ import { redisLayoutOf, type TableLayout } from "../schema/redis_layout.ts";
 export interface RestorePart {
   /** As in "3.0". */
   readonly name: string;
+  readonly index: number;
+  /** Present while its files are being installed. Until then, its state is `waiting`. */
+  install: PartInstall | undefined;
   readonly object: string;
   readonly sha256: string;
   /** Where the rows shall stand; 0 = where the part ends. */
@@ -83,6 +88,8 @@ export interface RestoreView {
   readonly nodes: readonly NodeId[];
   /** Number of the table that has a name; `undefined` = none has it. */
   readonly tableId: (name: string) => number | undefined;
+  /** The partitions of a table, by index. */
+  readonly partitions: (name: string) => readonly PartitionConfig[];
   /** Why a table cannot give its name away; `undefined` = it can. */
   readonly whyKept: (name: string) => string | undefined;
   /** Users who get into the finished table, as text; "" = the cluster has no users. */
@@ -95,6 +102,9 @@ export type RestoreAction =
   | { readonly kind: "create" | "drop" }
   /** The table that gets the name gets its variables with it. */
   | { readonly kind: "rename"; readonly from: string; readonly to: string }
+  | { readonly kind: "install"; readonly part: RestorePart; readonly order: InstallOrder }
+  /** Logs why a part's rows are written instead. */
+  | { readonly kind: "warn"; readonly part: RestorePart; readonly reason: string }
   /** `cancel`: the server shall stop; whether it hears it does not matter. */
   | {
     readonly kind: "ask";
@@ -145,6 +155,10 @@ export function newRun(
         .map(({ index, decree, timestampUs }) => ({ index, decree, untilUs: timestampUs }));
       return {
         name,
+        index: ref.index,
+        install: state === "waiting" && installsFiles(record, table)
+          ? new PartInstall()
+          : undefined,
         ends: cuts === undefined ? exactEnds : children,
         object,
         sha256,
@@ -172,6 +186,15 @@ export function newRun(
   };
 }
 
+/** Whether each part becomes exactly one whole partition. */
+function installsFiles(
+  { work, hashKeys, partitionCount }: RestoreRecord,
+  table: BackupTable,
+): boolean {
+  return work === "restore" && hashKeys.length === 0 && table.partitionCount === partitionCount &&
+    table.parts.length === partitionCount;
+}
+
 /** What to do now. @param stage Of its group, if it has one */
 export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage): RestoreAction[] {
   if (run.record.phase === "over" && run.saved === run.record) return [];
@@ -179,7 +202,10 @@ export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage):
     fail(run, stage.reason, "cancelled");
   }
   const actions: RestoreAction[] = [];
-  if (run.record.phase === "writing") assign(run, view, actions);
+  if (run.record.phase === "writing") {
+    install(run, view, actions);
+    assign(run, view, actions);
+  }
   if (run.record.phase === "removing") dismiss(run, actions);
   if (run.isBusy || view.mono < run.retryAt) return actions;
   const next = run.saved === run.record && !awaitsGroup(run, view, stage)
@@ -187,7 +213,7 @@ export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage):
     : undefined;
   if (run.saved !== run.record) actions.push({ kind: "save", record: run.record });
   else if (next !== undefined) actions.push(next);
-  run.isBusy = actions.some(({ kind }) => kind !== "ask");
+  run.isBusy = actions.some((action) => !("part" in action));
   return actions;
 }
 
@@ -274,6 +300,27 @@ export function cancel(
   return true;
 }
 
+function install(run: RestoreRun, view: RestoreView, actions: RestoreAction[]): void {
+  const configs = view.partitions(run.record.hidden);
+  for (const part of run.parts) {
+    const [{ install }, config] = [part, configs[part.index]];
+    // If the table was dropped, writing the rows reports that.
+    if (config === undefined) part.install = undefined;
+    if (install === undefined || config === undefined) continue;
+    const next = install.next(config, view.mono);
+    part.bytesDone = Math.floor(
+      part.bytesAll * { working: install.fraction, done: 1, abandoned: 0 }[next.kind],
+    );
+    if (next.kind !== "working") part.install = undefined;
+    if (next.kind === "done") finish(run, part, next.restored);
+    else for (const order of next.orders) actions.push({ kind: "install", part, order });
+    if (next.kind !== "abandoned") continue;
+    actions.push({ kind: "warn", part, reason: next.reason });
+    // A delayed installation would replace the writes of clients.
+    if (install.wasOrdered) run.quietAt = Math.max(run.quietAt, view.mono + QUIET_MS);
+  }
+}
+
 /** Gives parts to servers, and asks how far they are. */
 function assign(run: RestoreRun, view: RestoreView, actions: RestoreAction[]): void {
   const { mono, nodes } = view;
@@ -285,7 +332,7 @@ function assign(run: RestoreRun, view: RestoreView, actions: RestoreAction[]): v
     else load.set(part.node, load.get(part.node)! + 1);
   }
   for (const part of run.parts) {
-    if (part.state === "waiting") {
+    if (part.state === "waiting" && part.install === undefined) {
       const node = leastLoaded(load, part.failed);
       if (node === undefined) continue;
       load.set(node, load.get(node)! + 1);
@@ -363,18 +410,7 @@ export function onAnswer(
   if (answer.state === "finished" && !answer.knowsRedis && needsKeys && layoutOfRun(run)) {
     return fail(run, `Upgrade ${node} first: it cannot select Redis keys or change their TTLs`);
   }
-  if (answer.state === "finished") {
-    part.state = "done";
-    const { lacksSince = 0, transactions } = record;
-    const isUncertain = transactions !== undefined && answer.undecided !== 0;
-    const lacks = [lacksSince, answer.lacksSince].filter((since) => since > 0);
-    return change(run, {
-      done: [...record.done, part.name],
-      rows: record.rows + rows,
-      ...(isUncertain ? { transactions: { ...transactions, isUncertain } } : {}),
-      ...(lacks.length === 0 ? {} : { lacksSince: Math.min(...lacks) }),
-    });
-  }
+  if (answer.state === "finished") return finish(run, part, answer);
   part.failed.add(node);
   part.failures++;
   const text = `Partition ${part.name}: ${answer.detail}`;
@@ -385,6 +421,23 @@ export function onAnswer(
     part.state = "skipped";
     change(run, { skipped: [...record.skipped, part.name], detail: text });
   } else fail(run, text);
+}
+
+function finish(
+  run: RestoreRun,
+  part: RestorePart,
+  result: Pick<ResponseOf<typeof RestorePartition>, "rows" | "lacksSince" | "undecided">,
+): void {
+  part.state = "done";
+  const { lacksSince = 0, transactions, done, rows } = run.record;
+  const isUncertain = transactions !== undefined && result.undecided !== 0;
+  const lacks = [lacksSince, result.lacksSince].filter((since) => since > 0);
+  change(run, {
+    done: [...done, part.name],
+    rows: rows + result.rows,
+    ...(isUncertain ? { transactions: { ...transactions, isUncertain } } : {}),
+    ...(lacks.length === 0 ? {} : { lacksSince: Math.min(...lacks) }),
+  });
 }
 
 /** Present if the table that is restored or read is a Redis table. */
@@ -452,6 +505,7 @@ function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: num
       if (isThrough && mono < quietAt) {
         return "waiting until a lost server has certainly stopped";
       }
+      if (parts.some(({ install }) => install !== undefined)) return "installing files";
       return record.work === "restore" ? "writing rows" : "reading the backup";
     case "naming":
       return "renaming the table";

@@ -399,7 +399,7 @@ export const BACKUP_SOURCE = group("Backup uploads", ["replica"], {
     default: "64MiB",
     min: "64KiB",
     max: "64GiB",
-    doc: "Rate limit for reading and uploading backup data, per server",
+    doc: "Rate limit for uploading backups, and for downloading backups and bulk loads, per server",
   }),
   backupLogBytesMax: orAuto(bytes({
     default: "1GiB",

@@ -12,6 +12,23 @@ import type { Checkpoint, LevelVersion, TableRun } from "./checkpoint.ts";
 
 export type { Entry };
 
+/** A row passes if it is intact, belongs to the partition, has no cluster ID, and meets these times. */
+export interface RowTest {
+  readonly index: number;
+  readonly count: number;
+  /** It has not expired at this time, and is counted if it has not at the other. Both are seconds since 2016. */
+  readonly liveAt: number;
+  readonly countedAt: number;
+  /** Its timestamp is at most this, in Unix microseconds. */
+  readonly writtenBy: number;
+}
+
+/** The number of counted rows, and the key at which to continue, unless there are no more. */
+export interface SkippedRows {
+  readonly rows: number;
+  readonly next: Uint8Array | undefined;
+}
+
 /** A range of keys. Absent bounds are open. */
 export interface RangeOptions {
   readonly gte?: Uint8Array;
@@ -141,6 +158,8 @@ export interface Engine {
   write(ops: WriteBatch): Promise<void>;
   /** A snapshot of a range, with exactly what was applied before the call. It flushes nothing. */
   range(options: RangeOptions): EngineIterator;
+  /** Passes over user rows that pass a test, several times faster than a range. It may stop early. */
+  skipRows?(from: Uint8Array, test: RowTest): Promise<SkippedRows>;
   /** As of now. Only inside of {@link ReplicaEngine.exclusive} if operations are applied. */
   snapshot(): EngineSnapshot;
   /**

@@ -2,7 +2,14 @@
 // docs/internals/storage.md, "The two addons".
 
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
-import type { CompactionControl, EngineActivity, Entry, RangeOptions } from "../engine/engine.ts";
+import type {
+  CompactionControl,
+  EngineActivity,
+  Entry,
+  RangeOptions,
+  RowTest,
+  SkippedRows,
+} from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
 import type { LevelVersion } from "./level_manifest.ts";
 
@@ -75,6 +82,8 @@ export interface Backend {
   /** Reads in another thread. */
   getMany(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
   cursor(range: RangeOptions): Cursor;
+  /** The published addon lacks it. */
+  skipRows?(from: Uint8Array, test: RowTest): Promise<SkippedRows>;
   snapshot(): BackendSnapshot;
   /** Applies a batch atomically, but not durably. Only one write may run at a time. */
   write(batch: WriteBatch, addsChecksums: boolean): Promise<void>;

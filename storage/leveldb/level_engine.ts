@@ -22,6 +22,8 @@ import {
   type PinnedBuffer,
   type RangeBudget,
   type RangeOptions,
+  type RowTest,
+  type SkippedRows,
 } from "../engine/engine.ts";
 import { openBackend } from "./addon/level_library.ts";
 import type { Backend, BackendOptions, Cursor, PinnedVersion } from "./backend.ts";
@@ -228,6 +230,13 @@ export class LevelEngine implements ClosableDatabase {
     } catch (error) {
       throw engineError("Cannot open a range", error);
     }
+  }
+
+  skipRows(from: Uint8Array, test: RowTest): Promise<SkippedRows> {
+    return this.#run(
+      "Cannot read a range",
+      async (backend) => await backend.skipRows?.(from, test) ?? { rows: 0, next: from },
+    );
   }
 
   snapshot(): EngineSnapshot {

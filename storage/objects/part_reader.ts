@@ -37,6 +37,8 @@ export interface PartOrder {
   readonly ref: Pick<ObjectRef, "object" | "sha256">;
   /** A folder for nothing else. */
   readonly dir: string;
+  /** The caller has created `dir` and changes the database, so only downloads can be resumed. */
+  readonly isModified?: boolean;
   /** Only rows of these; absent or none = all. Tables without them are not fetched. */
   readonly hashKeys?: readonly Uint8Array[];
   /** Where the rows shall stand; absent or 0 = where the part ends, and after it whatever `later` has. */
@@ -128,7 +130,10 @@ export async function fetchObject(
 }
 
 /** A partition as it stood. Close it always: a thread that ends with an open database takes the process along. */
-interface RebuiltPart {
+export interface RebuiltPart {
+  readonly engine: Engine;
+  /** Equal for two rebuilds of the same order if they replayed the same mutations. */
+  readonly history: string;
   readonly part: BackupPart;
   /** Where its rows stand. */
   readonly decree: Decree;
@@ -190,8 +195,11 @@ export async function rebuildPart(order: PartOrder): Promise<RebuiltPart> {
   try {
     signal?.throwIfAborted();
     const locks = order.outcomes && new OpenLocks(engine, order.outcomes);
-    const wholeUntil = await bringForward(engine, part, order, locks);
+    const appliers: Applier[] = [];
+    const wholeUntil = await bringForward(engine, part, order, locks, appliers);
     return {
+      engine,
+      history: appliers.map(({ decree, timestampUs }) => `${decree}@${timestampUs}`).join(" "),
       part,
       decree: readApplied(engine),
       timestampUs: readAppliedTimestamp(engine),
@@ -215,9 +223,9 @@ async function openInDir(
   const moment = `${order.decree ?? 0} ${order.untilUs ?? 0}`;
   const mark = [ref.sha256, moment, ...ranges.map(({ from }) => sha256Hex(from))].join("\n");
   // A replay that commits locks cannot be resumed, because it needs the locks of earlier split points.
-  if (order.outcomes?.committed.length && diskFiles.exists(`${dir}/CURRENT`)) {
-    diskFiles.remove(dir);
-  }
+  const isResumable = !order.isModified && !order.outcomes?.committed.length;
+  if (!isResumable && diskFiles.exists(`${dir}/CURRENT`)) diskFiles.remove(`${dir}/${MARK}`);
+  if (!order.isModified) diskFiles.makeDir(dir);
   await claimDir(dir, mark);
   if (!diskFiles.exists(`${dir}/CURRENT`)) {
     const own = [...ranges, OWN_ROWS];
@@ -257,8 +265,7 @@ function bytesOf(hex: string): Uint8Array {
 async function claimDir(dir: string, mark: string): Promise<void> {
   const path = `${dir}/${MARK}`;
   if (diskFiles.exists(path) && new TextDecoder().decode(diskFiles.readFile(path)) === mark) return;
-  diskFiles.remove(dir);
-  diskFiles.makeDir(dir);
+  for (const name of diskFiles.list(dir)) diskFiles.remove(`${dir}/${name}`);
   await diskFiles.writeFileAtomic(path, utf8(mark));
 }
 
@@ -268,15 +275,15 @@ async function fetchTables(order: PartOrder, files: readonly BackupTableFile[]):
   order.onBytes?.(0, all);
   await inParallel(files, FETCHES, async (file) => {
     order.signal?.throwIfAborted();
-    await order.pause?.(file.bytes);
     await fetchTable(order, file);
     order.onBytes?.(done += file.bytes, all);
   });
 }
 
-async function fetchTable({ store, dir }: PartOrder, file: BackupTableFile): Promise<void> {
+async function fetchTable({ store, dir, pause }: PartOrder, file: BackupTableFile): Promise<void> {
   const path = `${dir}/${tableFileName(file.number)}`;
   if (diskFiles.exists(path) && sha256Hex(await Deno.readFile(path)) === file.name) return;
+  await pause?.(file.bytes);
   const body = await fetchObject(store, tableObject(file.name), file.name);
   await Deno.writeFile(`${path}.part`, body, { mode: 0o600 });
   // Otherwise the kernel writes gigabytes back in one burst, behind which the syncs of the shared log would wait.
@@ -322,6 +329,7 @@ async function bringForward(
   part: BackupPart,
   order: PartOrder,
   locks: OpenLocks | undefined,
+  appliers: Applier[],
 ): Promise<number> {
   const { ref, untilUs = 0, decreeUs = 0, archive, ends = [] } = order;
   const endOf = (partition: string) =>
@@ -345,6 +353,7 @@ async function bringForward(
     stops: splitsOf(part.partition),
     untilUs: end === 0 ? endOf(part.partition) : untilUs,
   });
+  appliers.push(applier);
   if (has < part.decree) await applyTail(order, part, applier);
   if (!applier.isThere && applier.decree < part.decree) {
     requireTail(part, ref.object);
@@ -376,6 +385,7 @@ async function bringForward(
     await locks?.inherit(index);
     const wanted = { end: 0, untilUs: endOf(half.partition), stops: splitsOf(half.partition) };
     const other = new Applier(engine, from, { ...wanted, stands });
+    appliers.push(other);
     wholeUntil = Math.min(wholeUntil, await follow(archive, half, other, order));
     await other.flush();
     await locks?.settle(untilUs, { index, partCount: part.count });
@@ -545,7 +555,8 @@ interface Stop {
   readonly visit: () => void;
 }
 
-function rowOf([key, stored]: Entry): PartRow {
+/** Takes a stored row apart. */
+export function rowOf([key, stored]: Entry): PartRow {
   return {
     key,
     value: userDataOf(stored),

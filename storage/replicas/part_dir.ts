@@ -7,23 +7,26 @@ import { assert } from "../../src/base/assert.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
+import type { RestoredPart } from "../../src/schema/messages/part_rpc.ts";
 import { RESULT_ROWS } from "../../src/schema/result_rows.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import type { ReplicaEngine } from "../engine/engine.ts";
 import type { TableRun } from "../engine/checkpoint.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
+import { restoreTimeOp } from "../rows/restore_time.ts";
 import type { PreparedJoin } from "./prepared_join.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
-/** What a part consists of. */
-export interface WaitingPart {
-  /** Number of the load that it belongs to; never used again. */
-  readonly load: number;
-  readonly run: TableRun;
-}
+/** The files of a bulk load, or a whole database that was rebuilt from a backup. */
+export type PartContent =
+  | { readonly run: TableRun; readonly restored?: undefined }
+  | { readonly run?: undefined; readonly restored: RestoredPart };
+
+/** A part with the number of its load, which the table never uses again. */
+export type WaitingPart = PartContent & { readonly load: number };
 
 /** What the log says of the moment at which a part is taken in. */
 export interface TakeIn {
@@ -53,6 +56,11 @@ export async function keepPart(files: Files, path: string, part: WaitingPart): P
   files.remove(pathOf(path, part.load));
   files.rename(unfinished, pathOf(path, part.load));
   await files.syncDir(path);
+}
+
+/** Reads what {@link keepPart} has stored. */
+export function readWaitingPart(files: Files, path: string, load: number): WaitingPart {
+  return readChecked(files, `${pathOf(path, load)}/part`) as unknown as WaitingPart;
 }
 
 /** Numbers of the loads whose parts wait here, ascending. */
@@ -94,19 +102,22 @@ export async function takeIn(
   const { files, openEngine, prepared } = options;
   assert(engine.format !== undefined, "An engine without files cannot ingest any");
   const place = pathOf(dir.path, at.load);
-  const part = readChecked(files, `${place}/part`) as unknown as WaitingPart;
+  const { run } = readWaitingPart(files, dir.path, at.load);
   const to = await dir.prepareEngine(number);
   await engine.flush();
   const own = readRoleRow(engine);
   const old = at.replace && own === undefined ? undefined : engine;
   await prepared?.moveTo(to, old);
-  await engine.format.join(old, { dir: place, run: part.run }, to);
+  assert(run !== undefined || old === undefined, "A restored database must replace all rows");
+  if (run === undefined) await engine.format.install(place, to);
+  else await engine.format.join(old, { dir: place, run }, to);
   const joined = await openEngine(to);
   try {
     await ensureFormat(joined);
     if (old === undefined) await copyResults(engine, joined);
     await joined.write(WriteBatch.from([
-      ...own === undefined ? [] : loadedOps(own, engine, joined, part.run, at),
+      ...own && run ? loadedOps(own, engine, joined, run, at) : [],
+      ...run ? [] : [restoreTimeOp(at.timestampUs)],
       sessionsOp(at.decree, at.sessions),
       appliedOp(at.decree, at.timestampUs),
     ]));
@@ -116,7 +127,7 @@ export async function takeIn(
     await joined.close();
     throw error;
   }
-  return { engine: joined, loadedRows: part.run.rows };
+  return { engine: joined, loadedRows: run?.rows ?? 0 };
 }
 
 /** Result rows belong to the session window, which a replacing load preserves. */

@@ -27,6 +27,7 @@ import {
 } from "../engine/engine.ts";
 import { DUP_ROWS_END, isDupRow } from "./dup_rows.ts";
 import { isLockRow } from "./locks.ts";
+import { RESTORED_KEY } from "./restore_time.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /**
@@ -81,6 +82,8 @@ export interface ImageOptions {
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** Leaves out result rows, for a learner of a build that would reject them. @default false */
   readonly omitsResults?: boolean;
+  /** The learner is of an earlier build, which refuses that row. */
+  readonly omitsRestoreTime?: boolean;
   /** Verifies the engine's files after the rows were read, and yields the bytes of each step. @default none */
   readonly verification?: AsyncGenerator<number, void> | undefined;
 }
@@ -95,6 +98,7 @@ export class ImageExport {
   readonly #chunkBytesMax: number;
   readonly #shows: ImageOptions["shows"];
   readonly #omitsResults: boolean;
+  readonly #omitsRestoreTime: boolean;
   readonly #verification: ImageOptions["verification"];
   /** Row that opens chunk 0. */
   readonly #sessions: Uint8Array;
@@ -119,6 +123,7 @@ export class ImageExport {
     this.#shows = options.shows;
     this.#verification = options.verification;
     this.#omitsResults = options.omitsResults ?? false;
+    this.#omitsRestoreTime = options.omitsRestoreTime ?? false;
     this.#chunkBytesMax = options.chunkBytesMax ?? IMAGE_CHUNK_BYTES;
     const moment = engine.snapshot();
     try {
@@ -198,7 +203,10 @@ export class ImageExport {
       for (const [key, value] of entries) {
         // Rows under the empty key and other non-row keys never exist; an image must not spread damage.
         if (!isUserKey(key)) {
-          if (isDupRow(key) || isLockRow(key) || (isResultRow(key) && !this.#omitsResults)) {
+          const isOmitted = isResultRow(key)
+            ? this.#omitsResults
+            : this.#omitsRestoreTime && equalBytes(key, RESTORED_KEY);
+          if (isCopiedMetaRow(key) && !isOmitted) {
             pack.add(key);
             pack.add(value);
             left -= key.length + value.length;
@@ -264,7 +272,7 @@ export class ImageImport {
     for (let i = 0; i < rows.length; i += 2) {
       const key = rows[i]!;
       const value = rows[i + 1]!;
-      if (isUserKey(key) || isDupRow(key) || isLockRow(key) || isResultRow(key)) {
+      if (isUserKey(key) || isCopiedMetaRow(key)) {
         batch.put(key, value);
         if (isUserKey(key)) userRows++;
       } else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
@@ -305,4 +313,8 @@ export class ImageImport {
     await this.#engine.flush();
     return { decree, timestampUs, sessions: sessions.image };
   }
+}
+
+function isCopiedMetaRow(key: Uint8Array): boolean {
+  return isDupRow(key) || isLockRow(key) || isResultRow(key) || equalBytes(key, RESTORED_KEY);
 }

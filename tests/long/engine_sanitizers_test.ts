@@ -17,7 +17,9 @@ const COPIED = [
   "tests",
 ];
 const TESTS = [
-  ...["model", "background", "caches"].map((name) => `tests/integration/engine_${name}_test.ts`),
+  ...["model", "background", "caches", "skip"].map((name) =>
+    `tests/integration/engine_${name}_test.ts`
+  ),
   "tests/integration/short_ranges_test.ts",
   "tests/conformance/engine_level_test.ts",
 ];

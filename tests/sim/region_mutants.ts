@@ -8,7 +8,10 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     name: "M92 images leave out what was heard of other clusters",
     file: "storage/rows/image.ts",
     regions: true,
-    edits: [["if (isDupRow(key) || isLockRow(key) ||", "if (isLockRow(key) ||"]],
+    edits: [[
+      "isCopiedMetaRow(key) && !isOmitted",
+      "isCopiedMetaRow(key) && !isOmitted && !isDupRow(key)",
+    ]],
   },
   {
     name: "M94 local writes ignore newer versions",

@@ -19,6 +19,7 @@ import {
   onFailed,
   onSilence,
   type RestoreAction,
+  type RestorePart,
   type RestoreRun,
   type RestoreView,
 } from "../../../src/backup/restore.ts";
@@ -67,6 +68,8 @@ import {
   RestoreStatus,
   StartRestore,
 } from "../../../src/schema/messages/restore_rpc.ts";
+import { InstallPart } from "../../../src/schema/messages/part_rpc.ts";
+import type { RequestOf } from "../../../src/schema/messages/rpc.ts";
 import { starterOf, whyEnded } from "../starter.ts";
 import { SubscriptionNames } from "../subscriptions.ts";
 import { CoreView } from "../cluster_view.ts";
@@ -94,6 +97,15 @@ const KEPT_MS = 7 * 86_400_000;
 const RESERVE_SECONDS = 1;
 /** The records of a group are stored in one write, which ZooKeeper limits to 1 MB. */
 const GROUP_BYTES_MAX = 900_000;
+
+/** The report of a server that does not know `install_part`. */
+const TOO_OLD = {
+  state: "failed",
+  detail: "its version is too old",
+  bytesAll: 0,
+  bytesDone: 0,
+  restored: undefined,
+} as const;
 
 /** Looks at all of a backup. @returns What is wrong with it; "" = nothing. @throws {StoreError} If it cannot begin */
 export type VerifyBackup = (
@@ -340,6 +352,8 @@ export class RestoreTask implements LeaderTask {
       ...clock.now(),
       nodes: nodes.map(({ node }) => node),
       tableId: (name) => reign.cluster.byName(name)?.info.tableId,
+      partitions: (name) =>
+        reign.cluster.byName(name)?.partitions.map(({ config }) => config) ?? [],
       whyKept: (name) => whyKept(reign, name),
       accessTo: ({ record, tables }) => {
         const envs = reign.cluster.byName(record.target)?.info.envs;
@@ -541,6 +555,18 @@ export class RestoreTask implements LeaderTask {
 
   #perform(run: RestoreRun, action: RestoreAction): void {
     if (action.kind === "ask") return this.#askServer(run, action);
+    if (action.kind === "install") return this.#askMember(run, action);
+    if (action.kind === "warn") {
+      const details = {
+        restore: run.record.restore,
+        part: action.part.name,
+        reason: action.reason,
+      };
+      return this.#host.logger.warn(
+        "Restore cannot install files, and writes rows instead",
+        details,
+      );
+    }
     const reign = this.#reign!;
     this.#do(run, action, reign).then((version) => {
       if (this.#reign === reign) onDone(run, action, version);
@@ -556,7 +582,7 @@ export class RestoreTask implements LeaderTask {
 
   async #do(
     run: RestoreRun,
-    action: Exclude<RestoreAction, { kind: "ask" }>,
+    action: Exclude<RestoreAction, { part: RestorePart }>,
     reign: TaskReign,
   ): Promise<number> {
     const { record } = run;
@@ -630,18 +656,17 @@ export class RestoreTask implements LeaderTask {
     if (error !== Err.OK) throw new StoreError(error, detail);
   }
 
-  #askServer(run: RestoreRun, { part, node, step }: Extract<RestoreAction, { kind: "ask" }>): void {
-    const { client, metas } = this.#host;
+  #orderOf(run: RestoreRun, part: RestorePart): RequestOf<typeof RestorePartition> {
     const { restore, store, cluster, ttl, shiftMs, work, hidden: target, hashKeys, untilUs } =
       run.record;
-    const order = {
+    return {
       restore,
       store,
       cluster,
       object: part.object,
       sha256: part.sha256,
       target,
-      step,
+      step: "start",
       decree: part.decree,
       decreeUs: part.decreeUs,
       untilUs,
@@ -649,13 +674,37 @@ export class RestoreTask implements LeaderTask {
       ttl,
       shiftMs,
       work,
-      metas: [...metas()],
+      metas: [...this.#host.metas()],
       createdAt: run.tables[0]?.createdAt ?? 0,
       ends: part.ends,
       outcomes: lockOutcomesOf(run),
       redis: layoutOfRun(run),
       asOfMs: Math.floor(run.record.at),
     };
+  }
+
+  #askMember(run: RestoreRun, { part, order }: Extract<RestoreAction, { kind: "install" }>): void {
+    const { client, clock } = this.#host;
+    const { node, ...fields } = order;
+    const request = {
+      ...fields,
+      parts: run.record.partitionCount,
+      backup: this.#orderOf(run, part),
+    };
+    const address = this.#cluster.address(node, order.partition);
+    client.start(address, InstallPart, request, ANSWER_MS, (error, report) => {
+      part.install?.answered(
+        order,
+        error === Err.HANDLER_NOT_FOUND ? TOO_OLD : report,
+        clock.now().mono,
+      );
+    });
+  }
+
+  #askServer(run: RestoreRun, { part, node, step }: Extract<RestoreAction, { kind: "ask" }>): void {
+    const { client } = this.#host;
+    const { restore, work } = run.record;
+    const order = { ...this.#orderOf(run, part), step };
     const isHeard = () => step !== "cancel" && this.#isKnown && this.#runs.has(restore);
     client.call(node, RestorePartition, order, ANSWER_MS).then((answer) => {
       if (!isHeard()) return;

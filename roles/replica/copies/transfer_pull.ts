@@ -156,7 +156,14 @@ async function fetchChunk(
 ): Promise<Chunk> {
   const { client, address, node: from, pull, turns, received } = options;
   const { partition, signature } = pull;
-  const request = { partition, from, signature, takesResults: true, ...what };
+  const request = {
+    partition,
+    from,
+    signature,
+    takesResults: true,
+    takesRestoreTime: true,
+    ...what,
+  };
   const chunk = await withRetries(options, (timeoutMs) =>
     turns.run(address, async () => {
       if (pull.cancelled) return undefined;

@@ -147,8 +147,14 @@ export class TransferSource {
     try {
       const shows = guard.hasForeignRows ? guard.shownRows() : undefined;
       const omitsResults = request.takesResults !== true;
+      const omitsRestoreTime = request.takesRestoreTime !== true;
       const verification = verifySource(driver, engine);
-      rows = new ImageExport(engine, core.sessionsImage, { shows, omitsResults, verification });
+      rows = new ImageExport(engine, core.sessionsImage, {
+        shows,
+        omitsResults,
+        omitsRestoreTime,
+        verification,
+      });
     } catch (error) {
       return this.#onFailed(error, call);
     }

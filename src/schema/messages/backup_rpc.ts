@@ -121,6 +121,59 @@ export const ArchiveNow = defineRpc({
   },
 });
 
+/** Names a part of a backup, and the state to which it is restored. */
+export const restoreOrder = {
+  restore: u53,
+  store: str,
+  /** Cluster that made the backup. */
+  cluster: str,
+  /** The part. */
+  object: str,
+  sha256: str,
+  /** Name of the table that gets the rows. */
+  target: str,
+  step: choice("start", "cancel"),
+  /** Mutations after the part's decree come from the archive, up to this decree; 0 = none. */
+  decree: u53,
+  /** And up to this time, microseconds; 0 = whatever its time. */
+  untilUs: u53,
+  /** Only these; none = all. */
+  hashKeys: list(bytes, 100_000),
+  /** `shift` adds `shiftMs` to every expiry. */
+  ttl: choice("keep", "shift", "none"),
+  /** From the moment of the backup to that of the restore: what had ended by then stays away, whatever `ttl` is. */
+  shiftMs: u53,
+  /**
+   * `restore` writes rows. `files` looks whether every object is there, `bytes` reads them all, `rows` rebuilds the part
+   * and reads every row. `read` answers with the rows of `hashKeys`.
+   */
+  work: choice("restore", "files", "bytes", "rows", "read"),
+  /** Meta servers, through which the table is found. */
+  metas: list(str, 64),
+  /** When the table was made that the part is of, Unix seconds; 0 = not known. */
+  createdAt: withDefault(u53, 0),
+  /** Timestamp of the mutation `decree`, microseconds: another history has another one there; 0 = not known. */
+  decreeUs: withDefault(u53, 0),
+  /**
+   * Partitions whose logs end at another time than `untilUs`. With `decree`, these are the partitions that were split from the
+   * part, and each must be restored up to its own decree.
+   */
+  ends: withDefault(list(struct({ index: u32, untilUs: u53, decree: u53 }), 65_536), []),
+  /** What becomes of the locks that are open at the end of the log (storage/objects/open_locks.ts). */
+  outcomes: optional(struct({ committed: list(str), aborted: list(str), defaultExpireTs: u32 })),
+  /** Present for a Redis table, whose keys are restored as wholes. `hashKeys` then also select keys by name. */
+  redis: optional(
+    struct({
+      hasCollections: bool,
+      hasPlainExpiry: bool,
+      isSlotted: bool,
+      colocation: optional(str),
+    }),
+  ),
+  /** The time that the rows are restored to, in Unix ms. If it is absent, `shiftMs` gives it. */
+  asOfMs: optional(u53),
+};
+
 /**
  * Rebuild one part and write its rows into a table of this cluster, or look whether that is possible. Goes to a server's
  * own address: any server can do it. `start` that is repeated answers how far it is; what has ended is forgotten after some
@@ -130,57 +183,7 @@ export const RestorePartition = defineRpc({
   code: 393,
   name: "restore_partition",
   access: "server",
-  request: {
-    restore: u53,
-    store: str,
-    /** Cluster that made the backup. */
-    cluster: str,
-    /** The part. */
-    object: str,
-    sha256: str,
-    /** Name of the table that gets the rows. */
-    target: str,
-    step: choice("start", "cancel"),
-    /** Mutations after the part's decree come from the archive, up to this decree; 0 = none. */
-    decree: u53,
-    /** And up to this time, microseconds; 0 = whatever its time. */
-    untilUs: u53,
-    /** Only these; none = all. */
-    hashKeys: list(bytes, 100_000),
-    /** `shift` adds `shiftMs` to every expiry. */
-    ttl: choice("keep", "shift", "none"),
-    /** From the moment of the backup to that of the restore: what had ended by then stays away, whatever `ttl` is. */
-    shiftMs: u53,
-    /**
-     * `restore` writes rows. `files` looks whether every object is there, `bytes` reads them all, `rows` rebuilds the part
-     * and reads every row. `read` answers with the rows of `hashKeys`.
-     */
-    work: choice("restore", "files", "bytes", "rows", "read"),
-    /** Meta servers, through which the table is found. */
-    metas: list(str, 64),
-    /** When the table was made that the part is of, Unix seconds; 0 = not known. */
-    createdAt: withDefault(u53, 0),
-    /** Timestamp of the mutation `decree`, microseconds: another history has another one there; 0 = not known. */
-    decreeUs: withDefault(u53, 0),
-    /**
-     * Partitions whose logs end at another time than `untilUs`. With `decree`, these are the partitions that were split from the
-     * part, and each must be restored up to its own decree.
-     */
-    ends: withDefault(list(struct({ index: u32, untilUs: u53, decree: u53 }), 65_536), []),
-    /** What becomes of the locks that are open at the end of the log (storage/objects/open_locks.ts). */
-    outcomes: optional(struct({ committed: list(str), aborted: list(str), defaultExpireTs: u32 })),
-    /** Present for a Redis table, whose keys are restored as wholes. `hashKeys` then also select keys by name. */
-    redis: optional(
-      struct({
-        hasCollections: bool,
-        hasPlainExpiry: bool,
-        isSlotted: bool,
-        colocation: optional(str),
-      }),
-    ),
-    /** The time that the rows are restored to, in Unix ms. If it is absent, `shiftMs` gives it. */
-    asOfMs: optional(u53),
-  },
+  request: restoreOrder,
   response: {
     state: choice("working", "finished", "failed"),
     detail: str,

@@ -12,6 +12,7 @@ import {
   u53,
   withDefault,
 } from "../codec/field.ts";
+import { restoreOrder } from "./backup_rpc.ts";
 import { defineRpc, defineTableChange, meantTable, seenRevision } from "./rpc.ts";
 
 /** Meta's leader to a member of a partition. Every order may be repeated: the answer says how far it is. */
@@ -50,6 +51,40 @@ export const TakePart = defineRpc({
      * `unknown`: the server is of a version that does not see to that.
      */
     logged: withDefault(choice("unknown", "some", "all"), "unknown"),
+  },
+});
+
+/** What a member has rebuilt from a part of a backup. */
+const restoredPart = struct({
+  /** Identifies the replayed mutations. Members may differ if the log archive grew while they read it. */
+  history: str,
+  /** These three are as in `restore_partition`. */
+  rows: u53,
+  lacksSince: u53,
+  undecided: u32,
+});
+export type RestoredPart = Of<typeof restoredPart>;
+
+/** As `take_part`, for a part of a backup that becomes the database of a new table's partition. */
+export const InstallPart = defineRpc({
+  code: 423,
+  name: "install_part",
+  access: "server",
+  request: {
+    partition: u53,
+    step: choice("copy", "take", "release"),
+    parts: u32,
+    /** A `take` applies only to the members of this ballot, whose results the sender has compared. */
+    ballot: u53,
+    backup: struct(restoreOrder),
+  },
+  response: {
+    state: choice("working", "ready", "taken", "failed"),
+    detail: str,
+    bytesAll: u53,
+    bytesDone: u53,
+    /** Present from `ready` on, unless the server has restarted since `taken`. */
+    restored: optional(restoredPart),
   },
 });
 

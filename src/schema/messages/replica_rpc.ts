@@ -295,6 +295,8 @@ export const LearnFetch = defineRpc({
     image: u53,
     /** The learner accepts result rows in an image. */
     takesResults: optional(bool),
+    /** It accepts the row with the time of a restore. */
+    takesRestoreTime: optional(bool),
   },
   response: {
     /** Alternating key and value of image rows. */

@@ -76,6 +76,8 @@ export const REQUIRED: readonly string[] = [
   // Judgements.
   "judged.policy",
   "judged.restore",
+  "restore.files",
+  "restore.rows",
   "judged.shared",
   "judged.table",
 ];

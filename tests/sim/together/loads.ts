@@ -52,6 +52,11 @@ export class LoadedParts {
     return this.#rows.get(`${partition} ${load}`) ?? [];
   }
 
+  /** A member has rebuilt the rows of a restored partition. */
+  restored(dir: string, rows: BodyOp[]): void {
+    this.#rows.set(`${parsePartition(dir.split("/").at(-2)!)} 1`, rows);
+  }
+
   /** Fetches parts as the thread of a server does. */
   fetchFrom(store: ObjectStore): FetchPart {
     return async ({ folder, index, count, to }, { signal }) => {

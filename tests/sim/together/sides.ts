@@ -30,6 +30,11 @@ import { Uploads, type UploadThread } from "../../../roles/replica/services/back
 import { Duplication } from "../../../roles/replica/services/duplication/duplication.ts";
 import { PeerTable } from "../../../roles/replica/services/duplication/peer_table.ts";
 import { PartRestores } from "../../../roles/replica/services/restore/part_restores.ts";
+import { buildDatabase } from "../../../roles/replica/services/restore/restored_database.ts";
+import { utf8 } from "../../../src/base/bytes.ts";
+import { encodeBody } from "../../../src/schema/mutation_body.ts";
+import { isUserKey } from "../../../src/schema/key_format.ts";
+import { PartProblem } from "../../../roles/replica/services/bulk_load/part_fetch.ts";
 import { doPart } from "../../../roles/replica/services/restore/part_work.ts";
 import type { RestoreProgram } from "../../../roles/replica/services/restore/restore_worker.ts";
 import { OpenTransactions } from "../../../roles/replica/services/txn/open_transactions.ts";
@@ -187,11 +192,12 @@ export function openServerSide(
   const duplication = duplicationOf({ ...parts, clock, logger }, logBytesMax);
   server.handle(RemoteCommand, (_request, call) => call.reply({ output: STORE_FINE }));
   const loads = new PartOrders({
-    ...{ clock, logger, reserveBytes: 0 },
+    ...{ clock, logger, reserveBytes: 0, files: diskFiles },
     driver: (partition) => drivers.get(partition),
+    drivers: () => drivers.values(),
     fetch: loaded.fetchFrom(store),
+    restore: databasesOf(store, diskFiles, around),
     copied: () => {},
-    files: diskFiles,
   });
   loads.register(server);
   const all = [archiver, copies, restores, duplication, loads, transactionsOf(parts, around)];
@@ -267,5 +273,32 @@ function restoresOf(store: ObjectStore, client: RpcClient, clock: Clock): Restor
         void cluster.close();
       }
     },
+  };
+}
+
+/** As part_worker.ts, in the same thread. The database gets the files of whole_snapshots.ts. */
+function databasesOf(
+  store: ObjectStore,
+  files: ServerParts["files"],
+  { coverage, loaded }: Surroundings,
+) {
+  const archive = new ArchiveReader(store);
+  return async (job, { signal }) => {
+    if ((job.backup.restore + job.index) % 4 === 0) {
+      coverage.hit("restore.rows");
+      throw new PartProblem("This part is restored by writing its rows");
+    }
+    let engine;
+    const restored = await buildDatabase(job, {
+      ...{ store, archive, signal, freeBytes: () => Infinity, pace: () => 0, progress: () => {} },
+      openTables: async (part) => engine = await openPart(part, store),
+    });
+    const entries = await engine.survivor("power").range({}).next(Infinity);
+    const rows = entries.map(([key, value]) => ({ key, value }));
+    await files.writeFileAtomic(`${job.to}/1.ldb`, encodeBody([], rows));
+    await files.writeFileAtomic(`${job.to}/CURRENT`, utf8('[{"name":"1.ldb"}]'));
+    loaded.restored(job.to, rows.filter(({ key }) => isUserKey(key)));
+    coverage.hit("restore.files");
+    return restored;
   };
 }

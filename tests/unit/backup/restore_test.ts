@@ -140,6 +140,7 @@ class World {
       wall: 2000 + this.mono,
       nodes: [...this.nodes],
       tableId: (name) => this.tables.get(name),
+      partitions: () => [],
       whyKept: (name) => this.kept.get(name),
       accessTo: () => "ada may use it",
     };

@@ -21,6 +21,8 @@ import { sha256Hex } from "../../../../storage/objects/record_text.ts";
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
 import { ownsKey } from "../../../../src/schema/key_format.ts";
+import type { RestoredPart } from "../../../../src/schema/messages/part_rpc.ts";
+import type { DatabaseJob } from "../restore/restored_database.ts";
 import type { RedisTarget } from "./redis_check.ts";
 import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
@@ -58,6 +60,11 @@ export type FetchPart = (job: PartJob, context: CallContext<PartProgress>) => Pr
 /** What the thread does. */
 export interface PartProgram {
   readonly fetch: FetchPart;
+  /** Rebuilds a part of a backup as a database. @throws {PartProblem} If a retry cannot succeed. */
+  readonly restore: (
+    job: DatabaseJob & Pick<PartJob, "reserveBytes">,
+    context: CallContext<PartProgress>,
+  ) => Promise<RestoredPart>;
 }
 
 /** What the thread is started with. */
@@ -85,14 +92,18 @@ export class PartThreads {
     this.#plan = plan;
   }
 
-  readonly fetch: FetchPart = async (job, context) => {
+  readonly fetch: FetchPart = (job, context) => this.#run((program) => program.fetch(job, context));
+  readonly restore: PartProgram["restore"] = (job, context) =>
+    this.#run((program) => program.restore(job, context));
+
+  async #run<T>(call: (program: PartProgram) => Promise<T>): Promise<T> {
     const thread = this.#free.pop() ?? this.#open();
     try {
-      return await thread.program.fetch(job, context);
+      return await call(thread.program);
     } finally {
       this.#free.push(thread);
     }
-  };
+  }
 
   async close(): Promise<void> {
     await Promise.all(this.#all.map((thread) => thread.close()));
@@ -202,7 +213,7 @@ async function readPart(
 }
 
 /** What a store says of wrong content does not change. */
-function final(error: unknown): unknown {
+export function final(error: unknown): unknown {
   if (!isMissingOrCorrupt(error)) return error;
   return new PartProblem(error.message, { cause: error });
 }

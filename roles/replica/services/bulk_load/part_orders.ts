@@ -7,34 +7,39 @@ import type { Files } from "../../../../src/base/files.ts";
 import { formatPartition, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
-import { TakePart } from "../../../../src/schema/messages/part_rpc.ts";
+import {
+  InstallPart,
+  type RestoredPart,
+  TakePart,
+} from "../../../../src/schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
-import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
+import {
+  keepPart,
+  type PartContent,
+  readWaitingPart,
+  unfinishedPart,
+} from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable } from "../../orders.ts";
-import {
-  type FetchedPart,
-  type FetchPart,
-  PartProblem,
-  type PartProgress,
-  PartThreads,
-} from "./part_fetch.ts";
+import { PartProblem, type PartProgram, type PartProgress, PartThreads } from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
 import { encodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { EMPTY, fromUtf8, startsWithBytes } from "../../../../src/base/bytes.ts";
 import { unpackBytes } from "../../../../src/schema/packed_bytes.ts";
 
-type Order = RequestOf<typeof TakePart>;
-type Report = ResponseOf<typeof TakePart>;
+type Order =
+  & RequestOf<typeof TakePart>
+  & Partial<Pick<RequestOf<typeof InstallPart>, "backup" | "ballot">>;
+type Report = ResponseOf<typeof TakePart> & { readonly restored: RestoredPart | undefined };
 
 /** What the orders of a shard need of it. */
-export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger"> {
+export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger">, PartProgram {
   readonly driver: (partition: PartitionId) => Replica | undefined;
-  readonly fetch: FetchPart;
+  readonly drivers: () => Iterable<Replica>;
   readonly reserveBytes: number;
   /** Hears of bytes that came from stores. */
   readonly copied: (bytes: number) => void;
@@ -47,6 +52,12 @@ const FETCHES_MAX = 2;
 const RETRY_MS = 2000;
 /** A part that meta does not ask about is not wanted any more, ms. */
 const IDLE_MS = 3_600_000;
+const SWEEP_MS = 10_000;
+
+/** A restore is the first load of its table. Bulk loads are numbered by their start times. */
+const RESTORE = { load: 1, replace: true, store: "", folder: "", sha256: "" } as const;
+/** After this many failures, the meta leader restores the part by writing its rows. */
+const RESTORE_TRIES = 5;
 
 const WAITING: Report = {
   state: "working",
@@ -54,6 +65,7 @@ const WAITING: Report = {
   bytesAll: 0,
   bytesDone: 0,
   logged: "some",
+  restored: undefined,
 };
 
 /** A load in one partition. */
@@ -62,12 +74,14 @@ class Copy implements Job {
   readonly driver: Replica;
   report: Report = WAITING;
   isRunning = false;
+  isQueued: boolean = false;
   retryAt = 0;
+  #failures: number = 0;
   readonly #options: PartOrdersOptions;
   readonly #order: Order;
   readonly #before: Promise<void>;
   readonly #abort = new AbortController();
-  #fetching: Promise<FetchedPart> | undefined;
+  #fetching: Promise<unknown> | undefined;
 
   /** @param before Nothing of an earlier copy runs any more */
   constructor(
@@ -96,6 +110,7 @@ class Copy implements Job {
   /** Copies the part, and tells the core when it is there. */
   async run(): Promise<void> {
     this.isRunning = true;
+    this.isQueued = false;
     try {
       await this.#before;
       await this.#copy();
@@ -107,22 +122,49 @@ class Copy implements Job {
 
   async #copy(): Promise<void> {
     const { driver, load } = this;
-    const { partition, guard, store: { path, enginePath } } = driver;
+    const { backup } = this.#order;
+    const { files } = this.#options;
+    const { path } = driver.store;
+    const to = unfinishedPart(path, load);
+    if (driver.closed) throw new Error("The replica was closed");
+    await makeDirDurable(files, to);
+    this.#abort.signal.throwIfAborted();
+    const content = await (backup === undefined ? this.#fetch(to) : this.#restore(to, backup));
+    this.#abort.signal.throwIfAborted();
+    if (driver.closed) throw new Error("The replica was closed");
+    await keepPart(files, path, { load, ...content });
+    if (content.restored) this.report = { ...this.report, restored: content.restored };
+    driver.deliver({ kind: "partReady", load });
+  }
+
+  readonly #progress = ({ done, all, fresh }: PartProgress): void => {
+    this.#options.copied(fresh);
+    this.report = { ...WAITING, bytesAll: all, bytesDone: done };
+  };
+
+  async #restore(to: string, backup: NonNullable<Order["backup"]>): Promise<PartContent> {
+    const { partition, guard: { count } } = this.driver;
+    const job = {
+      backup,
+      index: indexOf(partition),
+      count,
+      to,
+      reserveBytes: this.#options.reserveBytes,
+    };
+    const context = { signal: this.#abort.signal, progress: this.#progress };
+    return { restored: await (this.#fetching = this.#options.restore(job, context)) };
+  }
+
+  async #fetch(to: string): Promise<PartContent> {
+    const { driver } = this;
+    const { partition, guard, store: { enginePath } } = driver;
     const { store, folder, sha256 } = this.#order;
     const { signal } = this.#abort;
-    const to = unfinishedPart(path, load);
-    const { files } = this.#options;
-    await makeDirDurable(files, to);
-    signal.throwIfAborted();
     const isReplacing = replacesAll(driver, this.#order);
     if (!isReplacing) await driver.engine?.makeFiles();
-    const progress = ({ done, all, fresh }: PartProgress) => {
-      this.#options.copied(fresh);
-      this.report = { ...WAITING, bytesAll: all, bytesDone: done };
-    };
     const layout = guard.envs.redis;
     const isMerged = layout !== undefined && !this.#order.replace && await hasRows(driver);
-    this.#fetching = this.#options.fetch({
+    const fetching = this.#fetching = this.#options.fetch({
       store,
       folder,
       sha256,
@@ -132,22 +174,23 @@ class Copy implements Job {
       engine: isReplacing ? "" : enginePath,
       reserveBytes: this.#options.reserveBytes,
       ...layout && { redis: { layout, isMerged, nowMs: this.#options.clock.now().wall } },
-    }, { signal, progress });
-    const { collections, ...run } = await this.#fetching;
+    }, { signal, progress: this.#progress });
+    const { collections, ...run } = await fetching;
     if (collections !== undefined) await refuseMixing(driver, collections, signal);
     signal.throwIfAborted();
     if (driver.engine === undefined) throw new Error("The replica was closed");
     if (!isReplacing) await driver.engine.format?.makeShallow(driver.engine);
-    if (driver.closed) throw new Error("The replica was closed");
-    await keepPart(files, path, { load, run });
-    driver.deliver({ kind: "partReady", load });
+    return { run };
   }
 
   #failed({ name, message: detail }: Error): void {
     this.retryAt = this.#options.clock.now().mono + RETRY_MS;
-    this.report = { ...this.report, state: name === "PartProblem" ? "failed" : "working", detail };
+    const isRestore = this.#order.backup !== undefined;
+    const isFinal = name === "PartProblem" || (isRestore && ++this.#failures >= RESTORE_TRIES);
+    this.report = { ...this.report, state: isFinal ? "failed" : "working", detail };
     const partition = formatPartition(this.driver.partition);
-    this.#options.logger.warn("Cannot copy a part of a bulk load", { partition, detail });
+    const text = isRestore ? "Cannot copy a part of a backup" : "Cannot copy a part of a bulk load";
+    this.#options.logger.warn(text, { partition, detail });
   }
 }
 
@@ -155,6 +198,11 @@ class Copy implements Job {
 export class PartOrders {
   readonly #options: PartOrdersOptions;
   readonly #orders: OrderTable<PartitionId, Copy>;
+  /** When each replica was opened or last named in an order, and the load up to which its parts were removed since. */
+  readonly #swept = new WeakMap<Replica, { askedAt: number; load: number }>();
+  #sweepAt: number = 0;
+  /** The last reported result of a restore, which a new meta leader may need after the part is gone. */
+  readonly #restored = new WeakMap<Replica, RestoredPart | undefined>();
 
   constructor(options: PartOrdersOptions) {
     this.#options = options;
@@ -164,6 +212,7 @@ export class PartOrders {
   /** Registers the handler. */
   register(server: RpcServer): void {
     server.handle(TakePart, (order, call) => this.take(order, call));
+    server.handle(InstallPart, (order, call) => this.take({ ...RESTORE, ...order }, call));
   }
 
   /** Takes an order of meta's. */
@@ -171,11 +220,17 @@ export class PartOrders {
     const { load, partition, step } = order;
     const driver = this.#options.driver(partition);
     if (driver?.engine === undefined) return call.fail(Err.OBJECT_NOT_FOUND);
+    this.#swept.delete(driver);
     const { ingested, part } = driver.core;
     if (step === "release") this.#release(driver, load);
     if (ingested?.load === load) {
       const logged = isAdopting(driver.engine) ? "some" : "all";
-      return call.reply({ ...WAITING, state: "taken", logged });
+      return call.reply({
+        ...WAITING,
+        state: "taken",
+        logged,
+        restored: this.#restored.get(driver),
+      });
     }
     if (step === "release") return call.reply({ ...WAITING, state: "ready" });
     if (step === "pause") {
@@ -192,17 +247,40 @@ export class PartOrders {
     if (part === load) {
       const role = readRole(driver.engine);
       const isOurs = role === undefined || takesWrites(role);
-      const mayIngest = step === "take" && isOurs &&
+      if (order.backup !== undefined) {
+        this.#restored.set(
+          driver,
+          this.#orders.find(partition)?.report.restored ??
+            readWaitingPart(this.#options.files, driver.store.path, load).restored,
+        );
+      }
+      const isCurrent = order.ballot === undefined || order.ballot === driver.core.ballot;
+      const mayIngest = step === "take" && isOurs && isCurrent &&
         (replacesAll(driver, order) || driver.store.prepareTakeIn?.() !== false);
       if (mayIngest) driver.deliver({ kind: "ingest", ingest: order });
-      return call.reply({ ...this.#orders.find(partition)?.report ?? WAITING, state: "ready" });
+      const report = this.#orders.find(partition)?.report ?? WAITING;
+      return call.reply({ ...report, state: "ready", restored: this.#restored.get(driver) });
     }
     call.reply(this.#copy(driver, order));
   }
 
   /** Time passes. */
   tick(): void {
-    this.#orders.tick();
+    if (this.#orders.tick()) this.#startNext();
+    const { mono } = this.#options.clock.now();
+    if (mono < this.#sweepAt) return;
+    this.#sweepAt = mono + SWEEP_MS;
+    for (const driver of this.#options.drivers()) this.#sweep(driver, mono);
+  }
+
+  /** A member that was absent when a load ended is never told to release its part. */
+  #sweep(driver: Replica, now: number): void {
+    const swept = this.#swept.get(driver);
+    if (swept === undefined) return void this.#swept.set(driver, { askedAt: now, load: 0 });
+    const load = now - swept.askedAt > IDLE_MS ? Infinity : driver.core.ingested?.load ?? 0;
+    if (load <= swept.load || driver.core.takesIn === true) return;
+    swept.load = load;
+    this.#release(driver, load);
   }
 
   /** What was copied stays for the next start. */
@@ -222,10 +300,17 @@ export class PartOrders {
     }
     const isPausing = this.#options.clock.now().mono < copy.retryAt;
     if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.report;
-    const running = this.#orders.jobs.filter(({ isRunning }) => isRunning);
-    if (running.length >= FETCHES_MAX) return { ...WAITING, detail: "queued" };
-    void copy.run();
-    return copy.report;
+    if (!copy.isQueued) {
+      copy.isQueued = true;
+      this.#startNext();
+    }
+    return copy.isQueued ? { ...WAITING, detail: "queued" } : copy.report;
+  }
+
+  #startNext(): void {
+    const { jobs } = this.#orders;
+    if (jobs.filter(({ isRunning }) => isRunning).length >= FETCHES_MAX) return;
+    void jobs.find(({ isQueued }) => isQueued)?.run().then(() => this.#startNext());
   }
 
   #release(driver: Replica, load: number): void {
@@ -243,7 +328,8 @@ export class PartOrders {
 async function forget(driver: Replica, load: number, ended: Promise<void>): Promise<void> {
   if (driver.closed) return;
   // From now on its INGEST is not logged any more; if it was, the part stays.
-  if (driver.core.part === load) driver.deliver({ kind: "partReady", load: 0 });
+  const { part = 0 } = driver.core;
+  if (part !== 0 && part <= load) driver.deliver({ kind: "partReady", load: 0 });
   if (driver.core.takesIn === true) return;
   await ended;
   await driver.store.dropParts((number) => number <= load);
@@ -307,7 +393,9 @@ export function startLoads(host: ShardHost): ShardService {
     files: diskFiles,
     reserveBytes: replicaServer.dataDirReserveBytes,
     driver: (partition) => drivers.get(partition),
+    drivers: () => drivers.values(),
     fetch: threads.fetch,
+    restore: threads.restore,
     copied: (bytes) => metrics.loads.bytes.child().add(bytes),
   });
   parts.register(host.server);

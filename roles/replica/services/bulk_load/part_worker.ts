@@ -2,13 +2,43 @@
 // event loop that serves.
 
 import { BytePace } from "../../../../src/base/byte_pace.ts";
+import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { importUnchanged } from "../../../../storage/fs/program_files.ts";
+import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
 import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
 import { serveThread } from "../../../process/thread.ts";
-import { fetchPart, type PartPlan, type PartProgram } from "./part_fetch.ts";
+import { fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
+
+/** The readers by repository and cluster, which keep what they have listed for the next part. */
+const archives = new Map<string, ArchiveReader>();
 
 serveThread(({ stores, bytesPerSecond, paceMemory }: PartPlan): PartProgram => ({
   async fetch(job, context) {
     const store = await openStore(stores, job.store, SETS_FOLDER);
     return await fetchPart(job, store, new BytePace(bytesPerSecond, paceMemory), context);
+  },
+  async restore(job, { signal, progress }) {
+    // It loads the engine, which bulk loads rarely need.
+    const { buildDatabase } = await importUnchanged(() =>
+      import("../restore/restored_database.ts")
+    );
+    const store = await openStore(stores, job.backup.store, job.backup.cluster);
+    const name = `${job.backup.store} ${job.backup.cluster}`;
+    const archive = archives.get(name) ?? new ArchiveReader(store);
+    archives.set(name, archive);
+    const pace = new BytePace(bytesPerSecond, paceMemory);
+    return await buildDatabase(job, {
+      store,
+      archive,
+      signal,
+      freeBytes(): number {
+        const { freeBytes, totalBytes } = diskSpaceOf(job.to);
+        return totalBytes > 0 ? freeBytes - job.reserveBytes : Infinity;
+      },
+      pace: (bytes) => pace.take(bytes, Date.now()),
+      progress: (done, all) => progress({ done, all, fresh: 0 }),
+    }).catch((error) => {
+      throw final(error);
+    });
   },
 }));

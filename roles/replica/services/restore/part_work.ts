@@ -23,10 +23,11 @@ import {
   type PartRow,
   readPart,
   rebuildPart,
+  type RebuiltPart,
   requireTail,
 } from "../../../../storage/objects/part_reader.ts";
 import { hashKeysNamed, isMemberRow } from "../../../../src/redis/evaluator/key_rows/names.ts";
-import { type RestoredBlock, RestoredRows } from "./restored_rows.ts";
+import { type RestoredBlock, RestoredRows, ttlChangeOf } from "./restored_rows.ts";
 import { decodeKey } from "../../../../src/schema/key_format.ts";
 import { SortedGrouper } from "../../../../src/redis/evaluator/key_rows/grouping.ts";
 
@@ -155,9 +156,7 @@ class PartWork {
       },
       pause: (bytes) => this.#wait(bytes),
     });
-    if (part.wholeUntil < Infinity) {
-      this.#progress.lacksSince = Math.max(1, Math.floor(part.wholeUntil));
-    }
+    this.#progress.lacksSince = lacksSince(part);
     this.#progress.undecided = part.undecided;
     const found = new RowBlock();
     try {
@@ -222,9 +221,8 @@ class PartWork {
   }
 
   async *#restored(blocks: AsyncIterable<PartRow[]>, asOfMs: number): AsyncGenerator<SizedBlock> {
-    const { ttl, redis, shiftMs: ageMs } = this.#order;
-    const shiftMs = { keep: 0, shift: Math.round(ageMs / 1000) * 1000, none: Infinity }[ttl];
-    const restored = new RestoredRows(redis, { asOfMs, shiftMs }, this.#tools.wall);
+    const ttl = ttlChangeOf(this.#order, asOfMs);
+    const restored = new RestoredRows(this.#order.redis, ttl, this.#tools.wall);
     for await (const rows of blocks) yield { ...restored.take(rows), bytes: sizeOf(rows) };
     yield { ...restored.end(), bytes: 0 };
   }
@@ -240,6 +238,11 @@ class PartWork {
     const ms = this.#tools.pace(bytes);
     if (ms > 0) await sleep(ms);
   }
+}
+
+/** Returns the time after which the archive may lack writes, as `restore_partition` reports it. */
+export function lacksSince({ wholeUntil }: RebuiltPart): number {
+  return wholeUntil < Infinity ? Math.max(1, Math.floor(wholeUntil)) : 0;
 }
 
 function sizeOf(rows: readonly PartRow[]): number {

@@ -16,6 +16,17 @@ export interface RestoredBlock {
   readonly count: number;
 }
 
+/** Returns the change that a restore's `--ttl` asks for. @param shiftMs The age of the restored state. */
+export function ttlChangeOf(
+  { ttl, shiftMs }: { readonly ttl: "keep" | "shift" | "none"; readonly shiftMs: number },
+  asOfMs: number,
+): TtlChange {
+  return {
+    asOfMs,
+    shiftMs: { keep: 0, shift: Math.round(shiftMs / 1000) * 1000, none: Infinity }[ttl],
+  };
+}
+
 /**
  * Takes the blocks of one part in key order. Rows that have expired since the backup are written all the same, so that only the
  * sweeper, which distrusts a wrong clock, removes data.

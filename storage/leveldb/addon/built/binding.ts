@@ -61,6 +61,11 @@ export interface Binding {
   readShortPage(
     ...request: [...PageRequest, budgetBytes: number, rowBytes: number]
   ): ArrayBuffer | undefined | Promise<[ArrayBuffer?]>;
+  skipRows(
+    db: number,
+    from: Bytes,
+    ...test: [index: number, count: number, liveAt: number, countedAt: number, writtenBy: number]
+  ): Promise<[double: ArrayBuffer, nextKey?: ArrayBuffer]>;
   /** Returns the files of a snapshot as a manifest record. */
   describe(snapshot: number): ArrayBuffer;
   /** Returns doubles. */

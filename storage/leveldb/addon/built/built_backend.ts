@@ -5,7 +5,13 @@ import { assert } from "../../../../src/base/assert.ts";
 import { slab } from "../../../../src/base/byte_slab.ts";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import type { WriteBatch } from "../../../../src/schema/write_batch.ts";
-import { type CompactionControl, EngineError, type RangeOptions } from "../../../engine/engine.ts";
+import {
+  type CompactionControl,
+  EngineError,
+  type RangeOptions,
+  type RowTest,
+  type SkippedRows,
+} from "../../../engine/engine.ts";
 import {
   type Backend,
   type BackendOptions,
@@ -93,6 +99,20 @@ class BuiltBackend implements Backend, CompactedDatabase {
   cursor(range: RangeOptions): Cursor {
     const snapshot = this.#hold();
     return new PackedCursor(snapshot, range, () => this.#release(snapshot));
+  }
+
+  async skipRows(from: Uint8Array, test: RowTest): Promise<SkippedRows> {
+    const { index, count, liveAt, countedAt, writtenBy } = test;
+    const [rows, next] = await native.skipRows(
+      this.handle,
+      from,
+      index,
+      count,
+      liveAt,
+      countedAt,
+      writtenBy,
+    );
+    return { rows: new Float64Array(rows)[0]!, next: viewOf(next) };
   }
 
   snapshot(): BackendSnapshot {

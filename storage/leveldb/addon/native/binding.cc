@@ -7,6 +7,7 @@
 
 #include "js_thread.h"
 #include "reader.h"
+#include "row_skipper.h"
 #include "util/crc32c.h"
 
 namespace pegasus {
@@ -204,6 +205,19 @@ napi_value ReadShortPage(const Call& call) {
   return call.Run(pools.reads, call.reader()->database.get(), std::move(work));
 }
 
+napi_value SkipRows(const Call& call) {
+  const RowSkipper skipper{call.Number(2), call.Number(3), call.Number(4), call.Number(5),
+                           call.Number(6)};
+  return call.Run(pools.reads, [db = call.database(), from = call.Copy(1), skipper](Results* to) {
+    double counted = 0;
+    std::optional<std::string> next;
+    const Status status = skipper.Run(db.get(), from, &counted, &next);
+    to->push_back(std::string(reinterpret_cast<const char*>(&counted), sizeof counted));
+    to->push_back(std::move(next));
+    return status;
+  });
+}
+
 napi_value Describe(const Call& call) {
   return NewBuffer(call.env, call.reader()->database->Describe(call.reader()->snapshot));
 }
@@ -321,6 +335,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
     {"release", Entry<Release>},
     {"readPage", Entry<ReadPage>},
     {"readShortPage", Entry<ReadShortPage>},
+    {"skipRows", Entry<SkipRows>},
     {"describe", Entry<Describe>},
     {"fileNumbers", Entry<FileNumbers>},
     {"property", Entry<Property>},

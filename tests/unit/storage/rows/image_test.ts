@@ -18,6 +18,7 @@ import {
   rowsChecksum,
 } from "../../../../storage/rows/image.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { readRestoreTime, restoreTimeOp } from "../../../../storage/rows/restore_time.ts";
 import { resultKey } from "../../../../src/schema/result_rows.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
@@ -219,5 +220,15 @@ Deno.test("An image has result rows only for a learner that accepts them", async
     await copy(image, new ImageImport(target));
     await image.close();
     assert.equal(target.get(key) === undefined, omitsResults);
+  }
+});
+
+Deno.test("An image carries the time of a restore, except to a learner of an earlier build", async () => {
+  for (const [omitsRestoreTime, expected] of [[false, 77], [true, 0]]) {
+    const [source, target] = [new MemoryEngine(), new MemoryEngine()];
+    await fill(source, 1, 3);
+    await source.write(WriteBatch.from([restoreTimeOp(77)]));
+    await copy(new ImageExport(source, WINDOW, { omitsRestoreTime }), new ImageImport(target));
+    assert.equal(readRestoreTime(target), expected);
   }
 });

@@ -30,3 +30,33 @@ Deno.test("a set fits once the table's partitions are known, and is refused only
     "The table has 4 partitions, but the dataset has 2 parts",
   ]);
 });
+
+Deno.test("Parts of a missed load are removed, but not those of a paused or logged one", async () => {
+  let [parts, mono] = [[1, 7], 0];
+  const core = { part: 7, ingested: { load: 1 }, takesIn: false };
+  const driver = {
+    ...{ partition: 1, engine: {}, core },
+    deliver: ({ load }) => core.part = load,
+    store: { dropParts: (goes) => parts = parts.filter((load) => !goes(load)) },
+  };
+  const orders = new PartOrders({
+    clock: { now: () => ({ mono }) },
+    driver: () => driver,
+    drivers: () => [driver],
+  });
+  const after = async (minutes, each = () => {}) => {
+    for (let i = 0; i < minutes; i++, mono += 60_000) {
+      each();
+      orders.tick();
+      await new Promise((resolve) => setTimeout(resolve));
+    }
+    return [parts, core.part];
+  };
+  assert.deepEqual(await after(2), [[7], 7]);
+  const pause = () => orders.take({ load: 7, partition: 1, step: "pause" }, { reply() {} });
+  assert.deepEqual(await after(70, pause), [[7], 7]);
+  core.takesIn = true;
+  assert.deepEqual(await after(70), [[7], 7]);
+  core.takesIn = false;
+  assert.deepEqual(await after(1), [[], 0]);
+});
