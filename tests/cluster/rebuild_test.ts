@@ -114,7 +114,7 @@ Deno.test("A slow disk move shows its progress, and its replica stays a member",
 Deno.test("A small model of bench:large passes its own checks", async () => {
   const steps = ["baseline", "rebuild", "reboot", "compare"];
   const flags =
-    `--gigabytes 0.08 --rate 30 --seconds 1 --absence 1 --timeout 60 --json --only ${steps}`;
+    `--gigabytes 0.08 --rate 30 --seconds 1 --absence 1 --timeout 60 --json --replicas 4 --only ${steps},full-server`;
   const output = await run(
     new URL("../bench/large/main.ts", import.meta.url).pathname,
     ...flags.split(" "),
@@ -122,6 +122,9 @@ Deno.test("A small model of bench:large passes its own checks", async () => {
   const results = output.split("\n").filter((line) => line.includes('"step"')).map((line) =>
     JSON.parse(line)
   );
-  assert.deepEqual(results.map(({ step }) => step), steps);
+  assert.deepEqual(results.map(({ step }) => step), [
+    ...steps,
+    ...["start", "idle", "requests", "crash"].map((name) => `full-${name}`),
+  ]);
   assert.ok(results[1].requests > 0);
 });

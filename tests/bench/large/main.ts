@@ -11,13 +11,14 @@ import { diskSpaceOf } from "../../../storage/fs/disk_space.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
 import { Dataset, SHAPES } from "./dataset.ts";
+import { measureFullServer } from "./full_server.ts";
 import { MAINTENANCE_STEPS } from "./maintenance_steps.ts";
 import { watchResources } from "./resources.ts";
-import { Rig } from "./rig.ts";
+import { Rig, type RigOptions } from "./rig.ts";
 import { type Step, STEPS } from "./steps.ts";
 
 const ALL_STEPS = [...STEPS, ...MAINTENANCE_STEPS];
-const NAMES = ALL_STEPS.map(({ name }) => name);
+const NAMES = [...ALL_STEPS.map(({ name }) => name), "full-server"];
 /** A run needs this many times the replica's size, besides the loaded data. */
 const SPACE_FACTOR = 3;
 /** Maintenance rewrites all three replicas, and adds a backup and other tables. */
@@ -31,6 +32,7 @@ const USAGE: Usage = {
     "--gigabytes": { value: "M", help: "size of the replica on disk (8)" },
     "--rows": { value: "A,B", help: "json for values of 1 kB, small for 100 bytes (json)" },
     "--only": { value: "A,B", help: `some of the steps ${NAMES.join(", ")} (those up to compare)` },
+    "--replicas": { value: "N", help: "replicas of the step full-server (500)" },
     "--rate": { value: "N", help: "writes per second, with as many reads (312)" },
     "--seconds": { value: "M", help: "duration of the baseline (30)" },
     "--absence": { value: "M", help: "seconds for which a rebooting server is down (300)" },
@@ -69,24 +71,24 @@ async function measure(rig: Rig, shape: string, step: Step): Promise<void> {
     step.run(rig).finally(() => seconds = (performance.now() - startedAt) / 1000),
   ]);
   await step.cleanUp?.(rig);
-  const errors = client && client.errors + client.wrongValues;
+  report({ rows: shape, step: step.name, seconds, ...used, ...client }, step.movesData);
+}
+
+function report(result, movesData = false): void {
+  const { rows, step, seconds, cpuSeconds, written, peakDisk, peakMemory, p99Ms, maxMs } = result;
+  const errors = result.errors === undefined ? undefined : result.errors + result.wrongValues;
   if (errors) Deno.exitCode = 1;
-  if (isJson) {
-    return console.log(
-      JSON.stringify({ rows: shape, step: step.name, seconds, ...used, ...client }),
-    );
-  }
-  const sizes = [used.written, used.peakDisk, used.peakMemory].map(mb);
-  const seen = [errors, client?.p99Ms.toFixed(1), client?.maxMs.toFixed(0)].map((cell) =>
-    String(cell ?? "")
-  );
+  if (isJson) return console.log(JSON.stringify(result));
   printRow(
-    shape,
-    step.name,
-    seconds.toFixed(1),
-    step.movesData ? mb(bytes / seconds) : "",
-    ...sizes,
-    ...seen,
+    ...[
+      rows,
+      step,
+      seconds.toFixed(1),
+      movesData ? mb(bytes / seconds) : "",
+      cpuSeconds.toFixed(1),
+    ],
+    ...[written, peakDisk, peakMemory].map(mb),
+    ...[errors, p99Ms?.toFixed(1), maxMs?.toFixed(0)].map((cell) => String(cell ?? "")),
   );
 }
 
@@ -102,14 +104,18 @@ async function load(data: Dataset): Promise<void> {
   });
 }
 
-async function run(shape: string, data: Dataset, dir: string): Promise<void> {
-  await using rig = new Rig({
+function optionsOf(data: Dataset, dir: string): RigOptions {
+  return {
     ...{ dir, data, signal },
     writesPerSecond: number("--rate", 312),
     baselineSeconds: number("--seconds", 30),
     absenceSeconds: number("--absence", 300),
     timeoutMs: 1000 * number("--timeout", 5),
-  });
+  };
+}
+
+async function run(shape: string, data: Dataset, dir: string): Promise<void> {
+  await using rig = new Rig(optionsOf(data, dir));
   await rig.start();
   const warmAt = performance.now() + 1000 * rig.options.baselineSeconds / 3;
   const warmUp = await rig.verifier.run(() => performance.now() > warmAt || signal.aborted);
@@ -137,13 +143,17 @@ try {
   await buildAddonIfPossible();
   console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], bytes }));
   for (const data of datasets) if (data.rows === 0) await load(data);
-  const sizes = ["Written, MB", "Extra disk, MB", "Memory, MB"];
+  const sizes = ["CPU, s", "Written, MB", "Extra disk, MB", "Memory, MB"];
   if (!isJson) {
     printHeader(["Rows", "Step"], ["Time, s", "MB/s", ...sizes, "Errors", "P99, ms", "Max, ms"]);
   }
   for (const [i, data] of datasets.entries()) {
     dir = Deno.makeTempDirSync({ dir: root, prefix: "cluster-" });
-    await run(shapes[i]!, data, dir);
+    if (ALL_STEPS.some(({ name }) => wanted.includes(name))) await run(shapes[i]!, data, dir);
+    if (wanted.includes("full-server")) {
+      const results = measureFullServer(optionsOf(data, `${dir}/full`), number("--replicas", 500));
+      for await (const result of results) report({ rows: shapes[i], ...result });
+    }
     diskFiles.remove(dir);
   }
 } catch (error) {

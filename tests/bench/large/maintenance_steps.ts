@@ -7,7 +7,7 @@ import { openCluster } from "../../../src/client/mod.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { makeSet, type SetRow } from "../../support/bulk_set.ts";
 import { hashKeyOf } from "./dataset.ts";
-import { planCluster, type Rig, TABLE } from "./rig.ts";
+import { planCluster, type Rig, SERVERS, TABLE } from "./rig.ts";
 import type { Step } from "./steps.ts";
 
 const backUp = (rig: Rig): Promise<void> => rig.shell(`backup_app ${TABLE} -b local`);
@@ -25,19 +25,31 @@ const crash: Step = {
   },
 };
 
-const restore: Step = {
-  name: "restore",
-  movesData: true,
-  prepare: backUp,
-  async run(rig) {
-    await rig.shell(`restore_app ${TABLE} -b local -n restored --replica_count 1`);
-    assert.ok(await rig.client.table("restored").get(hashKeyOf(rig.options.data.rows - 1), ""));
-  },
-  async cleanUp({ client, options }) {
-    await client.admin.dropTable("restored");
-    await diskFiles.discard(`${options.dir}/backup/large`);
-  },
-};
+/** The step with flags runs first, and leaves its backup to the other. */
+function restore(name: string, ...flags: string[]): Step {
+  const restartAll = async (rig: Rig, flags: string[]): Promise<void> => {
+    for (const server of SERVERS) await rig.restart(server, ...flags);
+  };
+  return {
+    name,
+    movesData: true,
+    async prepare(rig) {
+      if (flags.length > 0) await restartAll(rig, flags);
+      await backUp(rig);
+    },
+    async run(rig) {
+      await rig.shell(`restore_app ${TABLE} -b local -n restored --replica_count 1`);
+      const { rows } = rig.options.data;
+      assert.equal((await rig.client.admin.restores.list())[0]!.rows, rows);
+      assert.ok(await rig.client.table("restored").get(hashKeyOf(rows - 1), ""));
+    },
+    async cleanUp(rig) {
+      await rig.client.admin.dropTable("restored");
+      if (flags.length > 0) await restartAll(rig, []);
+      else await diskFiles.discard(`${rig.options.dir}/backup/large`);
+    },
+  };
+}
 
 const diskMigration: Step = {
   name: "disk-migration",
@@ -140,7 +152,8 @@ const split: Step = {
 export const MAINTENANCE_STEPS: readonly Step[] = [
   crash,
   { name: "backup", movesData: true, run: backUp },
-  restore,
+  restore("restore-unthrottled", "--backup-bytes-per-second=64GiB"),
+  restore("restore"),
   diskMigration,
   scrub,
   bulkLoad,

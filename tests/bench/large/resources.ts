@@ -4,10 +4,11 @@ import { sleep } from "../../../src/base/async.ts";
 import { diskSpaceOf } from "../../../storage/fs/disk_space.ts";
 import type { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
 
-/** All in bytes. */
+/** Sizes are in bytes. */
 export interface Resources {
   /** By all servers together. */
   readonly written: number;
+  readonly cpuSeconds: number;
   /** The most that the file system held beyond what it did when the step began. */
   readonly peakDisk: number;
   /** The largest resident size of one server. */
@@ -26,6 +27,17 @@ function procValue(pid: number, file: string, name: string): number {
   }
 }
 
+/** The user and system time of all threads, which /proc counts in hundredths of a second. */
+function cpuSecondsOf(pid: number): number {
+  try {
+    const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ").at(-1)!.split(" ");
+    return (Number(fields[11]) + Number(fields[12])) / 100;
+  } catch {
+    // The server has exited.
+    return 0;
+  }
+}
+
 /** Samples until `isOver`. */
 export async function watchResources(
   cluster: LocalCluster,
@@ -34,7 +46,8 @@ export async function watchResources(
   const pids = (): number[] => cluster.state.servers.map(({ pid }) => pid);
   const seen = new Map(pids().map((pid) => [pid, procValue(pid, "io", "write_bytes")]));
   const free = diskSpaceOf(cluster.dir).freeBytes;
-  let [written, peakDisk, peakMemory] = [0, 0, 0];
+  const seenCpu = new Map(pids().map((pid) => [pid, cpuSecondsOf(pid)]));
+  let [written, cpuSeconds, peakDisk, peakMemory] = [0, 0, 0, 0];
   while (!isOver()) {
     await sleep(250);
     peakDisk = Math.max(peakDisk, free - diskSpaceOf(cluster.dir).freeBytes);
@@ -42,8 +55,11 @@ export async function watchResources(
       const total = procValue(pid, "io", "write_bytes");
       written += Math.max(0, total - (seen.get(pid) ?? 0));
       seen.set(pid, total);
+      const cpu = cpuSecondsOf(pid);
+      cpuSeconds += Math.max(0, cpu - (seenCpu.get(pid) ?? 0));
+      seenCpu.set(pid, cpu);
       peakMemory = Math.max(peakMemory, 1024 * procValue(pid, "status", "VmRSS"));
     }
   }
-  return { written, peakDisk, peakMemory };
+  return { written, cpuSeconds, peakDisk, peakMemory };
 }

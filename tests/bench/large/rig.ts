@@ -16,7 +16,7 @@ import type { Dataset } from "./dataset.ts";
 import { Verifier } from "./verifier.ts";
 
 export const TABLE = "large";
-const SERVERS = ["r1", "r2", "r3", "r4"];
+export const SERVERS = ["r1", "r2", "r3", "r4"];
 
 export interface RigOptions {
   readonly dir: string;
