@@ -502,6 +502,9 @@ function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: num
     case "creating":
       return "creating the table";
     case "writing":
+      for (const { install } of parts) {
+        if (install?.trouble) return RESTORE_BLOCKED + install.trouble;
+      }
       if (isThrough && mono < quietAt) {
         return "waiting until a lost server has certainly stopped";
       }

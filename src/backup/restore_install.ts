@@ -2,7 +2,7 @@
 // leader asks the members again. Invariant: the primary is told to install only if all members of its ballot have replayed the
 // same mutations. docs/internals/backup-format.md, "Installing files".
 
-import { NO_NODE, type NodeId, type PartitionId } from "../base/ids.ts";
+import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../base/ids.ts";
 import { membersOf } from "../meta/state/config_change.ts";
 import type { InstallPart, RestoredPart } from "../schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
@@ -28,6 +28,7 @@ interface Member {
   /** The last response, and the ballot in which it was requested. */
   report: Report | undefined;
   ballot: number;
+  trouble?: string;
   isAsking: boolean;
   askedAt: number;
 }
@@ -43,6 +44,8 @@ export class PartInstall {
   wasOrdered: boolean = false;
   /** The average progress of the members. */
   fraction: number = 0;
+  /** What keeps the partition from continuing, or "". */
+  trouble: string = "";
   readonly #members = new Map<NodeId, Member>();
   #agreed: RestoredPart | undefined;
   #activeAt: number | undefined;
@@ -62,6 +65,9 @@ export class PartInstall {
     };
     const shares = nodes.map((node) => fractionOf(this.#members.get(node)?.report));
     this.fraction = shares.reduce((sum, share) => sum + share / shares.length, 0);
+    this.trouble = primary === NO_NODE
+      ? `partition ${formatPartition(partition)} has no primary`
+      : nodes.map((node) => this.#members.get(node)?.trouble).find(Boolean) ?? "";
     if (this.#reportOf(primary, ballot)?.state === "taken") {
       const restored = this.#agreed ??
         reports.find((one) => one?.state === "taken" && one.restored)?.restored;
@@ -93,7 +99,8 @@ export class PartInstall {
 
   /** @param report `undefined` if the request failed. */
   answered({ node, ballot }: InstallOrder, report: Report | undefined, now: number): void {
-    Object.assign(this.#members.get(node)!, { report, ballot, isAsking: false });
+    const trouble = report === undefined ? `${node} is not responding` : "";
+    Object.assign(this.#members.get(node)!, { report, trouble, ballot, isAsking: false });
     if (report?.state === "working") this.#activeAt = now;
   }
 

@@ -64,3 +64,13 @@ Deno.test("A long download continues, but a partition that never installs is giv
   round();
   assert.match(round().reason, /no progress/);
 });
+
+Deno.test("An installation names the member or the primary that it lacks", () => {
+  const install = new PartInstall();
+  install.answered(install.next(CONFIG, 0).orders[1], undefined, 0);
+  const troubles = [{}, { secondaries: ["c"] }, { primary: "" }].map((change) => {
+    install.next({ ...CONFIG, ...change }, 1);
+    return install.trouble;
+  });
+  assert.deepEqual(troubles, ["b is not responding", "", "partition 0.1 has no primary"]);
+});

@@ -77,6 +77,7 @@ class Copy implements Job {
   isQueued: boolean = false;
   retryAt = 0;
   #failures: number = 0;
+  #onDownloaded: (() => void) | undefined;
   readonly #options: PartOrdersOptions;
   readonly #order: Order;
   readonly #before: Promise<void>;
@@ -101,14 +102,25 @@ class Copy implements Job {
     return this.driver.closed ? 0 : IDLE_MS;
   }
 
+  get isRestore(): boolean {
+    return this.#order.backup !== undefined;
+  }
+
+  /** The download is the first half of a restore's progress. */
+  get isDownloading(): boolean {
+    const { bytesDone, bytesAll } = this.report;
+    return this.isRestore && this.isRunning && (bytesAll === 0 || 2 * bytesDone < bytesAll);
+  }
+
   async stop(isWanted: boolean): Promise<void> {
     this.#abort.abort();
     const ended = this.#fetching?.then(() => {}, () => {}) ?? Promise.resolve();
     await (isWanted ? ended : forget(this.driver, this.load, ended));
   }
 
-  /** Copies the part, and tells the core when it is there. */
-  async run(): Promise<void> {
+  /** Copies the part, and tells the core when it is there. @param onDownloaded Is called when a restore begins to verify. */
+  async run(onDownloaded: () => void): Promise<void> {
+    this.#onDownloaded = onDownloaded;
     this.isRunning = true;
     this.isQueued = false;
     try {
@@ -139,7 +151,9 @@ class Copy implements Job {
 
   readonly #progress = ({ done, all, fresh }: PartProgress): void => {
     this.#options.copied(fresh);
+    const wasDownloading = this.isDownloading;
     this.report = { ...WAITING, bytesAll: all, bytesDone: done };
+    if (wasDownloading && !this.isDownloading) this.#onDownloaded?.();
   };
 
   async #restore(to: string, backup: NonNullable<Order["backup"]>): Promise<PartContent> {
@@ -185,7 +199,7 @@ class Copy implements Job {
 
   #failed({ name, message: detail }: Error): void {
     this.retryAt = this.#options.clock.now().mono + RETRY_MS;
-    const isRestore = this.#order.backup !== undefined;
+    const { isRestore } = this;
     const isFinal = name === "PartProblem" || (isRestore && ++this.#failures >= RESTORE_TRIES);
     this.report = { ...this.report, state: isFinal ? "failed" : "working", detail };
     const partition = formatPartition(this.driver.partition);
@@ -307,11 +321,14 @@ export class PartOrders {
     return copy.isQueued ? { ...WAITING, detail: "queued" } : copy.report;
   }
 
-  #startNext(): void {
+  /** One part of a backup is downloaded while another is verified. Two that started together would leave the rate unused. */
+  readonly #startNext = (): void => {
     const { jobs } = this.#orders;
     if (jobs.filter(({ isRunning }) => isRunning).length >= FETCHES_MAX) return;
-    void jobs.find(({ isQueued }) => isQueued)?.run().then(() => this.#startNext());
-  }
+    const isBusy = jobs.some(({ isDownloading }) => isDownloading);
+    const next = jobs.find(({ isQueued, isRestore }) => isQueued && !(isRestore && isBusy));
+    void next?.run(this.#startNext).then(this.#startNext);
+  };
 
   #release(driver: Replica, load: number): void {
     const { partition } = driver;

@@ -8,6 +8,7 @@ import {
 import { partitionId } from "../../../../../../src/base/ids.ts";
 import type { TakePart } from "../../../../../../src/schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../../../src/schema/messages/rpc.ts";
+import { MemoryFiles } from "../../../../../sim/memory_files.ts";
 
 Deno.test("a set fits once the table's partitions are known, and is refused only then", () => {
   const guard = { count: 0 };
@@ -59,4 +60,43 @@ Deno.test("Parts of a missed load are removed, but not those of a paused or logg
   assert.deepEqual(await after(70), [[7], 7]);
   core.takesIn = false;
   assert.deepEqual(await after(1), [[], 0]);
+});
+
+Deno.test("A shard downloads one part of a backup while it verifies another, and installs only in the named ballot", async () => {
+  const [started, events] = [[], []];
+  const drivers = [0, 1, 2].map((partition) => ({
+    ...{ partition, engine: { get() {} }, core: { ballot: 4 }, guard: { count: 3 } },
+    store: { path: `/${partition}` },
+    deliver({ kind, load }) {
+      events.push(kind);
+      this.core.part ??= load;
+    },
+  }));
+  const options = {
+    ...{ clock: { now: () => ({ mono: 0 }) }, files: new MemoryFiles(), copied() {} },
+    driver: (partition) => drivers[partition],
+    restore: (_job, { progress }) => new Promise((resolve) => started.push({ progress, resolve })),
+  };
+  let orders = new PartOrders(options);
+  let report;
+  const ask = (partition, more) =>
+    orders.take(
+      { load: 1, partition, step: "copy", parts: 3, replace: true, backup: {}, ...more },
+      { reply: (one) => report = one },
+    );
+  const count = () => new Promise((resolve) => setTimeout(() => resolve(started.length)));
+  for (const partition of [0, 1, 2]) ask(partition);
+  assert.equal(await count(), 1);
+  for (const i of [0, 1]) {
+    started[i].progress({ done: 5, all: 10 });
+    assert.equal(await count(), 2);
+  }
+  started[0].resolve({ rows: 9 });
+  assert.equal(await count(), 3);
+  // The server restarts.
+  orders = new PartOrders(options);
+  ask(0, { step: "take", ballot: 3 });
+  assert.deepEqual([report.state, report.restored, events], ["ready", { rows: 9 }, ["partReady"]]);
+  ask(0, { step: "take", ballot: 4 });
+  assert.deepEqual(events, ["partReady", "ingest"]);
 });
