@@ -317,7 +317,7 @@ function drawFaults(chance: Chance, none: boolean): FaultRates {
     partitionMs: rate(0.3, 3000, 30_000),
     clogMs: rate(0.3, 500, 10_000),
     clockStepMs: rate(steps ? 0.4 : 0, 2000, 30_000),
-    diskFaultMs: rate(0.25, 5000, 60_000),
+    diskFaultMs: rate(0.25, 1000, 15_000),
     metaCrashMs: rate(0.4, 3000, 60_000),
     storeFaultMs: rate(0.4, 2000, 30_000),
     adminMs: rate(0.5, 500, 10_000),

@@ -183,7 +183,8 @@ export class WholeProcess implements SimProcess, WholeHome {
     return this.disk.poisoned || this.disk.rotten !== undefined;
   }
   get rotten() {
-    return this.disk.poisoned ? undefined : this.disk.rotten;
+    // A disk that was replaced by an older copy remains one when it also fails.
+    return this.disk.poisoned && this.disk.rotten !== "older" ? undefined : this.disk.rotten;
   }
   get isDead(): boolean {
     return this.#dead;
