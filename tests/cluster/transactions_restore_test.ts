@@ -47,19 +47,28 @@ async function sumOf(client, table) {
   return rows.reduce((sum, { value }) => sum + Number(fromUtf8(value)), 0);
 }
 
+let copies = 0;
+
+/** Restores twice: the backup's partition count installs files, and any other writes rows. */
+async function restoredSum(cluster, client, options) {
+  const [written, installed] = await Promise.all([1, 2].map(async (partitionCount) => {
+    const target = `copy${++copies}`;
+    const info = await restore(client, { ...options, target, partitionCount });
+    assert.deepEqual([info.state, info.detail, info.partialTransactions], ["done", "", false]);
+    return { sum: await sumOf(client, target), rows: info.rows };
+  }));
+  assert.deepEqual(installed, written);
+  assert.doesNotMatch(cluster.outputOf("m1"), /cannot install files/);
+  return written.sum;
+}
+
 Deno.test("Restores, drops and recalls keep transactions whole", async (t) => {
   const store = makeStore();
   await withCluster({ replicas: 1, settings: store.settings }, async (cluster) => {
     const client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
     const { admin } = client;
-    let copies = 0;
     const restoredSums = (when) =>
-      Promise.all(TABLES.map(async (table) => {
-        const target = `copy${++copies}`;
-        const info = await restore(client, { table, target, partitionCount: 1, ...when });
-        assert.deepEqual([info.state, info.detail, info.partialTransactions], ["done", "", false]);
-        return await sumOf(client, target);
-      }));
+      Promise.all(TABLES.map((table) => restoredSum(cluster, client, { table, ...when })));
     try {
       const options = { partitionCount: 2, replicaCount: 1, envs: { "backup.archive": "here" } };
       for (const table of TABLES) await admin.createTable(table, options);
