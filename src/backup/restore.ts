@@ -32,7 +32,7 @@ export interface RestorePart {
   /** As in "3.0". */
   readonly name: string;
   readonly index: number;
-  /** Present while its files are being installed. Until then, its state is `waiting`. */
+  /** Present while its files are being installed, during which its state stays `waiting`. */
   install: PartInstall | undefined;
   readonly object: string;
   readonly sha256: string;
