@@ -1,4 +1,4 @@
-// One restore: the table is made under a name that is not in use, its rows are written by replica servers, then it gets its
+// One restore: the table is made under a name that is not in use, replica servers fill it with files or rows, then it gets its
 // name. Pure: `advance` says what to do now, the driver (roles/meta/backup/restore_task.ts) does it and tells how it
 // ended. Invariants: nothing is done that is not stored as the present phase, so that the next leader goes on; the table
 // gets its name only after every part is through and no server can still be writing; a restore that fails leaves no table.
