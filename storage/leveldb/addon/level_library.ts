@@ -3,6 +3,7 @@
 
 import { existsSync, readdirSync } from "node:fs";
 import { utf8 } from "../../../src/base/bytes.ts";
+import { realTime } from "../../../src/base/real_time.ts";
 import type { Backend, BackendOptions } from "../backend.ts";
 import { refusalToOpen } from "../level_errors.ts";
 import { inventoryOf } from "../level_inventory.ts";
@@ -10,6 +11,13 @@ import { createIfMissing } from "../new_database.ts";
 import { LINK_SUFFIX } from "../table_links.ts";
 import { loadFailure, native } from "./built/binding.ts";
 import { openBuilt } from "./built/built_backend.ts";
+
+/** The longest delay of a job's result. A loop of short reads lost about one wakeup in 100,000. */
+const WAKE_MS = 250;
+
+// Deno looks for the results of native jobs before it registers its waker, so a result that arrives in between does not wake
+// the thread. Any later event delivers it. This timer provides one for both addons, and keeps no thread alive.
+realTime.setInterval(() => {}, WAKE_MS).unref();
 
 /** Why this thread uses the published addon; `undefined` if it uses the built one. */
 export const fallbackReason: string | undefined = loadFailure;
