@@ -12,6 +12,7 @@ type Status = "open" | "paid";
 class OpenOrders {
   readonly customers = new Map<string, Set<string>>();
   position = "rows";
+  isReady = false;
 
   /** Follows the table until `isDone` returns true. */
   async follow(orders: TypedTable<Status>, isDone: () => boolean): Promise<void> {
@@ -24,6 +25,7 @@ class OpenOrders {
       } else if (change.kind === "delete" || change.kind === "expired") {
         this.customers.get(change.hashKey)?.delete(change.sortKey);
       }
+      this.isReady ||= change.kind === "ready";
       this.position = change.position;
       if (isDone()) return;
     }
@@ -42,7 +44,7 @@ try {
   const ada = `ada#${crypto.randomUUID()}`;
   for (let i = 1; i <= 3; i++) await orders.set(ada, `order ${i}`, "open");
   const index = new OpenOrders();
-  await index.follow(orders, () => index.position !== "rows");
+  await index.follow(orders, () => index.isReady);
   console.log(`ada has ${index.count(ada)} open orders`);
   // These writes happen while the consumer is stopped.
   await orders.set(ada, "order 1", "paid");

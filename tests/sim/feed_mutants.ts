@@ -51,6 +51,24 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     edits: [['primary.split?.phase === "cutting"', 'primary.split?.phase === "preparing"']],
   },
   {
+    name: "M520 a resumed initial scan takes a new starting point",
+    file: "src/client/feed/changes.ts",
+    together: true,
+    edits: [[
+      "if (position === undefined && !isResumed) await",
+      "if (position === undefined || isResumed) await",
+    ]],
+  },
+  {
+    name: "M521 a resumed initial scan skips the changes from before a split",
+    file: "src/client/feed/subscription.ts",
+    together: true,
+    edits: [[' || state === "unborn" || isFirst)', ' || state === "unborn")'], [
+      "    if (isFirst && !strange.delete(index)) return [];\n",
+      "",
+    ]],
+  },
+  {
     name: "M134 who follows an ended subscription moves the next one",
     file: "roles/replica/services/feeds/subscriptions.ts",
     test: "tests/unit/roles/replica/services/feeds/subscriptions_test.ts",

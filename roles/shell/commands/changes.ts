@@ -118,7 +118,7 @@ function againText(
 ): string {
   const words = ["changes"];
   if (name !== undefined) words.push("--name", context.show(utf8(name)));
-  if (name === undefined || position === "rows") words.push("--from", position);
+  if (name === undefined || position.startsWith("rows")) words.push("--from", position);
   if (prefix !== undefined) words.push("-x", context.show(prefix));
   if (hashKey !== undefined) words.push("-k", context.show(hashKey));
   return words.join(" ");

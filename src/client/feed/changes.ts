@@ -276,14 +276,13 @@ export class ChangeFeed implements AsyncIterable<Change> {
   async *#all(run: FeedRun): AsyncGenerator<Change, void> {
     const { from } = this.#source;
     const position = from === "now" || from === "rows" ? undefined : decodePosition(from);
-    // What `from` says counts once.
+    // `from` applies only if the servers have no position under the name.
     if (!await run.comesBack()) {
-      if (from === "rows") yield* run.rows();
-      else {
-        if (position === undefined) await run.begin();
-        else run.goOn(position);
-        await run.keep();
-      }
+      if (position !== undefined) run.goOn(position);
+      const isResumed = position === undefined ? await run.resumesScan() : position.isScanning;
+      if (position === undefined && !isResumed) await run.begin();
+      if (isResumed || from === "rows") yield* run.rows(isResumed === true);
+      else await run.keep();
     }
     yield* run.follow();
   }
@@ -319,6 +318,10 @@ class FeedRun {
   readonly #named: NamedSubscription | undefined;
   /** Where each partition was when all rows had come; undefined = not waited for. */
   #readyAt: readonly FeedPlace[] | undefined;
+  /** The position of every event before `ready`. */
+  #scanPosition = "";
+  /** Servers respond without waiting for a change. */
+  #isProbing = false;
 
   constructor(source: FeedSource, map: RouteMap) {
     this.#source = source;
@@ -346,7 +349,15 @@ class FeedRun {
 
   /** Goes on where a subscription stands. @returns Whether there is one @throws {StoreError} POSITION_LOST */
   async comesBack(): Promise<boolean> {
-    const places = await this.#named?.places();
+    return this.#adopt(await this.#named?.places());
+  }
+
+  /** Returns to where the subscription's interrupted initial scan began. @returns Whether there is one @throws {StoreError} POSITION_LOST */
+  async resumesScan(): Promise<boolean> {
+    return this.#adopt(await this.#named?.places(false));
+  }
+
+  #adopt(places: readonly FeedPlace[] | Loss | undefined): boolean {
     if (typeof places === "string") throw this.#lost(places);
     if (places !== undefined) this.#lines = Lines.from(places, this.#ownIndexOf, true);
     return places !== undefined;
@@ -379,20 +390,42 @@ class FeedRun {
     this.#lines = Lines.from(places, indexOf, this.#source.name !== "");
   }
 
-  /** All rows, then what changed since. */
-  async *rows(): AsyncGenerator<Change, void> {
-    const before = await this.begin();
+  /**
+   * Delivers all rows, and prepares to follow from the current places. A resumed scan keeps the places of its first attempt, because
+   * only the log since then has the deletions of the rows that the consumer has already received.
+   */
+  async *rows(isResumed: boolean): AsyncGenerator<Change, void> {
+    const { places } = this.#lines;
     const { name, signal } = this.#source;
-    await this.#named?.keep(before, false);
+    const [store, tableId] = [this.#store, this.#tableId];
+    const position = encodePosition({ store, tableId, places, isScanning: true });
+    this.#scanPosition = position;
+    await this.#named?.keep(places, false);
+    if (isResumed) await this.#probe(places);
     for await (const stored of this.#source.rows()) {
       signal?.throwIfAborted();
       const { hashKey, sortKey, value, expireTs = 0, version = 0n, cluster = 0 } = stored;
       const end = expireTs === 0 ? {} : { expiresAt: toUnixMs(expireTs) };
       const row = { hashKey, sortKey, value, version, cluster, ...end };
-      yield { kind: "row", ...row, position: "rows" };
+      yield { kind: "row", ...row, position };
     }
     this.#readyAt = await this.begin();
-    this.#lines = Lines.from(before, this.#ownIndexOf, name !== "");
+    this.#lines = Lines.from(places, this.#ownIndexOf, name !== "");
+  }
+
+  /** Fails before a long scan if the log does not reach back to `places`. @throws {StoreError} POSITION_LOST */
+  async #probe(places: readonly FeedPlace[]): Promise<void> {
+    this.#isProbing = true;
+    const open = new Set(places.map(({ index }) => index));
+    const isEnough = (): boolean => !this.#lines.places.some(({ index }) => open.has(index));
+    while (!isEnough()) {
+      const response = await this.#next(Infinity, isEnough);
+      for (const { index } of response?.lines ?? []) open.delete(index);
+    }
+    // Responses that are still in transit belong to the discarded lines.
+    this.#lines = this.#now();
+    this.#answers.length = 0;
+    this.#isProbing = false;
   }
 
   // ---- following ------------------------------------------------------------------------------------------------------
@@ -482,8 +515,7 @@ class FeedRun {
 
   /** Text only for who wants it: a table may have a thousand partitions. */
   #positionOf(places: () => readonly FeedPlace[]): () => string {
-    // Without the rest of the rows a kept position would be worth nothing.
-    if (this.#readyAt !== undefined) return () => "rows";
+    if (this.#readyAt !== undefined) return () => this.#scanPosition;
     const [store, tableId] = [this.#store, this.#tableId];
     let text: string | undefined;
     return () => text ??= encodePosition({ store, tableId, places: places() });
@@ -573,13 +605,14 @@ class FeedRun {
       filter,
       wantsOld,
       bytesMax: ANSWER_BYTES,
-      waitMs: ask.isUrgent ? 0 : WAIT_MS,
-      subscription: this.#named?.nameWhile(this.#readyAt === undefined) ?? "",
+      waitMs: ask.isUrgent || this.#isProbing ? 0 : WAIT_MS,
+      subscription: this.#named?.nameWhile(this.#readyAt === undefined && !this.#isProbing) ?? "",
       subscriptionId: this.#named?.id ?? 0,
     };
     const lines = this.#lines;
     executor.once(ask.address, Changes, request, WAIT_MS + GRACE_MS, this.#map).then(
       ({ places }) => {
+        if (lines !== this.#lines) return;
         const read = lines.answered(ask, places, this.#map, executor.now());
         if (read.length > 0) this.#answers.push({ lines: read.map(({ line }) => line), read });
       },

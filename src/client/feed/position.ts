@@ -21,9 +21,12 @@ export interface FeedPosition {
   readonly store: number;
   readonly tableId: number;
   readonly places: readonly FeedPlace[];
+  /** The initial scan is incomplete. It is repeated, and then the changes after `places` follow. */
+  readonly isScanning?: true;
 }
 
 const PREFIX = "c1.";
+const SCAN_PREFIX = "rows.";
 const CHECK_BYTES = 2;
 
 /** The identity of a store as positions have it. */
@@ -32,7 +35,7 @@ export function storeMark(store: string): number {
 }
 
 /** A position as text: letters, digits, "-", "_" and ".". */
-export function encodePosition({ store, tableId, places }: FeedPosition): string {
+export function encodePosition({ store, tableId, places, isScanning }: FeedPosition): string {
   const bytes: number[] = [];
   const newestUs = places.reduce((max, { timestampUs }) => Math.max(max, timestampUs), 0);
   putNumbers(bytes, [store, tableId, newestUs, places.length]);
@@ -45,12 +48,13 @@ export function encodePosition({ store, tableId, places }: FeedPosition): string
   let text = "";
   for (const byte of bytes) text += String.fromCharCode(byte);
   const base64 = btoa(text).replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
-  return PREFIX + base64;
+  return (isScanning ? SCAN_PREFIX : PREFIX) + base64;
 }
 
 /** @throws {StoreError} INVALID_ARGUMENT if it is no position */
 export function decodePosition(text: string): FeedPosition {
-  const numbers = text.startsWith(PREFIX) ? numbersOf(text.slice(PREFIX.length)) : undefined;
+  const prefix = [PREFIX, SCAN_PREFIX].find((one) => text.startsWith(one));
+  const numbers = prefix === undefined ? undefined : numbersOf(text.slice(prefix.length));
   const [store = 0, tableId = 0, newestUs = 0, length = -1, ...rest] = numbers ?? [];
   if (rest.length !== length * 5) {
     const shown = JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}...` : text);
@@ -64,7 +68,7 @@ export function decodePosition(text: string): FeedPosition {
     const [index, count, decree, beforeUs, taken] = rest.slice(5 * i) as FiveNumbers;
     return { index, count, decree, timestampUs: newestUs - beforeUs, taken };
   });
-  return { store, tableId, places };
+  return { store, tableId, places, ...prefix === SCAN_PREFIX && { isScanning: true } };
 }
 
 type FiveNumbers = [number, number, number, number, number];

@@ -16,9 +16,9 @@ import type { FeedPlace } from "./position.ts";
 
 const SPEC = {
   rpc: Subscription,
-  result: ({ state, after, count, id }: ResponseOf<typeof Subscription>) => {
+  result: ({ state, after, count, id, isFirst }: ResponseOf<typeof Subscription>) => {
     const { decree, timestampUs } = after;
-    return { state, after: { decree, timestampUs }, count, id };
+    return { state, after: { decree, timestampUs }, count, id, isFirst };
   },
 };
 const TIMEOUT_MS = 30_000;
@@ -58,9 +58,16 @@ export class NamedSubscription {
     return hasBegun ? this.#name : this.#name + NOT_BEGUN;
   }
 
-  /** Where it stands. @returns `undefined` if there is none of this name, or the reason why it is lost */
-  async places(): Promise<readonly FeedPlace[] | "gone" | "changed" | undefined> {
-    const { told, count, otherNamedAt = 0 } = await this.#acrossSplits(() => this.#all("look"));
+  /**
+   * Where it stands.
+   *
+   * @param hasBegun False: where its incomplete initial scan began
+   * @returns `undefined` if there is none of this name, or the reason why it is lost
+   */
+  async places(hasBegun = true): Promise<readonly FeedPlace[] | "gone" | "changed" | undefined> {
+    const all = await this.#acrossSplits(() => this.#all("look", hasBegun));
+    const { count, otherNamedAt = 0 } = all;
+    const told = this.#indexOf === undefined ? all.told : lastHolder(all.told);
     const lost = told.find(({ state }) => state === "gone" || state === "changed");
     if (lost !== undefined) return lost.state as "gone" | "changed";
     const known = told.filter(({ state }) => state === "here");
@@ -71,10 +78,10 @@ export class NamedSubscription {
     const isFormer = known.every(({ after }) => after.timestampUs < otherNamedAt * 1000);
     if (isFormer && begunAt(this.#id) < otherNamedAt) return "changed";
     if (this.#indexOf === undefined) return placesOf(told, count) ?? "gone";
-    const owner = known.find((one) => this.#indexOf!(one.count) === one.index);
-    if (owner !== undefined) return [placeOf(owner, owner.count)];
-    // The partition that had the hash key then has given it away since.
-    return [placeOf(known[0]!, known[0]!.count / 2)];
+    // The partition may have passed the hash key on to a child since.
+    const holder = known[0]!;
+    const own = countsUpTo(holder.count).find((one) => this.#indexOf!(one) === holder.index);
+    return [placeOf(holder, own ?? holder.count)];
   }
 
   /** It stands there from now on, wherever it was not further. @param hasBegun See {@link nameWhile} */
@@ -152,7 +159,7 @@ export class NamedSubscription {
     const { partitionCount: count, otherNamedAt } = map;
     const own = this.#indexOf === undefined
       ? Array.from({ length: count }, (_, index) => index)
-      : [...new Set([this.#indexOf(count), this.#indexOf(Math.max(1, count / 2))])];
+      : [...new Set(countsUpTo(count).map(this.#indexOf))];
     const name = this.nameWhile(hasBegun);
     const asked = own.map((index) => this.#ask(map, index, name, step, LOG_BEGIN));
     return { told: await Promise.all(asked), count, otherNamedAt };
@@ -209,6 +216,18 @@ function commonId(told: readonly { readonly id: number }[]): number {
   return told.every(({ id }) => id === first.id) ? first.id : 0;
 }
 
+/** The partition counts that a table may have had, from the current one downward. */
+function countsUpTo(count: number): number[] {
+  return count % 2 === 0 ? [count, ...countsUpTo(count / 2)] : [count];
+}
+
+/** Of the partitions that have had one hash key, newest first, the one that has the subscription's position, if any. */
+function lastHolder(told: readonly Told[]): Told[] {
+  const holders = told.filter(({ state }) => state !== "unknown" && state !== "unborn");
+  const holder = holders.find(({ isFirst }) => !isFirst) ?? holders.at(-1);
+  return holder === undefined ? [] : [holder];
+}
+
 /**
  * The partitions as they were when the subscription was followed last. What they say of their count does not matter: each
  * answers at another moment, and halves are born in between.
@@ -218,11 +237,13 @@ function commonId(told: readonly { readonly id: number }[]): number {
  */
 export function placesOf(told: readonly Told[], count: number): readonly FeedPlace[] | undefined {
   const strange = new Map(
-    told.filter(({ state }) => state === "unknown" || state === "unborn")
+    told.filter(({ state, isFirst }) => state === "unknown" || state === "unborn" || isFirst)
       .map(({ index, state }) => [index, state]),
   );
-  const places = told.filter(({ state }) => state === "here").map((one) => {
-    const { index } = one;
+  const places = told.filter(({ state }) => state === "here").flatMap((one) => {
+    const { index, isFirst } = one;
+    // A child that is still at its first mutation follows its parent, which may have changes from before the split.
+    if (isFirst && !strange.delete(index)) return [];
     // Halves that know nothing of it were given away after this place.
     let whole = count;
     for (let half = count / 2; Number.isInteger(half) && index < half; half /= 2) {

@@ -145,6 +145,8 @@ export const Subscription = defineRpc({
     count: u32,
     /** Its generation; 0 = an older server does not say. */
     id: withDefault(u53, 0),
+    /** With `look` for an incomplete initial scan: the partition is the child of a split, and `after` is where its log begins. */
+    isFirst: optional(bool),
   },
 });
 

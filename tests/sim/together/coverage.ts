@@ -15,6 +15,9 @@ export const REQUIRED: readonly string[] = [
   "follower.ready",
   "follower.stopped",
   "follower.forgot",
+  "mirror.named",
+  "mirror.position",
+  "mirror.split",
   // Commands that came to their end.
   "done.archive",
   "done.backup",

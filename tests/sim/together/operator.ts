@@ -15,6 +15,7 @@ import { openProgram } from "./users.ts";
 import type { RestoreInfo } from "../../../src/schema/messages/restore_rpc.ts";
 import type { Plan } from "./plan.ts";
 import { BANK_NAMES } from "./bank.ts";
+import { MIRROR_TABLE } from "./mirrors.ts";
 import { REDIS_TABLE } from "./redis_programs.ts";
 import { MOVED, reuseName } from "./reuse.ts";
 import { SHARED, SharedTable } from "./shared.ts";
@@ -351,7 +352,7 @@ export class Operator {
 
   /** Tables that no program uses go. */
   async #clear(): Promise<void> {
-    const used = [...TABLES, ...BANK_NAMES, REDIS_TABLE, SHARED, MOVED];
+    const used = [...TABLES, ...BANK_NAMES, REDIS_TABLE, MIRROR_TABLE, SHARED, MOVED];
     const unused = this.#cluster.tables.filter(({ name }) => !used.includes(name));
     if (unused.length + TABLES.length < TABLES_MAX) return;
     await this.#admin.dropTable(this.#draw.pick(unused).name);
@@ -359,7 +360,7 @@ export class Operator {
 
   /** A table as it was: beside itself, or in its own place. */
   async #restoreName(replace: boolean): Promise<void> {
-    const untouched = [...BANK_NAMES, REDIS_TABLE];
+    const untouched = [...BANK_NAMES, REDIS_TABLE, MIRROR_TABLE];
     const others = this.#cluster.tables.filter(({ name }) => !untouched.includes(name));
     if (others.length > TABLES_MAX) return;
     const { now } = this.#cluster.env.scheduler;

@@ -18,6 +18,7 @@ import { Isolation } from "./isolation.ts";
 import { Ledger } from "./ledger.ts";
 import { Operator } from "./operator.ts";
 import { FollowerProgram } from "./followers.ts";
+import { MIRROR_TABLE, Mirrors } from "./mirrors.ts";
 import { drawPlan, type Plan, TRANSACTIONS_ONLY } from "./plan.ts";
 import { ReaderProgram } from "./readers.ts";
 import { REDIS_TABLE, RedisPrograms } from "./redis_programs.ts";
@@ -65,6 +66,7 @@ class World {
   /** The same. */
   #redis: RedisPrograms | undefined;
   #isolation: Isolation | undefined;
+  #mirrors: Mirrors | undefined;
 
   constructor({ seed, onTrace, transactionsOnly }: TogetherOptions, readonly scheduler: Scheduler) {
     const chance = new Chance(seed);
@@ -90,6 +92,12 @@ class World {
   }
 
   async run(): Promise<void> {
+    await this.#prepare();
+    await this.#finish();
+  }
+
+  /** Creates the tables, and runs the programs under faults. */
+  async #prepare(): Promise<void> {
     const { scheduler, clusters } = this;
     const prepared = Promise.all(this.#operators.map((one) => one.prepare()));
     await this.#settled("tables", prepared, COMMANDS_MS);
@@ -113,15 +121,25 @@ class World {
       this.#redis = new RedisPrograms(env);
       await this.#settled("redis", this.#redis.open(), COMMANDS_MS);
     }
+    if (!isOnly && this.#plan.line === undefined && env.chance.stream("has mirrors").chance(0.4)) {
+      this.#mirrors = new Mirrors(env);
+      await this.#settled("mirrors", this.#mirrors.open(), COMMANDS_MS);
+    }
     // Until then nothing was to go wrong: a table is shared when every server has answered, and all accounts are opened at one
     // moment, for which servers that fail twice a second may leave no time.
     for (const { env } of clusters) env.quietUntil = 0;
     if (!isOnly) this.#employ();
     this.#redis?.start();
+    this.#mirrors?.start();
     this.#isolation?.start(!isSkewed && env.swarm.faults.wrongClockMs === 0);
     if (!isOnly) { for (const operator of this.#operators) operator.begin(); }
     const until = scheduler.now + this.#plan.busyMs;
     await this.#runWhile(() => scheduler.now < until);
+  }
+
+  /** Ends the faults, and judges the results. */
+  async #finish(): Promise<void> {
+    const { clusters } = this;
     for (const operator of this.#operators) operator.stop();
     for (const cluster of clusters) cluster.heal();
     this.#network.heal();
@@ -130,6 +148,7 @@ class World {
     for (const reader of this.#readers) reader.stop();
     for (const follower of this.#followers) follower.settle();
     this.#bank?.stop();
+    this.#mirrors?.stop();
     const isolationEnds = this.#isolation?.stop();
     const redisEnds = this.#redis?.stop();
     // Its end may come after that of the run.
@@ -170,7 +189,9 @@ class World {
       const found = await this.#settled(
         "rows",
         Promise.all(
-          cluster.tables.filter(({ name }) => ![...BANK_NAMES, REDIS_TABLE].includes(name))
+          cluster.tables.filter(({ name }) =>
+            ![...BANK_NAMES, REDIS_TABLE, MIRROR_TABLE].includes(name)
+          )
             .map((table) => cluster.served(table)),
         ),
       );

@@ -20,6 +20,7 @@ import {
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
 import { FormerSubscriptions, Subscription } from "../../../../src/schema/messages/changes_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import { CHILD_DECREE_GAP } from "../../../../src/schema/partition_config.ts";
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { positionOf, readChanges } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
@@ -148,11 +149,16 @@ export class Subscriptions {
     const isNone = known === undefined ||
       (isFormer(known) && driver.guard.isOneOfSeveral && !hasLedSince(known, ledSince(driver)));
     if (isNone) return { state: "unknown", after, count, id: 0 };
-    const place = { decree: known.from, timestampUs: known.timestampUs ?? 0 };
+    const isFirst = name.endsWith(NOT_BEGUN) && isAtSplit(driver, known);
+    const { decree, timestampUs = 0 } = isFirst
+      ? driver.store.base
+      : { ...known, decree: known.from };
+    const place = { decree, timestampUs };
     // Its program may have followed another cluster since, and have begun anew there.
     const isLost = isFormer(known) || place.timestampUs < ledSince(driver);
     const state = isLost ? "changed" : await stateAt(driver, place);
-    return { state, after: place, count, id: isFormer(known) ? FORMER_ID : known.id ?? 0 };
+    const id = isFormer(known) ? FORMER_ID : known.id ?? 0;
+    return { state, after: place, count, id, ...isFirst && { isFirst } };
   }
 
   /** @returns `undefined` if this server does not lead any more @throws {string} TOO_MANY */
@@ -222,6 +228,8 @@ export class Subscriptions {
 
   /** A follower that asks on behalf of a subscription has taken what was before. */
   move(driver: Replica, { name, id, who }: Subscriber, after: LogPosition): void {
+    // An interrupted initial scan needs the log from where it began.
+    if (name.endsWith(NOT_BEGUN) && heldAs(driver, SUBSCRIPTION + name) !== undefined) return;
     const begun = { id: id === 0 ? undefined : id, owner: who?.name };
     if (this.#leads(driver)) keepPlace(driver, name, after, begun);
   }
@@ -258,12 +266,18 @@ function refusalOf(
   return { error: Err.ACL_DENY, detail: text };
 }
 
-function* namesIn({ core }: Pick<Replica, "core">): Iterable<string> {
-  for (const { name } of core.holds ?? []) {
-    if (name.startsWith(SUBSCRIPTION) && !name.endsWith(NOT_BEGUN)) {
-      yield name.slice(SUBSCRIPTION.length);
-    }
-  }
+/** Whether a hold is at the first mutation of a partition that a split has created. */
+function isAtSplit({ store: { base } }: Pick<Replica, "store">, { from }: LogHold): boolean {
+  return base.isFirst === true && base.decree >= CHILD_DECREE_GAP && from <= base.decree;
+}
+
+function subscriptionOf({ name }: LogHold): string {
+  return name.slice(SUBSCRIPTION.length).replace(NOT_BEGUN, "");
+}
+
+/** Includes subscriptions in their initial scan, whose consumers already have some rows. */
+function namesIn({ core: { holds = [] } }: Pick<Replica, "core">): string[] {
+  return holds.filter(({ name }) => name.startsWith(SUBSCRIPTION)).map(subscriptionOf);
 }
 
 /** How far a subscription is behind in a partition that is led here. */
@@ -276,18 +290,21 @@ export interface SubscriptionLag {
 
 /** @param wall Unix ms. */
 export function* lagsOf(
-  drivers: Iterable<Pick<Replica, "partition" | "core">>,
+  drivers: Iterable<Pick<Replica, "partition" | "core" | "store">>,
   wall: number,
 ): Iterable<SubscriptionLag> {
-  for (const { partition, core } of drivers) {
+  for (const driver of drivers) {
+    const { partition, core } = driver;
     if (core.status !== "primary") continue;
     for (const hold of core.holds ?? []) {
       const { name, from, timestampUs = 0 } = hold;
-      const isBegun = name.startsWith(SUBSCRIPTION) && !name.endsWith(NOT_BEGUN);
-      if (!isBegun || isFormer(hold)) continue;
-      const oldestUs = core.timestampOf?.(from + 1) ?? timestampUs;
-      const seconds = from >= core.committed ? 0 : Math.max(0, wall - oldestUs / 1000) / 1000;
-      yield { partition, name: name.slice(SUBSCRIPTION.length), seconds };
+      if (!name.startsWith(SUBSCRIPTION) || isFormer(hold)) continue;
+      // The rows that an initial scan has yet to deliver are at least as old as its position.
+      const isScanning = name.endsWith(NOT_BEGUN) && timestampUs > 0 && !isAtSplit(driver, hold);
+      const oldestUs = isScanning ? timestampUs : core.timestampOf?.(from + 1) ?? timestampUs;
+      const isCurrent = !isScanning && from >= core.committed;
+      const seconds = isCurrent ? 0 : Math.max(0, wall - oldestUs / 1000) / 1000;
+      yield { partition, name: subscriptionOf(hold), seconds };
     }
   }
 }
