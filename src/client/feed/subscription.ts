@@ -222,7 +222,7 @@ function countsUpTo(count: number): number[] {
 }
 
 /** Of the partitions that have had one hash key, newest first, the one that has the subscription's position, if any. */
-function lastHolder(told: readonly Told[]): Told[] {
+function lastHolder<T extends Told>(told: readonly T[]): T[] {
   const holders = told.filter(({ state }) => state !== "unknown" && state !== "unborn");
   const holder = holders.find(({ isFirst }) => !isFirst) ?? holders.at(-1);
   return holder === undefined ? [] : [holder];

@@ -36,7 +36,8 @@ const NAME_MAX = 65;
 const FORMER_MS = 5000;
 
 type Request = RequestOf<typeof Subscription>;
-type Answer = ResponseOf<typeof Subscription>;
+type Reply = ResponseOf<typeof Subscription>;
+type Answer = Omit<Reply, "isFirst"> & { readonly isFirst?: boolean };
 
 /** What they need of their shard. */
 export interface SubscriptionHost extends Pick<ShardHost, "clock" | "drivers"> {
@@ -111,7 +112,7 @@ export class Subscriptions {
 
   // ---- requests about subscriptions -----------------------------------------------------------------------------------
 
-  #take(request: Request, call: IncomingCall<Answer>): void {
+  #take(request: Request, call: IncomingCall<Reply>): void {
     const { partition, count, after, name, step, term } = request;
     const { drivers } = this.#host;
     const driver = drivers.get(partition);
@@ -120,7 +121,9 @@ export class Subscriptions {
       const half = count / 2;
       const parent = drivers.get(partition - half);
       const isUnborn = indexOf(partition) >= half && parent?.guard.count === half;
-      if (isUnborn) return call.reply({ state: "unborn", after, count: half, id: 0 });
+      if (isUnborn) {
+        return call.reply({ state: "unborn", after, count: half, id: 0, isFirst: undefined });
+      }
       return call.fail(Err.OBJECT_NOT_FOUND);
     }
     const forbidden = driver.guard.forbids(call.who, Subscription.rights) ??
@@ -135,7 +138,11 @@ export class Subscriptions {
       set: () => this.#set(driver, request, call),
       end: () => this.#end(driver, request, call),
     }[step]();
-    answer.then((given) => given === undefined ? call.fail(Err.INVALID_STATE) : call.reply(given))
+    answer.then((given) =>
+      given === undefined
+        ? call.fail(Err.INVALID_STATE)
+        : call.reply({ isFirst: undefined, ...given })
+    )
       .catch((error: unknown) => {
         if (error === TOO_MANY) return call.fail(Err.BUSY, TOO_MANY);
         call.fail(Err.INTERNAL, "The log cannot be read");
@@ -165,7 +172,7 @@ export class Subscriptions {
   async #set(
     driver: Replica,
     { name, after, taken, id }: Request,
-    { who, deadline }: IncomingCall<Answer>,
+    { who, deadline }: IncomingCall<Reply>,
   ): Promise<Answer | undefined> {
     // It stands before a mutation that it has taken in part.
     const before = taken > 0 ? await positionOf(driver, after.decree - 1) : undefined;
@@ -187,7 +194,7 @@ export class Subscriptions {
   async #end(
     driver: Replica,
     { name, after, id }: Request,
-    { deadline }: IncomingCall<Answer>,
+    { deadline }: IncomingCall<Reply>,
   ): Promise<Answer | undefined> {
     if (!isAnother(driver, name, id)) releaseLog(driver, SUBSCRIPTION + name);
     if (!await this.#untilKept(driver, deadline)) return undefined;
