@@ -303,7 +303,7 @@ export class Cluster {
    * Closes all connections. Calls that are still pending after `graceMs` fail, and their `outcome` states whether they may have
    * been applied. `await using` calls it at the end of the block.
    */
-  async close(options?: CloseOptions): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
     const deadline = this.#executor.now() + graceOf(options);
     // Polling from a timer also sees a call that follows an awaited one.
     while (!this.#closed && this.#executor.now() < deadline) {

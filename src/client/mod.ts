@@ -225,7 +225,8 @@ function needString(argument: string, value: unknown): asserts value is string {
   }
 }
 
-function pemOf(argument: string, pem: string | Uint8Array = ""): string {
+function pemOf(argument: string, pem: string | Uint8Array | null | undefined): string {
+  if (!pem) return "";
   if (ArrayBuffer.isView(pem)) return fromUtf8(pem);
   needString(argument, pem);
   return pem;

@@ -82,6 +82,10 @@ virtualTest("close gives up on pending writes after its grace period", async () 
   await failed;
 });
 
+Deno.test("close declares no parameter, because test runners would pass such a hook a callback", () => {
+  assert.equal(Cluster.prototype.close.length, 0);
+});
+
 Deno.test("openCluster names a missing password, and reads certificates from bytes", () => {
   const failureOf = (options) => {
     try {
@@ -96,6 +100,7 @@ Deno.test("openCluster names a missing password, and reads certificates from byt
   );
   assert.match(failureOf({ tls: { ca: 1 } }), /^tls.ca must be/);
   assert.equal(failureOf({ tls: { ca: undefined } }), undefined);
+  assert.equal(failureOf({ tls: { ca: null, cert: null, key: null } }), undefined);
   assert.equal(
     failureOf({ tls: { ca: Buffer.from(rootCertificates[0]) } }),
     failureOf({ tls: { ca: rootCertificates[0] } }),
