@@ -152,6 +152,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return this.#parts = {
       takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
       policy: routes.redisPolicy ?? LEGACY_POLICY,
+      count: partitionCount,
       of: indexOf,
       isOutdated: () => {
         const current = this.rows.routes;

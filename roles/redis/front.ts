@@ -11,6 +11,7 @@ import { Cursors } from "../../src/redis/gateway/cursors.ts";
 import { Monitors } from "../../src/redis/gateway/monitors.ts";
 import { Pause } from "../../src/redis/gateway/pause.ts";
 import { Refusals } from "../../src/redis/gateway/refusals.ts";
+import { SpoolSpace } from "../../src/redis/gateway/reply_spool.ts";
 import type { Account, Host } from "../../src/redis/gateway/host.ts";
 import { type Logger, SILENT } from "../../src/observe/logger.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
@@ -36,6 +37,7 @@ export class Front {
   readonly #closing = new AbortController();
   readonly #cursors = new Cursors(() => Math.random());
   readonly #arrivals = new Arrivals();
+  readonly #spool: SpoolSpace;
 
   /** @param open Connects as a user, or without a name. @param clock Shows the cluster time. */
   constructor(
@@ -47,6 +49,7 @@ export class Front {
   ) {
     this.#clock = clock;
     this.#settings = settings;
+    this.#spool = new SpoolSpace(settings.spoolDir, settings.spoolBytesMax);
     this.#accounts = new Accounts({ ...settings, open });
     this.#counts = new Counts(() => clock.now().wall, commandMetrics(metrics, logger));
   }
@@ -77,6 +80,7 @@ export class Front {
       isTestMode,
       rowsMax,
       cursors: this.#cursors,
+      spool: this.#spool,
       arrivals: this.#arrivals,
       counts: this.#counts,
       monitors: this.#monitors,

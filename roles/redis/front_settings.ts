@@ -18,6 +18,9 @@ export interface FrontSettings {
   readonly isRequired: boolean;
   readonly isTestMode: boolean;
   readonly rowsMax: number;
+  /** Where unread replies wait; "" selects the system's temporary directory. */
+  readonly spoolDir: string;
+  readonly spoolBytesMax: number;
 }
 
 /**
@@ -46,5 +49,7 @@ export function frontSettings(
     isRequired: auth === "required",
     isTestMode: redisClients.redisTestMode,
     rowsMax: redisClients.redisPagingThreshold,
+    spoolDir: redisClients.redisSpoolDir,
+    spoolBytesMax: redisClients.redisSpoolBytesMax,
   };
 }

@@ -73,6 +73,7 @@ export class SharedDatabase implements Keyspace {
   readonly #partsOf = memoize((parts: Parts): Parts => ({
     takesPipelines: parts.takesPipelines,
     policy: parts.policy,
+    count: parts.count,
     of: (key) => parts.of(this.#name(key)),
     isOutdated: () => parts.isOutdated(),
     run: (calls, isPipeline, suspend) =>

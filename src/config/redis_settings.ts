@@ -1,7 +1,18 @@
 // Settings of fronts for Redis clients, in a process of their own or in replica servers. settings.ts joins all groups and explains names. docs/develop/redis.md.
 
 import { stopTimeout } from "./common_settings.ts";
-import { bool, choice, duration, hostPort, hostPorts, int, names, text } from "./field.ts";
+import {
+  bool,
+  bytes,
+  choice,
+  duration,
+  hostPort,
+  hostPorts,
+  int,
+  names,
+  path,
+  text,
+} from "./field.ts";
 import { group } from "./group.ts";
 
 /** The front as a process of its own. */
@@ -69,6 +80,17 @@ export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
     max: 100_000,
     doc:
       "Number of members above which a command runs page by page, so that it does not delay other clients",
+  }),
+  redisSpoolBytesMax: bytes({
+    default: "4GiB",
+    min: "0",
+    max: "1024GiB",
+    doc: "Disk space for replies that Redis clients have not read yet, per gateway or shard; " +
+      "beyond it, the rest of a pipeline fails with an error",
+  }),
+  redisSpoolDir: path({
+    default: "",
+    doc: "Directory for those replies; an empty value selects the system's temporary directory",
   }),
   redisDefaultUser: text({
     default: "default",

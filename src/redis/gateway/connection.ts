@@ -1,6 +1,6 @@
 // One connection of a Redis client. Invariants: commands of one read are taken together, and the next ones when those are
-// answered; what waits, as commands or as answers, is bounded, and then nothing more is read; a write whose outcome is
-// open is answered and the connection stays, because clients repeat what a lost connection leaves open.
+// answered; commands and replies that wait in memory are bounded; a client that sends without reading is never left waiting; and
+// the connection stays open while it owes replies, if it can, because clients resend the pipeline of a lost connection.
 
 import { OutBuffer } from "../../base/out_buffer.ts";
 import { FrameStream, type StreamOwner } from "../../rpc/frame_stream.ts";
@@ -17,6 +17,7 @@ import { fitsArity } from "../evaluator/values/arguments.ts";
 import { keysNamedBy } from "../evaluator/commands/command_table.ts";
 import { refusal, type Reply, replyBytesOf } from "../evaluator/values/reply.ts";
 import { BLOCKED_READ, replyMemory, type Requester, type Reservation } from "./reply_memory.ts";
+import { SpoolingWire, type SpoolOwner } from "./reply_spool.ts";
 import { raw, writeReply } from "./reply_writer.ts";
 import { type StreamedReply, streamReply } from "./streamed_reply.ts";
 
@@ -28,8 +29,18 @@ const WAITING_PART = 1 / 16;
 const { redis_commands: commandShare } = threadMemory.accounts;
 /** The approximate memory of a parsed command, without its arguments, and of a watched key. */
 const ENTRY_BYTES = 100;
-/** While unsent output delays other clients, a connection that has not drained its own for this long is closed. */
+/** The output of a client that has read nothing for this long is spooled. */
+const SPOOL_AFTER_MS = 200;
+/** While unsent output delays other clients, a connection that has neither drained nor spooled its own for this long is closed. */
 const STALLED_MS = 2000;
+/** If the spool is full and the client has read nothing for this long, the rest of its pipeline is refused. */
+const REFUSE_AFTER_MS = 5000;
+const SPOOL_FULL = refusal(
+  "ERR command not executed: too many unread replies (redis-spool-bytes-max); send shorter pipelines",
+);
+const REFUSALS_PER_WRITE = 1000;
+/** An incomplete command of up to this size may stay incomplete for any time, as in the buffer of a client that has not flushed. */
+const PARTIAL_BYTES = 16 * 1024;
 const EVICTED = "the gateway is short of memory, and this client took too long to send";
 /** Commands that are done together: as many as answers of the size of late would fill so many bytes. */
 const TOGETHER_MIN = 2;
@@ -56,12 +67,13 @@ interface Received extends Said {
 }
 
 /** Reads a client's commands, runs them in groups within the memory budget, and writes the replies. */
-export class RedisConnection implements StreamOwner, CommandHolder, Requester {
+export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, Requester {
   readonly client: Client;
   chargedBytes = 0;
   readonly #listener: RedisListener;
   readonly #parser = new CommandParser();
   readonly #out = new OutBuffer();
+  readonly #wire: SpoolingWire;
   readonly #stream: FrameStream;
   readonly #conversation: Conversation;
   #waiting: Received[] = [];
@@ -79,6 +91,17 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   #first: Said | undefined;
   /** Since when output has been waiting for the client, in monotonic ms. */
   #stalledSince: number | undefined;
+  /** When the socket last took output or had none to take, and when input last arrived, with the byte counts at those times. */
+  readonly #lastSent = { at: 0, bytes: 0 };
+  readonly #lastReceived = { at: 0, bytes: 0 };
+  /** Whether the client has stopped reading its replies. */
+  #isStalled = false;
+  /** Once the spool has overflowed, the number of commands that are owed {@link SPOOL_FULL}. */
+  #refusals: number | undefined;
+  /** The connection ends when the client has no pipeline under way. */
+  #isFinishing = false;
+  /** The connection ends when its output has been sent. */
+  #isEnding = false;
   #hasSent = false;
   /** The bytes of replies that were sent before their group was complete. */
   #streamedBytes = 0;
@@ -104,10 +127,11 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     );
     const { send } = this.client;
     this.client.send = (reply) => {
-      if (!this.#isOpen) return;
+      if (!this.#isOpen || this.#isEnding) return;
       // Messages do not wait for who does not read, and none is left out.
-      const isFull = (this.#pushes?.end ?? 0) > listener.context.settings.sendBufferBytesMax;
-      if (isFull || this.#stream.congested) return this.drop();
+      if (this.#isTooFarBehind) {
+        return this.#close("Closed a connection that does not read its messages");
+      }
       if (this.#pushes !== undefined) return writeReply(this.#pushes, reply, this.client.version);
       send(reply);
       this.#stream.queued();
@@ -116,7 +140,51 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.client.suspend = (...pause) => this.#suspending(this.#reservation!)(...pause);
     this.client.hangUp = () => this.drop();
     this.#parser.isStranger = this.client.account === undefined;
-    this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
+    this.#wire = new SpoolingWire(wire, listener.host.spool, this);
+    const { context } = listener;
+    this.#stream = new FrameStream(this.#wire, this.#parser, this.#out, context, this, true);
+    this.#lastSent.at = this.#lastReceived.at = this.#stream.now;
+  }
+
+  /** Subscribers and monitors get output without asking for it, so theirs is not spooled. */
+  get #maySpool(): boolean {
+    const { account, subscriptions, isMonitor } = this.client;
+    return account !== undefined && !subscriptions.isListening && !isMonitor;
+  }
+
+  /** Whether another push would exceed the limits. Replies alone may fill the send buffer until they are spooled. */
+  get #isTooFarBehind(): boolean {
+    const { sendBufferBytesMax } = this.#listener.context.settings;
+    if ((this.#pushes?.end ?? 0) > sendBufferBytesMax) return true;
+    return this.#maySpool
+      ? this.#stream.pendingBytes >= 2 * sendBufferBytesMax
+      : this.#stream.congested;
+  }
+
+  /** Whether the gateway has stopped reading, so that the client may be blocked in sending. */
+  get #isInputStopped(): boolean {
+    return this.#isHeld || this.#isPaused || this.#stream.isPaused;
+  }
+
+  /** Whether no more replies should be produced. Beyond the send buffer, the spool grows only to unblock a sending client. */
+  get #isBackedUp(): boolean {
+    if (this.#stream.isBackedUp) return true;
+    const { spooledBytes } = this.#wire;
+    if (spooledBytes === 0) return false;
+    if (this.#wire.isFull) return true;
+    return spooledBytes >= this.#listener.context.settings.sendBufferBytesMax &&
+      !(this.#isStalled && this.#isInputStopped);
+  }
+
+  /** Settles when more replies may be produced, or the connection is closed. */
+  #drain(): Promise<void> {
+    return new Promise((drained) => this.#drained = drained);
+  }
+
+  #wake(): void {
+    if (this.#drained === undefined || (this.#isOpen && this.#isBackedUp)) return;
+    this.#drained();
+    this.#drained = undefined;
   }
 
   get receivedBytes(): number {
@@ -153,7 +221,8 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
 
   onBatchEnd(): void {
     this.#charge();
-    if (this.#isRunning || this.#isPaused) return;
+    this.#wake();
+    if (this.#isRunning || this.#isPaused || this.#isEnding) return;
     if (this.#waiting.length > 0) void this.#run();
     else this.#endIfOver();
   }
@@ -188,7 +257,8 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   resume(): void {
     if (!this.#isPaused || !this.#isOpen) return;
     this.#isPaused = false;
-    if (this.#isHeld || this.#fault !== "" || this.client.isLeaving) this.onBatchEnd();
+    const staysHeld = this.#isHeld || this.#fault !== "" || this.#refusals !== undefined;
+    if (staysHeld || this.client.isLeaving) this.onBatchEnd();
     else this.#stream.release();
   }
 
@@ -215,7 +285,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.#streamedBytes += this.#out.end;
     if (!this.#isOpen) return void this.#out.take();
     this.#stream.flush();
-    return this.#stream.isBackedUp ? new Promise((drained) => this.#drained = drained) : undefined;
+    return this.#isBackedUp ? this.#drain() : undefined;
   }
 
   async #sendStreamed(reply: StreamedReply): Promise<void> {
@@ -226,8 +296,8 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     const failure = await streamReply(reply, this.client, this.#out, async () => {
       sent += this.#out.end;
       this.#stream.flush();
-      while (this.#isOpen && this.#stream.pendingBytes > UNSENT_BYTES_MAX) {
-        await new Promise<void>((drained) => this.#drained = drained);
+      while (this.#isOpen && (this.#stream.pendingBytes > UNSENT_BYTES_MAX || this.#isBackedUp)) {
+        await this.#drain();
       }
       return this.#isOpen;
     });
@@ -304,7 +374,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
         this.#stream.flush(endedAt);
         for (const command of some) this.#waitingBytes -= command.bytes;
         this.#charge();
-        if (this.#stream.isBackedUp) await new Promise<void>((drained) => this.#drained = drained);
+        if (this.#isBackedUp) await this.#drain();
         this.#readOn();
         if (this.#waiting.length > 0) startedAt = timers.now();
       }
@@ -328,9 +398,52 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   #endIfOver(): void {
-    const hasMore = this.#waiting.length > 0 || this.#isHeld || this.#isPaused ||
-      this.#stream.isPaused;
-    if (this.client.hasSaidAll && !hasMore) this.end();
+    if (this.#isRunning || this.#waiting.length > 0) return;
+    if (this.#refusals !== undefined) return this.#sendRefusals();
+    if (this.#isInputStopped) return;
+    const isFinished = this.#isFinishing && !this.#parser.partial &&
+      this.client.transaction === undefined;
+    if (this.client.hasSaidAll || isFinished) this.end();
+  }
+
+  /**
+   * Reads the rest of the input without executing it, so that the client can finish sending and read an error for each command.
+   * The connection then ends, because a refused command may have been a MULTI or SELECT on which later ones depend.
+   */
+  #refuseRest(): void {
+    this.#listener.context.log(
+      "warn",
+      "Refused the rest of a pipeline, because its unread replies exceed redis-spool-bytes-max or cannot be written to redis-spool-dir",
+      { peer: this.client.remote, spooledBytes: this.#wire.spooledBytes },
+    );
+    this.#refusals = 0;
+    this.#stream.hold();
+    const count = (): void => {
+      while (this.#parser.next() === "frame") this.#refusals!++;
+      this.#parser.discard("refused");
+      this.#endIfOver();
+    };
+    this.#wire.divert({
+      onData: (chunk) => {
+        this.#parser.push(chunk);
+        count();
+      },
+      onEnd: () => this.#stream.onEnd(),
+      onClose: (reason) => this.#stream.onClose(reason),
+    });
+    count();
+  }
+
+  #sendRefusals(): void {
+    if (!this.#isOpen || this.#isEnding || !this.#wire.isDrained) return;
+    const count = Math.min(this.#refusals!, REFUSALS_PER_WRITE);
+    if (count === 0) {
+      if (!this.#parser.partial || this.#parser.fault !== "" || this.client.hasSaidAll) this.end();
+      return;
+    }
+    this.#refusals! -= count;
+    for (let i = 0; i < count; i++) writeReply(this.#out, SPOOL_FULL, this.client.version);
+    this.#stream.flush();
   }
 
   #next(): readonly Received[] {
@@ -353,6 +466,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     }
     this.#parser.isStranger = client.account === undefined;
     if (client.isLeaving) this.#waiting = [];
+    else if (this.#refusals !== undefined) return;
     else if (this.#isHeld && (this.#waiting.length === 0 || !this.#isFull(1 / 2))) {
       this.#isHeld = false;
       if (!this.#isPaused) this.#stream.release();
@@ -366,9 +480,22 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   onDrained(): void {
-    this.#drained?.();
-    this.#drained = this.#stalledSince = undefined;
+    this.#stalledSince = undefined;
+    this.#wake();
     replyMemory.wake();
+  }
+
+  onProgress(): void {
+    this.#isStalled = false;
+    this.#wake();
+    if (this.#isEnding) this.end();
+    else if (this.#refusals !== undefined) this.#endIfOver();
+  }
+
+  onSpoolError(error: unknown, isLost: boolean): void {
+    const message = "Cannot keep unread replies on disk; check redis-spool-dir";
+    this.#listener.context.log("error", message, { peer: this.client.remote, error });
+    if (isLost) this.drop();
   }
 
   /** What came before is answered first. */
@@ -382,7 +509,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
   }
 
   #endWith(fault: string): void {
-    if (!this.#isOpen) return;
+    if (!this.#isOpen || this.#isEnding) return;
     const { log } = this.#listener.context;
     log("debug", "Connection closed after a protocol error", {
       peer: this.client.remote,
@@ -401,29 +528,83 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     const { host, activeAt, subscriptions, isMonitor } = this.client;
     const { idleSeconds } = host.counts.settings;
     return idleSeconds > 0 && !this.#isRunning && !this.#isPaused && !subscriptions.isListening &&
-      !isMonitor &&
+      !isMonitor && this.#wire.isDrained &&
       now - activeAt > 1000 * idleSeconds;
   }
 
-  /** Closes the connection if it is stalled or idle. @param isOutputShort Unsent output delays other clients. */
+  /** Spools stalled output, and applies the timeouts. @param isOutputShort Unsent output delays other clients. */
   tick(now: number, isOutputShort: boolean): void {
     if (!this.#isOpen) return;
     if (!this.#hasSent) this.#out.trim();
     this.#hasSent = false;
-    if (this.#stream.pendingBytes === 0) this.#stalledSince = undefined;
-    else if (now - (this.#stalledSince ??= now) >= STALLED_MS && isOutputShort) {
-      const { log } = this.#listener.context;
-      log("warn", "Closed a slow reader, because memory for responses is short", {
-        peer: this.client.remote,
-        pendingBytes: this.#stream.pendingBytes,
-      });
-      return this.drop();
-    }
-    const late = this.#stream.lateness(now) ?? (this.#isIdle(now) ? "idle" : undefined);
-    if (late === undefined) return;
+    if (this.#isFinishing && this.client.unblock !== undefined) this.leave();
+    this.#checkInput(now);
+    this.#checkOutput(now, isOutputShort);
+    const lateness = this.#parser.isStranger ? this.#stream.lateness(now) : undefined;
+    const late = lateness ?? (this.#isIdle(now) ? "idle" : undefined);
+    if (late === undefined || !this.#isOpen) return;
     const { log } = this.#listener.context;
     log("debug", "Connection closed", { peer: this.client.remote, reason: late });
     this.drop();
+  }
+
+  /** Discards a large command that has stopped arriving, if its memory may soon be needed. */
+  #checkInput(now: number): void {
+    const last = this.#lastReceived;
+    if (last.bytes !== this.receivedBytes) {
+      Object.assign(last, { at: now, bytes: this.receivedBytes });
+    }
+    const isLate = now - last.at >= this.#listener.context.settings.frameTimeoutMs;
+    if (!isLate || this.#isInputStopped || this.#parser.partialBytes <= PARTIAL_BYTES) return;
+    if (commandShare.usedBytes >= commandShare.limitBytes / 2) this.evict();
+  }
+
+  #checkOutput(now: number, isOutputShort: boolean): void {
+    const [wire, last] = [this.#wire, this.#lastSent];
+    if (wire.isDrained || last.bytes !== wire.sentBytes) {
+      last.at = now;
+      last.bytes = wire.sentBytes;
+    }
+    if (wire.isDrained) return void (this.#stalledSince = undefined);
+    const unreadMs = now - last.at;
+    const pendingMs = now - (this.#stalledSince ??= now);
+    this.#isStalled = unreadMs >= SPOOL_AFTER_MS;
+    const spools = this.#maySpool && wire.canSpool;
+    if (spools && (this.#isStalled || (isOutputShort && pendingMs >= SPOOL_AFTER_MS))) wire.spool();
+    this.#wake();
+    if (!spools && isOutputShort && pendingMs >= STALLED_MS) {
+      return this.#close("Closed a slow reader, because memory for responses is short");
+    }
+    const { keepAliveMs } = this.#listener.context.settings;
+    if (this.#maySpool) {
+      if (!wire.isFull) return;
+      const mayRefuse = this.#refusals === undefined && !this.#isEnding && this.#fault === "";
+      const isDeadlocked = this.#isInputStopped && this.#isBackedUp &&
+        unreadMs >= Math.min(REFUSE_AFTER_MS, keepAliveMs);
+      if (mayRefuse && isDeadlocked) {
+        this.#lastReceived.at = now;
+        return this.#refuseRest();
+      }
+      if (now - this.#lastReceived.at < 2 * keepAliveMs) return;
+    }
+    if (unreadMs < 2 * keepAliveMs) return;
+    this.#close(
+      "Closed a connection that has read nothing for twice rpc-keep-alive, and whose output cannot wait on disk (redis-spool-bytes-max)",
+    );
+  }
+
+  /** Closes a connection that is still owed output. */
+  #close(message: string): void {
+    const pendingBytes = this.#stream.pendingBytes + this.#wire.spooledBytes;
+    this.#listener.context.log("warn", message, { peer: this.client.remote, pendingBytes });
+    this.drop();
+  }
+
+  /** Ends the connection after the pipeline or transaction that is under way, so that the client does not resend a part of it. */
+  finish(): void {
+    this.#isFinishing = true;
+    if (this.client.unblock !== undefined) this.leave();
+    else this.#endIfOver();
   }
 
   /** Nothing more is read; ends when what runs is answered. */
@@ -433,9 +614,17 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     if (!this.#isRunning) this.end();
   }
 
-  /** Sends what is answered, and closes. */
+  /** Closes when the client has been sent all replies. */
   end(): void {
     if (!this.#isOpen) return;
+    this.#isEnding = this.client.isLeaving = true;
+    this.#stream.flush();
+    if (!this.#wire.isDrained) {
+      // Input is discarded meanwhile, because a client that is still sending would never read.
+      const onClose = (reason: string): void => this.#stream.onClose(reason);
+      this.#stream.hold();
+      return this.#wire.divert({ onData() {}, onEnd: () => true, onClose });
+    }
     this.#stream.end();
     this.#over();
   }
@@ -453,6 +642,7 @@ export class RedisConnection implements StreamOwner, CommandHolder, Requester {
     this.client.isLeaving = true;
     this.client.unblock?.("timeout");
     this.#waiting = [];
+    this.#wire.release();
     this.#charge();
     this.onDrained();
     this.#conversation.close();

@@ -1,6 +1,6 @@
-// Cursors of SCAN. Clients read them as numbers of 64 bits, into which no key fits: the front remembers the key behind
-// each number. A number of another front, or from before a restart, still names its partition, which begins again: a scan
-// may give keys twice, and never leaves one out that lived all the time. docs/develop/redis-compatibility.md, "Scans".
+// Cursors of SCAN, HSCAN, SSCAN and ZSCAN. Some clients keep a cursor in a double, so it has 53 bits, into which no key fits.
+// The gateway therefore remembers the key behind each number. A cursor from another gateway, or from before a restart, still
+// names its partition, which is scanned again. docs/internals/redis-gateway.md, "Scan cursors".
 
 import { RecentMap } from "../../base/recent_map.ts";
 import type { PlaceNumbers } from "../evaluator/types/members.ts";
@@ -12,14 +12,25 @@ export interface ScanPlace {
   readonly after: Uint8Array | undefined;
 }
 
-/** 14 bits of partition, 49 of chance. */
-const CHANCE_BITS = 49n;
-const CHANCE_MAX = 2 ** 49;
-const PARTITION_MAX = 2 ** 14;
+/** A remembered place, with the cursor that the same scan had before. */
+interface KnownPlace extends ScanPlace {
+  readonly previous: string | undefined;
+}
+
+/** A plain cursor is its partition times this, plus a random number. Earlier builds use that form for all partitions. */
+const PLAIN_UNIT = 2 ** 49;
+const PLAIN_PARTITIONS = 2 ** 14;
+/** The last partition whose plain cursors fit in 53 bits. Earlier builds resume here when they get an extended cursor. */
+const LAST_PLAIN = 15;
+/** The cursors of later partitions are extended: ten set bits, 16 bits of partition, and 27 random bits. */
+const EXTENDED_UNIT = 2 ** 27;
+const EXTENDED_PARTITIONS = 2 ** 16;
+const EXTENDED_RANGE = EXTENDED_UNIT * EXTENDED_PARTITIONS;
+const EXTENDED_START = 2 ** 53 - EXTENDED_RANGE;
 
 /** See the file comment. */
 export class Cursors implements PlaceNumbers {
-  readonly #places = new RecentMap<string, ScanPlace>(threadMemory.caches.scanCursors);
+  readonly #places = new RecentMap<string, KnownPlace>(threadMemory.caches.scanCursors);
   readonly #chance: () => number;
 
   /** @param chance 0 to below 1. */
@@ -27,14 +38,30 @@ export class Cursors implements PlaceNumbers {
     this.#chance = chance;
   }
 
-  /** The number of a place. */
-  of(place: ScanPlace): string {
-    const low = 1 + Math.floor(this.#chance() * (CHANCE_MAX - 1));
-    const cursor = String((BigInt(place.partition) << CHANCE_BITS) + BigInt(low));
-    if (place.after === undefined) return cursor;
-    // It is a part of an answer, which would stay as long.
-    const after = new Uint8Array(place.after);
-    this.#places.set(cursor, { ...place, after }, after.length);
+  /** Returns the cursor of a place. @param previous The cursor with which the scan reached it. */
+  of({ partition, after }: ScanPlace, previous?: string): string {
+    const [first, range] = partition <= LAST_PLAIN
+      ? [partition * PLAIN_UNIT, PLAIN_UNIT - EXTENDED_RANGE]
+      : [
+        EXTENDED_START + Math.min(partition, EXTENDED_PARTITIONS - 1) * EXTENDED_UNIT,
+        EXTENDED_UNIT,
+      ];
+    if (after === undefined && partition > 0 && partition < EXTENDED_PARTITIONS) {
+      return String(first);
+    }
+    let offset = Math.floor(this.#chance() * (range - 1));
+    while (this.#places.get(String(first + 1 + offset)) !== undefined) {
+      offset = (offset + 1) % (range - 1);
+    }
+    const cursor = String(first + 1 + offset);
+    // Extended cursors have few random bits. A scan keeps only its last two, so that a foreign cursor is unlikely to match one.
+    const last = previous === undefined ? undefined : this.#places.get(previous);
+    if (last?.previous !== undefined && last.partition > LAST_PLAIN) {
+      this.#places.delete(last.previous);
+    }
+    // The key is copied, because it is a view of a whole response.
+    const place = { partition, after: after && new Uint8Array(after), previous };
+    this.#places.set(cursor, place, after?.length ?? 0);
     return cursor;
   }
 
@@ -43,15 +70,23 @@ export class Cursors implements PlaceNumbers {
   }
 
   placeBehind(cursor: string): Uint8Array | undefined {
-    return this.placeOf(cursor)?.after;
+    return this.#places.get(cursor)?.after;
   }
 
-  /** The place of a number; `undefined` if no scan can have it. */
-  placeOf(cursor: string): ScanPlace | undefined {
+  /** Returns the place of a cursor, or `undefined` if no scan can have it. */
+  async placeOf(
+    cursor: string,
+    partitionCount: () => Promise<number>,
+  ): Promise<ScanPlace | undefined> {
     if (!/^\d{1,20}$/.test(cursor)) return undefined;
     const known = this.#places.get(cursor);
     if (known !== undefined) return known;
-    const partition = Number(BigInt(cursor) >> CHANCE_BITS);
-    return partition < PARTITION_MAX ? { partition, after: undefined } : undefined;
+    const plain = Number(BigInt(cursor) / BigInt(PLAIN_UNIT));
+    if (plain >= PLAIN_PARTITIONS) return undefined;
+    const extended = Math.floor((Number(cursor) - EXTENDED_START) / EXTENDED_UNIT);
+    // A plain cursor of an earlier build may lie in the extended range, but then it hardly ever names a partition that exists.
+    const isExtended = plain === LAST_PLAIN && extended > LAST_PLAIN &&
+      extended <= await partitionCount();
+    return { partition: isExtended ? extended : plain, after: undefined };
   }
 }

@@ -9,6 +9,7 @@ import type { AgedReplies, Reply } from "../evaluator/values/reply.ts";
 import type { Arrivals } from "./arrivals.ts";
 import type { Counts } from "./counts.ts";
 import type { Cursors, ScanPlace } from "./cursors.ts";
+import type { SpoolSpace } from "./reply_spool.ts";
 import type { Monitors } from "./monitors.ts";
 import type { UserRules } from "./kept/rules.ts";
 import type { Pause } from "./pause.ts";
@@ -83,6 +84,7 @@ export interface Parts {
   /** Whether all servers know `isPipeline`. The others execute all commands of a request, and wait for all their locks. */
   readonly takesPipelines: boolean;
   readonly policy: RedisPolicy;
+  readonly count: number;
   /** The partition of a key. */
   of(key: Uint8Array): number;
   /** Whether the name leads to other partitions now, or has to be confirmed again. */
@@ -327,6 +329,7 @@ export interface Host {
   /** A command that needs more rows runs page by page. */
   readonly rowsMax: number;
   readonly cursors: Cursors;
+  readonly spool: SpoolSpace;
   readonly arrivals: Arrivals;
   readonly counts: Counts;
   readonly monitors: Monitors;

@@ -89,13 +89,14 @@ export class RedisPort implements RedisListener {
     if (this.#connections.size === 0) this.#whenIdle?.();
   }
 
-  /** Ends all connections, within `graceMs` those that have something to answer. */
+  /** Ends all connections. Pipelines have half of `graceMs` to complete, and the commands that then run have `graceMs`. */
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true;
+    const idle = new Promise<void>((resolve) => this.#whenIdle = resolve);
+    for (const connection of [...this.#connections]) connection.finish();
+    if (this.#connections.size > 0) await withTimeout(idle, graceMs / 2);
     for (const connection of [...this.#connections]) connection.leave();
-    if (this.#connections.size > 0) {
-      await withTimeout(new Promise<void>((idle) => this.#whenIdle = idle), graceMs);
-    }
+    if (this.#connections.size > 0) await withTimeout(idle, graceMs);
     for (const connection of [...this.#connections]) connection.drop();
     this.#stopTicks?.();
     await this.#listening?.close();

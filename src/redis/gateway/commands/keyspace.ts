@@ -53,7 +53,7 @@ const PAGE = 1000;
 async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
   const { keyspace, host: { cursors } } = client;
   const text = fromUtf8(cursor!);
-  const first = text === "0" ? { partition: 0, after: undefined } : cursors.placeOf(text);
+  const first = await cursors.placeOf(text, async () => (await keyspace.parts()).count);
   if (first === undefined) return refusal("ERR invalid cursor");
   const wanted = orRefusal(() => scanOptionsOf(args, true));
   if ("kind" in wanted) return wanted;
@@ -61,7 +61,7 @@ async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
   const { keys, next } = await page(keyspace, first, count, type !== "");
   const found = keys.filter((one) => (type === "" || one.type === type) && fits(one.key));
   const items = found.map(({ key }) => bytes(key));
-  return array([textReply(next === undefined ? "0" : cursors.of(next)), array(items)]);
+  return array([textReply(next === undefined ? "0" : cursors.of(next, text)), array(items)]);
 }
 
 type Page = { readonly keys: FoundKey[]; readonly next: ScanPlace | undefined };

@@ -827,7 +827,7 @@ virtualTest("conversation: a place in a key keeps nothing but its name", () => {
   const { cursors } = new MapHost();
   const answer = utf8("a long answer, with >name in it");
   const cursor = cursors.of({ partition: 0, after: answer.subarray(20, 25) });
-  const { after } = cursors.placeOf(cursor)!;
+  const after = cursors.placeBehind(cursor);
   assertEquals([fromUtf8(after!), after!.buffer.byteLength], [">name", 5]);
 });
 

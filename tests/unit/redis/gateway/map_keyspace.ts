@@ -8,6 +8,7 @@ import { Counts } from "../../../../src/redis/gateway/counts.ts";
 import { Monitors } from "../../../../src/redis/gateway/monitors.ts";
 import { Pause } from "../../../../src/redis/gateway/pause.ts";
 import { Refusals } from "../../../../src/redis/gateway/refusals.ts";
+import { SpoolSpace } from "../../../../src/redis/gateway/reply_spool.ts";
 import { Cursors, type ScanPlace } from "../../../../src/redis/gateway/cursors.ts";
 import type {
   Account,
@@ -294,6 +295,7 @@ export class MapHost implements Host {
   multi: "strict" | "ordered" = "strict";
   isTestMode = false;
   readonly isCluster = false;
+  spool: SpoolSpace = new SpoolSpace("", 2 ** 30);
   readonly cursors: Cursors = new Cursors(() => Math.random());
   readonly arrivals: Arrivals = new Arrivals();
   readonly counts: Counts;

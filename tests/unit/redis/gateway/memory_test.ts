@@ -7,6 +7,7 @@ import { TOO_LONG } from "../../../../src/redis/evaluator/evaluation/evaluation_
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { replyMemory } from "../../../../src/redis/gateway/reply_memory.ts";
+import { SpoolSpace } from "../../../../src/redis/gateway/reply_spool.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { threadScheduler } from "../../../../src/runtime/scheduler.ts";
@@ -311,10 +312,23 @@ Deno.test("subscribers that do not read are disconnected, and one that reads get
     assert.ok(most < 8 * SHARE_BYTES, `${most} bytes were unsent`);
   }));
 
-Deno.test("all stalled readers are disconnected at the same time", () => {
+Deno.test("the replies of stalled readers move to disk, which frees their memory", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const bytes = 12_000_000;
+    const [writer, ...stalled] = await connect(3);
+    await writer!.say(`SETRANGE k ${bytes} v`);
+    for (const one of stalled) await one.send("GET k");
+    await waitFor("the spool", () => host.spool.usedBytes > bytes && responses.usedBytes === 0, {
+      timeoutMs: 60_000,
+    });
+    assert.equal(await writer!.say("STRLEN k"), `:${bytes + 1}`);
+  }));
+
+Deno.test("without a spool, all stalled readers are disconnected at the same time", () => {
   const timers = new ManualTimers();
   const bytes = 12_000_000;
-  return withSmallShares(async ({ port, connect }) => {
+  return withSmallShares(async ({ host, port, connect }) => {
+    host.spool = new SpoolSpace("", 0);
     responses.limitBytes = 10 * bytes;
     const [writer, ...stalled] = await connect(4);
     await writer!.say(`SETRANGE k ${bytes} v`);

@@ -1,0 +1,123 @@
+// Clients that send a whole pipeline before they read, and the ways in which a connection ends while it is owed replies.
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../../src/base/async.ts";
+import { utf8 } from "../../../../src/base/bytes.ts";
+import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
+import { SpoolSpace } from "../../../../src/redis/gateway/reply_spool.ts";
+import { rpcContext } from "../../../../src/rpc/options.ts";
+import { waitFor } from "../../../support/wait.ts";
+import { MapHost } from "./map_keyspace.ts";
+import { RawClient } from "./raw_client.ts";
+
+const MIB = 1024 * 1024;
+/** Both the commands and the replies of a pipeline exceed what the kernel buffers. */
+const PAIRS = 6000;
+const PADDING = "p".repeat(8000);
+const PIPELINE = Array.from({ length: PAIRS }, (_, i) => `INCR n\r\nECHO ${i}${PADDING}\r\n`)
+  .join("");
+const REFUSAL = /^-ERR command not executed: .*redis-spool-bytes-max/;
+
+async function start(spool = new SpoolSpace("", 1024 * MIB), settings = {}) {
+  const host = Object.assign(new MapHost(), { spool });
+  const logged = [];
+  const port = new RedisPort(
+    host,
+    rpcContext({
+      identity: { cluster: "", node: "", role: "redis" },
+      settings: { sendBufferBytesMax: 256 * 1024, ...settings },
+      log: (level, message) => void (level !== "debug" && logged.push(message)),
+    }),
+  );
+  const address = await port.listen("127.0.0.1:0");
+  const connection = await Deno.connect({ port: Number(address.split(":")[1]) });
+  const other = await RawClient.connect(address);
+  return {
+    port,
+    spool,
+    logged,
+    connection,
+    other,
+    async send(text) {
+      const bytes = utf8(text);
+      for (let at = 0; at < bytes.length;) at += await connection.write(bytes.subarray(at));
+    },
+    /** Reads to the end of the connection, and returns the replies without the headers of strings. */
+    async replies() {
+      const text = await new Response(connection.readable).text();
+      return text.split("\r\n").slice(0, -1).filter((line) => !line.startsWith("$"));
+    },
+    async [Symbol.asyncDispose]() {
+      other[Symbol.dispose]();
+      connection[Symbol.dispose]();
+      await port.close(1000);
+      await waitFor("the spool to be freed", () => spool.usedBytes === 0);
+    },
+  };
+}
+
+function assertInOrder(replies) {
+  for (const [at, reply] of replies.entries()) {
+    const i = at >> 1;
+    assert.ok(reply === (at % 2 === 0 ? `:${i + 1}` : `${i}${PADDING}`), `reply ${at}`);
+  }
+}
+
+Deno.test("A pipeline that is sent before any reply is read gets every reply, also after a half-close", async () => {
+  await using gateway = await start();
+  await gateway.send(PIPELINE);
+  assert.ok(gateway.spool.usedBytes > 0);
+  assert.equal(await gateway.other.say("PING"), "+PONG");
+  await gateway.connection.closeWrite();
+  const replies = await gateway.replies();
+  assert.equal(replies.length, 2 * PAIRS);
+  assertInOrder(replies);
+  assert.deepEqual(gateway.logged, []);
+});
+
+for (
+  const [name, directory, limit] of [
+    ["is full", "", 2 * MIB],
+    ["is switched off", "", 0],
+    ["cannot be written", "/nonexistent", 1024 * MIB],
+  ]
+) {
+  Deno.test(`If the spool ${name}, each remaining command gets an error and is not executed`, async () => {
+    await using gateway = await start(new SpoolSpace(directory, limit), { keepAliveMs: 1500 });
+    await gateway.send(PIPELINE);
+    const replies = await gateway.replies();
+    assert.equal(replies.length, 2 * PAIRS);
+    const executed = replies.findIndex((reply) => REFUSAL.test(reply));
+    assert.ok(executed > 0);
+    assertInOrder(replies.slice(0, executed));
+    assert.ok(replies.slice(executed).every((reply) => REFUSAL.test(reply)));
+    assert.equal(await gateway.other.say("INCRBY n 0"), `:${Math.ceil(executed / 2)}`);
+    assert.match(gateway.logged.at(-1), /redis-spool-bytes-max/);
+  });
+}
+
+Deno.test("A client that disconnects frees its spooled replies", async () => {
+  await using gateway = await start();
+  await gateway.send(PIPELINE);
+  assert.ok(gateway.spool.usedBytes > 0);
+  gateway.connection.close();
+  await waitFor("the spool to be freed", () => gateway.spool.usedBytes === 0);
+});
+
+Deno.test("A client may pause in the middle of a command, and before it reads", async () => {
+  await using gateway = await start(undefined, { frameTimeoutMs: 50, keepAliveMs: 100 });
+  await gateway.send(`${PIPELINE}*2\r\n$4\r\nINCR`);
+  await sleep(1000);
+  await gateway.send("\r\n$1\r\nn\r\nQUIT\r\n");
+  assert.deepEqual((await gateway.replies()).slice(2 * PAIRS), [`:${PAIRS + 1}`, "+OK"]);
+});
+
+Deno.test("A gateway that stops completes the pipeline that is under way", async () => {
+  await using gateway = await start();
+  await gateway.send("INCR n\r\nINCR");
+  await waitFor("the first write", async () => await gateway.other.say("EXISTS n") === ":1");
+  const closed = gateway.port.close(60_000);
+  await gateway.send(` n\r\n${"INCR n\r\n".repeat(98)}`);
+  assert.deepEqual(await gateway.replies(), Array.from({ length: 100 }, (_, i) => `:${i + 1}`));
+  await closed;
+});
