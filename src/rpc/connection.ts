@@ -325,7 +325,9 @@ export class Connection implements StreamOwner {
     }
     this.farewell = frame.word;
     const reason = `The peer closed the connection: ${fromUtf8(frame.body)}`;
-    this.#context.log("warn", "Connection closed by the peer", {
+    // A server that shuts down says so to all its peers.
+    const level = frame.word === Err.CONNECTION_LOST ? "debug" : "warn";
+    this.#context.log(level, "Connection closed by the peer", {
       peer: this.peer,
       error: errorName(frame.word),
       reason: fromUtf8(frame.body),

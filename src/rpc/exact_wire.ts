@@ -45,17 +45,18 @@ export class ExactWire extends DenoWire {
       conn.close();
     }, timeoutMs);
     try {
-      await conn.handshake();
-      return new ExactWire(conn);
+      await conn.handshake().finally(() => clearTimeout(timer));
+      // After a stall of this process, the timer can fire although the handshake has succeeded.
+      if (!isLate) return new ExactWire(conn);
     } catch (error) {
-      if (isLate) throw new Error(`No TLS handshake within ${timeoutMs} ms`, { cause: error });
-      conn.close();
-      // A server that has no TLS yet, unless it was its certificate that displeased.
-      if (!isOptional || String(error).includes("certificate")) throw error;
-      return new ExactWire(await Deno.connect({ hostname, port }));
-    } finally {
-      clearTimeout(timer);
+      if (!isLate) {
+        conn.close();
+        // A server that has no TLS yet, unless it was its certificate that displeased.
+        if (!isOptional || String(error).includes("certificate")) throw error;
+        return new ExactWire(await Deno.connect({ hostname, port }));
+      }
     }
+    throw new Error(`No TLS handshake within ${timeoutMs} ms`);
   }
 
   /**

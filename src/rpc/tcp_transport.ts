@@ -361,12 +361,19 @@ export interface ListenSecurity {
   readonly book: TlsBook;
   /** Whether callers are asked for certificates, if there is an authority to judge them. */
   readonly asks: boolean;
-  /** A connection did not become an encrypted one. */
+  /** A TLS handshake has failed. A peer that only disconnects or times out is not reported. */
   refused(remote: string, reason: string): void;
 }
 
 /** The first byte of every TLS connection; no other protocol here begins with it. */
 const TLS_HANDSHAKE = 0x16;
+
+/** The errors of a handshake whose peer has gone, as TCP health checks and clients with a timeout do. */
+const ABANDONED: ReadonlySet<string | undefined> = new Set([
+  "ECONNRESET",
+  "EPIPE",
+  "ERR_TLS_HANDSHAKE_TIMEOUT",
+]);
 
 function createServer(
   host: string,
@@ -432,7 +439,12 @@ function createTlsServer(
     socket.once("close", () => {
       if (!pending.delete(name) && !evicted.has(socket)) return;
       // The error of the handshake may come just before or just after this event.
-      setTimeout(() => refused(remote, reasons.shift() ?? "The TLS handshake was not completed"));
+      setTimeout(() => {
+        const reason = evicted.has(socket)
+          ? "Too many TLS handshakes are pending"
+          : reasons.shift();
+        if (reason !== undefined) refused(remote, reason);
+      });
     });
     if (pending.size <= TLS_PENDING_MAX) return;
     // The one that has waited longest gives way, so that a flood of silent ones keeps no other out.
@@ -441,7 +453,8 @@ function createTlsServer(
     evicted.add(given);
     given.destroy();
   });
-  server.on("tlsClientError", (error: Error, socket: net.Socket) => {
+  server.on("tlsClientError", (error: Error & { code?: string }, socket: net.Socket) => {
+    if (ABANDONED.has(error.code)) return void socket.destroy();
     const { remoteAddress, remotePort = 0 } = socket;
     if (remoteAddress !== undefined) {
       pending.delete(nameOf(socket));

@@ -143,3 +143,41 @@ Deno.test("optional TLS: a server that has none yet is talked to without", async
     }
   });
 });
+
+Deno.test("A handshake that succeeds after its timeout has fired counts as failed", () =>
+  withEnds(async ({ server, ada }) => {
+    const listening = await echo(server, []);
+    const { connectTls } = Deno;
+    // As after a stall of the process, the timer runs between the end of the handshake and its continuation.
+    Deno.connectTls = async (options) => {
+      const conn = await connectTls(options);
+      await conn.handshake();
+      return Object.assign(conn, { handshake: () => new Promise((done) => setTimeout(done, 20)) });
+    };
+    try {
+      await assert.rejects(ExactWire.dial(listening.address, new TlsBook(ada), 1), /within 1 ms/);
+    } finally {
+      Deno.connectTls = connectTls;
+      await listening.close();
+    }
+  }));
+
+Deno.test("A failed handshake is reported, and an abandoned one is not", () =>
+  withEnds(async ({ server }) => {
+    const reasons: string[] = [];
+    const book = new TlsBook({ ...server, isOptional: false });
+    const refused = (_remote: string, reason: string) => reasons.push(reason);
+    const listening = await listen("127.0.0.1:0", () => {}, { book, asks: true, refused });
+    const port = Number(listening.address.split(":")[1]);
+    for (
+      const first of [[], [0x16, 3, 1, 2, 0, 1], [...new TextEncoder().encode("GET / HTTP/1.1")]]
+    ) {
+      using conn = await Deno.connect({ hostname: "127.0.0.1", port });
+      await conn.write(Uint8Array.from(first));
+      await conn.closeWrite();
+      while (await conn.read(new Uint8Array(100)).catch(() => null) !== null);
+    }
+    await waitFor(() => reasons.length > 0);
+    await listening.close();
+    assert.equal(reasons.length, 1, reasons.join());
+  }));
