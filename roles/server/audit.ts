@@ -34,6 +34,9 @@ const REQUEST_CHARACTERS_MAX = 1000;
 /** Refused callers, refused and failed requests kept, each kind: so many a second. */
 const REFUSED_MAX = 20;
 
+/** A host that keeps being refused for the same reason gets one entry per this interval. */
+const REPEAT_MS = 10_000;
+
 const monotonicMs = () => performance.now();
 
 /** Entries of one kind up to a rate; the next one says how many were left out. */
@@ -49,6 +52,7 @@ function limited(sink: AuditSink, now: () => number): AuditSink {
 /** What the network tells, as entries. */
 export function callAudit(sink: AuditSink, now = monotonicMs): CallAudit {
   const keep = limited(sink, now);
+  const repeats = new LineLimit(REFUSED_MAX, REPEAT_MS, 1);
   return {
     ended(call) {
       if (isQuestion(call)) return;
@@ -58,7 +62,11 @@ export function callAudit(sink: AuditSink, now = monotonicMs): CallAudit {
       if (isChange || call.error === Err.OK) sink(entry);
       else keep(entry);
     },
-    refused(from, detail) {
+    refused(from, reason) {
+      const host = from.slice(0, from.lastIndexOf(":"));
+      const held = repeats.admit(`${host} ${reason}`, now());
+      if (held < 0) return;
+      const detail = held === 0 ? reason : `${reason} (and ${held} more like it)`;
       const outcome = errorName(Err.UNAUTHENTICATED);
       keep({ who: "", from, action: "connect", request: "", outcome, detail });
     },

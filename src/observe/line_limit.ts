@@ -1,18 +1,24 @@
-// Bounds how often one and the same line is logged: a fault that repeats a thousand times a second must
-// neither fill the disk nor hide the other lines. Pure: time is passed in. Lines are counted by category,
-// level and message; the first `burst` of a window pass, the rest are counted, and the count goes out
-// with the next line that passes.
+// Limits how often the same line is logged, so that a repeating fault neither fills the disk nor hides other lines. Each
+// line has a budget that is refilled once per window. Suppressed lines are counted, and the next line that passes carries the count.
 
-/** Limits repeated lines. */
+/** Messages are constant texts, so a program has far fewer. */
+const LINES_MAX = 10_000;
+
+/** Limits repeated lines. The caller passes the time. */
 export class LineLimit {
   readonly #burst: number;
   readonly #windowMs: number;
-  // Invariant: at most LINES_MAX entries; messages are constant texts, so a program has few of them.
-  readonly #lines = new Map<string, { since: number; count: number; held: number }>();
+  readonly #refill: number;
+  readonly #lines = new Map<string, { since: number; left: number; held: number }>();
 
-  constructor(burst: number, windowMs: number) {
+  /**
+   * @param burst The lines that pass after a quiet period.
+   * @param refill The lines that pass in each further window.
+   */
+  constructor(burst: number, windowMs: number, refill: number = burst) {
     this.#burst = burst;
     this.#windowMs = windowMs;
+    this.#refill = refill;
   }
 
   /**
@@ -25,22 +31,21 @@ export class LineLimit {
     let state = this.#lines.get(line);
     if (state === undefined) {
       if (this.#lines.size >= LINES_MAX) this.#lines.clear();
-      state = { since: now, count: 0, held: 0 };
+      state = { since: now, left: this.#burst, held: 0 };
       this.#lines.set(line, state);
     }
-    if (now - state.since >= this.#windowMs) {
+    const windows = Math.floor((now - state.since) / this.#windowMs);
+    if (windows > 0) {
       state.since = now;
-      state.count = 0;
+      state.left = Math.min(this.#burst, state.left + windows * this.#refill);
     }
-    state.count++;
-    if (state.count > this.#burst) {
+    if (state.left === 0) {
       state.held++;
       return -1;
     }
+    state.left--;
     const held = state.held;
     state.held = 0;
     return held;
   }
 }
-
-const LINES_MAX = 10_000;

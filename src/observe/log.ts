@@ -49,15 +49,19 @@ export const SECURITY = "security";
 /** Lines of one kind that pass in each window before they are only counted. */
 const BURST = 20;
 const WINDOW_MS = 10_000;
+/** A warning or error that keeps repeating passes only this often per window. */
+const PROBLEM_REFILL = 1;
 
 /** Configures the log of this process; call it once. */
 export function openLog(options: LogOptions): Log {
   const render = options.format === "json" ? jsonLine : textLine;
-  const limit = new LineLimit(BURST, WINDOW_MS);
+  const routine = new LineLimit(BURST, WINDOW_MS);
+  const problems = new LineLimit(BURST, WINDOW_MS, PROBLEM_REFILL);
   const sink = (record: LogRecord) => {
     const category = record.category.slice(1).join(".");
     // The raw form: braces are placeholders to the library, ours are meant literally.
     const message = String(record.rawMessage);
+    const limit = record.level === "warning" || record.level === "error" ? problems : routine;
     const held = category === AUDIT
       ? 0
       : limit.admit(`${category} ${record.level} ${message}`, options.monotonicMs());

@@ -690,7 +690,8 @@ export class NodeDriver {
             "or a leader refuses this server",
         );
       case "syncFailed":
-        return logger.warn("Config sync failed", {
+        // The leader defers a sync while it stores a change for this server, and the sync is retried.
+        return logger[details["error"] === Err.BUSY ? "debug" : "warn"]("Config sync failed", {
           error: errorName(Number(details["error"])),
         });
     }

@@ -58,7 +58,10 @@ export class ClockVote {
   #isBacked = false;
   /** The last backed time that a minority's guess replaced, minus the monotonic clock. */
   #replacedBase: number | undefined;
+  /** The time is withheld because a report contradicts the others. That may also be a single delayed heartbeat. */
   #isDisputed = false;
+  /** The contradicting clocks have repeated their reports. */
+  #isDisputeConfirmed = false;
 
   constructor(
     settings: ClockSettings,
@@ -76,7 +79,7 @@ export class ClockVote {
 
   /** Whether the cluster has no time, because the clocks disagree and neither a majority nor an earlier agreement decides. */
   get isDisputed(): boolean {
-    return this.#isDisputed;
+    return this.#isDisputeConfirmed;
   }
 
   /** Long enough to hear every running server. */
@@ -208,11 +211,17 @@ export class ClockVote {
 
   /** A write that finds a row expired replaces it for good, so a guess is withdrawn as soon as one clock contradicts it. */
   #noteDispute(machine: Now, hasListened: boolean): void {
-    const wasDisputed = this.#isDisputed;
     this.#isDisputed = (hasListened || this.#state === "tentative") && this.#isContested(machine);
-    if (!this.#isDisputed) return;
+    if (!this.#isDisputed) return void (this.#isDisputeConfirmed = false);
     this.#state = "open";
-    if (!wasDisputed) this.#onEvent("clocksDisputed", Object.fromEntries(this.#offsets(machine)));
+    if (this.#isDisputeConfirmed) return;
+    const clocks = [
+      machine.wall - machine.mono,
+      ...this.#votes.values().map(({ system }) => system),
+    ];
+    if (agree(Math.min(...clocks), Math.max(...clocks))) return;
+    this.#isDisputeConfirmed = true;
+    this.#onEvent("clocksDisputed", Object.fromEntries(this.#offsets(machine)));
   }
 
   #reopen(mono: number): void {

@@ -99,3 +99,12 @@ Deno.test("openLog() lets no text of a stranger act on a terminal", () => {
     "peer=plain-1:2",
   ]);
 });
+
+Deno.test("A warning that keeps repeating is logged six times a minute, and none is left uncounted", () => {
+  const { log, lines, pass } = withLog("json", "info");
+  for (let second = 0; second <= 3600; second++, pass(1000)) log.logger("x").warn("Again");
+  log.close();
+  assert.equal(lines.length, 20 + 360);
+  const counts = lines.map((line) => 1 + (JSON.parse(line).heldBack ?? 0));
+  assert.equal(counts.reduce((sum, count) => sum + count), 3601);
+});

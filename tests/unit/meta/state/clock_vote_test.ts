@@ -471,3 +471,16 @@ Deno.test("A leader returns to the agreed time when another clock contradicts a 
     world.assertSafe();
   }
 });
+
+Deno.test("A delayed first heartbeat of a new cluster is not reported as a dispute", () => {
+  const world = new World([0, 0]);
+  world.down.add(1);
+  world.pass(10_000);
+  const report = world.servers[1].report(world.machine(1));
+  world.pass(900);
+  world.beat(1, report);
+  assert.equal(world.time(1).isKnown, false);
+  world.down.clear();
+  world.pass(5000, () => assert.equal(world.meta.isDisputed, false));
+  assert.deepEqual([world.events[0], serving(world)], [[], [1]]);
+});

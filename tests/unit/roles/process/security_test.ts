@@ -264,3 +264,13 @@ Deno.test("a role gives back the permissions it does not need, and keeps those i
   assert.equal(await stateOf("replica"), "ffi,sys,net,read");
   assert.equal(await stateOf("onebox"), "run,net,read");
 });
+
+Deno.test("A host that keeps being refused for the same reason hides no other refusal", () => {
+  const entries: AuditEntry[] = [];
+  let now = 0;
+  const audit = callAudit((entry) => entries.push(entry), () => now);
+  for (; now <= 600_000; now += 100) audit.refused(`10.0.0.1:${now % 60_000}`, "wrong password");
+  audit.refused("10.0.0.2:1", "wrong password");
+  assert.equal(entries.length, 20 + 60 + 1);
+  assert.match(entries.at(-2)!.detail, /and 99 more like it/);
+});
