@@ -81,6 +81,6 @@ function tell(s: ReplicaState, token: unknown, problem: string, decree: Decree =
   const timestampUs = decree === s.applied
     ? s.appliedUs
     : s.list.get(decree)?.mutation.timestampUs ?? 0;
-  const { ballot, count } = s;
-  s.out.push({ kind: "held", token, problem, decree, timestampUs, ballot, count });
+  const { ballot, count, lastCut } = s;
+  s.out.push({ kind: "held", token, problem, decree, timestampUs, ballot, count, lastCut });
 }

@@ -266,6 +266,8 @@ export type ReplicaEffect =
     readonly ballot: Ballot;
     /** The partition's own count; 0 = that of its table. */
     readonly count: number;
+    /** The highest cut that this replica has taken. It refuses that one and all lower ones. */
+    readonly lastCut: number;
   }
   /** Whether the hold has lasted from its answer until now. */
   | { readonly kind: "released"; readonly token: Token; readonly lasted: boolean }

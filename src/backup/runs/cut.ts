@@ -25,8 +25,8 @@ const HOLD_MS = 300;
 const ANSWER_MS = 500;
 
 /**
- * Replicas take cuts in the order of their numbers, which are times. After one that is void the next number is that much
- * larger: the leader before may have had a clock that is ahead.
+ * Replicas take cuts in the order of their numbers, and an earlier leader may have used higher ones. A replica that refuses a
+ * cut reports its last number. An older server does not, so the number after its refusal is this much larger.
  */
 const LEAP_MS = 6 * 3_600_000;
 
@@ -73,7 +73,6 @@ export function takeCut(
   // One message for each shard.
   const byShard = Map.groupBy(led, (id) => s.view.address(leader(id), id));
   reign.cutting = true;
-  // Primaries refuse a cut below their last one, so a number from a wrong future would block the next leader.
   const cut = s.lastCut = Math.max(s.lastCut + 1, Math.floor(deletionTime(s.now) || s.now.wall));
   holdAll(s, cut, byShard, ({ held, problem }) => {
     // Between the last answer and the first release.
@@ -84,7 +83,6 @@ export function takeCut(
       const isSplit = isProven && isOneMoment && pointTables(found).some(lacksPartition);
       if (isSplit) return ended("a partition was split meanwhile");
       if (isProven && problem === "") return ended(found);
-      s.lastCut += LEAP_MS;
       if (!isOneMoment && held.size > 0) return ended(found);
       ended(problem || "a write pause expired too early");
     });
@@ -117,7 +115,10 @@ function holdAll(
     ask(s, to, HoldWrites, { cut, partitions, holdMs: HOLD_MS }, ANSWER_MS, (answer) => {
       for (const one of answer.held) {
         if (one.problem === "") held.set(one.partition, one);
-        else problem ||= `${to}: ${one.problem}`;
+        else {
+          problem ||= `${to}: ${one.problem}`;
+          s.lastCut = Math.max(s.lastCut, one.lastCut ?? cut + LEAP_MS);
+        }
       }
       end();
     }, ({ detail }) => {

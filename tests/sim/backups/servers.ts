@@ -176,7 +176,8 @@ export class SimServers {
       const { ballot, writes, times } = partition;
       if (request.cut <= partition.lastCut) {
         const problem = "the cut has been, or another one";
-        return [{ partition: id, decree: 0, timestampUs: 0, ballot, problem, count: 0 }];
+        const lastCut = Number.isFinite(partition.lastCut) ? partition.lastCut : 0;
+        return [{ partition: id, decree: 0, timestampUs: 0, ballot, problem, count: 0, lastCut }];
       }
       partition.lastCut = request.cut;
       partition.hold = { cut: request.cut, until: this.#time.now + request.holdMs, ballot };
@@ -184,7 +185,7 @@ export class SimServers {
       const problem = busy ? "it is not committed yet" : this.holdProblem;
       return [{
         ...{ partition: id, decree: writes.length, timestampUs: times.at(-1) ?? 0 },
-        ...{ ballot, problem, count: 0 },
+        ...{ ballot, problem, count: 0, lastCut: request.cut },
       }];
     });
     return { held };

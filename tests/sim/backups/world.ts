@@ -105,6 +105,7 @@ export class BackupWorld {
     this.#writeOn();
     this.time.runUntil(this.time.now + LOUD_DAYS * DAY);
     this.#calm();
+    this.#checkRecovery();
     this.time.runUntil(this.time.now + QUIET_DAYS / 2 * DAY);
     const useless = new Set(uselessOf(this.store));
     this.time.runUntil(this.time.now + QUIET_DAYS / 2 * DAY);
@@ -294,6 +295,21 @@ export class BackupWorld {
     for (const node of this.servers.nodes.values()) node.alive = true;
     this.#leader.end();
     this.#leader = this.#elect();
+  }
+
+  /** Once the faults have ended, a new leader can take a snapshot of all tables. */
+  #checkRecovery(): void {
+    let result: unknown = "no response";
+    let isDone = false;
+    for (let attempt = 0; attempt < 3 && !isDone; attempt++) {
+      this.time.runUntil(this.time.now + 60_000);
+      const request = { name: "recovered", store: "store" };
+      this.#leader.ask("makeRestorePoint", request, (error, answer) => {
+        [isDone, result] = [error === Err.OK, answer];
+      });
+      this.time.runUntil(this.time.now + 60_000);
+    }
+    if (!isDone) throw new Violation(`No restore point succeeds after the faults: ${result}`);
   }
 
   #onStored(name: string, change: "put" | "remove"): void {

@@ -711,3 +711,21 @@ Deno.test("A restored policy adopts a later table, and deletes nothing until it 
   lab.pass(70 * MINUTE);
   assert.equal(lab.list().length, 1);
 });
+
+Deno.test("A new leader takes a snapshot at once, whatever numbers the previous one has used", () => {
+  const lab = new Lab();
+  for (const partition of lab.servers.partitions.values()) {
+    partition.lastCut = Math.floor(lab.time.now) + 365 * 24 * 60 * MINUTE;
+  }
+  assert.equal(lab.ask("makeRestorePoint", { name: "after", store: "store" }).partitions, 3);
+});
+
+Deno.test("Failed snapshots do not advance the numbers of cuts beyond the time", () => {
+  const lab = new Lab();
+  lab.servers.holdProblem = "busy";
+  assert.throws(
+    () => lab.ask("makeRestorePoint", { name: "void", store: "store" }),
+    coded("BUSY"),
+  );
+  for (const { lastCut } of lab.servers.partitions.values()) assert.ok(lastCut <= lab.time.now);
+});

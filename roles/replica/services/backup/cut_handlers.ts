@@ -26,9 +26,9 @@ export function startCuts({ server, drivers, lease, pause }: ShardHost): undefin
       const driver = drivers.get(partition);
       const token: CutToken = (effect) => {
         if (effect.kind !== "held") return;
-        const { problem, decree, timestampUs, ballot } = effect;
+        const { problem, decree, timestampUs, ballot, lastCut } = effect;
         const count = effect.count || driver!.guard.count;
-        held.set(partition, { partition, problem, decree, timestampUs, ballot, count });
+        held.set(partition, { partition, problem, decree, timestampUs, ballot, count, lastCut });
         if (held.size === partitions.length) answer();
       };
       if (driver === undefined) held.set(partition, notHeld(partition));
@@ -54,5 +54,5 @@ export function startCuts({ server, drivers, lease, pause }: ShardHost): undefin
 
 function notHeld(partition: PartitionId): Held {
   const problem = "This server has no replica of the partition";
-  return { partition, problem, decree: 0, timestampUs: 0, ballot: 0, count: 0 };
+  return { partition, problem, decree: 0, timestampUs: 0, ballot: 0, count: 0, lastCut: 0 };
 }
