@@ -9,6 +9,7 @@ import { NO_NODE, type NodeId, type TableId } from "../base/ids.ts";
 import { type FunctionLevel, NAME_LEASE_MS } from "../schema/messages/meta_rpc.ts";
 import { Complaints } from "./state/complaints.ts";
 import { newBalance, onBalance, onMoveReplica, tickBalance } from "./balance/balance.ts";
+import { storeRun } from "./balance/stored_run.ts";
 import { onBlackList, onDrain, onForgetNode } from "./servers/drain.ts";
 import { onExcludeNode, tickExclusions } from "./servers/exclusion.ts";
 import { newExclusions } from "./state/exclusions.ts";
@@ -303,6 +304,7 @@ function tick(s: MetaState): void {
   tickLeaseBound(s, reign);
   tickRecovery(s, reign);
   tickExclusions(s, reign);
+  storeRun(s, reign);
   if (dead.length > 0) onDead(s, reign, dead);
   else if (!reign.work.has("cure") && s.now.mono >= reign.nextPassAt) {
     const then = () => tickBalance(s, reign);

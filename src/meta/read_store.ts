@@ -10,6 +10,7 @@ import { newDoubt, tieBreakerOf } from "./recovery/doubt.ts";
 import { historyChange, NO_HISTORY, withReign } from "./state/history.ts";
 import { type MetaState, type NodeList, type Reign, write } from "./state/meta_state.ts";
 import {
+  BALANCE_PATH,
   BLACK_LIST_PATH,
   CLUSTER_PATH,
   clusterMismatch,
@@ -33,6 +34,7 @@ import {
   TABLES_PATH,
   USERS_PATH,
 } from "./state/stored.ts";
+import { inheritRun } from "./balance/stored_run.ts";
 import { inheritLeaseBound } from "./servers/lease_bound.ts";
 import { storedClusters } from "./regions/clusters.ts";
 import { readTable } from "../schema/table_record.ts";
@@ -90,6 +92,7 @@ export function* loadCluster(
     reign.degraded = listOf(nodeAt(DEGRADED_PATH)) ?? reign.degraded;
     reign.tieBreaker = tieBreakerOf(reign);
     reign.doubt = newDoubt(reign);
+    inheritRun(reign, nodeAt(BALANCE_PATH));
     inheritLeaseBound(reign, nodeAt(LEASES_PATH));
     reign.clusters = storedClusters(nodeAt(CLUSTERS_PATH));
     reign.users = storedUsers(nodeAt(USERS_PATH), nodeAt(ROLES_PATH));

@@ -8,6 +8,8 @@ import {
   FAULTS,
   LOOKALIKES,
 } from "../sim/degraded.ts";
+import { checkBriefFault } from "../sim/recovery.ts";
+import { SEED } from "../support/seed.ts";
 import { runSeed } from "../sim/world.ts";
 
 Deno.test("exclusions break no rule of the replication world under its random faults", async () => {
@@ -50,4 +52,9 @@ for (const servers of [3, 4, 7]) {
       for (const seed of ["1", "2"]) await checkLookalike(condition, servers, seed);
     });
   }
+}
+
+for (const fault of Object.keys(FAULTS)) {
+  Deno.test(`A brief exclusion after ${fault} copies no replica`, () =>
+    checkBriefFault(fault, `${SEED}`));
 }

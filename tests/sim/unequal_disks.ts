@@ -16,7 +16,7 @@ const REPLICA_BYTES = 50 * MIB;
 const PARTITIONS = 8;
 
 /** Lets time pass and sends requests, and fails as soon as a disk overflows. */
-class Operator {
+export class Operator {
   constructor(
     readonly env: Env,
     readonly machines: readonly Machine[],

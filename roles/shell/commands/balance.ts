@@ -2,11 +2,12 @@
 // and watch it; ended by Ctrl-C they leave it running. See docs/internals/meta.md, "Balancer", and docs/operate/deploy-systemd.md.
 
 import { counted } from "../../../src/base/format.ts";
-import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
+import { formatPartition, indexOf, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import type { BalanceState } from "../../../src/client/admin.ts";
 import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
+import { membersOf } from "../../../src/meta/state/config_change.ts";
 import { placeOf } from "../../../src/meta/state/domains.ts";
-import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
+import { type BalanceMove, deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { absenceOf, MAY_STOP_COMMAND } from "./may_stop.ts";
@@ -15,7 +16,7 @@ import { formatSeconds, type Json, rowObjects } from "../render.ts";
 import { NO_WAIT, NODE } from "./common.ts";
 import { copyWatcher } from "./replica_copies.ts";
 
-/** Looks in a row that must show no progress possible before a drain is called finished. */
+/** Looks in a row that must show no progress possible before a command stops waiting. */
 const STILL_LOOKS = 20;
 
 /** Rows of a plan that people are shown. */
@@ -80,12 +81,15 @@ const balance: Command = {
     await admin.balance("start");
     if (args.has("no_wait")) return context.answer({ started: true }, "OK, started");
     const startedAt = performance.now();
-    const { started, isDone, spaceLimits } = await watchBalance(context);
+    const { started, isDone, spaceLimits, remaining, waitsFor } = await watchBalance(context);
     // A run that was going on has begun some already.
     const moves = started - (plan.running ? plan.started : 0);
     const seconds = Math.round(performance.now() - startedAt) / 1000;
     context.isNegative = !isDone;
-    const text = !isDone
+    const text = !isDone && !context.signal.aborted
+      ? `The balancer was stopped after ${counted(moves, "move")}, with ${remaining} left` +
+        `${waitsFor === "" ? "" : ` (${waitsFor})`}; run balance again to continue`
+      : !isDone
       ? `Interrupted after ${counted(moves, "move")}; the balancer is still running, balance ` +
         "--stop stops it"
       : moves === 0
@@ -104,7 +108,8 @@ async function moveOne(context: Context, args: Args): Promise<void> {
     throw new UsageProblem("A single move requires --gpid (such as 1.3), --type, --from and --to");
   }
   const kind = MOVE_KINDS[type as keyof typeof MOVE_KINDS];
-  await context.admin.moveReplica({ partition, kind, from: from!, to: to! });
+  const move = { partition, kind, from: from!, to: to! };
+  await context.admin.moveReplica(move);
   const value = { partition: gpid!, move: kind, from: from!, to: to! };
   if (args.has("no_wait")) return context.answer(value, `OK, ${gpid} is moving`);
   const showCopies = copyWatcher(context);
@@ -113,10 +118,36 @@ async function moveOne(context: Context, args: Args): Promise<void> {
     showCopies(copies?.filter((copy) => copy.partition === partition));
     return moving === 0;
   };
-  const isDone = await context.poll(isIdle, (idle) => idle);
-  context.isNegative = !isDone;
-  const text = isDone ? `OK, ${gpid} has moved` : `Interrupted; ${gpid} is still moving`;
-  context.answer({ ...value, done: isDone }, `${text}; app -d shows where it is`);
+  // A new meta leader learns of a running move only from the servers' next reports.
+  let idleLooks = 0;
+  const look = async (): Promise<"moved" | "moving" | "abandoned"> => {
+    idleLooks = await isIdle() ? idleLooks + 1 : 0;
+    if (idleLooks === 0) return "moving";
+    if (await hasMoved(context.admin, move)) return "moved";
+    return idleLooks < STILL_LOOKS ? "moving" : "abandoned";
+  };
+  const state = await context.poll(look, (state) => state !== "moving");
+  context.isNegative = state !== "moved";
+  const text = {
+    moved: `OK, ${gpid} has moved`,
+    moving: `Interrupted; ${gpid} is still moving`,
+    abandoned: `${gpid} has not moved, because a failure or an operator cancelled the move`,
+  }[state];
+  context.answer({ ...value, done: state === "moved" }, `${text}; app -d shows where it is`);
+}
+
+/** Whether the configuration of a partition shows the result of a move. */
+async function hasMoved(
+  admin: Admin,
+  { partition, kind, from, to }: BalanceMove,
+): Promise<boolean> {
+  const { tables } = await admin.listTables();
+  const table = tables.find(({ tableId }) => tableId === tableOf(partition));
+  const config = table && (await admin.tableConfig(table.name)).partitions[indexOf(partition)];
+  if (config === undefined) return false;
+  const members = membersOf(config);
+  return (kind === "copySecondary" ? members.includes(to) : config.primary === to) &&
+    (kind === "movePrimary" || !members.includes(from));
 }
 
 /** A row per alive server: what it has, and will have. */
@@ -205,18 +236,31 @@ function hasCopies({ copies, pendingBytes = 0 }: BalanceState): boolean {
   return copies !== undefined || pendingBytes > 0;
 }
 
-/** Until shares are equal, or Ctrl-C. @returns Moves the run has begun, and whether it has ended */
+/**
+ * Waits until the cluster is balanced, the run has been stopped, or Ctrl-C is pressed.
+ *
+ * @returns The last state, with the moves that were started under all meta leaders.
+ */
 async function watchBalance(context: Context): Promise<BalanceState & { isDone: boolean }> {
   const startedAt = performance.now();
   let shown = "";
   const showCopies = copyWatcher(context);
-  // At level lively it never stops running: equal shares end the wait.
-  const isDone = ({ running, moving, waitsFor, remaining }: BalanceState) =>
-    !running || (moving === 0 && waitsFor === "" && remaining === 0);
-  const last = await context.poll(() => context.admin.balance("status"), (state) => {
-    if (isDone(state)) return true;
+  // At level lively the balancer never stops running, and a run that has stopped proves nothing.
+  const isDone = ({ moving, waitsFor, remaining }: BalanceState): boolean =>
+    moving === 0 && waitsFor === "" && remaining === 0;
+  let [earlier, current, stoppedLooks] = [0, 0, 0];
+  const look = async (): Promise<BalanceState> => {
+    const state = await context.admin.balance("status");
+    // Each meta leader counts from zero.
+    if (state.started < current) earlier += current;
+    current = state.started;
+    return { ...state, started: earlier + current };
+  };
+  const last = await context.poll(look, (state) => {
+    stoppedLooks = state.running || state.moving > 0 ? 0 : stoppedLooks + 1;
+    if (isDone(state) || stoppedLooks >= STILL_LOOKS) return true;
     const { moving, started, waitsFor, remaining, isMore } = state;
-    const done = started - moving;
+    const done = Math.max(0, started - moving);
     const rate = done / ((performance.now() - startedAt) / 1000);
     const left = moving + remaining;
     const time = rate > 0 && !isMore && !hasCopies(state)

@@ -6,6 +6,7 @@ import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, tableOf } from "../../base/ids.ts";
 import type { PartitionConfig } from "../../schema/types.ts";
 import { Plan } from "./balancer.ts";
+import { storeRun } from "./stored_run.ts";
 import { currentPlan, forgetPicture, sightOf, takeBack } from "./picture.ts";
 import { type Action, addsLearner, type PartitionState } from "../state/cluster_state.ts";
 import { membersOf } from "../state/config_change.ts";
@@ -85,6 +86,8 @@ function* round(s: MetaState, reign: Reign, drainOnly: boolean): Work<void> {
   if (reign.cluster.changes !== changes || obstacle(reign) !== undefined) return;
   if (moves.length === 0) {
     if (balance.running) note(s, "balance", { done: true, started: balance.started });
+    // The last forecast may still count the last moves.
+    if (balance.running) balance.forecast = undefined;
     balance.running = false;
     return;
   }
@@ -190,8 +193,8 @@ export function onBalance(
   const moving = hindrance === undefined ? 0 : movesNow(reign);
   const waitsFor = allows(level, "steady") ? hindrance ?? "" : levelText(s, reign);
   reign.waiting.add(token);
-  withForecast(s, reign, ({ next, rest, isMore, spaceLimits }) =>
-    reply<"balance">(s, token, {
+  withForecast(s, reign, ({ next, rest, isMore, spaceLimits }) => {
+    const state = {
       running: wantsAll(s, reign),
       waitsFor,
       moving,
@@ -202,7 +205,11 @@ export function onBalance(
       spaceLimits: [...spaceLimits],
       copies: copiesOf(reign.cluster),
       pendingBytes: pendingBytes(s, reign, rest),
-    }));
+    };
+    const respond = (): void => reply<"balance">(s, token, state);
+    if (action === "start" || action === "stop") storeRun(s, reign, respond);
+    else respond();
+  });
   if (action === "start" && hindrance === undefined && isTime(s, reign)) beginRound(s, reign);
 }
 
@@ -324,6 +331,7 @@ function stopBalance(s: MetaState, reign: Reign): void {
 export function newBalance(): Reign["balance"] {
   return {
     running: false,
+    stored: { running: false, version: -1, busy: false, waiting: [] },
     started: 0,
     nextAt: -Infinity,
     forecast: undefined,

@@ -249,17 +249,25 @@ export class Plan implements KeptPlan {
     for (const table of this.shares.tables.keys()) {
       if (this.#evenTables.has(table)) continue;
       yield this.shares.targets.length;
-      for (const shift of this.#pairs((node) => this.shares.of(node, table).primaries)) {
-        const moves = yield* this.#shifts.primary(shift, table);
-        if (moves.length > 0) return moves;
+      for (const mayCopy of [false, true]) {
+        for (const shift of this.#pairs((node) => this.shares.of(node, table).primaries)) {
+          const moves = yield* this.#shifts.primary(shift, mayCopy, table);
+          if (moves.length > 0) return moves;
+        }
       }
       this.#evenTables.add(table);
     }
     return [];
   }
 
-  /** All primaries within 1, by exchanging the places of the rests that tables leave. */
+  /** All primaries within 1. A replica is copied for that only if no table allows it without a copy. */
   *#allPrimaries(): Work<Move[]> {
+    const moves = yield* this.#shiftRests(false);
+    return moves.length > 0 ? moves : yield* this.#shiftRests(true);
+  }
+
+  /** Evens out the total of primaries, by exchanging the places of the rests that tables leave. */
+  *#shiftRests(mayCopy: boolean): Work<Move[]> {
     const shares = this.shares;
     yield shares.targets.length;
     for (const shift of this.#pairs((node) => shares.of(node).primaries)) {
@@ -268,13 +276,13 @@ export class Plan implements KeptPlan {
         if (shares.of(shift.from, table).primaries <= shares.of(shift.to, table).primaries) {
           continue;
         }
-        const moves = yield* this.#shifts.primary(shift, table);
+        const moves = yield* this.#shifts.primary(shift, mayCopy, table);
         if (moves.length > 0) return moves;
       }
     }
     // Failure domains may keep two servers apart: a rest of one table goes to a third, one of another table goes on.
     for (const shift of this.#pairs((node) => shares.of(node).primaries)) {
-      const moves = yield* this.#shifts.primary(shift);
+      const moves = yield* this.#shifts.primary(shift, mayCopy);
       if (moves.length > 0) return moves;
     }
     return [];

@@ -51,15 +51,17 @@ export class Shifts {
 
   /**
    * One leadership less at `from`, one more at `to`: along a chain of servers that hold each
-   * other's partitions, which copies nothing; otherwise with a copy as its last step.
+   * other's partitions, which copies nothing; otherwise, if `mayCopy`, with a copy as its last step.
    *
    * @param table Whose leaderships. Without one, of all tables; no step then makes shares of a table less equal.
    */
-  *primary(shift: Shift, table?: TableId): Work<Move[]> {
+  *primary(shift: Shift, mayCopy: boolean, table?: TableId): Work<Move[]> {
+    const { replicas, primaries } = this.#shares.of(shift.to, table);
+    if (!mayCopy && replicas === primaries) return [];
     const led = yield* this.#ledIn(table);
     const via = yield* this.#reach(led, shift, table === undefined);
     const chain = chainTo(via, shift.to);
-    if (chain.length > 0) return chain;
+    if (chain.length > 0 || !mayCopy) return chain;
     for (const at of via.keys()) {
       const last = { from: at, to: shift.to };
       const own = (led.get(at) ?? []).filter((p) => table !== undefined || this.#isRest(p, last));

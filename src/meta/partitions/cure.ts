@@ -36,6 +36,7 @@ import {
   levelNow,
   type MetaState,
   note,
+  readmissionAt,
   type Reign,
 } from "../state/meta_state.ts";
 import { PartitionList } from "../state/partition_list.ts";
@@ -319,6 +320,7 @@ export function contextOf(s: MetaState, reign: Reign): CureContext {
     forgotten,
     blackList,
     isExcluded: excluded,
+    readmissionAt: (node: NodeId): number => readmissionAt(s, reign, node),
     bytesOf: (table: TableState, p: PartitionState) => replicaBytes(s.reservations, table, p),
     health: reign.exclusions.detector,
   };

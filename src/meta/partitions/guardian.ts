@@ -84,6 +84,8 @@ export interface CureContext {
   readonly blackList: ReadonlySet<NodeId>;
   /** Whether a server is degraded or an operator excluded it: it keeps only what a partition cannot do without. */
   readonly isExcluded: (node: NodeId) => boolean;
+  /** When an excluded server is readmitted if it stays healthy, in monotonic ms; Infinity if it has not recovered. */
+  readonly readmissionAt: (node: NodeId) => number;
   /** The size of a new replica of a partition. */
   readonly bytesOf: (table: TableState, p: PartitionState) => number;
   readonly health: Pick<
@@ -525,6 +527,14 @@ function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure 
     if (!state.collected) return wait(`${node} has not reported its replicas`);
   }
   const report = p.reports.get(last);
+  const isOnFailedDisk = report?.status === "error" && report.disk === "" &&
+    c.detector.get(last)!.stats?.disks.some(({ state }) => state === "bad") === true;
+  if (isOnFailedDisk) {
+    return wait(
+      `${last} has the last writes on a failed disk; the partition resumes when that disk works ` +
+        "again, and ddd_diagnose shows the alternatives",
+    );
+  }
   // Its disk may only not be mounted.
   if (report === undefined || report.status === "error") {
     const what = report === undefined ? "without its replica" : "with a corrupt replica";
@@ -588,7 +598,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     const isOther = (state: NodeState) => state.node !== node && isFresh(state);
     const isBest = unstable(c, node) === 0 || ![...c.detector.nodes].some(isOther);
     if (canTake(c, node) && isBest) return propose(node);
-    const until = newest.at + assignDelayMs(c, config, node, bytes);
+    const until = newest.at + assignDelayMs(c, config, newest, bytes);
     return { kind: "wait", reason: `${node} is expected back`, until };
   }
   for (const { node } of [...dropped].reverse()) {
@@ -680,18 +690,20 @@ function isUrgent(
   if (c.detector.isAwaited(newest.node)) return false;
   if (c.isExcluded(newest.node) && lacksMembers(c, config)) return true;
   if (members < required && required < config.maxReplicaCount) return true;
-  return c.now - newest.at > assignDelayMs(c, config, newest.node, bytes);
+  return c.now - newest.at > assignDelayMs(c, config, newest, bytes);
 }
 
 /** How long a partition waits for a lost member before it copies the replica to another server. */
 function assignDelayMs(
   c: CureContext,
   config: PartitionConfig,
-  node: NodeId,
+  { node, at }: Dropped,
   bytes: number,
 ): number {
   const { replicaAssignDelayMs } = c.settings;
   if (replicaAssignDelayMs !== "auto") return replicaAssignDelayMs;
+  // The fault has ended, and the replica is intact. Only the recovery period keeps the server out.
+  if (c.isExcluded(node) && c.readmissionAt(node) <= at + REBOOT_DELAY_MS) return REBOOT_DELAY_MS;
   const state = c.detector.get(node);
   const isAway = state?.alive !== true || !state.collected || isLeaving(c, node);
   const mayWait = isAway && !c.forgotten.has(node) && !isEndangered(c, config);

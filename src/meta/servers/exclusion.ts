@@ -6,7 +6,11 @@ import { Err } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Degradation, ProbeOrder } from "../../schema/messages/health_rpc.ts";
 import { roundMsOf } from "../state/degradation.ts";
-import type { ExclusionRecord } from "../state/exclusions.ts";
+import {
+  BLOCKING_RECOVERY_SHARE,
+  type ExclusionRecord,
+  recoveryMsOf,
+} from "../state/exclusions.ts";
 import type { MetaBody, MetaSettings, Token } from "../state/io.ts";
 import { allows, effectiveLevel } from "../state/levels.ts";
 import {
@@ -28,8 +32,6 @@ const RELAPSES_MAX = 7;
 const RELAPSE_PERIODS = 120;
 /** An operator's readmission overrides the evidence for this many base recovery periods. */
 const TRUST_PERIODS = 20;
-/** The end of a full or stalled disk is unambiguous, so its server waits only for this share of the recovery period. */
-const BLOCKING_RECOVERY_SHARE = 1 / 10;
 
 function isAutomatic({ degradedServers }: MetaSettings): boolean {
   return degradedServers === "exclude" || degradedServers === "replace";
@@ -105,10 +107,6 @@ function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
   record.healthySince = isHealthy ? Math.min(record.healthySince, s.now.mono) : Infinity;
 }
 
-function recoveryMsOf(s: MetaState, { relapses }: ExclusionRecord): number {
-  return s.settings.degradedRecoveryMs * 2 ** relapses;
-}
-
 function decideBlocking(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
   const { blocking, detector } = reign.exclusions;
   const now = s.now.mono;
@@ -123,7 +121,8 @@ function decideBlocking(s: MetaState, reign: Reign, servers: readonly NodeId[]):
     if (detector.blocksWrites(node) && reign.detector.get(node) !== undefined) {
       blocking.set(node, now);
     }
-    const recoveryMs = BLOCKING_RECOVERY_SHARE * recoveryMsOf(s, recordOf(reign, node));
+    const recoveryMs = BLOCKING_RECOVERY_SHARE *
+      recoveryMsOf(s.settings, recordOf(reign, node).relapses);
     if (isAutomatic(s.settings) && now - blocking.get(node)! <= recoveryMs) continue;
     blocking.delete(node);
     onReadmitted(s, reign, node);
@@ -142,7 +141,9 @@ function decide(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
   const isAlive = reign.detector.isAlive(current);
   // A server that is degraded now matters more than one that is recovering or dead.
   const yields = next !== undefined && (healthyMs >= 0 || !isAlive);
-  if (yields || !isAutomatic(s.settings) || healthyMs >= recoveryMsOf(s, record)) {
+  if (
+    yields || !isAutomatic(s.settings) || healthyMs >= recoveryMsOf(s.settings, record.relapses)
+  ) {
     storeDegraded(s, reign, next);
   }
 }
@@ -311,7 +312,9 @@ export function degradationOf(s: MetaState, reign: Reign, node: NodeId): Degrada
     };
   }
   const healthyMs = s.now.mono - record.healthySince;
-  const seconds = Math.ceil(Math.max(0, recoveryMsOf(s, record) - Math.max(0, healthyMs)) / 1000);
+  const seconds = Math.ceil(
+    Math.max(0, recoveryMsOf(s.settings, record.relapses) - Math.max(0, healthyMs)) / 1000,
+  );
   const next = healthyMs >= 0
     ? `healthy again, and returns in ${seconds} s`
     : `returns after ${seconds} s of healthy probes`;

@@ -4,6 +4,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { Degradation } from "../../schema/messages/health_rpc.ts";
 import type { PartitionConfig } from "../../schema/types.ts";
 import { DegradationDetector } from "./degradation.ts";
+import type { MetaSettings } from "./io.ts";
 
 /** The automatic exclusions of one server. All times are monotonic ms. */
 export interface ExclusionRecord {
@@ -16,6 +17,14 @@ export interface ExclusionRecord {
   readmittedAt: number;
   /** An operator readmitted the server, which overrides the evidence until then. */
   trustedUntil: number;
+}
+
+/** The end of a full or stalled disk is unambiguous, so its server waits only for this share of the recovery period. */
+export const BLOCKING_RECOVERY_SHARE = 1 / 10;
+
+/** How long a server must be healthy before it is readmitted. */
+export function recoveryMsOf({ degradedRecoveryMs }: MetaSettings, relapses: number): number {
+  return degradedRecoveryMs * 2 ** relapses;
 }
 
 /** An excluded server that should hand over its primaries. */

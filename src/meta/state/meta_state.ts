@@ -12,7 +12,7 @@ import type { ClusterRecord } from "../../schema/dup_records.ts";
 import type { FunctionLevel } from "../../schema/messages/meta_rpc.ts";
 import type { ClusterState, PartitionState, TableState } from "./cluster_state.ts";
 import type { Complaints } from "./complaints.ts";
-import type { Exclusions } from "./exclusions.ts";
+import { BLOCKING_RECOVERY_SHARE, type Exclusions, recoveryMsOf } from "./exclusions.ts";
 import type { FailureDetector } from "./failure_detector.ts";
 import { countGroup, type Revision } from "./history.ts";
 import type {
@@ -232,6 +232,13 @@ export interface Reign {
   /** The balancer: an operator's run, the moves it began, when the next round may begin, what it would do. */
   readonly balance: {
     running: boolean;
+    /** `running` as the store has it (version -1 = no node), and the responses that wait for the two to agree. */
+    readonly stored: {
+      running: boolean;
+      version: number;
+      busy: boolean;
+      readonly waiting: (() => void)[];
+    };
     started: number;
     nextAt: number;
     forecast: Forecast | undefined;
@@ -306,6 +313,22 @@ export function leads(s: MetaState): boolean {
 /** Whether a server is excluded, by an operator or automatically. */
 export function isExcluded({ excluded, degraded, exclusions }: Reign, node: NodeId): boolean {
   return excluded.nodes.has(node) || degraded.nodes.has(node) || exclusions.blocking.has(node);
+}
+
+/** When an excluded server is readmitted if it stays healthy, in monotonic ms; Infinity if it has not recovered. */
+export function readmissionAt(s: MetaState, reign: Reign, node: NodeId): number {
+  const { records, blocking, detector } = reign.exclusions;
+  const record = records.get(node);
+  const { level } = detector.findingOf(node);
+  const isFaulty = level === "degraded" || level === "suspected" || detector.blocksWrites(node) ||
+    !reign.detector.isAlive(node);
+  if (record === undefined || isFaulty || reign.excluded.nodes.has(node)) return Infinity;
+  const recoveryMs = recoveryMsOf(s.settings, record.relapses);
+  const healthySince = Math.min(record.healthySince, s.now.mono);
+  return Math.max(
+    reign.degraded.nodes.has(node) ? healthySince + recoveryMs : -Infinity,
+    (blocking.get(node) ?? -Infinity) + BLOCKING_RECOVERY_SHARE * recoveryMs,
+  );
 }
 
 /** Answers a request. */

@@ -54,6 +54,9 @@ export const EXCLUDED_PATH = "/excluded";
 /** The server that the leader excluded because it is degraded. */
 export const DEGRADED_PATH = "/degraded";
 
+/** Whether the balancer has a run to finish (balance/stored_run.ts). */
+export const BALANCE_PATH = "/balance";
+
 /** Everybody who has a name. */
 export const USERS_PATH = "/users";
 

@@ -102,7 +102,7 @@ function answerCluster(cluster: FakeCluster, name: string, request: any): unknow
       };
       return {
         ...{ running: false, waitsFor: "", moving: 0, started: 1, next: [move] },
-        ...{ remaining: 1, isMore: false, spaceLimits: [] },
+        ...{ remaining: request.action === "status" ? 0 : 1, isMore: false, spaceLimits: [] },
       };
     }
     case "drain":

@@ -298,3 +298,20 @@ Deno.test("MetaCore refuses to drain the last server", () => {
   assert.equal(answer?.error, Err.INVALID_ARGUMENT);
   assert.equal(META_REQUESTS.drain.code, 335);
 });
+
+Deno.test("A new leader resumes a run, unless it was stopped or had finished", () => {
+  for (const isStopped of [false, true]) {
+    const w = new World(3);
+    const id = w.table("temp", 48);
+    w.addNode("n4:1");
+    w.run(2000);
+    balance(w, "start");
+    if (isStopped) balance(w, "stop");
+    w.restartMeta();
+    assert.equal(balance(w, "status").running, !isStopped);
+    w.run(30_000);
+    assert.equal(shares(w, id, 48).get("n4:1")![0] === 36, !isStopped);
+    w.restartMeta();
+    assert.equal(balance(w, "status").running, false);
+  }
+});

@@ -20,6 +20,7 @@ import {
   type BalanceView,
   membersIn,
 } from "../../../../src/meta/state/shares.ts";
+import { seeded } from "../../../support/seed.ts";
 
 const ROUNDS_MAX = 500;
 
@@ -348,4 +349,32 @@ Deno.test("Balancer empties a drained server that is alone in its zone, and none
     new Set(rounds([others[0]!, host, others[2]!, alone])),
     new Set(["a:1,c:1,e:1"]),
   );
+});
+
+Deno.test("A balanced cluster whose primaries have left one server is rebalanced without a copy", () => {
+  const chance = seeded("readmissions");
+  for (let round = 0; round < 100; round++) {
+    const nodes = Array.from({ length: 4 + chance.below(3) }, (_, i) => nodeOf(`h${i}:1`));
+    const members = () =>
+      nodes.map(({ node }) => [chance.float(), node]).sort().slice(0, 3).map(([, node]) => node);
+    const partitions = [2, 2, 8, 32].flatMap((count, table) =>
+      Array.from({ length: count }, (_, index) => partitionOf(table + 1, index, members()))
+    );
+    const moves = planAll({ nodes, partitions }, 1000);
+    const { node: from } = chance.pick(nodes);
+    const failedOver = partitions.map((p) => {
+      const balanced = moves.filter(({ partition }) => partition === p.partition).reduce(
+        afterMove,
+        p,
+      );
+      if (balanced.primary !== from) return balanced;
+      return afterMove(balanced, {
+        kind: "movePrimary",
+        from,
+        to: chance.pick(balanced.secondaries),
+      });
+    });
+    const back = planAll({ nodes, partitions: failedOver }, 1000);
+    assert.deepEqual(back.filter(({ kind }) => kind !== "movePrimary"), [], `Round ${round}`);
+  }
 });

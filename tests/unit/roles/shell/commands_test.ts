@@ -308,7 +308,8 @@ Deno.test("shell balances and drains", async () => {
   const now = json.servers.map((row: Record<string, unknown>) => row["replicas"]);
   assert.deepEqual([planned[0] - now[0], planned[1] - now[1]], [-1, 1]);
   assert.equal((await shell.run("-e", "balance --stop"))[1], "OK, stopped\n");
-  const one = "balance -g 1.3 -p move_pri -f n1:1 -t n2:1";
+  // The fake cluster moves nothing, so the destination is the server that already leads.
+  const one = "balance -g 1.3 -p move_pri -f n2:1 -t n1:1";
   assert.match((await shell.run("-e", one))[1], /^OK, 1\.3 has moved/);
   assert.match((await shell.run("-e", "balance -g 1.3 -p move_pri"))[2], /requires --gpid/);
   assert.match((await shell.run("-e", `${one}x -p steal`))[2], /move_pri, copy_pri, copy_sec/);

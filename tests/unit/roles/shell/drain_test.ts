@@ -117,3 +117,36 @@ Deno.test("The time left of a drain includes the copies that have not begun", ()
   show([{ bytesDone: 100, bytesAll: 200, bytesPerSecond: 10 }], { pendingBytes: 400 });
   assert.match(lines[0]!, /100 B of 200 B, then 400 B more, 10 B\/s, about 50.* left$/);
 });
+
+virtualTest(
+  "balance and a single move fail if they have ended without doing their work",
+  async () => {
+    const state = {
+      running: false,
+      moving: 0,
+      started: 0,
+      next: [],
+      isMore: false,
+      spaceLimits: [],
+    };
+    for (
+      const [command, remaining, status, text] of [
+        ["balance", 0, 0, /OK, the cluster is balanced/],
+        ["balance", 7, 1, /stopped after 0 moves, with 7 left/],
+        ["balance -g 1.0 -p copy_sec -f n2:1 -t n4:1", 0, 1, /1\.0 has not moved/],
+      ]
+    ) {
+      const fake = new FakeCluster();
+      fake.addTable("t", 1);
+      const answers = {
+        balance: { ...state, remaining, waitsFor: "" },
+        list_nodes: { nodes: [] },
+        move_replica: {},
+      };
+      fake.fault = ({ name }) => answers[name] && { answer: answers[name] };
+      const [code, out, err] = await runOn(fake, "--meta=m1:1", "-e", command);
+      assert.equal(code, status, out + err);
+      assert.match(out, text);
+    }
+  },
+);
