@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
+import { SessionExpiry } from "../../../../src/replication/window/session_expiry.ts";
 import { Version } from "../../../../src/schema/cluster_version.ts";
 import { SESSION_IDLE_MS } from "../../../../src/schema/session_lifetime.ts";
 import { formed, SETTINGS } from "../group.ts";
@@ -113,4 +114,15 @@ Deno.test("No session ends while a member runs an earlier build", () => {
   group.drop = () => false;
   group.pass(5000);
   assert.equal(bytes(), 0);
+});
+
+Deno.test("A session with a write in flight does not end, whether it is closed or idle", () => {
+  const window = {
+    ...{ decree: 9, heldBytes: 400, bytesOf: () => 100 },
+    ...{ isOpenTo: () => true, unusedAfter: () => [3, 4] },
+  };
+  const expiry = new SessionExpiry(window);
+  for (const session of [1, 2]) expiry.close(session, "ada");
+  assert.deepEqual(expiry.due(0, new Map([[1, 1], [3, 1]])), [2, 4]);
+  assert.deepEqual(expiry.due(0, new Map()), [1, 2, 3, 4]);
 });

@@ -105,3 +105,13 @@ for (
     );
   });
 }
+
+Deno.test("A disk move does not switch while its table is being split", async () => {
+  const { replica, start, after } = shard();
+  start("1.3", "b");
+  await after(5);
+  replica.store.table.splitTo = 8;
+  assert.equal((await after(10)).disk, "a");
+  replica.store.table.splitTo = 0;
+  assert.equal((await after(1)).disk, "b");
+});
