@@ -10,6 +10,7 @@ import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import type { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
 import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { pacedPass } from "./shard/replica_pass.ts";
+import { despiteReadErrors } from "./unreadable_rows.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { RequestMetrics } from "../server/request_metrics.ts";
 import type { LeaseGate, ShardCommand } from "./link/control_link.ts";
@@ -128,15 +129,15 @@ export class RunningServices {
     return this.#all.flatMap((one) => [
       ...(one.tick === undefined ? [] : [() => one.tick!()]),
       ...(one.ticks ?? []).map((pass) => pacedPass(this.#replicas, pass)),
-    ]);
+    ]).map((tick) => () => despiteReadErrors(tick));
   }
 
   command(command: ShardCommand): void {
-    for (const service of this.#all) service.command?.(command);
+    for (const service of this.#all) despiteReadErrors(() => service.command?.(command));
   }
 
   collect(metrics: Metrics): void {
-    for (const service of this.#all) service.collect?.(metrics);
+    for (const service of this.#all) despiteReadErrors(() => service.collect?.(metrics));
   }
 
   /** @returns 0 if there is no such port. */

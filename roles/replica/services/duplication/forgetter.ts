@@ -12,6 +12,7 @@ import { ROW_OBJECT_BYTES } from "../../../../src/base/memory_budget.ts";
 import { KEY_OVERHEAD_BYTES, type WalkOptions } from "../maintenance/row_walk.ts";
 import { background } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
+import { despiteReadErrors } from "../../unreadable_rows.ts";
 
 /** What it needs of its shard. */
 export type ForgetOptions =
@@ -64,7 +65,7 @@ export class Forgetter {
     }
     for (const driver of drivers.values()) {
       this.#remember(driver);
-      this.#forget(driver);
+      if (this.#recent.has(driver.partition)) despiteReadErrors(() => this.#forget(driver));
     }
   }
 

@@ -13,6 +13,7 @@ import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import type { ShardHost } from "../../service.ts";
+import { despiteReadErrors } from "../../unreadable_rows.ts";
 
 /** What it needs of its shard. */
 export interface RoleHost extends Pick<ShardHost, "logger" | "drivers"> {
@@ -95,10 +96,12 @@ export class RoleKeeper {
       const kept = this.#keptOf(driver);
       if (kept.info === info || kept.isBusy || driver.engine === undefined) continue;
       const { role } = tableDups(info.envs);
-      // Variables that have none may be older than what the log has.
-      const isDue = role !== undefined && isLater(role, readRole(driver.engine));
-      if (isDue) void this.#propose(kept, role, () => {});
-      else kept.info = info;
+      despiteReadErrors(() => {
+        // Variables that have none may be older than what the log has.
+        const isDue = role !== undefined && isLater(role, readRole(driver.engine!));
+        if (isDue) void this.#propose(kept, role, () => {});
+        else kept.info = info;
+      });
     }
   }
 
