@@ -205,6 +205,8 @@ class ReplicaServer implements RunningReplica {
       logger,
       onLost: (dir) => this.#onDiskLost(dir),
       onRecovered: () => this.#control?.onReport({ kind: "requestConfigSync" }),
+      review: (dir) => this.#reviewDisk(dir),
+      onReturned: (dir) => this.#onDiskAdded(dir),
     });
     this.#syncProbe = new SyncProbe(files, dirs.plan.logDir);
     this.#hungDisks = new HungDisks({
@@ -374,7 +376,7 @@ class ReplicaServer implements RunningReplica {
     const remotes: RunRemote[] = this.#shards.map((shard) => (...words) => shard.remote(...words));
     this.#remote = serverCommands(remotes, control, {
       ...this.#options.commands,
-      "add-disk": this.#diskAdder(control).command,
+      "add-disk": this.#diskAdder().command,
       "leave-group": leaveGroup(client, control, this.address),
       disks: {
         brief: "Print the data directories and their free space, in machine-readable form",
@@ -415,13 +417,23 @@ class ReplicaServer implements RunningReplica {
     });
   }
 
-  #diskAdder(control: NodeDriver): DiskAdder {
+  async #reviewDisk({ path }: DataDir): Promise<void> {
+    if (this.#control === undefined) throw new Error("The server is starting");
+    // A retry must not overlap with a review that is still running.
+    const reviews = this.#shards.map((shard) => shard.reviewDisk(path));
+    await Promise.allSettled(reviews);
+    await Promise.all(reviews);
+  }
+
+  #onDiskAdded(dir: DataDir): void {
+    for (const shard of this.#shards) shard.command({ kind: "diskAdded", dir });
+    this.control.onReport({ kind: "requestConfigSync" });
+  }
+
+  #diskAdder(): DiskAdder {
     const { logger, settings: { replicaServer } } = this.#options;
     const { dataDir: configured, dataDirReserveBytes: reserveBytes } = replicaServer;
-    const onAdded = (dir: DataDir) => {
-      for (const shard of this.#shards) shard.command({ kind: "diskAdded", dir });
-      control.onReport({ kind: "requestConfigSync" });
-    };
+    const onAdded = (dir: DataDir): void => this.#onDiskAdded(dir);
     const remember = (others: string) =>
       this.#options.files.writeFileAtomic(
         `${configured[0]!.path}/${OTHER_DIRS}`,

@@ -90,6 +90,8 @@ export interface Replica {
   /** Shows each batch to a listener, which must not throw, just before the engine applies it. @returns Its removal. */
   onBatch(listener: (ops: WriteBatch, decree: Decree) => void): () => void;
   deliver(event: ServiceEvent): void;
+  /** Closes it and keeps its data. It reopens when its disk works again. */
+  finish(reason: string, fate: "ioError"): void;
   /** Measures {@link bytes} again. */
   measure(): void;
   /** Records that the rows which a split gave to the other half have been removed. */

@@ -63,6 +63,8 @@ export interface Files {
   /** Opens for reading and writing. `create`: make it if absent. `createNew`: fail with `exists` if present. */
   open(path: string, mode: "read" | "write" | "create" | "createNew"): FileHandle;
   exists(path: string): boolean;
+  /** Drops a synced file from the page cache if the system allows it, so that the next read reaches the disk. */
+  evict?(path: string): void;
   /** Whole file. @throws {FilesError} `notFound` */
   readFile(path: string): Uint8Array;
   /**

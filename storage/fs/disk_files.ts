@@ -13,6 +13,7 @@ import {
   RAISE_FILE_LIMIT,
 } from "../../src/base/files.ts";
 import { parentOf } from "./durable_dir.ts";
+import { evictFromPageCache } from "./page_cache.ts";
 
 const LOCK_NAME = "LOCK";
 /** Rows, keys and password verifiers are stored: other users of the machine read none of it. */
@@ -44,6 +45,8 @@ export const diskFiles: Files = {
       throw toFilesError("look up", path, error);
     }
   },
+
+  evict: evictFromPageCache,
 
   readFile: (path) => rereading(path, () => Deno.readFileSync(path)),
 

@@ -1,7 +1,7 @@
 // The data directories of a server process, one per disk: one process at a time, a number for each
 // start, and which of them can be used. Invariants: incarnations strictly grow, also over power
 // loss, because peers and generations rely on it; a directory that the server once had to go on
-// without is never taken up again with the replicas it holds, because logs no longer cover them;
+// without is taken up again only with those replicas that the logs still cover;
 // the shared logs that a start needs stay noted until one has replayed them, however many fail before.
 // docs/internals/storage.md, "Directories".
 
@@ -211,6 +211,30 @@ export class DataDirs {
   }
 
   /**
+   * Uses a bad directory again. Durable when it resolves.
+   *
+   * @param review Makes the replicas in it complete, or moves them aside. The directory is locked meanwhile.
+   * @throws {Error} If it is not one of this server's, or still fails; then it stays bad.
+   */
+  async takeBack({ tag, path }: DataDir, review: () => Promise<void>): Promise<void> {
+    const lock = this.#files.lockDir(path);
+    try {
+      const record = readRecord(this.#files, path);
+      const ids = this.#good.map(({ id }) => id);
+      const isOwn = !ids.includes(record.id) &&
+        Object.values(record.disks).some((id) => ids.includes(id));
+      if (!isOwn) {
+        throw new FilesError("exists", `"${path}" does not hold the disk that this server lost`);
+      }
+      await review();
+      await this.#write([{ tag, path, lock, record, id: record.id }]);
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+  }
+
+  /**
    * Uses more directories from now on: all of them, or none. Durable when it resolves. One in the place of a bad one
    * replaces it.
    *
@@ -257,7 +281,8 @@ export class DataDirs {
         mark: this.mark,
       };
       // One that others name, and that has no record, counts as a disk that is not mounted. Version 0 is not believed.
-      const failed = await writeRecords(this.#files, added, { ...head, version: 0 }) ??
+      const fresh = added.filter(({ record }) => record === undefined);
+      const failed = await writeRecords(this.#files, fresh, { ...head, version: 0 }) ??
         await writeRecords(this.#files, [...this.#good, ...added], head);
       if (failed !== undefined) throw failed.error;
       this.#good.push(...added);

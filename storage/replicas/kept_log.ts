@@ -11,9 +11,11 @@ import { formatPartition, type PartitionId, tableOf } from "../../src/base/ids.t
 import { readTable, tableValue } from "../../src/schema/table_record.ts";
 import { type ReplicaReport, replicaReport, type TableInfo } from "../../src/schema/types.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
-import type { LogRecord } from "../wal/log.ts";
-import { listSegments, readOldSegment, segmentPath } from "../wal/log_segments.ts";
+import type { LogRecord, PrivateLog } from "../wal/log.ts";
+import { SegmentKind } from "../wal/log_format.ts";
+import { listSegments, readLog, readOldSegment, segmentPath } from "../wal/log_segments.ts";
 import { asideLogDir, LogCopy } from "./log_copy.ts";
+import type { ReplicaReplay } from "./replay.ts";
 import { encodeChecked, LayoutError, listAside, readChecked, replicasDir } from "./replica_dir.ts";
 
 /** A replica that was given up. */
@@ -152,6 +154,21 @@ export function listKept(files: Files, dataDirs: readonly string[]): KeptLog[] {
     if (life !== undefined) kept.push({ ...life, path });
   }
   return kept;
+}
+
+/** Continues a replica's private log with the kept records. The replay condemns the replica if any are missing. */
+export async function appendKept(
+  files: Files,
+  kept: KeptLog,
+  log: PrivateLog,
+  replay: ReplicaReplay,
+): Promise<void> {
+  await readLog({ files, dir: asideLogDir(kept), kind: SegmentKind.SHARED, repair: false }, {
+    block(records) {
+      for (const record of records) if (replay.sharedRecord(record)) log.append(record);
+    },
+  });
+  replay.sharedTable(kept.sequence);
 }
 
 /** Others hold what it has, or its replica has it. Durable when it resolves. */

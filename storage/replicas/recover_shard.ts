@@ -8,8 +8,7 @@ import { type Files, FilesError, isNoSpace } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import { probeDir } from "../fs/probe_dir.ts";
 import type { StoragePlan } from "./data_dir.ts";
-import { dropKept, type KeptLog, listKept } from "./kept_log.ts";
-import { asideLogDir } from "./log_copy.ts";
+import { appendKept, dropKept, type KeptLog, listKept } from "./kept_log.ts";
 import { listSharedLogs, unmarkLogDir } from "./log_dir.ts";
 import { SegmentKind, type TableEntry } from "../wal/log_format.ts";
 import type { LogVisitor } from "../wal/log_reader.ts";
@@ -128,14 +127,7 @@ async function readKeptLogs(
   for (const life of kept) {
     const opening = openings.get(life.report.partition);
     if (opening === undefined || !isOf(life, opening)) continue;
-    const { recovery, log } = opening;
-    await readLog({ files, dir: asideLogDir(life), kind: SegmentKind.SHARED, repair: false }, {
-      block(records) {
-        for (const record of records) if (recovery.sharedRecord(record)) log.append(record);
-      },
-    });
-    // Whatever is missing shows here.
-    recovery.sharedTable(life.sequence);
+    await appendKept(files, life, opening.log, opening.recovery);
   }
   return kept;
 }

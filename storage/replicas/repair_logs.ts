@@ -9,6 +9,7 @@ import type { PrivateLog } from "../wal/log.ts";
 import { SegmentKind } from "../wal/log_format.ts";
 import { readLog } from "../wal/log_segments.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
+import { appendKept, type KeptLog } from "./kept_log.ts";
 import { ReplicaReplay } from "./replay.ts";
 import { LayoutError, ReplicaDir, savedLogOf } from "./replica_dir.ts";
 
@@ -23,6 +24,8 @@ export interface FailedLog {
   readonly generation: number;
   /** Its private log was synced up to this sequence. */
   readonly sequence: number;
+  /** The records that were copied out of the shared log when the replica was abandoned. */
+  readonly kept?: KeptLog | undefined;
 }
 
 /**
@@ -84,7 +87,14 @@ async function openLog(files: Files, failed: PlacedLog): Promise<OpenLog> {
     (record) => replay.privateRecord(record),
   );
   replay.privateEnd(opened);
-  return { log: opened.log, replay };
+  const { log } = opened;
+  if (failed.kept !== undefined) {
+    await appendKept(files, failed.kept, log, replay).catch(async (error: unknown) => {
+      await log.close();
+      throw error;
+    });
+  }
+  return { log, replay };
 }
 
 async function appendShared(

@@ -66,6 +66,7 @@ export async function startShardThread(
     open: program.open,
     listen: program.listen,
     openFront: program.openFront,
+    reviewDisk: program.reviewDisk,
     remote: program.remote,
     stopServing: program.stopServing,
     command: (command) => thread.tell("command", command),

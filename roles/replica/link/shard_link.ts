@@ -58,6 +58,8 @@ export interface ShardLink {
   /** Serves Redis clients, once it listens. @returns The port for cluster clients; 0 = it serves none */
   openFront(): Promise<number>;
   command(command: ShardCommand): void;
+  /** Prepares its replicas in a failed data directory for the command `diskAdded`. @throws {Error} If it cannot yet. */
+  reviewDisk(path: string): Promise<void>;
   view(): Promise<ShardView>;
   metrics(): Promise<readonly FamilyDump[]>;
   /** Its part of a maintenance command. @throws {StoreError} INVALID_ARGUMENT */

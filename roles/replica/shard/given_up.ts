@@ -1,7 +1,8 @@
 // Replicas that a shard gave up while it ran: their disk or log failed, or their rows are damaged. One of them may have
 // been the last copy, and its disk may come back. Invariants: what the shared log has of a replica stays, there or in a log
 // of its own, until another server leads its partition, or a new replica here is a member of it; meta hears of the replica
-// as long. docs/internals/storage.md, "Abandoned replicas".
+// as long. The log of a replica on a failed disk stays a while longer, so that the replica can catch up if the disk returns.
+// docs/internals/storage.md, "Abandoned replicas".
 
 import { Semaphore } from "../../../src/base/async.ts";
 import { NO_NODE, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
@@ -13,8 +14,14 @@ import type { ReplicaStores } from "../../../storage/replicas/replica_store.ts";
 /** Others take over within a moment; after so long the shared log is not held up for the replica any more, ms. */
 const WAIT_MS = 10_000;
 
+/** How long the log of a superseded replica waits for its disk, ms. */
+const RETURN_MS = 3_600_000;
+
 interface Entry {
   readonly lost: GivenUp;
+  readonly isOnFailedDisk: boolean;
+  /** Set once other servers have everything that it held. It is not reported from then on. */
+  superseded?: { until?: number };
   /** Where its log is; `undefined` = in the shared log. */
   kept: KeptLog | undefined;
   /** When its log is kept elsewhere, monotonic ms; `undefined` = not set yet. */
@@ -41,7 +48,7 @@ export class GivenUpReplicas {
   }
 
   /** Takes a replica to which nothing is written any more. */
-  add(lost: GivenUp): void {
+  add(lost: GivenUp, isOnFailedDisk = false): void {
     // Nothing was ever logged there.
     if (lost.report.maxPrepared === 0) return;
     const report: ReplicaReport = { ...lost.report, status: "error", bytes: 0, disk: "" };
@@ -49,6 +56,7 @@ export class GivenUpReplicas {
     this.forget(partition);
     this.#entries.set(partition, {
       lost: { ...lost, report },
+      isOnFailedDisk,
       kept: undefined,
       dueAt: undefined,
     });
@@ -56,17 +64,46 @@ export class GivenUpReplicas {
 
   /** Takes one that an earlier process gave up. */
   found(kept: KeptLog): void {
-    this.#entries.set(kept.report.partition, { lost: kept, kept, dueAt: undefined });
+    this.#entries.set(kept.report.partition, {
+      lost: kept,
+      isOnFailedDisk: true,
+      kept,
+      dueAt: undefined,
+    });
   }
 
-  /** Reports of all of them. */
+  /** Reports of those that may be a last copy. */
   get reports(): ReplicaReport[] {
-    return [...this.#entries.values()].map(({ lost }) => lost.report);
+    return this.#needed.map(({ lost }) => lost.report);
   }
 
   /** Their tables. */
   get tables(): TableInfo[] {
-    return [...this.#entries.values()].map(({ lost }) => lost.table);
+    return this.#needed.map(({ lost }) => lost.table);
+  }
+
+  get #needed(): Entry[] {
+    return [...this.#entries.values()].filter(({ superseded }) => superseded === undefined);
+  }
+
+  /** What a replica held, and its log unless that is still in the shared log. */
+  find(partition: PartitionId): Pick<Entry, "lost" | "kept"> | undefined {
+    return this.#entries.get(partition);
+  }
+
+  /**
+   * Forgets a replica whose own log is complete again. Its kept log is gone for good when this resolves, because it would
+   * make the replica look complete after a later failure.
+   *
+   * @returns Whether it was still known.
+   * @throws {FilesError}
+   */
+  async reclaim(lost: GivenUp): Promise<boolean> {
+    const { partition } = lost.report;
+    const entry = this.#entries.get(partition);
+    if (entry?.lost !== lost) return false;
+    if (entry.kept !== undefined) await this.#options.stores.dropLog(entry.kept);
+    return this.#entries.get(partition) === entry && this.#entries.delete(partition);
   }
 
   /** Whether its log is kept elsewhere. */
@@ -91,7 +128,10 @@ export class GivenUpReplicas {
     if (entry === undefined) return;
     const members = [config.primary, ...config.secondaries].filter((node) => node !== NO_NODE);
     const isLed = config.primary !== NO_NODE;
-    if (isLed && (isOpen || !members.includes(self))) return this.forget(config.partition);
+    if (isLed && (isOpen || !members.includes(self))) {
+      if (isOpen || !entry.isOnFailedDisk) return this.forget(config.partition);
+      return void (entry.superseded ??= {});
+    }
     if (members.every((node) => node === self)) entry.dueAt = -Infinity;
   }
 
@@ -111,6 +151,10 @@ export class GivenUpReplicas {
    */
   keep(now: number): Promise<boolean> {
     return this.#keeping.run(async () => {
+      for (const [partition, { superseded }] of this.#entries) {
+        if (superseded === undefined || now === Infinity) continue;
+        if (now >= (superseded.until ??= now + RETURN_MS)) this.forget(partition);
+      }
       while (this.#done.length > 0) await this.#drop(this.#done.pop()!);
       return await this.#keep(now);
     });
@@ -142,7 +186,11 @@ export class GivenUpReplicas {
       return due.length === waiting.length;
     } catch (error) {
       this.#warn("Cannot keep the logs of abandoned replicas", error);
-      return false;
+      // A superseded replica is not worth holding up the shared log.
+      for (const [partition, { superseded, kept }] of this.#entries) {
+        if (superseded !== undefined && kept === undefined) this.forget(partition);
+      }
+      return this.#entries.values().every(({ kept }) => kept !== undefined);
     }
   }
 

@@ -18,6 +18,7 @@ const READ_ONLY_MS = 80_000;
 /** Paces the recovery from I/O errors. */
 export class IoFailures {
   readonly #errors = new Map<PartitionId, readonly number[]>();
+  readonly #unpardoned = new Set<PartitionId>();
   #relapses = 0;
   #retryAt = -Infinity;
 
@@ -35,6 +36,14 @@ export class IoFailures {
   /** Records an error in the replica's own files. */
   blame(partition: PartitionId, now: number): void {
     this.#errors.set(partition, [...this.#errors.get(partition) ?? [], now].slice(-ERRORS_MAX));
+    this.#unpardoned.add(partition);
+  }
+
+  /** The replica's last error was that of its whole disk, and says nothing about its own files. */
+  pardon(partition: PartitionId): void {
+    const errors = this.#errors.get(partition);
+    if (errors === undefined || !this.#unpardoned.delete(partition)) return;
+    this.#errors.set(partition, errors.slice(0, -1));
   }
 
   keepsFailing(partition: PartitionId, now: number): boolean {
@@ -50,5 +59,6 @@ export class IoFailures {
   /** The replica's files are no longer used. */
   forget(partition: PartitionId): void {
     this.#errors.delete(partition);
+    this.#unpardoned.delete(partition);
   }
 }

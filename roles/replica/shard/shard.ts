@@ -27,7 +27,11 @@ import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
 import { LEVEL_FORMAT } from "../../../storage/leveldb/level_format.ts";
 import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
-import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
+import {
+  type RecoveredReplica,
+  recoverShard,
+  shardOf,
+} from "../../../storage/replicas/recover_shard.ts";
 import {
   type ClosableDatabase,
   EngineError,
@@ -76,6 +80,7 @@ import type {
 } from "../link/shard_link.ts";
 import type { KeptLog } from "../../../storage/replicas/kept_log.ts";
 import type { OpenedReplica } from "../../../storage/replicas/replica_store.ts";
+import { ReturningDisks } from "./returning_disks.ts";
 import { ShardInbox } from "./shard_inbox.ts";
 import { openStored } from "./shard_replicas.ts";
 import { reportOf, tableOfManifest } from "../../../storage/replicas/stored_info.ts";
@@ -131,6 +136,7 @@ interface Running {
   readonly remote: RunRemote;
   readonly stopTimers: () => Promise<void>;
   readonly traces: RequestTraces;
+  readonly returning: ReturningDisks;
 }
 
 /** See the file comment. */
@@ -382,10 +388,34 @@ export class Shard implements ShardLink {
     registerCommands(server, this.#around.remote);
     this.#observe(inbox, services, server);
     const ticks = [() => inbox.tick(), () => traces.tick(TICK_MS), ...services.ticks];
-    const stopTimers = this.#startTimers(ticks, () => inbox.syncLogs());
+    const returning = this.#makeReturningDisks(inbox);
+    const stopTimers = this.#startTimers(
+      ticks,
+      () => inbox.syncLogs().finally(() => returning.run()),
+    );
     const remote = shardCommands(inbox, services.commands);
-    this.#running = { inbox, services, server, client, bulkClient, remote, traces, stopTimers };
+    const links = { server, client, bulkClient, remote };
+    this.#running = { ...links, inbox, services, traces, stopTimers, returning };
     return bound;
+  }
+
+  #makeReturningDisks({ replicas }: ShardInbox): ReturningDisks {
+    const { files, logger, clock } = this.#around;
+    const { storage, shard, shardCount } = this.#plan;
+    return new ReturningDisks({
+      files,
+      logger,
+      replicas,
+      places: this.#places,
+      sharedLog: sharedLogDir(storage.logDir, shard),
+      isLogWorking: () => !this.#sharedLog!.poisoned,
+      isOwn: (partition) => shardOf(partition, shardCount) === shard,
+      nowSeconds: () => Math.floor(clock.now().wall / 1000),
+    });
+  }
+
+  reviewDisk(path: string): Promise<void> {
+    return this.#needRunning().returning.review(path);
   }
 
   openFront(): Promise<number> {
@@ -456,6 +486,7 @@ export class Shard implements ShardLink {
   async #close(): Promise<void> {
     await this.stopServing();
     await this.#running?.stopTimers();
+    this.#running?.returning.close();
     try {
       await this.#running?.services.close();
     } finally {

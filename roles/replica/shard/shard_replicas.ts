@@ -319,7 +319,9 @@ export class ShardReplicas {
     const { stores, logger, onChange } = this.#options;
     this.#open.delete(partition);
     const details = { partition: formatPartition(partition), reason };
-    if (fate === "damaged") logger.error("Replica is corrupt and was closed", details);
+    const disk = stores.locate(partition);
+    if (disk === "") logger.error("Replica closed with its failed data directory", details);
+    else if (fate === "damaged") logger.error("Replica is corrupt and was closed", details);
     else if (fate === "ioError") logger.error("Replica closed after an I/O error", details);
     else if (fate === "ahead") {
       logger.error("A replica is ahead of its partition, and is quarantined", details);
@@ -330,7 +332,6 @@ export class ShardReplicas {
       bytes: driver.bytes,
     };
     if (report.ballot > 0) this.#begun.set(partition, report.committed);
-    const disk = stores.locate(partition);
     if (fate === "damaged") this.#giveUp({ report, ...lifeOf(driver) });
     const closing = this.#shut(driver, report, fate === "damaged").then(async (end) => {
       if (end === "unsaved") return;
@@ -446,7 +447,8 @@ export class ShardReplicas {
 
   #onRepair(partition: PartitionId, { outcome, reason }: LogRepair): void {
     const { logger, now, onChange } = this.#options;
-    if (!this.#failed.has(partition) || outcome === "diskFails") return;
+    if (!this.#failed.has(partition)) return;
+    if (outcome === "diskFails") return this.ioFailures.pardon(partition);
     if (outcome === "filesFail") {
       if (!this.keepsFailing(partition)) {
         logger.warn("Cannot repair a replica's log", { ...nameOf(partition), reason });
@@ -468,7 +470,8 @@ export class ShardReplicas {
 
   /** @param sequence Its own log has everything up to this one; absent = not known. */
   #giveUp({ report, sequence = 0, ...life }: Closed & { readonly sequence?: number }): void {
-    this.givenUp.add({ ...life, sequence, report: { ...report, disk: "", foreignRows: false } });
+    const lost = { ...life, sequence, report: { ...report, disk: "", foreignRows: false } };
+    this.givenUp.add(lost, this.stores.locate(report.partition) === "");
   }
 
   /** Opens a replica again that is still stored and closed, and not known to be damaged. */
@@ -483,6 +486,8 @@ export class ShardReplicas {
     const details = { ...nameOf(partition), reason };
     this.#failed.delete(partition);
     this.ioFailures.forget(partition);
+    // Its directory has failed, and is reviewed if it returns.
+    if (stores.locate(partition) === "") return void this.#stuck.delete(partition);
     if (reason !== "gar") this.#stuck.add(partition);
     try {
       await stores.moveAside(partition, reason);
@@ -498,8 +503,8 @@ export class ShardReplicas {
   }
 
   /**
-   * Goes on without a data directory that failed. That it did is on stable storage elsewhere, so a restart will
-   * not use what is in it.
+   * Goes on without a data directory that failed. That it did is on stable storage elsewhere, so what is in it is used again
+   * only after a review (returning_disks.ts).
    */
   loseDisk(tag: string): void {
     const { stores, logger, onChange } = this.#options;
@@ -509,6 +514,7 @@ export class ShardReplicas {
       this.#failed.delete(partition);
       this.#stuck.delete(partition);
       this.#closed.delete(partition);
+      this.ioFailures.forget(partition);
       const driver = this.#open.get(partition);
       if (driver === undefined) logger.error("Replica lost", { ...nameOf(partition), disk: tag });
       else driver.finish(`Data directory ${tag} failed`, "damaged");

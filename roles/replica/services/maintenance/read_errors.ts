@@ -1,5 +1,6 @@
 // The policy for SST files that cannot be read, whether a request, a compaction, a scrub or a copy has met them. A primary
-// hands its partition over at once and keeps its data. Only bytes that stay unreadable on a working disk count as lost.
+// hands its partition over at once and keeps its data. Only bytes that stay unreadable on a working disk count as lost. If
+// the whole disk stays unreadable, the replica is closed until the disk works again.
 // docs/internals/storage.md, "I/O errors".
 
 import { messageOf } from "../../../../src/base/errors.ts";
@@ -15,20 +16,22 @@ import type { ShardHost, ShardService } from "../../service.ts";
 
 const COLLECT_MS = 200;
 const RECHECK_MS = 2000;
-/** An error lasts if this many checks in a row fail while the disk accepts writes. */
+/** An error lasts if this many checks in a row fail. */
 const FAILED_CHECKS_MAX = 10;
 
 /** The dependencies of {@link ReadErrors}. */
 export interface ReadErrorsOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Reads a file, and returns what is corrupt in it. */
   readonly verify: (path: string) => Promise<string | undefined>;
-  /** Resolves to whether the disk of a replica accepts a write. */
+  /** Resolves to whether the disk of a replica can write and read. */
   readonly isDiskWorking: (partition: PartitionId) => Promise<boolean>;
 }
 
 interface Suspect {
   readonly paths: Set<string>;
+  /** Consecutive checks that failed while the disk worked, and while it did not. */
   failedChecks: number;
+  diskFailures: number;
   /** Monotonic ms. */
   checkAt: number;
 }
@@ -83,7 +86,7 @@ export class ReadErrors implements ShardService {
     const files = engine.unreadableFiles;
     if (files === undefined || files.size === 0) return suspect;
     if (suspect === undefined) {
-      suspect = { paths: new Set(), failedChecks: 0, checkAt: now + RECHECK_MS };
+      suspect = { paths: new Set(), failedChecks: 0, diskFailures: 0, checkAt: now + RECHECK_MS };
       this.#suspects.set(engine, suspect);
       const [path = ""] = files;
       const partition = formatPartition(replica.partition);
@@ -107,6 +110,10 @@ export class ReadErrors implements ShardService {
           const isMissing = isDeviceError(error) || codeOf(error) === "ENOENT";
           const counts = isMissing && await isDiskWorking(replica.partition);
           suspect.failedChecks = counts ? suspect.failedChecks + 1 : 0;
+          suspect.diskFailures = isMissing && !counts ? suspect.diskFailures + 1 : 0;
+          if (suspect.diskFailures >= FAILED_CHECKS_MAX && replica.engine === engine) {
+            return leaveGroup(replica, messageOf(error));
+          }
           if (suspect.failedChecks < FAILED_CHECKS_MAX) return;
           reason = `"${path}" stays unreadable: ${messageOf(error)}`;
         }
@@ -116,11 +123,17 @@ export class ReadErrors implements ShardService {
         return;
       }
       suspect.paths.delete(path);
-      suspect.failedChecks = 0;
+      suspect.failedChecks = suspect.diskFailures = 0;
     }
     this.#suspects.delete(engine);
     logger.info("The SST files are readable again", {
       partition: formatPartition(replica.partition),
     });
   }
+}
+
+/** Lets the partition replace a member whose disk cannot be read. The last member keeps serving what it has in memory. */
+function leaveGroup(replica: Replica, reason: string): void {
+  const { status, config } = replica.core;
+  if (status !== "primary" || config?.secondaries.length !== 0) replica.finish(reason, "ioError");
 }

@@ -9,6 +9,7 @@ import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { dropKept, keepLogs, listKept } from "../../../../storage/replicas/kept_log.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
+import { reviewDir } from "../../../../storage/replicas/returned_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
 import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
@@ -166,4 +167,68 @@ Deno.test("dropKept() forgets a log, and can be repeated", async () => {
   files.makeDir(`${log!.path}.new/shared`);
   await dropKept(files, log!);
   assert.deepEqual(files.list("/a/replicas"), []);
+});
+
+/** Takes the disk back into the running server. @returns The reasons of the quarantines. */
+async function takeBack(files: MemoryFiles, { dirs }, finding) {
+  const reasons: string[] = [];
+  await dirs.takeBack(DIRS[1], () =>
+    reviewDir({
+      ...{ files, dataDir: "/b", sharedLog: "/log/shared.0", timestamp: 18 },
+      findingOf: () => finding,
+      onQuarantined: (_partition, reason) => reasons.push(reason),
+    }));
+  return reasons;
+}
+
+const FOUND = { partition: PARTITION, generation: 1, sequence: 5 };
+
+Deno.test("A disk that returns to a running server has complete replicas, whenever the machine stops", async () => {
+  for (let operations = 0, isDone = false; !isDone; operations++) {
+    const files = new MemoryFiles();
+    const running = await loseDisk(files);
+    const { kept: [kept] } = await keepLogs(files, "/log/shared.0", [LOST], 17);
+    await running.sharedLog.close();
+    files.remove("/log/shared.0");
+    files.makeDir("/log/shared.0");
+    files.rename("/away", "/b");
+    for (const dir of ["/", "/log"]) await files.syncDir(dir);
+    let left = operations;
+    files.fault = () => {
+      if (left-- <= 0) throw new FilesError("io", "The power is gone");
+    };
+    isDone = await takeBack(files, running, { ...FOUND, kept }).then(() => dropKept(files, kept))
+      .then(() => true, () => false);
+    files.fault = () => {};
+    files.powerLoss(seeded(`return ${operations}`));
+    const { replicas } = await start(files);
+    assert.deepEqual(
+      replicas.map(({ recovery }) => recovery.mutations.length),
+      [9],
+      `${operations}`,
+    );
+  }
+});
+
+Deno.test("A disk that returns with older, damaged or unknown data has its replica quarantined", async () => {
+  const damage = (files: MemoryFiles) => {
+    const { logPath } = ReplicaDir.open(files, "/b", PARTITION);
+    const path = `${logPath}/${files.list(logPath)[0]}`;
+    files.overwrite(path, files.readFile(path).map((byte, i) => i === 20 ? ~byte : byte));
+  };
+  const cases = [
+    { logged: 2, finding: FOUND, reason: /continues at sequence 4/ },
+    { logged: 5, finding: { ...FOUND, sequence: 11 }, reason: /logs end at sequence 9/ },
+    { logged: 5, finding: { ...FOUND, generation: 2 }, reason: /not the replica that was lost/ },
+    { logged: 5, finding: "unknown", reason: /not the replica that was lost/ },
+    { logged: 5, finding: FOUND, reason: /corrupt|continues at sequence/, change: damage },
+  ];
+  for (const { logged, finding, reason, change } of cases) {
+    const files = new MemoryFiles();
+    const running = await loseDisk(files, logged);
+    files.rename("/away", "/b");
+    change?.(files);
+    assert.match((await takeBack(files, running, finding)).join(), reason);
+    assert.deepEqual([listReplicas(files, "/b"), listAside(files, "/b")[0].reason], [[], "err"]);
+  }
 });

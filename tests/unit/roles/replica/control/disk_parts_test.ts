@@ -192,3 +192,57 @@ Deno.test("The shards of a server together use all its disks evenly", () => {
     assert.ok(least > 0 && most - least <= Math.max(2, 0.1 * most), `${count} shards: ${counts}`);
   }
 });
+
+/** A watch over the directories /a and /b, with the shared logs elsewhere. */
+async function watched(review = () => Promise.resolve()) {
+  const files = new MemoryFiles();
+  const dirs = await DataDirs.open(files, DIRS, { logDir: "/log", nowSeconds: 0 });
+  const events: string[] = [];
+  const watch = new DiskWatch({
+    ...{ files, dirs, logger: SILENT, review },
+    onLost: ({ tag }) => events.push(`lost ${tag}`),
+    onReturned: ({ tag }) => events.push(`back ${tag}`),
+  });
+  await watch.stop();
+  /** Runs probes while the directories that match fail. @returns What has happened. */
+  const probe = async (count: number, failing = /^$/) => {
+    files.fault = (_operation, path) => {
+      if (failing.test(path)) throw new FilesError("io", "broken");
+    };
+    for (let i = 0; i < count; i++) await watch.probeAll();
+    return events.splice(0);
+  };
+  return { files, dirs, watch, probe };
+}
+
+Deno.test("DiskWatch takes a directory back when it works again, later after each relapse", async () => {
+  const { files, dirs, probe } = await watched();
+  for (const probes of [2, 4, 8]) {
+    assert.deepEqual(await probe(10, /^\/b/), ["lost b"]);
+    assert.deepEqual([await probe(probes - 1), await probe(1)], [[], ["back b"]]);
+  }
+  await probe(64);
+  assert.deepEqual([await probe(3, /^\/b/), await probe(2)], [["lost b"], ["back b"]]);
+  await dirs.close(true);
+  const reopened = await DataDirs.open(files, DIRS, { logDir: "/log", nowSeconds: 0 });
+  assert.deepEqual([reopened.good, reopened.bad], [DIRS, []]);
+});
+
+Deno.test("DiskWatch takes back neither another server's disk nor one whose review fails", async () => {
+  const foreign = await watched();
+  await foreign.probe(3, /^\/b/);
+  await foreign.probe(0);
+  foreign.files.remove("/b");
+  await (await DataDirs.open(foreign.files, [DIRS[1]], { logDir: "", nowSeconds: 0 })).close(true);
+  const failing = await watched(() => Promise.reject(new Error("A log cannot be read")));
+  await failing.probe(3, /^\/b/);
+  for (const { probe, dirs } of [foreign, failing]) {
+    assert.deepEqual([await probe(20), dirs.bad.length], [[], 1]);
+  }
+});
+
+Deno.test("DiskWatch leaves no directory while all of them fail", async () => {
+  const { watch, probe } = await watched();
+  assert.deepEqual([await probe(10, /^\/[ab]/), watch.found.good], [[], []]);
+  assert.deepEqual([await probe(1), watch.found], [[], { good: DIRS, bad: [] }]);
+});

@@ -17,3 +17,15 @@ Deno.test("A replica that keeps failing is reopened after 80 s, with the shortes
   fail(280_000);
   assert.ok(failures.mayRetry(280_500) && failures.defersReopening(1, 281_000));
 });
+
+Deno.test("Outages of a whole disk do not count against a replica", () => {
+  const failures = new IoFailures();
+  for (let now = 0; now < 5; now++) {
+    failures.blame(1, now);
+    failures.blame(2, now);
+    for (let i = 0; i < 3; i++) failures.pardon(1);
+  }
+  failures.pardon(2);
+  failures.blame(2, 5);
+  assert.deepEqual([failures.keepsFailing(1, 5), failures.keepsFailing(2, 5)], [false, true]);
+});

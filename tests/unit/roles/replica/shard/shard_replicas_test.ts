@@ -417,3 +417,14 @@ Deno.test("A database that cannot be read is replaced only after several periodi
   await invite();
   assert.deepEqual([opened, world.aside], [["created"], ["err"]]);
 });
+
+Deno.test("The log of a replica on a failed disk is kept for an hour after others have taken over", async () => {
+  const { replicas: { givenUp }, partition, unkept } = new ReplicasWorld({ isEmpty: true });
+  givenUp.add({ generation: 1, sequence: 5, report: { partition, maxPrepared: 9 } }, true);
+  givenUp.heard(configOf(partition, "n2"), "n1", false);
+  assert.deepEqual(givenUp.reports, []);
+  for (const now of [0, 10_000, 3_599_999]) await givenUp.keep(now);
+  assert.deepEqual([givenUp.find(partition)?.kept?.path, unkept], ["kept", []]);
+  await givenUp.keep(3_600_000);
+  assert.deepEqual([givenUp.find(partition), unkept], [undefined, ["kept"]]);
+});

@@ -6,13 +6,21 @@ import { sleep } from "../../../../../../src/base/async.ts";
 import { SILENT } from "../../../../../../src/observe/logger.ts";
 
 /** Returns the kinds of event that a replica gets in the minute after a read error. */
-async function eventsOf({ untilMs = Infinity, code = "EIO", works = true, files = ["f"], found }) {
+async function eventsOf(
+  { untilMs = Infinity, code = "EIO", works = true, files = ["f"], found, core = {} },
+) {
   const [events, time] = [new Set(), { mono: 0 }];
   const engine = { unreadableFiles: new Set(["f"]), tableFiles: () => files };
   const service = new ReadErrors({
     clock: { now: () => time },
     logger: SILENT,
-    drivers: new Map([[1, { partition: 1, engine, core: {}, deliver: (e) => events.add(e.kind) }]]),
+    drivers: new Map([[1, {
+      partition: 1,
+      engine,
+      core,
+      deliver: (e) => events.add(e.kind),
+      finish: (_, fate) => events.add(fate),
+    }]]),
     verify: async () => time.mono < untilMs ? Promise.reject({ code }) : found,
     isDiskWorking: async () => works,
   });
@@ -21,10 +29,20 @@ async function eventsOf({ untilMs = Infinity, code = "EIO", works = true, files 
 }
 
 Deno.test("Only wrong bytes, or bytes that a working disk cannot read, are a corruption", async () => {
-  for (const fault of [{ untilMs: 15_000 }, { works: false }, { code: "EACCES" }, { files: [] }]) {
+  for (
+    const fault of [{ untilMs: 15_000 }, { works: false, untilMs: 15_000 }, { code: "EACCES" }, {
+      files: [],
+    }]
+  ) {
     assert.deepEqual(await eventsOf(fault), ["readFailed"], JSON.stringify(fault));
   }
   for (const fault of [{}, { code: "ENOENT" }, { untilMs: 0, found: "wrong checksum" }]) {
     assert.deepEqual(await eventsOf(fault), ["readFailed", "damaged"], JSON.stringify(fault));
   }
+});
+
+Deno.test("A replica on a disk that stays unreadable is closed with its data, unless it is the last one", async () => {
+  assert.deepEqual(await eventsOf({ works: false }), ["readFailed", "ioError"]);
+  const core = { status: "primary", config: { secondaries: [] } };
+  assert.deepEqual(await eventsOf({ works: false, core }), ["readFailed"]);
 });
