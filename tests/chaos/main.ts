@@ -18,7 +18,10 @@ const USAGE: Usage = {
     "--faults": { value: "A,B", help: "only these faults of the suite" },
     "--minutes": { value: "M", help: "repeat the faults until the time is over (one round)" },
     "--seed": { value: "S", help: "chooses victims, delays and operations (the time)" },
-    "--replicas": { value: "N", help: "replica servers, three or more (5; hosts: 3)" },
+    "--replicas": {
+      value: "N",
+      help: "replica servers, three or more (5; hosts: 3; production: 4)",
+    },
     "--metas": { value: "N", help: "meta servers; more than one use ZooKeeper (3; servers: 1)" },
     "--timing": {
       value: "NAME",
@@ -26,7 +29,11 @@ const USAGE: Usage = {
     },
     "--session": { value: "N", help: "ZooKeeper session timeout in ms (4000; servers: 3000)" },
     "--patience": { value: "M", help: "a factor on all bounds, for a busy machine (1)" },
-    "--pause": { value: "N", help: `ms between two operations of a client (${PAUSE_MS})` },
+    "--pause": {
+      value: "N",
+      help: `ms between two operations of a client (${PAUSE_MS}; production: 1000)`,
+    },
+    "--partitions": { value: "N", help: "partitions of the wide table of production (64)" },
     "--histories": { value: "DIR", help: "write what clients of registers saw (task linearize)" },
     "--inside": { value: "", help: "internal: this process is already in its own namespaces" },
   },
@@ -53,12 +60,15 @@ async function main(): Promise<number> {
     sessionMs: numberOf("--session", defaults.sessionMs),
     minutes: numberOf("--minutes", 0),
     patience: numberOf("--patience", 1),
-    pauseMs: numberOf("--pause", PAUSE_MS),
+    pauseMs: numberOf("--pause", defaults.pauseMs ?? PAUSE_MS),
+    partitions: numberOf("--partitions", defaults.partitions ?? 0),
     ...(histories === undefined ? {} : { histories }),
     print: (line) => console.log(line),
   };
   if (options.replicas! < 3) exitUsage(USAGE, "--replicas takes three or more");
-  if (suite === "metas" && options.metas! < 2) exitUsage(USAGE, "--metas takes two or more");
+  if ((suite === "metas" || suite === "production") && options.metas! < 2) {
+    exitUsage(USAGE, "--metas takes two or more");
+  }
   if (!flags.has("--inside")) {
     const missing = requirements.map(unmet).find((reason) => reason !== undefined);
     if (missing !== undefined) exitUsage(USAGE, missing);

@@ -85,11 +85,19 @@ interface Run {
 export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-chaos-" }));
   const suite = SUITES[options.suite ?? "servers"];
-  const stage = await suite.start({ ...suite.defaults, ...options, dir });
-  const { cluster } = stage;
+  const complete = {
+    minutes: 0,
+    patience: 1,
+    pauseMs: PAUSE_MS,
+    ...suite.defaults,
+    ...options,
+    dir,
+  };
+  const stage = await suite.start(complete);
+  const { cluster, recovery } = stage;
   const client = cluster.openClient(stage.clientMs);
   const { isWatched } = suite;
-  const { pauseMs = PAUSE_MS } = options;
+  const { pauseMs } = complete;
   const workload = new Workload(client, options.seed, !isWatched, pauseMs);
   const tableId = Math.floor((await cluster.configs())[0]!.partition / 65536);
   const watch = new Watch(cluster, client.table(TABLE), tableId, pauseMs);
@@ -98,15 +106,18 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     workload.start();
     if (isWatched) watch.start();
     await progress(workload);
+    await recovery?.start(workload);
     const results = await runFaults({ stage, workload, watch, isWatched }, options);
     await progress(workload);
-    await Promise.all([watch.stop(), workload.stop()]);
+    const recovered = recovery?.finish() ?? { violations: [], summary: [] };
+    await Promise.all([watch.stop(), workload.stop(), recovery?.stop()]);
     writeHistories(workload, options);
     const { violations, summary } = await verify(cluster, workload);
     await client.close();
     await cluster.end();
     const all = [
       ...violations,
+      ...recovered.violations,
       ...watch.violations.slice(0, STALE_READS_SHOWN),
       ...isWatched && watch.reads === 0
         ? ["No primary answered a read: the run proves nothing"]
@@ -115,9 +126,9 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
       ...givenUpForNothing(results),
     ];
     if (all.length === 0) Deno.removeSync(dir, { recursive: true });
-    return { results, violations: all, summary, dir };
+    return { results, violations: all, summary: [...summary, ...recovered.summary], dir };
   } catch (cause) {
-    await Promise.allSettled([watch.stop(), workload.stop()]);
+    await Promise.allSettled([watch.stop(), workload.stop(), recovery?.stop()]);
     await client.close();
     await cluster.destroy();
     const reason = cause instanceof Error ? cause.message : String(cause);
@@ -139,6 +150,7 @@ async function runFaults(
   do {
     for (const fault of faults) {
       if (stage.fault(fault) === undefined) continue;
+      await stage.recovery?.beforeFault();
       const result = await runFault(fault, run, chance);
       results.push(result);
       print(
@@ -146,12 +158,14 @@ async function runFaults(
           `p99 ${result.p99Ms} ms, ${result.failed} failed, healthy after ${result.healthyMs} ms, ` +
           `${result.ballots} configurations, driver stood still for ${result.stalledMs} ms`,
       );
+      await stage.recovery?.afterFault(fault);
       if (workload.violations.length + watch.violations.length > 0) return results;
       if (minutes > 0 && performance.now() >= end && results.length >= faults.length) break;
     }
     const violations: string[] = [];
     await readWritten(workload, violations, []);
     workload.violations.push(...violations);
+    await stage.recovery?.afterRound();
   } while (performance.now() < end && workload.violations.length === 0);
   return results;
 }

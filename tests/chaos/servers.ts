@@ -5,6 +5,7 @@
 import { LocalCluster } from "../../roles/tools/onebox/local_cluster.ts";
 import { pathsOf, signal } from "../../roles/tools/onebox/processes.ts";
 import { planServers } from "../../roles/tools/onebox/state.ts";
+import type { DialSecurity } from "../../src/rpc/identity/security.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { Network } from "./network.ts";
 import { reserveAddress } from "../support/ports.ts";
@@ -18,6 +19,10 @@ export interface ServersOptions {
   readonly replicas: number;
   /** By their keys in the file of settings. */
   readonly settings: Readonly<Record<string, string | number | boolean>>;
+  /** How the runner's own requests log in. @default plain TCP, without a name */
+  readonly dial?: DialSecurity;
+  /** The data directories of a server behind its first. @default none */
+  readonly moreDirs?: (name: string) => readonly string[];
 }
 
 /** The servers m1, m2, ..., r1, r2, ... */
@@ -30,9 +35,10 @@ export abstract class ProxiedServers {
   readonly direct: TcpRpcClient;
   protected readonly local: LocalCluster;
 
-  protected constructor({ dir, cluster, metas, replicas, settings }: ServersOptions) {
+  protected constructor(options: ServersOptions) {
+    const { dir, cluster, metas, replicas, settings, dial, moreDirs } = options;
     this.dir = dir;
-    this.direct = new TcpRpcClient({ identity: { cluster, node: "", role: "driver" } });
+    this.direct = new TcpRpcClient({ identity: { cluster, node: "", role: "driver" }, dial });
     const config = `${dir}/pegasus.toml`;
     const lines = Object.entries(settings).map(([key, value]) =>
       `${key} = ${JSON.stringify(value)}\n`
@@ -43,6 +49,7 @@ export abstract class ProxiedServers {
       main: MAIN,
       dir,
       cluster,
+      moreDirs,
       flags: { meta: flags, replica: flags },
       envOf: (name) => this.envOf(name),
       flagsOf: (name) => this.flagsOf(name),
@@ -88,6 +95,10 @@ export abstract class ProxiedServers {
     const entry = this.local.state.servers.find((server) => server.address === address);
     if (entry === undefined) throw new Error(`No server has the address ${address}`);
     return entry.name;
+  }
+
+  pidOf(name: string): number {
+    return this.local.entry(name).pid;
   }
 
   dataDirOf(name: string): string {

@@ -10,7 +10,11 @@ import { hostsForbidden } from "../support/faults/sandbox.ts";
 import { TIMINGS as HOST_TIMINGS } from "./cuts/timing.ts";
 import { FAULTS as SERVER_FAULTS } from "./faults.ts";
 import { FAULTS as LEADER_FAULTS } from "./leader_faults.ts";
+import { ProductionCluster } from "./production/cluster.ts";
+import { FAULTS as PRODUCTION_FAULTS } from "./production/faults.ts";
+import { ProductionRecovery } from "./production/recovery.ts";
 import { TIMINGS } from "./timing.ts";
+import type { Verdict } from "./verify.ts";
 import type { Watch, Watched } from "./watch.ts";
 import type { Workload } from "./workload.ts";
 
@@ -23,12 +27,32 @@ export interface StageOptions {
   /** The ZooKeeper session timeout of meta servers. The suite "hosts" takes it from the timing. */
   readonly sessionMs: number;
   readonly faults: readonly string[];
+  /** The partition count of the wide table of the suite "production". */
+  readonly partitions: number;
+  readonly seed: string;
+  readonly minutes: number;
+  readonly patience: number;
+  readonly pauseMs: number;
+  readonly print?: (line: string) => void;
+}
+
+/** Checks that a cluster returns to normal. The methods throw if it does not, and add other violations to the workload's. */
+export interface Recovery {
+  start(workload: Workload): Promise<void>;
+  beforeFault(): Promise<void>;
+  /** Called when the servers are healthy again. */
+  afterFault(fault: string): Promise<void>;
+  afterRound(): Promise<void>;
+  finish(): Verdict;
+  stop(): Promise<void>;
 }
 
 /** What the runner needs of a running cluster. */
 export interface RunningCluster extends Watched {
   openClient(timeoutMs: number): Cluster;
   configs(): Promise<readonly PartitionConfig[]>;
+  /** The address at which a server serves a partition. @default the server's own */
+  shardAddressOf?(node: string, partition: number): Promise<string>;
   waitForHealth(): Promise<void>;
   /** The number of replicas that servers have quarantined as corrupt. */
   givenUp(): number;
@@ -51,11 +75,12 @@ export interface Stage {
   readonly clientMs: number;
   /** Returns `undefined` if this cluster lacks what the fault needs. */
   fault(name: string): StagedFault | undefined;
+  readonly recovery?: Recovery;
 }
 
 export interface Suite {
   readonly faults: readonly string[];
-  readonly defaults: Omit<StageOptions, "dir" | "faults">;
+  readonly defaults: Partial<StageOptions>;
   readonly requirements: readonly Requirement[];
   /** Whether every server is polled for stale reads and old leaders, in place of the transaction and Redis workloads. */
   readonly isWatched: boolean;
@@ -107,7 +132,16 @@ async function startHosts(options: StageOptions): Promise<Stage> {
   return { cluster, fault, clientMs: WATCHED_CLIENT_MS };
 }
 
-export type SuiteName = "servers" | "metas" | "hosts";
+async function startProduction(options: StageOptions): Promise<Stage> {
+  const cluster = await ProductionCluster.start(options);
+  const fault = (name: string): StagedFault => ({
+    inject: ({ workload, chance }) => PRODUCTION_FAULTS[name]!.run({ cluster, workload, chance }),
+  });
+  const recovery = new ProductionRecovery(cluster, options);
+  return { cluster, fault, recovery, clientMs: TIMINGS.default!.clientMs };
+}
+
+export type SuiteName = "servers" | "metas" | "hosts" | "production";
 
 export const SUITES: Readonly<Record<SuiteName, Suite>> = {
   servers: {
@@ -130,5 +164,15 @@ export const SUITES: Readonly<Record<SuiteName, Suite>> = {
     requirements: ["namespaces", "zookeeper", hostsForbidden],
     isWatched: true,
     start: startHosts,
+  },
+  production: {
+    faults: Object.keys(PRODUCTION_FAULTS),
+    defaults: {
+      ...{ metas: 3, replicas: 4, timing: "default", sessionMs: 4000 },
+      ...{ partitions: 64, pauseMs: 1000 },
+    },
+    requirements: ["zookeeper", "cc"],
+    isWatched: false,
+    start: startProduction,
   },
 };

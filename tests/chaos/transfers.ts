@@ -36,6 +36,24 @@ const textOf = (value: Uint8Array | undefined): string =>
 const numberOf = (value: Uint8Array | undefined): number => Number(textOf(value));
 const elementsOf = (text: string): string[] => text === "" ? [] : text.split(" ");
 
+/** The sum of all balances in every snapshot. */
+export const TOTAL_BALANCE = ACCOUNTS * FIRST;
+
+/** The balance and the number of transfers of each account, in the tables whose names end in `suffix`. */
+export async function balancesIn(
+  cluster: Cluster,
+  suffix: string,
+  options?: { readonly timeoutMs: number },
+): Promise<[number, number][]> {
+  const rows = accounts.map(({ table, hashKey }) => ({
+    table: table + suffix,
+    hashKey,
+    sortKeys: [BALANCE, MOVES],
+  }));
+  const found = await cluster.read(rows, options);
+  return found.map(([balance, moves]) => [numberOf(balance), numberOf(moves)]);
+}
+
 /** See the file comment. */
 export class Transfers {
   readonly #cluster: Cluster;
@@ -99,10 +117,8 @@ export class Transfers {
     if (answer.outcome === "ok") this.#check(answer.value, least);
   }
 
-  async #balances(options?: { readonly timeoutMs: number }): Promise<[number, number][]> {
-    const rows = accounts.map((one) => ({ ...one, sortKeys: [BALANCE, MOVES] }));
-    const found = await this.#cluster.read(rows, options);
-    return found.map(([balance, moves]) => [numberOf(balance), numberOf(moves)]);
+  #balances(options?: { readonly timeoutMs: number }): Promise<[number, number][]> {
+    return balancesIn(this.#cluster, "", options);
   }
 
   #check(found: readonly (readonly [number, number])[], least: number): void {

@@ -182,7 +182,8 @@ function membersOf(cluster: RunningCluster): Members {
     async readAt(node, partition, key) {
       const raw = encodeKey(utf8(key), utf8(SORT));
       const request = { partition, stale: true, stalenessMaxMs: 0, key: raw };
-      const { value } = await cluster.direct.call(node, Get, request, 5000);
+      const address = await cluster.shardAddressOf?.(node, partition) ?? node;
+      const { value } = await cluster.direct.call(address, Get, request, 5000);
       return value === undefined ? undefined : fromUtf8(value);
     },
   };

@@ -11,7 +11,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-enum { NONE, SLOW_MISSES, SLOW, HUNG, HUNG_READS, HUNG_SYNCS, BAD_SECTOR, RANDOM_ERRORS, LAST_SYNC };
+enum { NONE, SLOW_MISSES, SLOW, HUNG, HUNG_READS, HUNG_SYNCS, BAD_SECTOR, RANDOM_ERRORS, LAST_SYNC, ERRORS, READ_ERRORS };
 static volatile struct { uint32_t fault, argument, hits, calls; char pattern[1008]; } *control;
 
 __attribute__((constructor)) static void start(void) {
@@ -46,7 +46,7 @@ static int is_unlucky(int fault, uint32_t rarity) {
 static ssize_t readable(int fault, size_t size, off_t at) {
   if (fault == HUNG || fault == HUNG_READS) hang(fault);
   if (fault == SLOW) hit(), usleep(control->argument);
-  if (is_unlucky(fault, 50)) return fail(EIO);
+  if (fault == ERRORS || fault == READ_ERRORS || is_unlucky(fault, 50)) return fail(EIO);
   if (fault != BAD_SECTOR) return size;
   const off_t sector = control->argument;
   if (at + size <= sector || at >= sector + 4096) return size;
@@ -71,6 +71,7 @@ ssize_t read(int fd, void *buffer, size_t size) {
 }
 
 ssize_t write(int fd, const void *buffer, size_t size) {
+  if (control && control->fault == ERRORS && fault_of(fd)) return fail(EIO);
   const int may_fail = control && control->fault == RANDOM_ERRORS;
   return may_fail && is_unlucky(fault_of(fd), 4) ? fail(ENOSPC) : syscall(SYS_write, fd, buffer, size);
 }
@@ -79,7 +80,7 @@ static int sync_with(long call, int fd) {
   const int fault = fault_of(fd);
   if (fault == HUNG || fault == HUNG_SYNCS) hang(fault);
   if (fault == SLOW) hit(), usleep(control->argument);
-  if (is_unlucky(fault, 1)) return fail(EIO);
+  if (fault == ERRORS || is_unlucky(fault, 1)) return fail(EIO);
   const int result = syscall(call, fd);
   if (fault == LAST_SYNC && __sync_add_and_fetch(&control->calls, 1) == control->argument) {
     for (hit();;) pause();

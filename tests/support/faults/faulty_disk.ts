@@ -21,6 +21,9 @@ const FAULTS = [
   "randomErrors",
   // The sync with the number `argument` takes effect, but never returns.
   "lastSync",
+  // Every read, write and sync fails with EIO.
+  "errors",
+  "readErrors",
 ] as const;
 
 export class FaultyDisk {

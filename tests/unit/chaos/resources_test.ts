@@ -1,0 +1,19 @@
+// The chaos suite's verdict on memory, descriptors, threads and disk use.
+
+import assert from "node:assert/strict";
+import { judgeSamples } from "../../chaos/production/resources.ts";
+
+const samplesOf = (title: string, valueAt: (i: number) => number) =>
+  Array.from({ length: 100 }, (_, i) => ({ "resident, MiB": 100, [title]: valueAt(i) }));
+
+Deno.test("Figures that level off pass, and those that keep growing or exceed the limit do not", () => {
+  for (const title of ["resident, MiB", "descriptors", "threads", "disk, MiB"]) {
+    const levelled = samplesOf(title, (i) => 3 * Math.min(i, 40));
+    assert.deepEqual(judgeSamples("r1", levelled, true).violations, []);
+    const growing = samplesOf(title, (i) => 3 * i);
+    assert.match(judgeSamples("r1", growing, true).violations.join(), /do not level off/);
+    assert.deepEqual(judgeSamples("r1", growing, false).violations, []);
+  }
+  const large = samplesOf("resident, MiB", () => 400);
+  assert.match(judgeSamples("r1", large, false).violations.join(), /exceeded its limit/);
+});
