@@ -12,7 +12,7 @@ const ENTRY = /^roles\/(main|.*_worker)\.ts$/;
 function sourcesIn(folder: string): string[] {
   return [...Deno.readDirSync(ROOT + folder)].flatMap(({ name, isDirectory }) => {
     if (isDirectory) return sourcesIn(`${folder}/${name}`);
-    return name.endsWith(".ts") ? [`${folder}/${name}`] : [];
+    return /\.[jt]s$/.test(name) ? [`${folder}/${name}`] : [];
   });
 }
 

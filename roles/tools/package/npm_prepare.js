@@ -10,6 +10,7 @@ import { createRequire } from "node:module";
 import os from "node:os";
 import path from "node:path";
 import process from "node:process";
+import { removeTestTools } from "./test_tools.js";
 
 /** Tools of the build, never dependencies of the package. */
 const TOOLS = { typescript: "5.9.3", "@types/node": "20.19.43" };
@@ -118,6 +119,7 @@ function packServer(root, staging) {
   for (const part of SERVER_PARTS) {
     fs.cpSync(path.join(root, part), path.join(app, part), { recursive: true });
   }
+  removeTestTools(app);
   if (fs.existsSync(path.join(root, ".git"))) {
     const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD"], { cwd: root });
     if (status === 0) fs.writeFileSync(path.join(app, "roles/process/commit.txt"), stdout);

@@ -8,6 +8,7 @@ import { basename, dirname } from "node:path";
 import { ADDON_DIRECTORY } from "../../../storage/leveldb/addon/built_addon.ts";
 import { buildAddonIfPossible } from "../engine/build.ts";
 import { unusedIn } from "./targets.ts";
+import { removeTestTools } from "./test_tools.js";
 import { markCommit, run, sha256 } from "./steps.ts";
 import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
 
@@ -48,8 +49,8 @@ export async function pack(root: string, output: string): Promise<void> {
       Deno.mkdirSync(`${app}/${ADDON_DIRECTORY}`, { recursive: true });
       Deno.copyFileSync(addon, `${app}/${ADDON_DIRECTORY}/${basename(addon)}`);
     }
+    removeTestTools(app);
     for (const path of unusedIn(app, Deno.build.target)) {
-      // Test tools stay: Deno checks that every package of the lock file is there.
       if (path.includes("/classic-level/")) Deno.removeSync(path, { recursive: true });
     }
     Deno.copyFileSync(Deno.execPath(), `${dir}/content/deno`);

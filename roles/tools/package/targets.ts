@@ -1,5 +1,7 @@
 // The platforms for which the program is packaged, and the files that a package leaves out.
 
+import { installedTestTools } from "./test_tools.js";
+
 /** What can be compiled for, with its ELF machine and the folder of the compiled addon in classic-level. */
 export const TARGETS: Readonly<
   Record<string, { readonly machine: number; readonly prebuild: string }>
@@ -15,15 +17,7 @@ export function unusedIn(root: string, target: string): string[] {
   for (const { name } of Deno.readDirSync(`${engine}/prebuilds`)) {
     if (name !== TARGETS[target]?.prebuild) unused.push(`${engine}/prebuilds/${name}`);
   }
-  // The upgrade tests start earlier releases, which import node-zookeeper-client.
-  for (const tool of ["fast-check", "ioredis", "node-zookeeper-client", "playwright-core"]) {
-    try {
-      unused.push(Deno.realPathSync(`${root}/node_modules/${tool}`));
-    } catch (error) {
-      // Not installed: then it is not packed either.
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
+  unused.push(...installedTestTools(root));
   // The compiler of Deno 2.9 overflows its stack on this test data.
   const packages = `${root}/node_modules/.deno`;
   for (const { name } of Deno.readDirSync(packages)) {

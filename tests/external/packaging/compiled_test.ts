@@ -1,10 +1,10 @@
 // The files of `deno task compile` and `deno task package`, used with nothing but that file: from an empty
 // directory, with no Deno, no Node.js and no packages in reach. The runtime it is made of comes from
-// DENORT_BIN, from the program that DENORT_STUB names, which prints the path of one for Deno 2.4.2, or from Deno's
-// download host.
+// DENORT_BIN, from the program that DENORT_STUB names, which prints the path of one for Deno 2.4.2, or, only with
+// TEST_DOWNLOADS set, from Deno's download host.
 
 import assert from "node:assert/strict";
-import { unmet } from "../../support/requirements.ts";
+import { needs, unmet } from "../../support/requirements.ts";
 import { existsSync } from "node:fs";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
@@ -28,12 +28,20 @@ async function run(
   return { code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
 }
 
+function runtimeMissing(): string | undefined {
+  if (Deno.env.has("DENORT_BIN") || Deno.env.has("TEST_DOWNLOADS") || existsSync(STUB_SCRIPT)) {
+    return;
+  }
+  return "deno compile needs a runtime. Set DENORT_BIN, or TEST_DOWNLOADS=1 to let Deno download one";
+}
+
 /** The Deno that compiles, and the runtime it puts into the executable, if one is at hand. */
 async function compiler(): Promise<{ deno: string[]; env: Record<string, string> }> {
   const quiet = { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
   if (Deno.env.has("DENORT_BIN")) return { deno: [Deno.execPath()], env: quiet };
-  const stub = await run(["sh", "-c", `test -x "$0" && "$0"`, STUB_SCRIPT]);
-  if (stub.code !== 0) return { deno: [Deno.execPath()], env: quiet };
+  if (!existsSync(STUB_SCRIPT)) return { deno: [Deno.execPath()], env: quiet };
+  const stub = await run([STUB_SCRIPT]);
+  assert.equal(stub.code, 0, stub.err);
   return { deno: STUB_DENO, env: { ...quiet, DENORT_BIN: stub.out.trim() } };
 }
 
@@ -101,14 +109,21 @@ async function tryOut(places: Places, tools: readonly string[]): Promise<void> {
   Deno.removeSync(dir, { recursive: true });
 }
 
-Deno.test("the compiled executable runs every role with nothing beside it", async () => {
-  const places = makePlaces();
-  const { deno, env } = await compiler();
-  const compiled = await build(places.build, "compile", deno, env);
-  assert.equal(compiled.code, 0, compiled.err);
-  // The onebox looks at its processes with this one.
-  await tryOut(places, ["cat"]);
-});
+Deno.test(
+  "the compiled executable runs every role with nothing beside it",
+  needs(runtimeMissing),
+  async () => {
+    const places = makePlaces();
+    const { deno, env } = await compiler();
+    const compiled = await build(places.build, "compile", deno, env);
+    assert.equal(compiled.code, 0, compiled.err);
+    // A string of Playwright's code, and one of a dependency of ioredis.
+    const grep = ["grep", "-c", "-a", "-e", "PLAYWRIGHT_BROWSERS_PATH", "-e", "function Denque("];
+    assert.equal((await run([...grep, `${places.build}/dist/pegasus`])).out, "0\n");
+    // The onebox looks at its processes with this one.
+    await tryOut(places, ["cat"]);
+  },
+);
 
 Deno.test("the pinned Deno compiles the program", async () => {
   const places = makePlaces();
@@ -126,6 +141,11 @@ Deno.test("the self-extracting file runs every role with nothing beside it", asy
   const env = { NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
   const packed = await build(places.build, "package", [Deno.execPath()], env);
   assert.equal(packed.code, 0, packed.err);
+  const list =
+    'tail -n +"$(sed -n "s/^unpack() { tail -n +\\([0-9]*\\).*/\\1/p;T;q" "$0")" "$0" | tar tz';
+  const { out: paths } = await run(["sh", "-c", list, `${places.build}/dist/pegasus`]);
+  assert.match(paths, /\.deno\/classic-level@/);
+  assert.deepEqual(paths.match(/playwright|fast-check|pure-rand|ioredis|denque/g), null);
   const unpackers = ["readlink", "mkdir", "tail", "tar", "gzip", "mv", "rm"];
   await tryOut(places, ["cat", ...unpackers]);
 });

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { unmet } from "../../support/requirements.ts";
+import { IS_SOAK } from "../../support/soak.ts";
 import { npmPackage } from "../../support/npm_package.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
@@ -116,38 +117,39 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   await run(repository, ...git, "init", "--quiet");
   await run(repository, ...git, "add", ".");
   await run(repository, ...git, "commit", "--quiet", "--message=all");
-  const node = project(`${dir}/node`, "");
-  await run(node, "npm", "install", ...QUIET, `git+file://${repository}`);
+  const source = `git+file://${repository}`;
+  await run(dir, "npm", "install", ...QUIET, "--global", `--prefix=${dir}/global`, source);
+  const node = `${dir}/global/lib`;
   const line = 'import("@pegasus/client").then((client) => console.log(typeof client.openCluster))';
-  assert.equal(await run(node, "node", "--eval", line), "function\n");
+  for (const program of [line, 'console.log(typeof require("@pegasus/client/geo").GeoTable)']) {
+    assert.equal(await run(node, "node", "--eval", program), "function\n");
+  }
   assertOwnReadme(node);
   // The runtime comes with the first run of the command, not with the library.
-  assert(![...Deno.readDirSync(`${node}/node_modules`)].some(({ name }) => /deno/.test(name)));
-  const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${node}/node_modules/.bin/pegasus`];
+  assert.doesNotMatch(await run(node, "find", ".", "-type", "d"), /\/@?deno$/m);
+  const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${dir}/global/bin/pegasus`];
   assert.match(await run(node, ...command, "version"), /commit [0-9a-f]{8}/);
+  const [{ name }] = Deno.readDirSync(`${dir}/a home`);
+  const app = `${dir}/a home/${name}/app`;
   if (unmet("c++") === undefined) {
-    const [{ name }] = Deno.readDirSync(`${dir}/a home`);
-    assert.equal([...Deno.readDirSync(`${dir}/a home/${name}/app/dist/engine`)].length, 1);
+    assert.equal([...Deno.readDirSync(`${app}/dist/engine`)].length, 1);
   }
+  const packages = await run(app, "ls", "node_modules/.deno");
+  assert.match(packages, /classic-level/);
+  assert.doesNotMatch(packages, /playwright|fast-check|ioredis|zookeeper/);
   assert.match(await run(node, ...command, "help", "replica"), /--data-dir/);
   assert.match(await run(node, ...command, "spark", "adapter"), /^class PegasusDataSource/m);
-  await run(
-    dir,
-    "npm",
-    "install",
-    ...QUIET,
-    "--global",
-    `--prefix=${dir}/global`,
-    `git+file://${repository}`,
-  );
-  for (const program of [line, 'console.log(typeof require("@pegasus/client/geo").GeoTable)']) {
-    assert.equal(await run(`${dir}/global/lib`, "node", "--eval", program), "function\n");
+  // An installation into a project repeats the same build.
+  if (IS_SOAK) {
+    await run(project(`${dir}/node`, ""), "npm", "install", ...QUIET, source);
+    assert.equal(await run(`${dir}/node`, "node", "--eval", line), "function\n");
+    assertOwnReadme(`${dir}/node`);
   }
   Deno.mkdirSync(`${dir}/deno`);
   const own = `file://${repository}/src/client`;
-  const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
+  const text = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
     .replace("@pegasus/client", `${own}/mod.ts`);
-  Deno.writeTextFileSync(`${dir}/deno/program.ts`, source);
+  Deno.writeTextFileSync(`${dir}/deno/program.ts`, text);
   const program = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-net", "program.ts"];
   assert.equal(await run(`${dir}/deno`, ...program), "function\ntrue\ntrue\n");
   Deno.removeSync(dir, { recursive: true });
