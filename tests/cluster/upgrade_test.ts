@@ -14,6 +14,7 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { IS_SOAK } from "../support/soak.ts";
 import { waitFor } from "../support/wait.ts";
 import { pace } from "../support/pace.ts";
 
@@ -142,7 +143,8 @@ async function upgrade(dir: string, old: string, knowsSplits: boolean): Promise<
   }
 }
 
-for (const release of RELEASES) {
+// The nightly run starts from every release.
+for (const release of IS_SOAK ? RELEASES : [RELEASES[0]!, ...RELEASES.slice(-2)]) {
   Deno.test(
     `a cluster of release ${release.slice(0, 8)} is upgraded server by server under load`,
     needs("git", releasesMissing),

@@ -5,7 +5,9 @@ import { resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { SKIPPED } from "../support/requirements.ts";
+import { OTHER_ADDON } from "../support/other_addon.ts";
 import { bundle } from "./bundle.ts";
+import { loadsEngine } from "./imports.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
 import { type Job, jobsIn, ROOT, runsAlone, takeJob, TIERS, usesBundle } from "./tiers.ts";
 import { SEED, SEED_MAX, SEED_VARIABLE } from "../support/seed.ts";
@@ -26,6 +28,8 @@ const USAGE: Usage = {
       value: "",
       help: "start the servers of named files from a bundle, as a tier does",
     },
+    "--engine-only": { value: "", help: "run only the files that load the storage engine" },
+    "--no-skips": { value: "", help: "fail if a test is skipped, except for the other addon" },
     "--no-check": { value: "", help: "has no effect: tests are never type-checked" },
   },
   rest: "[FILE|FOLDER...]",
@@ -69,6 +73,11 @@ class Summary implements Counts {
     this.#fileSeconds.push(...fileSeconds);
   }
 
+  /** Whether a test was skipped although the machine could have been set up for it. */
+  get hasAvoidableSkip(): boolean {
+    return this.#skipReasons.values().some((reason) => reason !== SKIPPED + OTHER_ADDON);
+  }
+
   times(): string {
     return this.#fileSeconds.toSorted(([, a], [, b]) => b - a)
       .map(([file, seconds]) => `${seconds.toFixed(1)}\t${file}\n`).join("");
@@ -81,11 +90,11 @@ class Summary implements Counts {
   }
 }
 
-function jobsAt(path: string): Job[] {
+function jobsAt(path: string, accepts: (file: string) => boolean): Job[] {
   const absolute = resolve(path);
   const name = absolute.startsWith(ROOT) ? absolute.slice(ROOT.length) : absolute;
   try {
-    return Deno.statSync(absolute).isDirectory ? jobsIn(name) : [{ name, files: [name] }];
+    return Deno.statSync(absolute).isDirectory ? jobsIn(name, accepts) : [{ name, files: [name] }];
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) exitUsage(USAGE, `"${path}" does not exist`);
     throw error;
@@ -134,9 +143,10 @@ async function main(): Promise<number> {
   const tiers = flags.has("--tier")
     ? namesOf(USAGE, given, "--tier", Object.keys(TIERS))
     : ["default"];
+  const accepts = flags.has("--engine-only") ? loadsEngine : () => true;
   const jobs = rest.length > 0
-    ? rest.flatMap(jobsAt)
-    : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
+    ? rest.flatMap((path) => jobsAt(path, accepts))
+    : tiers.flatMap((tier) => TIERS[tier]!).flatMap((folder) => jobsIn(folder, accepts));
   // Tests spend part of their time waiting for timeouts.
   const parallel = Number(
     flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 2),
@@ -167,6 +177,10 @@ async function main(): Promise<number> {
   const times = flags.get("--times");
   if (times !== undefined) Deno.writeTextFileSync(times, summary.times());
   console.log(`Finished in ${Math.round(performance.now() / 1000)} s\n${summary}`);
+  if (flags.has("--no-skips") && summary.hasAvoidableSkip) {
+    console.error("FAILED: tests were skipped");
+    return 1;
+  }
   return summary.failed === 0 && summary.passed + summary.skipped > 0 ? 0 : 1;
 }
 

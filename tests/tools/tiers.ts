@@ -20,7 +20,11 @@ const BATCH_FILES_MAX = 16;
 const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 
 /** These check how long a failover takes, which other jobs on the same cores would distort. */
-const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover_test.ts"];
+const TIMED = [
+  "tests/cluster/chaos_test.ts",
+  "tests/external/zookeeper/handover_test.ts",
+  "tests/external/production_test.ts",
+];
 
 /** This test can wait two minutes for retries, so it starts first. */
 const STARTS_FIRST = "tests/unit/roles/replica/services/duplication/strange_peer_test.ts";
@@ -53,10 +57,10 @@ export function takeJob(queue: Job[], worker: number): Job | undefined {
 }
 
 /** Divides the test files in a folder and its subfolders into jobs. */
-export function jobsIn(folder: string): Job[] {
+export function jobsIn(folder: string, accepts = (_file: string) => true): Job[] {
   const entries = [...Deno.readDirSync(ROOT + folder)].sort((a, b) => a.name < b.name ? -1 : 1);
   const files = entries.filter(({ name }) => name.endsWith("_test.ts"))
-    .map(({ name }) => `${folder}/${name}`);
+    .map(({ name }) => `${folder}/${name}`).filter((file) => accepts(file));
   const size = BATCHED.test(folder) ? BATCH_FILES_MAX : 1;
   const jobs: Job[] = [];
   for (let first = 0; first < files.length; first += size) {
@@ -65,5 +69,5 @@ export function jobsIn(folder: string): Job[] {
     jobs.push({ name: batch[0] + others, files: batch });
   }
   const folders = entries.filter(({ isDirectory }) => isDirectory);
-  return [...jobs, ...folders.flatMap(({ name }) => jobsIn(`${folder}/${name}`))];
+  return [...jobs, ...folders.flatMap(({ name }) => jobsIn(`${folder}/${name}`, accepts))];
 }
