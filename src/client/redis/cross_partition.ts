@@ -25,7 +25,7 @@ import type { WantedRows } from "../../redis/evaluator/commands/stored_rows.ts";
 import type { CommandCall } from "../../redis/evaluator/values/arguments.ts";
 import { Refusal, type Reply } from "../../redis/evaluator/values/reply.ts";
 import type { StructureRules } from "../../redis/evaluator/view/context.ts";
-import { isWriteCall } from "../../redis/evaluator/commands/command_table.ts";
+import { isWriteCall, needsHead } from "../../redis/evaluator/commands/command_table.ts";
 import type { TableState } from "../calls/call.ts";
 import { memoryOf } from "../../redis/evaluator/view/evaluation_memory.ts";
 import { threadMemory } from "../../runtime/thread_memory.ts";
@@ -440,6 +440,10 @@ export class ApartCommands {
     }
     if (!await this.#read(own, first)) return CONFLICT;
     if (!watched.every((watch, i) => isAsWatched(seen[i]!, watch))) return undefined;
+    // An evaluation without the heads would only find that it needs them.
+    if (calls.some(needsHead) && !await this.#read(own, this.#withHeads(own, new Map()))) {
+      return CONFLICT;
+    }
     const generation = randomGeneration();
     // The rows that commands need may depend on the time. It therefore advances only to pass a write that they have read.
     let [now, newestMs] = [-Infinity, -Infinity];

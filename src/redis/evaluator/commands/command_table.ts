@@ -171,6 +171,12 @@ export function isWriteCall(call: CommandCall): boolean {
   return declarationOf(call.name)?.access === "write";
 }
 
+/** Whether a call is on a collection, and therefore cannot be evaluated without the head of its key. */
+export function needsHead({ name }: CommandCall): boolean {
+  const group = declarationOf(name)?.group;
+  return group === "hash" || group === "set" || group === "sorted_set" || group === "list";
+}
+
 /** What a call may store. An unknown command stores nothing, because it only gets an error. */
 export function spaceCostOf({ name, args }: CommandCall): SpaceCost {
   return SPACE_COSTS[factOf(declarationOf(name)?.space ?? "removes", args)];

@@ -25,10 +25,7 @@ function put(
   expireMs: 0 | "keep" = 0,
 ): number {
   const hash = HashWriter.of(context, name);
-  let added = 0;
-  for (let i = 0; i < pairs.length; i += 2) {
-    if (hash.set(pairs[i]!, pairs[i + 1]!, expireMs)) added++;
-  }
+  const added = hash.setAll(pairs, expireMs);
   hash.save();
   return added;
 }

@@ -2,7 +2,7 @@
 // Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
 
 import { slab } from "../../../base/byte_slab.ts";
-import { EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
+import { EMPTY, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { encloses, unionOf } from "../../../base/key_ranges.ts";
 import { decodeKey, encodeKey, isHeadKey } from "../../../schema/key_format.ts";
@@ -30,6 +30,7 @@ import {
   isRankRoot,
   isRankRow,
   isRequestRow,
+  kindOf,
   memberKey,
   positionBytes,
   restOf,
@@ -362,7 +363,9 @@ export function evaluateFetched(
   context.steps = before;
   try {
     const replies = context.run(calls, evaluate);
-    return replies ? { replies, changed: source.changed() } : { wanted: source.wanted };
+    return replies
+      ? { replies, changed: source.changed((sortKey) => context.isNew(sortKey)) }
+      : { wanted: source.wanted };
   } catch (error) {
     throw error instanceof TooMuchWork
       ? new BeyondTransaction(error.message, context.limits)
@@ -375,33 +378,60 @@ export function evaluateFetched(
 /** A batch is compacted when it has grown by this much, plus its size after the last compaction. */
 const COMPACTION_BYTES = 4 * MIB;
 
+/** A raw key, with its owner and the name of its row there. */
+interface Located {
+  readonly raw: Uint8Array;
+  readonly owner: FetchedKey;
+  readonly sortKey: Uint8Array;
+  name: string | undefined;
+}
+
+function nameOf(row: Located): string {
+  return row.name ??= row.sortKey.length === 0 ? "" : latin(row.sortKey);
+}
+
+function belongsTo(raw: Uint8Array, { hashKey }: FetchedKey): boolean {
+  if ((raw[0]! << 8 | raw[1]!) !== hashKey.length) return false;
+  for (let i = hashKey.length - 1; i >= 0; i--) if (raw[i + 2] !== hashKey[i]) return false;
+  return true;
+}
+
 /** The row source of one evaluation: a batch on top of the fetched rows. */
 class TransactionSource implements RowSource {
   readonly wanted = new Map<FetchedKey, WantedRows>();
   readonly view: ReadView;
   readonly #rows: FetchedRows;
   readonly #batch: WriteBatch;
-  readonly #requested = new Set<string>();
+  /** The names of the rows in {@link wanted}. */
+  readonly #requested = new Map<FetchedKey, Set<string>>();
   readonly #requestedRanges = new Map<string, { count: number }>();
   /** By savepoint, the size of the transaction, which counts only the newest version of each row. */
   readonly #sizes = [0];
   #compactedBytes = 0;
+  /** The row that was located last. A command checks, reads and writes a row in turn, and then goes on to others of its key. */
+  #last: Located | undefined;
 
   constructor(rows: FetchedRows, hashSeed: number) {
     this.#rows = rows;
     this.#batch = new WriteBatch(hashSeed);
     this.view = new ReadView([this.#batch], {
       get: (key) => {
-        const { owner, sortKey } = this.#locate(key);
-        return owner.rows.get(latin(sortKey));
+        const row = this.#locate(key);
+        return row.owner.rows.get(nameOf(row));
       },
       kept: { find: (range) => this.#find(range) },
     });
   }
 
-  #locate(raw: Uint8Array): { owner: FetchedKey; sortKey: Uint8Array } {
-    const { hashKey, sortKey } = decodeKey(raw)!;
-    return { owner: this.#rows.key(hashKey), sortKey };
+  #locate(raw: Uint8Array): Located {
+    const last = this.#last;
+    if (last?.raw === raw) return last;
+    const owner = last !== undefined && belongsTo(raw, last.owner)
+      ? last.owner
+      : this.#rows.key(decodeKey(raw)!.hashKey);
+    const start = 2 + owner.hashKey.length;
+    const sortKey = start === raw.length ? EMPTY : raw.subarray(start);
+    return this.#last = { raw, owner, sortKey, name: undefined };
   }
 
   #wantedOf(owner: FetchedKey): WantedRows {
@@ -409,18 +439,26 @@ class TransactionSource implements RowSource {
     return this.wanted.get(owner)!;
   }
 
+  /** @returns False if the row has been requested already. */
+  #request(owner: FetchedKey, sortKey: Uint8Array, name: string): boolean {
+    let names = this.#requested.get(owner);
+    if (names === undefined) this.#requested.set(owner, names = new Set());
+    if (names.has(name)) return false;
+    names.add(name);
+    const copy = slab.take(sortKey.length);
+    copy.set(sortKey);
+    this.#wantedOf(owner).single.push(copy);
+    return true;
+  }
+
   mustLoad(key: Uint8Array): boolean {
-    const { owner, sortKey } = this.#locate(key);
-    if (owner.rows.has(latin(sortKey)) || this.view.isChanged(key)) return false;
-    if (this.#requested.has(latin(key))) return true;
+    const row = this.#locate(key);
+    const { owner, sortKey } = row;
+    if (owner.rows.has(nameOf(row)) || this.view.isChanged(key)) return false;
+    if (!this.#request(owner, sortKey, nameOf(row))) return true;
     const ahead = elementsAhead(sortKey, (other) => owner.rows.has(latin(other)));
-    const readsAhead = ahead.length > 0 && this.#rows.readAhead();
-    for (const one of readsAhead ? [sortKey, ...ahead] : [sortKey]) {
-      const id = latin(encodeKey(owner.hashKey, one, slab));
-      if (this.#requested.has(id) || owner.rows.has(latin(one))) continue;
-      this.#requested.add(id);
-      this.#wantedOf(owner).single.push(new Uint8Array(one));
-    }
+    if (ahead.length === 0 || !this.#rows.readAhead()) return true;
+    for (const one of ahead) if (!owner.rows.has(latin(one))) this.#request(owner, one, latin(one));
     return true;
   }
 
@@ -468,7 +506,11 @@ class TransactionSource implements RowSource {
     const { limits } = this.#rows.memory;
     if (size > limits.changedBytes) throw new BeyondTransaction("it writes more", limits);
     if (userData === undefined) this.#batch.delete(key);
-    else this.#batch.put(key, userData, encodeValue(EMPTY, expireTs, 0));
+    else {this.#batch.put(
+        key,
+        userData,
+        expireTs === 0 ? STORED_EMPTY : encodeValue(EMPTY, expireTs, 0),
+      );}
     this.#sizes[this.mark()] = size;
   }
 
@@ -485,8 +527,7 @@ class TransactionSource implements RowSource {
       written.push({ hashKey: owner.hashKey, existed: owner.rows.get("") !== undefined });
       if (owner.rows.has("")) continue;
       isLoaded = false;
-      if (!this.#requested.has(latin(head))) this.#wantedOf(owner).single.push(EMPTY);
-      this.#requested.add(latin(head));
+      this.#request(owner, EMPTY, "");
     }
     return isLoaded ? written : undefined;
   }
@@ -511,14 +552,23 @@ class TransactionSource implements RowSource {
     this.#compactedBytes = batch.bytes;
   }
 
-  /** Keys without changes are left out. */
-  changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
+  /**
+   * Keys without changes are left out. So are the members of a collection that the commands have both created and deleted, which
+   * would only be stored to be swept.
+   *
+   * @param isNew Whether a row belongs to a collection that this evaluation has created.
+   */
+  changed(isNew: (sortKey: Uint8Array) => boolean): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
     const changed = new Map<FetchedKey, ChangedRow[]>();
     for (const { key, value: stored } of this.#batch.newest()) {
       const { owner, sortKey } = this.#locate(key);
       const row = stored && { value: userDataOf(stored), expireTs: expireTsOf(stored) };
       if (!changed.has(owner)) changed.set(owner, []);
       changed.get(owner)!.push({ sortKey, row });
+    }
+    for (const [owner, rows] of changed) {
+      if (!rows.some(({ sortKey, row }) => sortKey.length === 0 && row === undefined)) continue;
+      changed.set(owner, rows.filter(({ sortKey }) => !isNew(sortKey)));
     }
     return changed;
   }
@@ -539,13 +589,13 @@ function elementsAhead(
   sortKey: Uint8Array,
   wasRead: (sortKey: Uint8Array) => boolean,
 ): readonly Uint8Array[] {
-  const generation = generationOf(sortKey);
+  const generation = kindOf(sortKey) === "element" ? generationOf(sortKey) : undefined;
+  if (generation === undefined) return [];
   const rest = restOf(sortKey);
-  if (generation === undefined || rest.length !== POSITION_BYTES) return [];
+  if (rest.length !== POSITION_BYTES) return [];
   const position = getBigU64BE(rest, 0);
   const elementAt = (offset: number): Uint8Array =>
     memberKey(generation, "element", positionBytes(position + BigInt(offset)));
-  if (!equalBytes(elementAt(0), sortKey)) return [];
   const direction = wasRead(elementAt(-1)) ? 1 : -1;
   const ahead: Uint8Array[] = [];
   for (let i = 1; i <= AHEAD_MAX && wasRead(elementAt(-direction * i)); i++) {

@@ -2,6 +2,7 @@
 // the name and the value. docs/internals/redis-format.md, "Inline hashes".
 
 import { slab } from "../../../base/byte_slab.ts";
+import { compareBytes } from "../../../base/bytes.ts";
 import { putU32BE } from "../../../base/integers.ts";
 
 /** Every write stores all fields again, and every lookup searches them. */
@@ -81,4 +82,48 @@ export function withInlineField(
   next.set(name, start + LENGTHS_BYTES);
   next.set(value, start + LENGTHS_BYTES + name.length);
   return next;
+}
+
+/**
+ * A copy in which several fields are set, and the number of new ones.
+ *
+ * @param pairs Names and values in turn.
+ * @returns `undefined` if a name is repeated, or if setting the fields one by one might exceed the size limit at some step.
+ */
+export function withInlineFields(
+  packed: Uint8Array,
+  pairs: readonly Uint8Array[],
+): { readonly packed: Uint8Array; readonly added: number } | undefined {
+  const changes: (InlineField & { readonly start: number; readonly end: number })[] = [];
+  let [length, peak, added] = [packed.length, packed.length, 0];
+  for (let i = 0; i < pairs.length; i += 2) {
+    const [name, value] = [pairs[i]!, pairs[i + 1]!];
+    const found = search(packed, name);
+    const start = found < 0 ? ~found : found;
+    const end = found < 0 ? start : endOf(packed, start);
+    length += LENGTHS_BYTES + name.length + value.length - (end - start);
+    peak = Math.max(peak, length);
+    if (found < 0) added++;
+    let at = changes.length;
+    for (; at > 0; at--) {
+      const order = compareBytes(changes[at - 1]!.name, name);
+      if (order === 0) return undefined;
+      if (order < 0) break;
+      changes[at] = changes[at - 1]!;
+    }
+    changes[at] = { name, value, start, end };
+  }
+  if (peak > INLINE_BYTES_MAX) return undefined;
+  const next = slab.take(length);
+  let [from, to] = [0, 0];
+  for (const { name, value, start, end } of changes) {
+    while (from < start) next[to++] = packed[from++]!;
+    putU32BE(next, to, name.length << 16 | value.length);
+    next.set(name, to += LENGTHS_BYTES);
+    next.set(value, to += name.length);
+    to += value.length;
+    from = end;
+  }
+  while (from < packed.length) next[to++] = packed[from++]!;
+  return { packed: next, added };
 }

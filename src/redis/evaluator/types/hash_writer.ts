@@ -12,7 +12,12 @@ import {
   timeFrom,
 } from "../formats/heads.ts";
 import { StructureKey } from "./structure_key.ts";
-import { INLINE_FIELDS_MAX, inlineValue, withInlineField } from "../formats/inline_fields.ts";
+import {
+  INLINE_FIELDS_MAX,
+  inlineValue,
+  withInlineField,
+  withInlineFields,
+} from "../formats/inline_fields.ts";
 import type { CountChange } from "../formats/rank_nodes.ts";
 import { RankIndex } from "./rank_index.ts";
 
@@ -83,6 +88,24 @@ export class HashWriter {
     }
     this.#isChanged = true;
     return isNew;
+  }
+
+  /** Calls {@link set} for names and values in turn, but rebuilds an inline hash only once. @returns The number of new fields. */
+  setAll(pairs: readonly Uint8Array[], expireMs: 0 | "keep"): number {
+    const isFew = pairs.length > 2 && pairs.length <= 2 * INLINE_FIELDS_MAX;
+    const merged = isFew && this.#inline !== undefined && withInlineFields(this.#inline, pairs);
+    if (merged && this.#members + merged.added <= INLINE_FIELDS_MAX) {
+      this.#head ??= this.#key.collectionToFill("hash");
+      this.#inline = merged.packed;
+      this.#members += merged.added;
+      this.#isChanged = true;
+      return merged.added;
+    }
+    let added = 0;
+    for (let i = 0; i < pairs.length; i += 2) {
+      if (this.set(pairs[i]!, pairs[i + 1]!, expireMs)) added++;
+    }
+    return added;
   }
 
   /** Sets the expiry time of a field that {@link get} has returned. 0 removes its TTL, and a past time removes the field. */

@@ -15,6 +15,8 @@ import {
   timeBytes,
   timeFrom,
 } from "../formats/heads.ts";
+import { inlineValue } from "../formats/inline_fields.ts";
+import { BYTES_PER_STEP } from "../values/limits.ts";
 import { intArg } from "../values/numbers.ts";
 import { StructureKey } from "./structure_key.ts";
 import {
@@ -90,6 +92,12 @@ export class Collection {
   }
 
   get(member: Uint8Array): Uint8Array | undefined {
+    const inline = this.head?.inline;
+    if (inline !== undefined) {
+      const value = inlineValue(inline, member);
+      this.#context.pay((value?.length ?? 0) / BYTES_PER_STEP);
+      return value;
+    }
     const value = this.head && this.key.getMember(this.head.generation, this.kind, member);
     if (value === undefined || !this.#mayHaveExpired) return value;
     const time = this.key.getMember(this.head!.generation, "expiry", member);

@@ -1,6 +1,7 @@
 // The executor of commands that must take effect in order. It divides them into segments, each of which keeps its own order.
 // Invariant: a segment starts when the one before it has all its replies. docs/internals/redis-gateway.md, "Order".
 
+import { latin } from "../../../base/bytes.ts";
 import { failureReply } from "../errors.ts";
 import type { Parts } from "../host.ts";
 import { runSteps, WINDOW_MAX } from "./partition.ts";
@@ -88,7 +89,8 @@ export class OrderedBatch {
       return true;
     });
     this.#considered = this.#at + steps.length;
-    return rounds >= Math.max(SAVED_ROUNDS_MIN, keys / KEYS_PER_SAVED_ROUND_MAX)
+    return rounds >= Math.max(SAVED_ROUNDS_MIN, keys / KEYS_PER_SAVED_ROUND_MAX) ||
+        hasTemporaryResult(steps)
       ? steps
       : undefined;
   }
@@ -130,6 +132,17 @@ export class OrderedBatch {
     await batch.run();
     return length;
   }
+}
+
+/** Whether a command stores a result that a later one deletes. One transaction for both does not write that result at all. */
+function hasTemporaryResult(steps: readonly Step[]): boolean {
+  let stored: Set<string> | undefined;
+  return steps.some(({ command: { name }, args, plan }) => {
+    if (plan.kind === "transaction" && name.endsWith("store")) {
+      (stored ??= new Set()).add(latin(args[0]!));
+    }
+    return (name === "del" || name === "unlink") && args.some((key) => stored?.has(latin(key)));
+  });
 }
 
 function partitionOf({ plan }: Step, parts: Parts): number {

@@ -41,6 +41,17 @@ test(
   },
 );
 
+test(
+  "A result that a pipeline stores and deletes stays within one transaction",
+  async (talk, table) => {
+    await talk.say("SADD a 1 2");
+    await talk.say("SADD b 2 3");
+    assert.equal(await talk.say("SINTERSTORE c a b", "SCARD c", "DEL c"), ":1 :1 :1");
+    assert.equal(await talk.say("SINTERSTORE c a b", "SCARD c", "DEL d"), ":1 :1 :0");
+    assert.deepEqual(table.transactions, [["sinterstore", "scard", "del"], ["sinterstore"]]);
+  },
+);
+
 test("Pipelines that wait for a transaction share the next one", async (talk, table) => {
   const talks = [talk, new Talk(talk.host), new Talk(talk.host)];
   const replies = await Promise.all(talks.map((one) => one.say(...INCREMENTS)));

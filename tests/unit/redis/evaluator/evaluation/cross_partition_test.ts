@@ -174,3 +174,13 @@ Deno.test("cross-partition: a script that pops one member at a time needs few ro
     }
   }
 });
+
+Deno.test("A collection that one transaction creates and deletes leaves no rows", () => {
+  const stored = new MapContext();
+  const run = (...lines) => runApart(stored, lines.map((line) => callOf(line.split(" "))));
+  const rowsOf = (key) => stored.rows.get(toHex(utf8(key)))?.size ?? 0;
+  run("zadd a 1 x 2 y", "zadd b 1 y 2 z");
+  const replies = run("zunionstore gone 2 a b", "zunionstore kept 2 gone a", "del gone");
+  assert.deepEqual(replies.map(({ value }) => Number(value)), [3, 3, 1]);
+  assert.deepEqual([rowsOf("gone"), rowsOf("kept")], [0, 1 + 2 * 3]);
+});

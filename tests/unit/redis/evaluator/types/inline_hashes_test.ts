@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, toHex, utf8 } from "../../../../../src/base/bytes.ts";
+import { Prng } from "../../../../../src/base/prng.ts";
 import { decodeHead } from "../../../../../src/redis/evaluator/formats/heads.ts";
 import {
   INLINE_BYTES_MAX,
@@ -121,4 +122,22 @@ Deno.test("inline hashes: a full disk accepts EXPIRE and HDEL at any size, as it
   assert.deepEqual([onFullDisk("expire", 9), onFullDisk("hdel", "a")], ["integer", "integer"]);
   run(context, "set", "h", long);
   assert.equal(onFullDisk("expire", 9), "error");
+});
+
+Deno.test("inline hashes: HSET of several fields stores the same rows as one HSET for each", () => {
+  const random = new Prng("several fields");
+  const draw = (below) => Math.floor(random.float() * below);
+  for (let round = 0; round < 200; round++) {
+    const [together, apart] = [withFormats(ALL_FORMATS), withFormats(ALL_FORMATS)];
+    const [names, bytes] = [1 + draw(200), 1 + draw(150)];
+    for (let step = 0; step < 6; step++) {
+      const fields = Array.from(
+        { length: 1 + draw(20) },
+        () => [draw(names), "v".repeat(draw(bytes))],
+      );
+      const added = fields.filter((field) => Number(run(apart, "hset", "h", ...field).value) === 1);
+      assert.equal(Number(run(together, "hset", "h", ...fields.flat()).value), added.length);
+      assert.deepEqual(rowsOf(together), rowsOf(apart));
+    }
+  }
 });
