@@ -62,7 +62,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   {
     name: "M521 a resumed initial scan skips the changes from before a split",
     file: "src/client/feed/subscription.ts",
-    together: true,
+    test: "tests/unit/client/feed/subscription_test.ts",
     edits: [[' || state === "unborn" || isFirst)', ' || state === "unborn")'], [
       "    if (isFirst && !strange.delete(index)) return [];\n",
       "",

@@ -212,6 +212,6 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
     name: "M249 all rows have come before the changes meanwhile",
     file: "src/client/feed/changes.ts",
     test: "tests/unit/client/feed/changes_test.ts",
-    edits: [["this.#readyAt = await this.begin();", "this.#readyAt = before;"]],
+    edits: [["this.#readyAt = await this.begin();", "this.#readyAt = places;"]],
   },
 ];

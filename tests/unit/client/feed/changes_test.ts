@@ -265,3 +265,23 @@ virtualTest(
     await feed.return(undefined);
   },
 );
+
+virtualTest(
+  "changes() that resumes in its initial scan delivers what changed since the first attempt",
+  async () => {
+    const logs = new Logs();
+    const key = encodeKey(utf8(ZERO), utf8("s"));
+    logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
+    const first = heard(logs, "rows");
+    const { position } = (await first.next()).value!;
+    logs.write(ZERO);
+    logs.write(ONE);
+    const kinds: string[] = [];
+    for await (const { kind } of heard(logs, position)) {
+      kinds.push(kind);
+      if (kind === "ready") break;
+    }
+    assert.deepEqual(kinds, ["row", "put", "put", "ready"]);
+    await first.return(undefined);
+  },
+);

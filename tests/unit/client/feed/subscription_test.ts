@@ -357,3 +357,16 @@ virtualTest(
     }
   },
 );
+
+Deno.test("placesOf() follows a child that is at its first mutation from its parent's position", () => {
+  const countsOf = (first: number[]) => {
+    const told = [0, 1, 2, 3].map((index) => {
+      const after = { decree: 1, timestampUs: 1 };
+      return { index, state: "here", after, count: 4, isFirst: first.includes(index) };
+    });
+    return placesOf(told, 4).map(({ index, count }) => `${index}/${count}`).join(" ");
+  };
+  assert.equal(countsOf([2]), "0/2 1/4 3/4");
+  assert.equal(countsOf([1, 2, 3]), "0/1");
+  assert.equal(countsOf([1]), "0/4 1/4 2/4 3/4");
+});
