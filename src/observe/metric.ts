@@ -222,6 +222,10 @@ export class MetricRegistry<All extends Declarations> {
   #others = new Map<string, SeriesDump[]>();
 
   /** @throws {Error} If two metrics have one name. */
+  /** By metric: this thread's series at the last scrape, and the counts that threads no longer report. */
+  readonly #own = new Map<string, readonly SeriesDump[]>();
+  readonly #retired = new Map<string, readonly SeriesDump[]>();
+
   constructor(declarations: All) {
     const live: Record<string, Record<string, Family>> = {};
     for (const [group, metrics] of Object.entries(declarations)) {
@@ -273,6 +277,9 @@ export class MetricRegistry<All extends Declarations> {
     const used = this.#families.filter(({ isEmpty, declared }) =>
       !isEmpty || others.has(declared.name)
     );
+    for (const name of this.#retired.keys()) {
+      if (!used.some(({ declared }) => declared.name === name)) this.#retired.delete(name);
+    }
     const texts = used.map(({ declared }) => this.#registry.getSingleMetricAsString(declared.name));
     return `${(await Promise.all(texts)).join("\n\n")}\n`;
   }
@@ -283,7 +290,10 @@ export class MetricRegistry<All extends Declarations> {
    */
   async #dumpOf(source: Source): Promise<readonly FamilyDump[]> {
     try {
-      return source.last = await source.ask();
+      const dumps = await source.ask();
+      const now = new Map(dumps.map(({ name, series }) => [name, series]));
+      for (const { name, series } of source.last) this.#retire(name, series, now.get(name) ?? []);
+      return source.last = dumps;
     } catch {
       const gauges = this.#families.filter(({ declared }) => declared.kind === "gauge");
       const names = new Set(gauges.map(({ declared }) => declared.name));
@@ -294,9 +304,36 @@ export class MetricRegistry<All extends Declarations> {
   #snapshot(family: Family): Snapshot {
     const own = [...family.entries()].map(dumpOf);
     const { declared } = family;
-    const all = [...own, ...this.#others.get(declared.name) ?? []];
-    return snapshot(declared, addUp(all, declared.together));
+    const { name, together } = declared;
+    // A process with one thread has no partial sums.
+    if (this.#sources.length > 0) {
+      this.#retire(name, this.#own.get(name) ?? [], own);
+      this.#own.set(name, own);
+    }
+    const all = [...own, ...this.#others.get(name) ?? []];
+    const keys = new Set(all.map(keyOf));
+    const retired = (this.#retired.get(name) ?? []).filter((one) => keys.has(keyOf(one)));
+    this.#retired.set(name, retired);
+    return snapshot(declared, addUp([...all, ...retired], together));
   }
+
+  /** Keeps the counts of the series that one thread has dropped or restarted, so that the sum over all threads does not fall. */
+  #retire(name: string, before: readonly SeriesDump[], now: readonly SeriesDump[]): void {
+    const declared = this.#families.find((family) => family.declared.name === name)?.declared;
+    if (declared === undefined || declared.kind === "gauge") return;
+    const current = new Map(now.map((one) => [keyOf(one), countOf(one)]));
+    const gone = before.filter((one) => (current.get(keyOf(one)) ?? 0) < countOf(one));
+    if (gone.length === 0) return;
+    this.#retired.set(name, addUp([...this.#retired.get(name) ?? [], ...gone], declared.together));
+  }
+}
+
+function keyOf({ values }: SeriesDump): string {
+  return values.join("\u0000");
+}
+
+function countOf({ value, counts }: SeriesDump): number {
+  return counts?.reduce((sum, count) => sum + count, 0) ?? value;
 }
 
 function dumpOf({ values, series }: Entry<SeriesOf[MetricKind]>): SeriesDump {
@@ -309,7 +346,7 @@ function dumpOf({ values, series }: Entry<SeriesOf[MetricKind]>): SeriesDump {
 function addUp(all: readonly SeriesDump[], together: Declared["together"] = "sum"): SeriesDump[] {
   const sums = new Map<string, SeriesDump>();
   for (const one of all) {
-    const key = one.values.join("\u0000");
+    const key = keyOf(one);
     const before = sums.get(key);
     if (before === undefined) sums.set(key, one);
     else {

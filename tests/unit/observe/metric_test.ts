@@ -125,3 +125,22 @@ Deno.test("MetricRegistry takes the largest value of a gauge that every thread m
   }
   assert.match(await registry.text(), /^full 2$/m);
 });
+
+Deno.test("A counter over several threads does not fall when one of them drops or restarts its series", async () => {
+  const declarations = {
+    all: { units: counter({ name: "units_total", labels: ["table"], doc: "Units" }) },
+  };
+  const threads = [0, 1, 2].map(() => new MetricRegistry(declarations));
+  const [own, first, second] = threads.map(({ live }) => live.all.units);
+  for (const thread of threads.slice(1)) threads[0].addSource(() => thread.dump());
+  const total = async () => /units_total\{table="t"\} (\d+)/.exec(await threads[0].text())?.[1];
+  for (const family of [own, first, second]) family.child("t").add(10);
+  assert.equal(await total(), "30");
+  for (const family of [own, first]) family.clear();
+  assert.equal(await total(), "30");
+  second.clear();
+  second.child("t").add(1);
+  assert.equal(await total(), "31");
+  second.clear();
+  assert.equal(await total(), undefined);
+});
