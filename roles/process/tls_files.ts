@@ -96,14 +96,11 @@ export async function readTls(files: TlsFiles): Promise<TlsMaterial | undefined>
 /** When certificates end: Unix ms by the setting that names their file. */
 export type CertificateEnds = readonly (readonly [setting: string, end: number])[];
 
-/** Of the own certificate and of the authority that ends first, as far as there are any. */
+/** The first expiry in each file. An expired intermediate CA in `tls-cert` invalidates the whole chain. */
 export function certificateEnds({ cert, ca }: TlsMaterial): CertificateEnds {
   const texts = [["tls-cert", cert], ["tls-ca", ca]] as const;
-  return texts.filter(([, text]) => text !== "").map(([setting, text]) => {
-    const found = certificatesOf(text);
-    // What follows the own certificate are those above it.
-    return [setting, Math.min(...(setting === "tls-cert" ? found.slice(0, 1) : found).map(endOf))];
-  });
+  return texts.filter(([, text]) => text !== "")
+    .map(([setting, text]) => [setting, Math.min(...certificatesOf(text).map(endOf))]);
 }
 
 /** A warning for each certificate that ends within 30 days. @param now Unix ms. */
