@@ -219,10 +219,11 @@ export class PartitionGuard {
   /** What becomes of one more write; `undefined` = it goes on. First by number, then by size. */
   admitWrite(bytes: number, nowMs: number, operations = 1): Verdict | undefined {
     const byCount = this.#writes.admit(operations, nowMs);
-    if (byCount !== undefined) return byCount;
+    if (byCount?.kind === "reject") return byCount;
     const bySize = this.#writeBytes.admit(bytes, nowMs);
     if (bySize?.kind === "reject") this.#writes.giveBack(operations);
-    return bySize;
+    if (bySize === undefined || byCount === undefined) return bySize ?? byCount;
+    return bySize.kind === "reject" || bySize.ms > byCount.ms ? bySize : byCount;
   }
 
   /**

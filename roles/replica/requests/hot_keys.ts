@@ -88,7 +88,11 @@ export class HotKeys implements KeyWatch {
   see(partition: PartitionId, rpc: AnyRpc, request: unknown, isWrite: boolean): void {
     const search = this.#searches.get(`${partition} ${isWrite ? "write" : "read"}`);
     if (search === undefined || !search.isSearching) return;
-    const { key, keys, hashKey, rows, sortKeys, mutations } = request as Keyed;
+    const { key, keys, hashKey, rows, sortKeys, mutations, part, parts, queries } =
+      request as Keyed;
+    for (const one of parts ?? queries ?? (part === undefined ? [] : [part])) {
+      search.see(one.hashKey, Math.max(1, (one.changes ?? one.sortKeys)?.length ?? 1));
+    }
     if (key !== undefined) return seeRaw(search, key);
     if (keys !== undefined) return keys.forEach((raw) => seeRaw(search, raw));
     if (rows instanceof RowBlock) return rows.toArray().forEach((row) => seeRaw(search, row.key));
@@ -111,6 +115,16 @@ interface Keyed {
   readonly rows?: readonly unknown[] | RowBlock;
   readonly sortKeys?: readonly unknown[];
   readonly mutations?: readonly unknown[];
+  readonly part?: TransactionKey;
+  readonly parts?: readonly TransactionKey[];
+  readonly queries?: readonly TransactionKey[];
+}
+
+/** What a transaction writes or reads under one hash key. */
+interface TransactionKey {
+  readonly hashKey: Uint8Array;
+  readonly changes?: readonly unknown[];
+  readonly sortKeys?: readonly unknown[];
 }
 
 const SCANS: ReadonlySet<number> = new Set(

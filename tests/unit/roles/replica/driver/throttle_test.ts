@@ -125,3 +125,15 @@ Deno.test("DelayLine is bounded", () => {
   assert.equal(added, 10_000);
   line.close();
 });
+
+Deno.test("PartitionGuard applies the byte limit to a write that the request limit delays", () => {
+  const guard = new PartitionGuard(partitionId(1, 0));
+  const limits = [["replica.write_throttling", "1*delay*5"], [
+    "replica.write_throttling_by_size",
+    "100*reject*7",
+  ]];
+  guard.configure(1, parseTableEnvs(new Map(limits)), 0);
+  guard.admitWrite(1, 0, 2);
+  assert.deepEqual(guard.admitWrite(90, 0), { kind: "delay", ms: 5 });
+  assert.deepEqual(guard.admitWrite(90, 0), { kind: "reject", ms: 7 });
+});

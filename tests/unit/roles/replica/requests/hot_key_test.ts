@@ -9,6 +9,10 @@ import {
 } from "../../../../../roles/replica/requests/hot_key.ts";
 import { HotKeys } from "../../../../../roles/replica/requests/hot_keys.ts";
 import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
+import {
+  TransactionCommit,
+  TransactionPrepare,
+} from "../../../../../src/schema/messages/transaction_rpc.ts";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import type { Prng } from "../../../../../src/base/prng.ts";
@@ -110,4 +114,25 @@ Deno.test("HotKeys takes keys out of requests, keeps results, and is idle withou
   assert.throws(() => ask("start"), { codeName: "BUSY" });
   assert.equal(ask("stop").state, "stopped");
   assert.equal(ask("start", "write").state, "coarse");
+});
+
+Deno.test("HotKeys finds a key that only transactions write", () => {
+  let now = 0;
+  const hotKeys = new HotKeys(() => now);
+  const partition = partitionId(1, 3);
+  const ask = (action) => hotKeys.ask({ partition, kind: "write", action });
+  const part = { hashKey: utf8("hot"), changes: [1] };
+  ask("start");
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < 200; i++) {
+      hotKeys.see(partition, TransactionPrepare, { part }, true);
+      hotKeys.see(partition, TransactionCommit, { parts: [part] }, true);
+      if (i % 10 === 0) {
+        hotKeys.see(partition, MultiPut, { hashKey: utf8("cold"), rows: [1] }, true);
+      }
+    }
+    now += ANALYSIS_MS;
+    hotKeys.tick();
+  }
+  assert.equal(fromUtf8(ask("query").hashKey), "hot");
 });
