@@ -128,7 +128,8 @@ export class GeoTable {
     const to = indexKeyOf(positionIn(bytes, this.#fields), key);
     const ttl = options?.ttl ?? 0;
     const own = ttl === 0 ? {} : { ttl };
-    const kept = ttl === 0 ? {} : { ttl: ttl + LINGER_SECONDS };
+    // The index table's own default TTL must never apply.
+    const kept = { ttl: ttl === 0 ? Infinity : ttl + LINGER_SECONDS };
     await this.#change(key, options, async (before, hasTime) => {
       const put = { put: key.sortKey, value: bytes, ...own };
       const isTogether = await this.#together(key, before, put, { key: to, value: bytes }, kept);
@@ -148,6 +149,10 @@ export class GeoTable {
       if (old !== undefined && !isHere) await this.#end(old);
       return true;
     });
+    // Only the server knows whether the data table has given the row a default TTL.
+    if (ttl === 0 && (await this.#data.ttl(key.hashKey, key.sortKey) ?? -1) >= 0) {
+      await this.#mend(key);
+    }
   }
 
   /** Stores a row that contains only a position. */
@@ -356,9 +361,10 @@ export class GeoTable {
     const value = await this.#data.get(hashKey, sortKey);
     const position = value && this.#positionOf(value);
     if (value === undefined || position === undefined) return;
-    const ttl = await this.#data.ttl(hashKey, sortKey) ?? -1;
+    const ttl = await this.#data.ttl(hashKey, sortKey);
+    if (ttl === undefined) return;
     const to = indexKeyOf(position, { hashKey, sortKey });
-    const kept = ttl < 0 ? {} : { ttl: ttl + LINGER_SECONDS };
+    const kept = { ttl: ttl < 0 ? Infinity : ttl + LINGER_SECONDS };
     await this.#index.set(to.hashKey, to.sortKey, this.#copy(value), kept);
   }
 
