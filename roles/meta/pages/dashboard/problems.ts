@@ -25,6 +25,7 @@ export function problemsOf(cluster: Cluster): Problem[] {
     ...ofMetas(cluster),
     ...cluster.nodes.flatMap((node) => ofNode(node)),
     ...cluster.tables.flatMap((table) => ofTable(table)),
+    ...ofRepairs(cluster),
     ...ofServerCount(cluster),
     ...ofLevel(cluster),
     ...cluster.hotspots.map(ofHotspot),
@@ -106,30 +107,58 @@ function duration(seconds: number): string {
   return counted(Math.floor(seconds / 3600), "hour");
 }
 
-function ofTable({ name, partitions, maxReplicaCount }: TableView): Problem[] {
+function ofTable({ name, partitions }: TableView): Problem[] {
   const problems: Problem[] = [];
-  const tell = (level: Problem["level"], hit: readonly PartitionView[], what: string) => {
-    const byCause = Map.groupBy(hit, (one) => level === "critical" ? one.writeProblem : undefined);
-    for (const [cause, same] of byCause) {
+  const tell = (health: PartitionView["health"], what: string): void => {
+    const hit = partitions.filter((partition) => partition.health === health);
+    for (const [cause, same] of Map.groupBy(hit, (one) => one.writeProblem)) {
       const share = `${same.length} of ${counted(partitions.length, "partition")}`;
       const text = `Table ${name}: ${share} ${what} (${examples(same)})`;
-      problems.push({ level, text: cause === undefined ? text : `${text}. Cause: ${cause}` });
+      problems.push({
+        level: "critical",
+        text: cause === undefined ? text : `${text}. Cause: ${cause}`,
+      });
     }
   };
-  const having = (health: PartitionView["health"]) =>
-    partitions.filter((partition) => partition.health === health);
-  tell("critical", having("unreadable"), "without a primary, unavailable for reads and writes");
-  tell("critical", having("unwritable"), "unavailable for writes");
-  const members = `with fewer than ${maxReplicaCount} members, still readable and writable`;
-  tell("warning", having("degraded"), members);
-  const learning = partitions.filter(({ learners }) => learners.length > 0);
-  tell("info", learning, "being copied to another server");
-  const waiting = partitions.filter(({ wait }) => wait !== undefined);
+  tell("unreadable", "without a primary, unavailable for reads and writes");
+  tell("unwritable", "unavailable for writes");
+  return problems;
+}
+
+/** One line for each state of repair, because one lost server affects every table in the same way. */
+function ofRepairs({ nodes, tables }: Cluster): Problem[] {
+  const problems: Problem[] = [];
+  const tableOf = new Map(tables.flatMap((table) => table.partitions.map((one) => [one, table])));
+  const all = [...tableOf.keys()];
+  const tell = (level: Problem["level"], hit: readonly PartitionView[], what: string): void => {
+    if (hit.length === 0) return;
+    const own = [...new Set(hit.map((one) => tableOf.get(one)!))];
+    const total = own.reduce((sum, { partitions }) => sum + partitions.length, 0);
+    const share = `${hit.length} of ${counted(total, "partition")}`;
+    problems.push({ level, text: `${tableNames(own)}: ${share} ${what} (${examples(hit)})` });
+  };
+  const degraded = all.filter(({ health }) => health === "degraded");
+  for (const [count, same] of Map.groupBy(degraded, (one) => tableOf.get(one)!.maxReplicaCount)) {
+    tell("warning", same, `with fewer than ${count} members, still readable and writable`);
+  }
+  tell("info", all.filter(({ learners }) => learners.length > 0), "being copied to another server");
+  // Without a spare server, nothing happens at the end of a countdown.
+  const alive = nodes.filter((node) => node.alive).length;
+  const waiting = all.filter((one) =>
+    one.wait !== undefined &&
+    !(one.health === "degraded" && alive < tableOf.get(one)!.maxReplicaCount)
+  );
   const byReason = [...Map.groupBy(waiting, ({ wait }) => wait!.reason).values()];
   for (const same of byReason.sort((a, b) => b.length - a.length).slice(0, EXAMPLES_MAX)) {
     tell("info", same, waitText(same));
   }
   return problems;
+}
+
+function tableNames(tables: readonly TableView[]): string {
+  const named = tables.slice(0, EXAMPLES_MAX).map(({ name }) => name).join(", ");
+  if (tables.length === 1) return `Table ${named}`;
+  return `Tables ${named}${tables.length > EXAMPLES_MAX ? ", ..." : ""}`;
 }
 
 /** The longest times of partitions that wait for the same reason. */
@@ -149,11 +178,8 @@ function ofServerCount({ nodes, tables }: Cluster): Problem[] {
     alive < maxReplicaCount && partitions.some(({ health }) => health === "degraded")
   );
   if (short.length === 0) return [];
-  const named = short.slice(0, EXAMPLES_MAX).map(({ name }) => name).join(", ");
-  const names = short.length > EXAMPLES_MAX ? `${named}, ...` : named;
   const wanted = Math.max(...short.map(({ maxReplicaCount }) => maxReplicaCount));
-  const verb = short.length === 1 ? "Table" : "Tables";
-  const text = `${verb} ${names}: ${wanted} replicas are required, but only ` +
+  const text = `${tableNames(short)}: ${wanted} replicas are required, but only ` +
     `${counted(alive, "server")} ${alive === 1 ? "is" : "are"} alive: start another one`;
   return [{ level: "warning", text }];
 }

@@ -275,3 +275,20 @@ Deno.test("RecentChanges keeps the last 200, newest first, and leaves noise out"
   assert.equal(list.length, 200);
   assert.deepEqual([list[0]!.details["ballot"], list.at(-1)!.details["ballot"]], [249, 50]);
 });
+
+Deno.test("problemsOf() reports a dead server once for all tables, with a countdown only if there is a spare", () => {
+  const wait = { reason: "the server may return", waitedMs: 1000, leftMs: 60_000 };
+  const tables = ["a", "b", "c"].map((name) => ({
+    ...TABLE,
+    name,
+    partitions: [{ ...TABLE.partitions[0], health: "degraded", learners: [], wait }],
+  }));
+  const nodes = [NODE, { ...NODE, node: "b:1", alive: false }];
+  const textsOf = (nodes) =>
+    problemsOf({ ...STEADY, nodes, tables }).map(({ text }) => text).join("\n");
+  assert.match(
+    textsOf(nodes),
+    /^Server b:1 is dead.*\nTables a, b, c: 3 of 3 .*\n.*start another one$/,
+  );
+  assert.match(textsOf([...nodes, { ...NODE, node: "c:1" }]), /Tables a, b, c: .*60 seconds left/);
+});
