@@ -7,6 +7,7 @@ import type { LogCallback } from "../../src/observe/logger.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { isLoopback } from "../process/security.ts";
+import { readText } from "../process/saved_text.ts";
 
 /** Values of the settings. */
 export interface PeerSettings {
@@ -104,7 +105,7 @@ export class PeerClusters {
     const { dir } = this.#options.settings;
     if (dir === "") return "";
     try {
-      return Deno.readTextFileSync(`${dir}/${name}`);
+      return readText(`${dir}/${name}`);
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) return "";
       throw error;

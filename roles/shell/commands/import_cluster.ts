@@ -3,7 +3,7 @@
 
 import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
-import { fromUtf8 } from "../../../src/base/bytes.ts";
+import { concatBytes } from "../../../src/base/bytes.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
 import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplication/copying.ts";
@@ -28,6 +28,7 @@ import {
   WIDTH_FLAG,
 } from "./migration.ts";
 import { boundedInt } from "./scan_flags.ts";
+import { textOf } from "../../process/saved_text.ts";
 
 const RATE = 20_000;
 const BATCH_ROWS = 500;
@@ -354,7 +355,7 @@ class Notes {
     let text = "";
     try {
       const { chunks } = await context.io.openFile(path);
-      for await (const chunk of chunks) text += fromUtf8(chunk);
+      text = textOf(concatBytes(await Array.fromAsync(chunks)));
     } catch (error) {
       if (error instanceof StoreError) throw error;
       // There is none yet; whether it can be made shows when it is written.

@@ -2,6 +2,9 @@
 // they only ask, and show how far it is. docs/internals/backup-format.md, "Restoring".
 
 import { sharedChoice } from "../../../src/backup/lost_cluster.ts";
+import { inParallel } from "../../../src/base/async.ts";
+import { concatBytes, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
+import { StoreError } from "../../../src/base/errors.ts";
 import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { RESTORE_BLOCKED } from "../../../src/base/frozen_texts.ts";
@@ -14,6 +17,7 @@ import { endOf } from "../life.ts";
 import { formatBytes, type Json } from "../render.ts";
 import { parseTimestamp } from "../timestamps.ts";
 import { UsageProblem } from "../words.ts";
+import { textOf as savedText } from "../../process/saved_text.ts";
 
 const PARTIAL_TRANSACTIONS =
   "Warning: multi-partition transactions that were in progress at that time may be restored only " +
@@ -147,6 +151,7 @@ const restoreApp: Command = {
       infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
     }
     answerInfos(context, infos);
+    for (const info of infos) await reportUnmatched(context, options.hashKeys ?? [], info);
     reportMissing(context, plan);
   },
 };
@@ -336,14 +341,58 @@ export function momentOf(text: string | undefined): number {
 
 async function hashKeysOf(context: Context, path: string | undefined): Promise<Uint8Array[]> {
   if (path === undefined) return [];
-  let text = "";
-  const decoder = new TextDecoder();
   const { chunks } = await context.io.openFile(path);
-  for await (const chunk of chunks) text += decoder.decode(chunk, { stream: true });
-  const keys = text.split(/\r?\n/).filter((line) => line !== "");
+  const bytes = concatBytes(await Array.fromAsync(chunks));
+  let lines: string[];
+  try {
+    lines = savedText(bytes, true).split(/\r\n?|\n/);
+  } catch {
+    throw new UsageProblem(`"${path}" is neither UTF-8 nor UTF-16: save it as UTF-8`);
+  }
+  const keys = [...new Set(lines.filter((line) => line !== ""))];
   if (keys.length === 0) throw new Error(`There is no hash key in "${path}"`);
-  return keys.map((key) => new TextEncoder().encode(key));
+  return keys.map((key) => utf8(key));
 }
+
+/** Names the listed hash keys that a restored table lacks, and fails the command if it has none of them. */
+async function reportUnmatched(
+  context: Context,
+  keys: readonly Uint8Array[],
+  { target, state, rows }: RestoreInfo,
+): Promise<void> {
+  if (keys.length === 0 || state !== "done") return;
+  const unmatched = new Set(keys);
+  const check = async (key: Uint8Array): Promise<void> => {
+    const scan = context.cluster.table(target).scan(key, {
+      batchSize: 1,
+      noValue: true,
+      stored: true,
+    });
+    for await (const _ of scan) return void unmatched.delete(key);
+  };
+  try {
+    if (rows > 0) {
+      // The list names Redis keys there, which are not the stored hash keys.
+      if ((await context.admin.tableConfig(target)).isSlotted) return;
+      await inParallel(keys, KEY_CHECKS, check);
+    }
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return context.warn(`Warning: cannot check which hash keys "${target}" has: ${error.message}`);
+  }
+  if (unmatched.size === 0) return;
+  if (rows === 0) context.isNegative = true;
+  const names = listNames(Array.from(unmatched, (key) => JSON.stringify(fromUtf8(key))));
+  context.warn(
+    `Warning: the backup has no rows for ${unmatched.size} of ${
+      counted(keys.length, "hash key")
+    }: ` +
+      `${names}. Keys must match exactly, including spaces`,
+  );
+}
+
+/** Hash keys that are looked up at the same time. */
+const KEY_CHECKS = 32;
 
 const ID = argument("<restore>", "int", "Restore ID, as printed by restore_app");
 

@@ -107,7 +107,7 @@ export class ClusterDirectory {
   }
 
   read(name: string): string {
-    return Deno.readTextFileSync(this.path(name));
+    return readText(this.path(name));
   }
 
   /** Replaces the file atomically. Only the owner can read it, unless `mode` says otherwise. */
