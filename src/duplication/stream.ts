@@ -115,6 +115,8 @@ export interface StreamOptions {
   readonly failMode: "slow" | "skip";
   /** When the table came to live in several clusters, microseconds. */
   readonly sinceUs: number;
+  /** When the link was created, Unix ms. The rows of a first copy are at least that old. @default `sinceUs` */
+  readonly createdAt?: number;
   /** Comparisons go on until nothing is found: the target gets rows from others, too, and a delete may meet one too late. */
   readonly isRepeating: boolean;
   /**
@@ -136,6 +138,8 @@ export interface StreamView {
   readonly confirmed: DupPosition | undefined;
   /** Age of the oldest write that is not confirmed, ms; 0 = none is missing there. */
   readonly lagMs: number;
+  /** While rows are compared: since when the target may lack rows that no log will bring, Unix ms. */
+  readonly incompleteSince: number | undefined;
   readonly lagBytes: number;
   readonly retries: number;
   readonly skipped: number;
@@ -221,6 +225,8 @@ export class DupStream {
   #repeats = 0;
   /** The log was not only given back: it is of another history. */
   #hasLost = false;
+  /** See {@link StreamView.incompleteSince}. */
+  #incompleteSince: number | undefined;
 
   constructor(options: StreamOptions) {
     this.#options = options;
@@ -229,13 +235,16 @@ export class DupStream {
   /** @param wall Unix ms. @param committed What is committed here by now, if the stream may not have heard of it. */
   view(wall: number, committed = this.#committed): StreamView {
     const { decree: reached, timestampUs: reachedUs } = this.#reached;
+    const incompleteSince = this.#incompleteSince;
+    const logMs = reached >= committed ? 0 : Math.max(1, wall - this.#oldestMs(wall));
     return {
+      incompleteSince,
       state: this.#state,
       detail: this.#detail,
       reached,
       reachedUs: this.#walk.isRunning ? 0 : reachedUs,
       confirmed: this.#confirmed,
-      lagMs: reached >= committed ? 0 : Math.max(1, wall - this.#oldestMs(wall)),
+      lagMs: incompleteSince === undefined ? logMs : Math.max(1, logMs, wall - incompleteSince),
       lagBytes: (this.#sent?.bytes ?? 0) + this.#next.bytes,
       retries: this.#retries,
       skipped: this.#skipped,
@@ -256,6 +265,10 @@ export class DupStream {
     if (this.#confirmed === undefined) return NOWHERE;
     const isWaiting = this.#sent !== undefined || this.#next.rows.size > 0;
     return isWaiting ? this.#confirmed : this.#next.upTo;
+  }
+
+  get #createdAt(): number {
+    return this.#options.createdAt ?? this.#options.sinceUs / 1000;
   }
 
   #oldestMs(wall: number): number {
@@ -407,7 +420,11 @@ export class DupStream {
 
   #onWalked(): void {
     const isDone = !this.#options.isRepeating || this.#walk.differing === 0;
-    if (isDone || this.#repeats === REPEATS_MAX) return void (this.#repeats = 0);
+    if (isDone || this.#repeats === REPEATS_MAX) {
+      this.#repeats = 0;
+      this.#incompleteSince = undefined;
+      return;
+    }
     this.#repeats++;
     const at = this.#confirmed!;
     this.#beginAnew();
@@ -426,6 +443,10 @@ export class DupStream {
     if (!isWhereItWas) this.#next = new Batch(target.position);
     this.#sent = undefined;
     this.#walk.resume(target);
+    // If an earlier primary began the comparison, it is unknown when the target was last complete.
+    this.#incompleteSince = this.#walk.isRunning
+      ? this.#incompleteSince ?? this.#createdAt
+      : undefined;
   }
 
   #onShipped(
@@ -468,6 +489,8 @@ export class DupStream {
   }
 
   #compare(reason: string, out: StreamEffect[]): void {
+    const confirmedMs = (this.#confirmed?.timestampUs ?? 0) / 1000;
+    this.#incompleteSince ??= Math.max(confirmedMs, this.#createdAt);
     this.#beginAnew();
     this.#detail = reason;
     this.#beginning = "unknown";

@@ -117,6 +117,24 @@ export class OwnServers {
     return (await Promise.all(asked)).flat();
   }
 
+  /** The indexes of the partitions whose first copy or comparison is unfinished, and of those that do not report it. */
+  async lacking(table: TableId): Promise<{ incomplete: number[]; unknown: number[] }> {
+    const asked = [...leadersOf(this.#view, table).keys()].map((address) =>
+      this.#client.call(address, DupStatus, { table }, STATUS_MS).catch(() => undefined)
+    );
+    const responses = (await Promise.all(asked)).filter((one) => one !== undefined);
+    const complete = new Set(responses.flatMap((one) => one.complete));
+    const incomplete = new Set(responses.flatMap((one) => one.incomplete));
+    const indexesOf = (passes: (partition: number) => boolean): number[] =>
+      this.#view.partitions(table).flatMap(({ partition }, index) =>
+        passes(partition) ? [index] : []
+      );
+    return {
+      incomplete: indexesOf((one) => incomplete.has(one)),
+      unknown: indexesOf((one) => !incomplete.has(one) && !complete.has(one)),
+    };
+  }
+
   /** Whether every partition keeps its log for a duplication. */
   async isShipping(table: TableId, dup: number): Promise<boolean> {
     const streams = await this.streams(table);

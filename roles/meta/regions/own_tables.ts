@@ -142,6 +142,11 @@ export function originOf(self: ClusterRecord, { info, origin }: SharedTable): Du
   return origin ?? { cluster: self.id, table: info.tableId, createdAt: info.createdAt };
 }
 
+/** In seconds; "0" if the table has none. */
+export function defaultTtlOf({ envs }: SharedTable["info"]): string {
+  return envs.get("default_ttl") ?? "0";
+}
+
 function envsOf({ role, origin, dups = new Map() }: SharedChange) {
   const set = new Map<string, string>();
   const remove: string[] = [];

@@ -29,11 +29,13 @@ import { CoreView } from "../cluster_view.ts";
 import { refuse, type TaskHost, type TaskReign } from "../leader_tasks.ts";
 import { SubscriptionNames } from "../subscriptions.ts";
 import { OwnServers } from "./own_servers.ts";
-import { originOf, OwnTables, type SharedTable } from "./own_tables.ts";
+import { defaultTtlOf, originOf, OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { makeKnown } from "./share_table.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
 import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
+import { counted } from "../../../src/base/format.ts";
+import { listNames } from "../../../src/base/name_list.ts";
 
 /** So often other clusters are told who writes a table, and tell what they know. */
 const TELL_MS = 2000;
@@ -68,6 +70,8 @@ interface Told {
   isRefused: boolean;
   /** When it heard last which subscriptions the table has. */
   readonly namesAt: number;
+  /** The `default_ttl` of its table, if it has reported one. */
+  defaultTtl: string | undefined;
 }
 
 /** See the file comment. */
@@ -145,13 +149,22 @@ export class RegionDriver {
     const { term: before = 0, problem = "", heardAt = this.#now, isRefused = false } = known ?? {};
     const isNamesTime = this.#now >= (known?.namesAt ?? -Infinity) + NAMES_MS;
     const namesAt = isNamesTime ? this.#now : known!.namesAt;
-    const told = { about, at: Infinity, term: before, problem, heardAt, isRefused, namesAt };
+    const told = {
+      about,
+      at: Infinity,
+      term: before,
+      problem,
+      heardAt,
+      isRefused,
+      namesAt,
+      defaultTtl: known?.defaultTtl,
+    };
     this.#told.set(key, told);
     try {
       const own = { info, role, origin, dups };
       const isMaster = role!.masters.length === 1 && takesWrites(role!);
       const names = isNamesTime && isMaster ? await this.subscriptions.of(info.tableId, 0) : [];
-      const { term, masters, targets, version } = await this.#ask(
+      const { term, masters, targets, version, defaultTtl } = await this.#ask(
         own,
         cluster,
         name,
@@ -159,6 +172,7 @@ export class RegionDriver {
         names,
       );
       told.term = term;
+      told.defaultTtl = defaultTtl;
       const isNamed = targets.includes(role!.self);
       told.problem = isNamed ? "" : this.#whyLeftOut(own, cluster);
       told.heardAt = this.#now;
@@ -419,7 +433,9 @@ export class RegionDriver {
         );
       }
       if (now.next === undefined) {
-        if (now.masters.includes(to.id)) return `${to.name} accepts the writes`;
+        if (now.masters.includes(to.id)) {
+          return `${to.name} accepts the writes${this.#ttlWarning(table.info, [to.id])}`;
+        }
         const text = `${to.name} could not catch up in time: ${self.name} accepts the writes again`;
         throw new StoreError(Err.INVALID_STATE, text);
       }
@@ -582,13 +598,44 @@ export class RegionDriver {
       this.#told.get(`${info.tableId} ${cluster}`)?.term ?? 0
     );
     const term = termAbove(Math.max(role.term, ...known), self.id);
+    const lacking = takesWrites(role) || dups.size === 0 ? "" : await this.#lackingWarning(info);
+    const warnings = lacking + this.#ttlWarning(info, role.masters);
     const isWhole = await this.adopt(info.tableId, term, [self.id]);
     const followers = [...dups.values()].map(({ cluster }) => this.tables.nameOf(cluster));
     const text = followers.length === 0
       ? `${self.name} accepts the writes, and no cluster follows it: the table is now independent`
       : `${self.name} accepts the writes and ships them to ${followers.join(" and ")}; writes ` +
         "that other clusters had not shipped are merged when they return";
-    return isWhole ? text : `${text}. The remaining partitions are notified within seconds`;
+    return `${text}${
+      isWhole ? "" : ". The remaining partitions are notified within seconds"
+    }${warnings}`;
+  }
+
+  async #lackingWarning({ tableId, partitionCount }: SharedTable["info"]): Promise<string> {
+    const { incomplete, unknown } = await this.servers.lacking(tableId);
+    const some = (indexes: readonly number[]): string =>
+      `${indexes.length} of ${counted(partitionCount, "partition")} (${
+        listNames(indexes.map(String))
+      })`;
+    return [
+      incomplete.length > 0 &&
+      `. Warning: the table is INCOMPLETE. The first copy or a comparison had not finished in ${
+        some(incomplete)
+      }, so rows of any age may be missing`,
+      unknown.length > 0 &&
+      `. Warning: it is unknown whether the first copy had finished in ${some(unknown)}`,
+    ].filter((text) => text !== false).join("");
+  }
+
+  /** Table settings are copied only by add_dup, so new rows may get another TTL after a switch. */
+  #ttlWarning(info: SharedTable["info"], clusters: readonly number[]): string {
+    const own = defaultTtlOf(info);
+    return clusters.map((cluster) => {
+      const other = this.#told.get(`${info.tableId} ${cluster}`)?.defaultTtl ?? own;
+      if (other === own) return "";
+      return `. Warning: default_ttl is ${own} in ${this.tables.self.name}, but ${other} in ` +
+        `${this.tables.nameOf(cluster)}; set_app_envs changes it in one cluster`;
+    }).join("");
   }
 }
 

@@ -34,6 +34,7 @@ import type { OwnTables, SharedChange, SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { RegionDriver } from "./region_driver.ts";
 import { refuseTakenTarget, shareTable, sizeThere, usersThere } from "./share_table.ts";
+import { defaultTtlOf } from "./own_tables.ts";
 
 const NO_PEOPLE = { byName: new Map(), roles: new Map() };
 
@@ -232,6 +233,7 @@ async function lead(
     targets,
     unreached,
     version: tables.view.version,
+    defaultTtl: defaultTtlOf(info),
   };
 }
 

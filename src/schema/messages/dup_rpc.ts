@@ -231,6 +231,8 @@ export const DupLead = defineRpc({
     unreached: withDefault(list(u8, 127), []),
     /** Its cluster version; absent while that is unknown. An earlier build reports 0. */
     version: withDefault(optional(u32), 0),
+    /** The setting `default_ttl` of its table, which each cluster has for itself. Earlier builds omit it. */
+    defaultTtl: optional(str),
   },
 });
 
@@ -310,7 +312,12 @@ export const DupStatus = defineRpc({
   name: "dup_status",
   access: "server",
   request: { /** Of this table; 0 = of all. */ table: u32 },
-  response: { streams: list(streamStatus, 1_000_000) },
+  response: {
+    streams: list(streamStatus, 1_000_000),
+    /** Partitions of that table that have all older rows of the other clusters, and those whose first copy or comparison is unfinished. */
+    complete: withDefault(list(u53, 1_000_000), []),
+    incomplete: withDefault(list(u53, 1_000_000), []),
+  },
 });
 
 /**

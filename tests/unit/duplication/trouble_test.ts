@@ -275,3 +275,15 @@ Deno.test("The first copy takes turns with writes that arrive during every round
   }
   assert.equal(sent.map(({ kind }) => kind).join(), "ask,compare,ship,compare,ship,compare,ship");
 });
+
+Deno.test("stream: during a comparison the lag counts from the creation of the link, although the log is shipped", () => {
+  const bench = new Bench("slow", { createdAt: WALL - 60_000 });
+  bench.step({ kind: "committed", decree: 1 });
+  bench.step({
+    kind: "stands",
+    target: { ...stands(1), isComparing: true, walk: 1 },
+    committed: 1,
+  });
+  const { state, reached, lagMs } = bench.stream.view(WALL);
+  assert.deepEqual([state, reached, lagMs], ["comparing", 1, 60_000]);
+});

@@ -116,7 +116,7 @@ export class Duplication implements Retention {
     this.#taker.register(server);
     this.#roles.register(server);
     server.handle(DupStatus, ({ table }, call) => {
-      call.reply({ streams: this.#shipper.status(table) });
+      call.reply({ streams: this.#shipper.status(table), ...this.#shipper.copiesOf(table) });
     });
   }
 

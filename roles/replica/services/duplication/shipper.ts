@@ -6,7 +6,12 @@
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
 import { indexOf, type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
-import { haveCommon, type Heard, type Place } from "../../../../src/duplication/heard.ts";
+import {
+  haveCommon,
+  type Heard,
+  type Place,
+  sourcesFor,
+} from "../../../../src/duplication/heard.ts";
 import {
   type ClusterRecord,
   type DupRecord,
@@ -47,6 +52,7 @@ import {
 } from "../../../../src/duplication/tombstones.ts";
 import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { TakerHost } from "./write_taker.ts";
+import { WriteTimes } from "../../copies/write_time.ts";
 
 /** What a shipper needs of its shard. */
 export interface ShipperOptions extends Pick<ShardHost, "clock" | "logger" | "drivers" | "pause"> {
@@ -88,8 +94,8 @@ interface Shipment {
   /** Who took writes then, as the partition's log had it. */
   masters: string;
   links: StreamLink[];
-  /** When it began, Unix ms. */
-  readonly since: number;
+  /** Since when the target may lack rows that are in no log, Unix ms; `undefined` = it lacks none. It outlasts a pause. */
+  incompleteSince: number | undefined;
   /** Everything up to this mutation is there, at a target that does not tell; absent: it does, or that is not known yet. */
   startsAt?: DupPosition;
   isPlacing?: boolean;
@@ -137,6 +143,7 @@ function bornAt({ store }: Replica, { createdAt }: DupRecord): number | undefine
 /** See the file comment. One per shard. */
 export class Shipper {
   readonly #options: ShipperOptions;
+  readonly #writeTimes = new WriteTimes();
   readonly #partitions = new Map<PartitionId, Shipping>();
   readonly #dups = new WeakMap<TableInfo, TableDups>();
   /** As they were read last, by table: what is told again is no other duplication. */
@@ -332,10 +339,35 @@ export class Shipper {
       const roleDecree = this.#options.roleDecree(partition);
       for (const [dup, shipment] of shipments) {
         const fate = this.#options.fateOf(shipment.driver, shipment.dup.cluster);
-        all.push({ ...statusOf(partition, dup, shipment, wall), roleDecree, ...fate });
+        all.push({
+          ...statusOf(partition, dup, shipment, wall, this.#writeTimes),
+          roleDecree,
+          ...fate,
+        });
       }
     }
     return all;
+  }
+
+  /** The partitions of a table that are led here, by whether they have received all older rows. One in neither list is not known yet. */
+  copiesOf(table: TableId): { complete: PartitionId[]; incomplete: PartitionId[] } {
+    const [complete, incomplete]: [PartitionId[], PartitionId[]] = [[], []];
+    for (const [partition, shipping] of this.#partitions) {
+      const driver = this.#options.drivers.get(partition);
+      if (tableOf(partition) !== table || driver?.engine === undefined) continue;
+      if (shipping.sources === undefined) continue;
+      const { place, dups } = this.#factsOf(driver, shipping);
+      const isComplete = dups.every(({ cluster, begin }) => {
+        const rows = sourcesFor(place, sourcesIn(shipping.sources, cluster))?.map((source) =>
+          readFrom(driver.engine!, source)
+        );
+        if (rows?.some((row) => row?.isComparing)) return false;
+        // `log` marks the cluster that gives the first copy.
+        return begin !== "log" || rows?.every((row) => (row?.walks ?? 0) > 0) === true;
+      });
+      (isComplete ? complete : incomplete).push(partition);
+    }
+    return { complete, incomplete };
   }
 
   /** The same for metrics, with names. */
@@ -425,7 +457,7 @@ export class Shipper {
     // An inherited hold may exist only in memory. Our own clusters detect its loss and compare rows, but Apache Pegasus
     // stores no position, so it would miss writes.
     const isHoldPending = held === undefined || dup.thrift !== undefined;
-    return { driver, dup, peer, ...nothing, since: wall, isHoldPending };
+    return { driver, dup, peer, ...nothing, incompleteSince: wall, isHoldPending };
   }
 
   #goOn(id: number, shipment: Shipment, shipping: Shipping): void {
@@ -455,6 +487,10 @@ export class Shipper {
     }
     for (const link of shipment.links) link.tick();
     const views = shipment.links.map((link) => link.view);
+    if (views.length > 0 && views.every(({ confirmed }) => confirmed !== undefined)) {
+      const times = views.flatMap(({ incompleteSince }) => incompleteSince ?? []);
+      shipment.incompleteSince = times.length === 0 ? undefined : Math.min(...times);
+    }
     const confirmed = views.map((view) => view.confirmed?.decree);
     if (confirmed.length === 0 || confirmed.includes(undefined)) return;
     const isKept = shipment.dup.thrift === undefined;
@@ -529,6 +565,7 @@ export class Shipper {
         ...startsAt && { startsAt },
         failMode,
         sinceUs,
+        createdAt: dup.createdAt,
         kept,
         get isRepeating() {
           return isPeer || hasThird();
@@ -613,9 +650,11 @@ function shippedUs(id: number, { driver, links }: Shipment): number {
 function statusOf(
   partition: PartitionId,
   dup: number,
-  { driver, dup: { state }, links, peer, since, places, ownCount, isHoldPending }: Shipment,
+  shipment: Shipment,
   wall: number,
+  writeTimes: WriteTimes,
 ): Omit<StreamStatus, "roleDecree" | keyof Fate> {
+  const { driver, dup: { state }, links, peer, places, ownCount, isHoldPending } = shipment;
   const { core, store } = driver;
   const views = links.map((link) => link.view);
   const held = heldAs(driver, HOLD + dup)?.from ?? 1;
@@ -624,6 +663,10 @@ function statusOf(
   const worst = ORDER.find((state) => views.some((view) => view.state === state)) ?? "asking";
   const problem = isHoldPending ? WAITS_FOR_HOLD : peer.problem;
   const confirmed = views.length === 0 ? held - 1 : Math.min(...views.map((one) => one.reached));
+  // Until the target responds, the log hold shows what it has confirmed.
+  const isUnasked = views.length === 0 || views.some((view) => view.confirmed === undefined);
+  const oldest = isUnasked && held <= core.committed ? writeTimes.of(driver, held, shipment) : wall;
+  const since = Math.min(oldest ?? wall - 1, isUnasked ? shipment.incompleteSince ?? wall : wall);
   return {
     partition,
     dup,
@@ -631,10 +674,7 @@ function statusOf(
     detail: views.find(({ detail }) => detail !== "")?.detail ?? problem,
     confirmed,
     committed: core.committed,
-    lagMs: Math.round(
-      // Without an answer it is not known what is missing.
-      views.length === 0 ? Math.max(0, wall - since) : most(views.map((one) => one.lagMs)),
-    ),
+    lagMs: Math.round(most([wall - since, ...views.map((one) => one.lagMs)])),
     lagBytes: sum(views.map((one) => one.lagBytes)),
     keptBytes: held > core.committed ? 0 : store.logBytes,
     roundTripMs: most(links.map((link) => link.roundTripMs)),
