@@ -253,6 +253,25 @@ groups:
         annotations: {
           summary: "The newest backup of policy {{ $labels.policy }} is {{ $value | humanizeDuration }} old",
         }
+      - alert: PegasusBackupPolicyFailing
+        expr: min by (job, policy) (pegasus_backup_policy_healthy) == 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations: { summary: "Backup policy {{ $labels.policy }} does not protect its tables" }
+      - alert: PegasusArchiveLags
+        expr: max by (job, table) (pegasus_archive_lag_seconds) > 5 * 60
+        for: 5m
+        labels: { severity: page }
+        annotations: {
+          summary: "The log archive of table {{ $labels.table }} is {{ $value | humanizeDuration }} behind",
+        }
+      - alert: PegasusRepositoryForeign
+        expr: max by (job, repository) (pegasus_backup_repository_foreign) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations: {
+          summary: "Another cluster writes to repository {{ $labels.repository }}, so this one makes no backups there",
+        }
       - alert: PegasusDupLags
         expr: max by (job, table, cluster) (pegasus_dup_lag_seconds) > 10
         for: 2m
@@ -275,7 +294,7 @@ groups:
         }
       # The one rule that compares clusters.
       - alert: PegasusTwoMasters
-        expr: sum by (table) (pegasus_dup_master) > 1
+        expr: sum by (table, origin) (pegasus_dup_master) > 1
         for: 1m
         labels: { severity: page }
         annotations: { summary: "Two clusters accept writes for table {{ $labels.table }}" }

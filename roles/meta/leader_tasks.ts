@@ -37,6 +37,11 @@ export interface TaskHost {
   readonly pause: (ms: number) => Promise<void>;
   /** Keeps refusals of work that goes on. @default nothing is kept */
   readonly audit?: CallAudit | undefined;
+  /** When a copy of a cluster wrote to its directory of a repository. @default never */
+  readonly foreignPeriods?: (
+    store: string,
+    cluster: string,
+  ) => Promise<readonly { readonly from: number; readonly until: number }[]>;
 }
 
 /** What is around {@link LeaderTasks}. */

@@ -50,10 +50,13 @@ export class MetaMetrics {
     servers.child("dead").set(core.deadMetaServers.length);
     const pending = pendingActions.child();
     for (const table of reign.cluster.tables.values()) {
-      const { status, name, envs } = table.info;
-      const shared = status === "available" ? tableDups(envs).role : undefined;
-      if (shared?.masters.length === 1) {
-        dupMaster.child(name).set(shared.masters.includes(shared.self) ? 1 : 0);
+      const { status, name, envs, tableId, createdAt } = table.info;
+      const { role: shared, origin } = tableDups(envs);
+      if (status === "available" && shared?.masters.length === 1) {
+        const first = origin ?? { cluster: shared.self, table: tableId, createdAt };
+        dupMaster.child(name, `${first.cluster}.${first.table}.${first.createdAt}`).set(
+          shared.masters.includes(shared.self) ? 1 : 0,
+        );
       }
       for (const { actions, inFlight } of table.partitions) {
         if (actions.length > 0 || inFlight !== undefined) pending.value++;

@@ -7,7 +7,7 @@ import type { Settings } from "../../src/config/settings.ts";
 import { CLUSTER_PATH } from "../../src/meta/state/stored.ts";
 import { openCoordinator } from "./meta_store.ts";
 import { decodeState, encodeState } from "./state_file.ts";
-import { readStableTree, writeTree } from "./state_tree.ts";
+import { OWNER_ROOT, readStableTree, writeTree } from "./state_tree.ts";
 import { processEnvironment } from "../process/environment.ts";
 import { readText } from "../process/saved_text.ts";
 import { createPrivateFile } from "../../storage/fs/durable_file.ts";
@@ -80,7 +80,7 @@ async function importFrom(settings: Settings, file: string): Promise<string> {
   }
   const coordinator = await openCoordinator(settings, () => {});
   try {
-    await writeTree(coordinator, own, nodes);
+    await writeTree(coordinator, own, nodes.filter(({ path }) => path !== OWNER_ROOT));
     return `Wrote ${nodes.length} nodes of ${exportedAt} into ${coordinator.description}`;
   } finally {
     await coordinator.close();

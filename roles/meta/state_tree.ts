@@ -122,3 +122,6 @@ function elect(coordinator: Coordinator): Promise<number> {
     });
   });
 }
+
+/** The node with the writer marks of backup repositories. An import omits it, because an export may be older than their current marks. */
+export const OWNER_ROOT = "/repository-marks";

@@ -10,6 +10,7 @@ import { storesFileOf } from "../server/stored_config.ts";
 import { BackupMetrics, type BackupOptions, BackupTask } from "./backup/backup_task.ts";
 import type { MetadataHost } from "./backup/metadata_restore.ts";
 import { MetadataTask } from "./backup/metadata_task.ts";
+import { OwnerTask } from "./backup/owner_task.ts";
 import { RestoreTask } from "./backup/restore_task.ts";
 import { NO_STORES } from "./backup/store_worker.ts";
 import type { LeaderTask, TaskHost } from "./leader_tasks.ts";
@@ -31,9 +32,16 @@ export function tasksOf(
   { backups = { stores: NO_STORES, settings: BACKUP_DEFAULTS }, peers }: TaskSettings,
 ): LeaderTask[] {
   const { open } = backups.stores;
-  const restores: RestoreTask = new RestoreTask(host, open, (store) => backup.isRecovering(store));
-  const backup = new BackupTask(host, backups, restores.verify);
+  const used = (): string[] => backup.usedRepositories;
+  const owners = new OwnerTask(host, backups.stores, used, backups.metrics?.families);
+  const restores: RestoreTask = new RestoreTask(
+    { ...host, foreignPeriods: owners.foreignPeriods.bind(owners) },
+    open,
+    (store) => backup.isRecovering(store),
+  );
+  const backup: BackupTask = new BackupTask(host, backups, restores.verify, owners);
   return [
+    owners,
     new LoadTask(host, open, backup),
     restores,
     backup,
@@ -43,13 +51,14 @@ export function tasksOf(
 
 /** The task that backs up what the core, the stored configuration and `tasks` keep. */
 export function metadataTaskOf(
-  host: Omit<MetadataHost, "open" | "backups">,
+  host: Omit<MetadataHost, "open" | "backups" | "confirmOwner">,
   tasks: readonly LeaderTask[],
   settings: TaskSettings = {},
 ): MetadataTask {
   const { open } = settings.backups?.stores ?? NO_STORES;
   const backups = tasks.find((task) => task instanceof BackupTask)!;
-  return new MetadataTask({ ...host, open, backups });
+  const owners = tasks.find((task) => task instanceof OwnerTask)!;
+  return new MetadataTask({ ...host, open, backups, confirmOwner: owners.confirm.bind(owners) });
 }
 
 /** Changed settings count from the next decision on. */

@@ -20,6 +20,7 @@ import {
   fail,
   newPolicyTables,
   note,
+  type UploadState,
   verify,
 } from "./backup_state.ts";
 import {
@@ -33,6 +34,7 @@ import {
   onChangePolicy,
   onListPolicies,
   onRestorePolicy,
+  problemOf,
   shown,
   tickPolicies,
 } from "./policies.ts";
@@ -67,8 +69,14 @@ export class BackupCore {
   readonly #sweepAt = new Map<string, number>();
   #verifyAt = -Infinity;
 
-  constructor(settings: BackupSettings, view: ClusterView, zoneMinutes: Zone) {
+  constructor(
+    settings: BackupSettings,
+    view: ClusterView,
+    zoneMinutes: Zone,
+    uploads?: UploadState,
+  ) {
     this.#s = {
+      uploads,
       settings,
       view,
       zoneMinutes,
@@ -89,6 +97,12 @@ export class BackupCore {
   /** The policies, with the names of their tables. */
   get policies(): BackupPolicy[] {
     return Array.from(this.reign?.policies.values() ?? [], ({ record }) => shown(this.#s, record));
+  }
+
+  /** What is wrong with each enabled policy; "" = nothing. */
+  get problems(): Map<string, string> {
+    const enabled = [...this.reign?.policies.values() ?? []].filter(({ record }) => record.enabled);
+    return new Map(enabled.map(({ record }) => [record.name, problemOf(this.#s, record)]));
   }
 
   /** Takes one event at `now` and pushes what the driver must do, in order. */

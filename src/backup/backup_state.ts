@@ -135,8 +135,17 @@ export interface BackupReign {
   unreadable: string;
 }
 
+/** What the driver knows about writes to repositories. */
+export interface UploadState {
+  /** Whether another cluster writes to a repository. */
+  isForeign(store: string): boolean;
+  /** Whether a primary of a table reports that its log archive is behind. */
+  isLate(table: TableId): boolean;
+}
+
 /** See the file comment. */
 export interface BackupState {
+  readonly uploads?: UploadState | undefined;
   readonly settings: BackupSettings;
   readonly view: ClusterView;
   /** Minutes that the clock of this zone is ahead of UTC at a moment, Unix ms. */

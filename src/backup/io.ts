@@ -46,7 +46,7 @@ export type BackupRequest = {
 /** One operation at a store of backups. Records are text with their hash (storage/objects/record_text.ts). */
 export type ObjectOp =
   /** Before anything is written or removed: that is not done in the store of another cluster. */
-  | { readonly op: "claim"; readonly identities: readonly string[] }
+  | { readonly op: "claim" }
   | { readonly op: "put"; readonly name: string; readonly record: Versioned }
   | { readonly op: "get"; readonly name: string }
   /** Everything below `prefix`, at most `max` after the name `after`. */

@@ -366,6 +366,48 @@ function momentsOf(
   }, failed);
 }
 
+function unsavedOf(
+  s: BackupState,
+  record: PolicyRecord,
+  backups: readonly BackupInfo[],
+): TableId[] {
+  return tablesOf(s.view, record).filter((id) => {
+    const isListed = backups.some(({ tables }) => tables.some((table) => table.id === id));
+    return !isListed && !hasBackup(s, record.store, id);
+  });
+}
+
+/** Why a policy does not protect its tables; "" = it does. @param backups Those that the repository lists */
+export function problemOf(
+  s: BackupState,
+  record: PolicyRecord,
+  backups: readonly BackupInfo[] = [],
+): string {
+  const { name, store, since, intervalSeconds } = record;
+  const { proofs, follows } = s.reign!;
+  const isOverdue = (at: number): boolean =>
+    s.now.wall - Math.max(at, since) > 2 * intervalSeconds * 1000;
+  const about = (what: string, tables: readonly TableId[]): string =>
+    tables.length === 0 ? "" : `${what}: ${listNames(tables.map((id) => nameIn(s, id)))}`;
+  if (s.uploads?.isForeign(store)) {
+    return `Another cluster writes to repository "${store}"; see claim_backup_store`;
+  }
+  if (proofs.get(name)?.problem) return "The newest backup failed its verification";
+  if (isOverdue(Math.max(newestOf(s.reign!, name), ...backups.map(({ cutAt }) => cutAt)))) {
+    return "The newest backup is more than two intervals old";
+  }
+  const archived = tablesOf(s.view, record).filter((id) => archives(record, id));
+  const gaps = (follows.get(store)?.gaps ?? []).filter(({ until }) => until === 0);
+  const forgotten = unsavedOf(s, record, backups)
+    .filter((id) => isOverdue((s.view.table(id)?.createdAt ?? 0) * 1000));
+  return about("Tables without a backup", forgotten) ||
+    about("The log archive is behind", archived.filter((id) => s.uploads?.isLate(id))) ||
+    about(
+      "The log archive has a gap",
+      archived.filter((id) => gaps.some((gap) => gap.table === id)),
+    );
+}
+
 function tellOf(
   s: BackupState,
   record: PolicyRecord,
@@ -373,20 +415,12 @@ function tellOf(
 ): Omit<Told, "moments"> {
   const newestAt = Math.max(newestOf(s.reign!, record.name), ...backups.map(({ cutAt }) => cutAt));
   const nextAt = record.enabled ? Math.floor(nextDue(record, s.now.wall, s.zoneMinutes)) : 0;
-  const ageMs = s.now.wall - Math.max(newestAt, record.since);
-  const patienceMs = 2 * record.intervalSeconds * 1000;
-  const unsaved = tablesOf(s.view, record).filter((id) => {
-    const isListed = backups.some(({ tables }) => tables.some((table) => table.id === id));
-    return !isListed && !hasBackup(s, record.store, id);
-  });
-  const isForgotten = unsaved.some((id) => {
-    const madeAt = (s.view.table(id)?.createdAt ?? 0) * 1000;
-    return s.now.wall - Math.max(madeAt, record.since) > patienceMs;
-  });
+  const unsaved = unsavedOf(s, record, backups);
   const { backup = 0, problem = "" } = s.reign!.proofs.get(record.name) ?? {};
-  const isFine = ageMs <= patienceMs && !isForgotten && problem === "";
-  const healthy = !record.enabled || isFine;
+  const failure = record.enabled ? problemOf(s, record, backups) : "";
+  const healthy = failure === "";
   return {
+    problem: failure,
     policy: shown(s, record),
     nextAt,
     newestAt,

@@ -120,8 +120,7 @@ export function unlessPinned(
       failed({ kind: "held", detail });
     }, (trouble) => trouble.kind === "absent" ? next() : failed(trouble));
   const checkAll = () => listAll(s, store, PINS, (pins) => inTurn(pins, check, done), failed);
-  const { identities } = s.view;
-  const claim = () => atStore(s, store, { op: "claim", identities }, checkAll, failed);
+  const claim = () => atStore(s, store, { op: "claim" }, checkAll, failed);
   // A store without backups is not signed only to be swept.
   atStore(s, store, { op: "get", name: OWNER }, claim, failed);
 }

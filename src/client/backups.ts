@@ -1,7 +1,7 @@
 // Backups and their policies, as asked of the meta leader: `cluster.admin.backups`. docs/operate/backup-restore.md.
 
 import * as rpc from "../schema/messages/backup_admin_rpc.ts";
-import { BackupMetadata } from "../schema/messages/restore_rpc.ts";
+import { BackupMetadata, ClaimRepository } from "../schema/messages/restore_rpc.ts";
 import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
 import type { MetaCalls } from "./routes/meta_client.ts";
@@ -161,6 +161,11 @@ export class Backups {
   /** Backs up the cluster metadata now, and returns the time in Unix milliseconds. */
   async saveMetadata(store: string): Promise<number> {
     return (await this.#meta.change(BackupMetadata, { store })).at;
+  }
+
+  /** Makes this cluster the only one that writes to a repository, which locks out its previous writer. */
+  async claimRepository(store: string): Promise<void> {
+    await this.#meta.change(ClaimRepository, { store });
   }
 
   /** Creates a named restore point across all tables. */

@@ -165,6 +165,16 @@ export class MetaCore {
     if (this.#s.reign !== undefined) this.#s.reign.backupWarning = text;
   }
 
+  /** A warning about backup policies for `cluster_info`; "" for none. */
+  set policyWarning(text: string) {
+    if (this.#s.reign !== undefined) this.#s.reign.policyWarning = text;
+  }
+
+  /** Where replica servers may upload the log archive, and where they must stop. */
+  set repositories(repositories: NonNullable<Reign["repositories"]>) {
+    if (this.#s.reign !== undefined) this.#s.reign.repositories = repositories;
+  }
+
   /** What it may do by itself now; see state/levels.ts. */
   get level(): FunctionLevel {
     const { reign, level } = this.#s;

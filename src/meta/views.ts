@@ -240,6 +240,7 @@ function warnings(s: MetaState, reign: Reign): [string, string][] {
     foreignText(reign),
     aheadText(reign),
     reign.backupWarning ?? "",
+    reign.policyWarning ?? "",
     spaceText(s, reign),
     doubt === undefined || !isLong ? "" : doubtText(reign, doubt),
     doubt === undefined ? outdatedText(reign) : "",

@@ -482,9 +482,10 @@ const META = {
   }),
   dupMaster: gauge({
     name: "pegasus_dup_master",
-    labels: ["table"],
+    labels: ["table", "origin"],
     doc:
-      "For a duplicated table with a single master: 1 if this cluster considers itself the master",
+      "For a duplicated table with a single master: 1 if this cluster considers itself the master. " +
+      "All copies of one table have the same `origin`",
   }),
   availability: gauge({
     name: "pegasus_availability_ratio",
@@ -501,6 +502,16 @@ const META = {
     name: "pegasus_hot_partitions",
     labels: ["table", "kind"],
     doc: "Hot partitions, which receive far more requests than the others of their table",
+  }),
+  policyHealthy: gauge({
+    name: "pegasus_backup_policy_healthy",
+    labels: ["policy"],
+    doc: "0 if an enabled policy's backups are overdue or corrupt, or its log archive is failing",
+  }),
+  repositoryForeign: gauge({
+    name: "pegasus_backup_repository_foreign",
+    labels: ["repository"],
+    doc: "1 if this cluster cannot write to a repository because another cluster does",
   }),
   backupAge: gauge({
     name: "pegasus_backup_age_seconds",

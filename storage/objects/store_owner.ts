@@ -13,28 +13,26 @@ export const OWNER = "store.json";
  * Signs a store that is not signed. To be called before anything is written or removed in a run.
  *
  * @param identity Of meta's store. @param former Identities it had before.
- * @throws {StoreProblem} `denied`: it belongs to another cluster.
+ * @param force Replaces the signature of another cluster.
+ * @returns `own` if the signature was already this cluster's, or that of a clone
  */
 export async function claimStore(
   store: ObjectStore,
   cluster: string,
   { store: identity, former }: { readonly store: string; readonly former: readonly string[] },
-): Promise<void> {
-  let owner = await ownerOf(store);
-  if (owner === undefined) {
-    const record: BackupStoreOwner = { version: BACKUP_VERSION, requires: [], cluster, identity };
-    const text = recordText(record);
-    await store.put(OWNER, text, sha256Hex(text));
-    // Of two that sign at the same time the last one has signed.
-    owner = await ownerOf(store) ?? record;
+  force = false,
+): Promise<"own" | "claimed" | "foreign"> {
+  const owner = await ownerOf(store);
+  if (owner !== undefined) {
+    if ([identity, ...former].includes(owner.identity)) return "own";
+    if (!force) return "foreign";
+    await store.remove([OWNER]);
   }
-  if (owner.identity === identity || former.includes(owner.identity)) return;
-  throw new StoreProblem(
-    "denied",
-    `Another cluster named "${owner.cluster}" writes its backups here, so this cluster has ` +
-      `read-only access. If the other cluster is permanently gone, remove the object "${OWNER}" ` +
-      `from the repository's directory "${cluster}"; otherwise use another repository`,
-  );
+  const record: BackupStoreOwner = { version: BACKUP_VERSION, requires: [], cluster, identity };
+  const text = recordText(record);
+  await store.put(OWNER, text, sha256Hex(text));
+  // Of two that sign at the same time the last one has signed.
+  return (await ownerOf(store) ?? record).identity === identity ? "claimed" : "foreign";
 }
 
 /** Whether the cluster with this identity has claimed a repository. */

@@ -173,6 +173,10 @@ Deno.test(
     );
     await fires({ [west!]: "1x4 0x16", [east!]: "0x4 1x16" }, { "4m": "" });
     await fires({ [west!]: "1x20", [east!]: "0x4 1x16" }, { "1m": "", "4m": "PegasusTwoMasters" });
+    const unrelated = ["1.2.3", "1.2.4"].map((
+      origin,
+    ) => [`pegasus_dup_master{table="t",origin="${origin}"}`, "1x20"]);
+    await fires(Object.fromEntries(unrelated), { "4m": "" });
   },
 );
 

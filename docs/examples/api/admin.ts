@@ -285,6 +285,11 @@ declare const backupId: number, restoreId: number, dupId: number;
   await admin.backups.saveMetadata("s3");
 }
 
+// Backups.claimRepository
+{
+  await admin.backups.claimRepository("s3");
+}
+
 // Backups.restorePoint
 {
   await admin.backups.restorePoint("before_migration", "s3");

@@ -19,6 +19,8 @@ import type { BackupPolicy } from "../../../src/schema/messages/backup_admin_rpc
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { CoreView } from "../cluster_view.ts";
 import { handler, type LeaderTask, type TaskHost, type TaskReign } from "../leader_tasks.ts";
+import { ArchiveWatch } from "./archive_watch.ts";
+import type { OwnerTask } from "./owner_task.ts";
 import type { VerifyBackup } from "./restore_task.ts";
 import { type OpenStores, StoreWorker, troubleOf } from "./store_worker.ts";
 import { newestOf } from "../../../src/backup/policies.ts";
@@ -33,6 +35,7 @@ import type { Metrics } from "../../../src/observe/metrics.ts";
 
 /** From one look at the operator's file of stores to the next, ms. */
 const LOOK_MS = 10_000;
+const WARN_MS = 5000;
 
 /** Where backups are stored, and how they are made. */
 export interface BackupOptions {
@@ -55,21 +58,28 @@ export class BackupTask implements LeaderTask {
   readonly #verify: VerifyBackup;
   readonly #core: BackupCore;
   readonly #worker: StoreWorker;
+  readonly #view: CoreView;
+  readonly #archives: ArchiveWatch;
   readonly #inbox: BackupEvent[] = [];
   /** Answers that callers wait for: tokens of their requests. */
   readonly #waiting = new Set<PromiseWithResolvers<unknown>>();
   #isDraining = false;
   #reign: TaskReign | undefined;
   #lookAt = -Infinity;
+  #warnAt = -Infinity;
 
-  constructor(host: TaskHost, options: BackupOptions, verify: VerifyBackup) {
+  constructor(host: TaskHost, options: BackupOptions, verify: VerifyBackup, owners: OwnerTask) {
     this.#host = host;
     this.#options = options;
     this.#verify = verify;
-    this.#worker = new StoreWorker(options.stores, host.core.cluster);
-    const view = new CoreView(host.core, () => this.#worker.names);
+    this.#worker = new StoreWorker(options.stores, host.core.cluster, owners.confirm.bind(owners));
+    const view = this.#view = new CoreView(host.core, () => this.#worker.names);
     const zone = (at: number) => -new Date(at).getTimezoneOffset();
-    this.#core = new BackupCore(options.settings, view, zone);
+    const archives = this.#archives = new ArchiveWatch(view, host.client);
+    this.#core = new BackupCore(options.settings, view, zone, {
+      isForeign: (store) => owners.isForeign(store),
+      isLate: (table) => archives.isLate(table),
+    });
   }
 
   begin(reign: TaskReign, nodes: readonly StoredNode[]): void {
@@ -77,12 +87,20 @@ export class BackupTask implements LeaderTask {
     this.#deliver({ kind: "begin", epoch: reign.epoch, nodes });
   }
 
-  tick({ mono }: Now): void {
+  tick(now: Now): void {
+    const { mono } = now;
+    this.#archives.tick(now);
     if (mono >= this.#lookAt) {
       this.#lookAt = mono + LOOK_MS;
       void background("list_repositories", () => this.#worker.look());
     }
     this.#deliver({ kind: "tick" });
+    if (mono < this.#warnAt) return;
+    this.#warnAt = mono + WARN_MS;
+    const failing = [...this.#core.problems].find(([, problem]) => problem !== "");
+    this.#host.core.policyWarning = failing === undefined
+      ? ""
+      : `Backup policy "${failing[0]}" is failing: see query_backup_policy`;
   }
 
   end(): void {
@@ -116,6 +134,14 @@ export class BackupTask implements LeaderTask {
       [...policies.values(), ...runs.values(), ...done].map(({ record }) => record.store),
     );
     return new Map(this.#worker.names.map((name) => [name, used.has(name)]));
+  }
+
+  /** The repositories that a policy, a backup or a log archive uses. */
+  get usedRepositories(): string[] {
+    if (!this.isReady) return [];
+    const archives = new Set(Array.from(this.#view.tables, ({ envs }) => envs.get(ARCHIVE_ENV)));
+    return [...this.repositories].filter(([name, isUsed]) => isUsed || archives.has(name))
+      .map(([name]) => name);
   }
 
   /** Whether a repository has a restored policy that no operator has enabled yet. @throws {StoreError} If that is not known yet */
@@ -266,23 +292,20 @@ const RESULTS: Partial<Record<BackupNote, string>> = {
 
 /** See the file comment. */
 export class BackupMetrics {
-  readonly #metrics: Metrics["meta"];
-
-  constructor(metrics: Metrics["meta"]) {
-    this.#metrics = metrics;
-  }
+  constructor(readonly families: Metrics["meta"]) {}
 
   /** Something happened inside the core. */
   noted(event: BackupNote, { policy }: Readonly<Record<string, unknown>>): void {
     const result = RESULTS[event];
-    if (result !== undefined) this.#metrics.backups.child(String(policy ?? ""), result).add();
+    if (result !== undefined) this.families.backups.child(String(policy ?? ""), result).add();
   }
 
   /** Looks at runs and policies; a standby has none. */
-  collect({ reign }: Pick<BackupCore, "reign">, now: number): void {
-    const { backupAge, backupInterval, backupsRunning } = this.#metrics;
-    for (const family of [backupAge, backupInterval, backupsRunning]) family.clear();
+  collect({ reign, problems }: Pick<BackupCore, "reign" | "problems">, now: number): void {
+    const { backupAge, backupInterval, backupsRunning, policyHealthy } = this.families;
+    for (const family of [backupAge, backupInterval, backupsRunning, policyHealthy]) family.clear();
     if (reign === undefined) return;
+    for (const [name, problem] of problems) policyHealthy.child(name).set(problem === "" ? 1 : 0);
     const running = [...reign.runs.values()].filter(({ record }) => record.state === "running");
     backupsRunning.child().set(running.length);
     for (const { record } of reign.policies.values()) {

@@ -13,7 +13,6 @@ import { mergeUsers } from "../../../src/meta/tables/user_import.ts";
 import { dupEnv, nameOfCluster, tableDups } from "../../../src/schema/dup_records.ts";
 import type { MetadataItem, RestoreMetadata } from "../../../src/schema/messages/restore_rpc.ts";
 import type { RequestOf } from "../../../src/schema/messages/rpc.ts";
-import { claimStore } from "../../../storage/objects/store_owner.ts";
 import { CoreView } from "../cluster_view.ts";
 import type { ConfigTask } from "../config_task.ts";
 import type { TaskHost } from "../leader_tasks.ts";
@@ -23,6 +22,8 @@ import type { OpenStore } from "./restore_shelf.ts";
 /** The owners of the metadata. */
 export interface MetadataHost extends Pick<TaskHost, "core" | "ask" | "clock" | "logger"> {
   readonly open: OpenStore;
+  /** Resolves when this cluster may write to a repository. */
+  readonly confirmOwner: (store: string) => Promise<void>;
   readonly backups: Pick<BackupTask, "isReady" | "policies" | "repositories" | "restorePolicy">;
   readonly config: Pick<ConfigTask, "stored" | "storeSetting" | "storeRepository">;
   /** Makes the servers reload the users. */
@@ -102,12 +103,12 @@ class MetadataRestore {
   }
 
   async policies(): Promise<void> {
-    const { host: { core, open, backups }, saved, current, request } = this;
+    const { host: { confirmOwner, backups }, saved, current, request } = this;
     for (const policy of saved.policies) {
       const { name, store } = policy;
       const add = async (): Promise<void> => {
         // During a rehearsal, the policy would write into the log archive of the original cluster.
-        await claimStore(await open(store, core.cluster), core.cluster, core.reign!.identity);
+        await confirmOwner(store);
         await backups.restorePolicy(policy, !request.resumeRetention);
       };
       const note = request.resumeRetention

@@ -27,7 +27,7 @@ import { BackupMetadata, RestoreMetadata } from "../../../src/schema/messages/re
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
-import { claimStore, isOwnStore } from "../../../storage/objects/store_owner.ts";
+import { isOwnStore } from "../../../storage/objects/store_owner.ts";
 import { CoreView } from "../cluster_view.ts";
 import { handler, type LeaderTask, refuse, type TaskReign } from "../leader_tasks.ts";
 import { type MetadataHost, restoreMetadata } from "./metadata_restore.ts";
@@ -177,8 +177,8 @@ export class MetadataTask implements LeaderTask {
     const state = this.#stateOf(name);
     const identity = core.reign?.identity ?? refuse("The meta leader has changed");
     const store = await open(name, core.cluster);
-    if (mayClaim) await claimStore(store, core.cluster, identity);
-    else if (!await isOwnStore(store, identity)) return;
+    if (!mayClaim && !await isOwnStore(store, identity)) return;
+    await this.#host.confirmOwner(name);
     const generation = await (this.#generation ??= this.#newGeneration());
     const names = await listBackups(store);
     const [newest] = names;

@@ -41,7 +41,8 @@ import { refuse, type TaskHost } from "../leader_tasks.ts";
 import type { RestoreShelf, StoredPoint } from "./restore_shelf.ts";
 
 /** What is needed to find it. */
-export interface SourceOptions extends Pick<TaskHost, "clock" | "client" | "pause"> {
+export interface SourceOptions
+  extends Pick<TaskHost, "clock" | "client" | "pause" | "foreignPeriods"> {
   readonly core: Pick<MetaCore, "cluster" | "reign">;
   readonly view: CoreView;
   readonly shelf: RestoreShelf;
@@ -91,6 +92,24 @@ export class RestoreSources {
 
   /** @throws {StoreError} With what there is instead. @throws {StoreProblem} */
   async find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
+    const found = await this.#find(asked, cluster);
+    const { request, source: { manifest, point } } = found;
+    const until = Math.max(manifest.cutAt, point?.at ?? (request.exact ? request.untilMs : 0));
+    const isChosen = asked.backup !== 0 && until === manifest.cutAt;
+    if (isChosen || (asked.work !== "restore" && asked.work !== "read")) return found;
+    const periods = await this.#options.foreignPeriods?.(asked.store, cluster) ?? [];
+    const period = periods.find((one) => one.from <= until && manifest.startedAt < one.until);
+    if (period === undefined) return found;
+    const [from, end] = [period.from, period.until].map((at) =>
+      at === Infinity ? "now" : new Date(at).toISOString()
+    );
+    refuse(
+      `A copy of this cluster wrote to repository "${asked.store}" between ${from} and ${end}, so ` +
+        "the restore could return its rows. Choose an earlier --time, or one backup with -t",
+    );
+  }
+
+  async #find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
     const shelf = await this.#options.shelf.entries(asked.store, cluster);
     const idAbove = idAboveOf(shelf);
     const lost = this.#lostCluster(asked, cluster, shelf);

@@ -6,7 +6,6 @@ import { errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/backup/io.ts";
 import { readBundleIndex } from "../../../storage/objects/log_bundle.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
-import { claimStore } from "../../../storage/objects/store_owner.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
 
 /** The stores that the operator has named; asked anew now and then, for the file may change. */
@@ -15,6 +14,9 @@ export interface OpenStores {
   names(): Promise<readonly string[]>;
   open(name: string, cluster: string): Promise<ObjectStore>;
 }
+
+/** Resolves when this cluster may write to a repository. @throws {StoreProblem} */
+export type ConfirmOwner = (name: string, rotates?: boolean) => Promise<void>;
 
 /** There are none. */
 export const NO_STORES: OpenStores = {
@@ -29,10 +31,12 @@ const ANSWER_MS = 600_000;
 export class StoreWorker {
   readonly #stores: OpenStores;
   readonly #cluster: string;
+  readonly #confirm: ConfirmOwner;
   readonly #open = new Map<string, Promise<ObjectStore>>();
   #names: readonly string[] = [];
 
-  constructor(stores: OpenStores, cluster: string) {
+  constructor(stores: OpenStores, cluster: string, confirm: ConfirmOwner) {
+    this.#confirm = confirm;
     this.#stores = stores;
     this.#cluster = cluster;
   }
@@ -57,12 +61,11 @@ export class StoreWorker {
 
   async #run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
     const store = await this.#storeOf(name);
+    if (what.op === "put" || what.op === "remove") await this.#confirm(name);
     switch (what.op) {
-      case "claim": {
-        const [identity = "", ...former] = what.identities;
-        await claimStore(store, this.#cluster, { store: identity, former });
+      case "claim":
+        await this.#confirm(name, true);
         return undefined;
-      }
       case "put": {
         const body = recordText(what.record);
         const sha256 = sha256Hex(body);

@@ -253,8 +253,8 @@ function spansText(spans: PolicyState["moments"][number]["spans"]): string {
   return texts.join("; ") || "only to its backups so far";
 }
 
-function ageText({ unsaved, verified }: PolicyState): string {
-  return unsaved.length > 0 || verified.problem !== "" ? "" : ", too old";
+function ageText({ unsaved, verified, problem }: PolicyState): string {
+  return unsaved.length > 0 || verified.problem !== "" || problem !== "" ? "" : ", too old";
 }
 
 /** Tables without a backup, and what a verification found. */
@@ -294,6 +294,7 @@ const queryPolicy: Command = {
       const lines = [
         ...pairsOf(policy).map(([name, value]) => `${name.padEnd(10)} : ${value}`),
         `newest     : ${formatTime(Math.floor(newestAt / 1000))}${healthy ? "" : ageText(state)}`,
+        ...state.problem ? [`problem    : ${state.problem}`] : [],
         ...lackingLines(state),
         ...state.retentionPaused ? ["retention  : paused until enable_backup_policy"] : [],
         `next       : ${formatTime(Math.floor(nextAt / 1000))}`,

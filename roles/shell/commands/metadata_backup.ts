@@ -76,5 +76,30 @@ const restoreMetadata: Command = {
   },
 };
 
-/** The shell commands `backup_metadata` and `restore_metadata`. */
-export const METADATA_COMMANDS: readonly Command[] = [backupMetadata, restoreMetadata];
+const claimBackupStore: Command = {
+  name: "claim_backup_store",
+  changes: true,
+  group: "cluster",
+  brief: "Make this cluster the only one that writes to a repository",
+  details: [
+    "Run it if the cluster that writes there is permanently gone, or is a clone of this one.",
+    "That cluster stops writing, and the existing backups remain.",
+    'See docs/operate/backup-restore.md, "Cloning a cluster".',
+  ],
+  examples: ["claim_backup_store -b local"],
+  flags: [STORE],
+  async run(context, args) {
+    const store = await storeOf(context, args);
+    await context.admin.backups.claimRepository(store);
+    const text = `This cluster now writes to "${store}". Make a new backup of each table: ` +
+      "point-in-time recovery resumes from it";
+    context.answer({ store }, text);
+  },
+};
+
+/** The shell commands for the cluster's own state in a repository. */
+export const METADATA_COMMANDS: readonly Command[] = [
+  backupMetadata,
+  restoreMetadata,
+  claimBackupStore,
+];

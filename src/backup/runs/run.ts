@@ -451,8 +451,7 @@ function prepare(
   failed: (trouble: Trouble) => void,
 ): void {
   const { store, backup, tables } = run.record;
-  const { identities } = s.view;
-  atStore(s, store, { op: "claim", identities }, () =>
+  atStore(s, store, { op: "claim" }, () =>
     lookAt(s, store, (shelf) => {
       const backups = backupsOf(shelf);
       const sealed = backups.find(({ info }) => info.backup === backup);

@@ -65,9 +65,8 @@ export function onConfigSync(
   for (const id of [...concerned].sort((a, b) => a - b)) {
     const known = cluster.partition(id);
     if (known === undefined) continue;
-    const { table, partition } = known;
+    const { table, partition, partition: { config, inFlight } } = known;
     const report = reported.get(id);
-    const { config, inFlight } = partition;
     // Perfect failure detector: not even the rest, because the asker takes the answer as a whole.
     const isLeaving = inFlight !== undefined && isMember(config, name) &&
       !isMember(inFlight.next, name);
@@ -92,6 +91,7 @@ export function onConfigSync(
     clusters: [...reign.clusters.records],
     voters: [...reign.detector.voters()],
     clusterVersion: reign.detector.reportedVersion,
+    repositories: reign.repositories ?? { own: [], foreign: [] },
   });
 }
 

@@ -265,6 +265,10 @@ export interface Reign {
   readonly listings: Listing[];
   /** Set while a backup has metadata that was lost with the previous store. */
   backupWarning?: string;
+  /** Set while a backup policy is failing. */
+  policyWarning?: string;
+  /** The repositories whose owner this leader has determined. */
+  repositories?: { readonly own: string[]; readonly foreign: string[] };
   /** Why a partition was last left without a replica for lack of disk space, and when, in monotonic ms. */
   spaceWarning?: { readonly text: string; readonly at: number };
   /** Tables that take rows in from outside now: none of them is split (docs/develop/bulk-load.md). `undefined` = not known yet. */

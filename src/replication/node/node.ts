@@ -349,11 +349,13 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     }
     this.#nextSyncAt = now.mono + (this.#syncAgain ? configSyncRetryMs : configSyncIntervalMs);
     this.#syncAgain = false;
-    const { nodes, tables, voters, clusterVersion: version } = event.answer;
+    const { nodes, tables, voters, repositories, clusterVersion: version } = event.answer;
     if (version !== undefined) out.push({ kind: "clusterVersion", version });
     this.#outage.setServers(voters ?? nodes.map(({ node }) => node));
     if (nodes.length > 0) out.push({ kind: "nodes", nodes });
-    if (tables.length > 0) out.push({ kind: "tables", tables });
+    if (tables.length > 0) {
+      out.push({ kind: "tables", tables, ...repositories && { repositories } });
+    }
     if (this.#state === "connecting") {
       this.#state = "connected";
       this.#showLease(now, out);

@@ -132,7 +132,15 @@ export type NodeEffect =
   /** Tell every replica (`metaContact`), and replicas opened later. */
   | { readonly kind: "contact"; readonly connected: boolean }
   | { readonly kind: "nodes"; readonly nodes: readonly NodeAddress[] }
-  | { readonly kind: "tables"; readonly tables: readonly TableInfo[] }
+  | {
+    readonly kind: "tables";
+    readonly tables: readonly TableInfo[];
+    /** See `config_sync`. */
+    readonly repositories?: {
+      readonly own: readonly string[];
+      readonly foreign: readonly string[];
+    };
+  }
   | { readonly kind: "clusterVersion"; readonly version: number }
   /** Meta's newest configuration of a partition this server stores; `self` may be no member. */
   | { readonly kind: "config"; readonly config: PartitionConfig }

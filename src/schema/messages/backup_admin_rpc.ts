@@ -226,6 +226,8 @@ export const ListBackupPolicies = defineRpc({
         verified: withDefault(struct({ backup: u53, problem: str }), { backup: 0, problem: "" }),
         /** The policy was restored, and deletes nothing until it is enabled. */
         retentionPaused: withDefault(bool, false),
+        /** Why it is not healthy; "" if it is, and from earlier builds. */
+        problem: withDefault(str, ""),
       }),
       10_000,
     ),
@@ -243,4 +245,13 @@ export const MakeRestorePoint = defineRpc({
     at: u53,
     partitions: u32,
   },
+});
+
+/** The meta leader asks a shard for the tables whose log archive is failing in a partition that it leads. */
+export const LateArchives = defineRpc({
+  code: 416,
+  name: "late_archives",
+  access: "server",
+  request: {},
+  response: { tables: list(u53, 100_000) },
 });

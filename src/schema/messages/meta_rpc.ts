@@ -227,6 +227,8 @@ export const ConfigSync = defineRpc({
     voters: optional(list(str, 10_000)),
     /** The lowest version that a server has reported. Absent while a new leader waits for reports, and from earlier builds. */
     clusterVersion: optional(u32),
+    /** Which cluster writes to each backup repository. One in neither list is undecided. Earlier builds omit it. */
+    repositories: optional(struct({ own: list(str, 10_000), foreign: list(str, 10_000) })),
   },
   // The library reads a thousand different names faster.
   direct: { request: "generated", response: "generated writer" },

@@ -152,6 +152,15 @@ export const BackupMetadata = defineRpc({
   response: { /** Unix milliseconds. */ at: u53 },
 });
 
+/** Makes this cluster the only one that writes to a repository. */
+export const ClaimRepository = defineRpc({
+  code: 415,
+  name: "claim_backup_store",
+  access: "admin",
+  request: { store: str },
+  response: {},
+});
+
 /** What became of one item of a metadata backup. */
 const metadataItem = struct({
   kind: choice("user", "role", "membership", "repository", "setting", "policy", "cluster", "link"),

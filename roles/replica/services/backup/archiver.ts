@@ -12,6 +12,7 @@ import {
   tableOf,
 } from "../../../../src/base/ids.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
+import { LateArchives } from "../../../../src/schema/messages/backup_admin_rpc.ts";
 import { ArchiveNow } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { ArchiveWhole } from "../../../../src/schema/backup_records.ts";
 import { ARCHIVE, archivedIn } from "../../../../src/schema/log_hold.ts";
@@ -27,6 +28,7 @@ import {
 } from "../../../../storage/objects/log_bundle.ts";
 import { isComing, positionOf } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
+import { WriteTimes } from "../../copies/write_time.ts";
 import type { ShardHost } from "../../service.ts";
 import type { UploadThread } from "./uploads.ts";
 import type { Replica } from "../../replica.ts";
@@ -42,6 +44,8 @@ export interface ArchiverOptions extends Pick<ShardHost, "clock" | "logger" | "d
   /** What meta says of a partition's table. */
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly uploads: UploadThread;
+  /** Whether the meta leader has confirmed that this cluster owns a repository. @default always */
+  readonly mayWrite?: (store: string) => boolean;
   /** Whether this server may still say what was committed: no other server leads what it leads. */
   readonly isLeased: (core: Replica["core"]) => boolean;
 }
@@ -51,6 +55,8 @@ const BUNDLE_BYTES = 8 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 const READ_MUTATIONS = 1000;
 const LOOK_MS = 1000;
+/** An archive counts as failing when its lag exceeds three intervals by this much. */
+const LATE_MS = 30_000;
 
 /** Since the start of the shard, and now. */
 export interface ArchiveView {
@@ -91,6 +97,7 @@ export class Archiver {
   readonly #options: ArchiverOptions;
   /** When everything committed was archived last, by partition, monotonic ms. */
   readonly #wholeAt = new Map<PartitionId, number>();
+  readonly #writeTimes = new WriteTimes();
   readonly #left = new Map<PartitionId, Left>();
   /** Ballots under which partitions were led at the last look. */
   readonly #ballots = new Map<PartitionId, Ballot>();
@@ -112,15 +119,22 @@ export class Archiver {
   }
 
   get view(): ArchiveView {
-    const { mono } = this.#options.clock.now();
     const lagSeconds = new Map<string, number>();
-    for (const [partition, wholeAt] of this.#wholeAt) {
+    for (const partition of this.#wholeAt.keys()) {
       const table = this.#options.tableOf(partition)?.name ?? "unknown";
-      const isWhole = this.#missing(this.#options.drivers.get(partition)) === 0;
-      const lag = isWhole ? 0 : (mono - wholeAt) / 1000;
+      const lag = this.#lagMs(partition) / 1000;
       lagSeconds.set(table, Math.max(lagSeconds.get(table) ?? 0, lag));
     }
     return { bytes: this.#bytes, failures: this.#failures, lagSeconds };
+  }
+
+  /** The age of the oldest missing write. */
+  #lagMs(partition: PartitionId): number {
+    const driver = this.#options.drivers.get(partition);
+    if (driver === undefined || this.#missing(driver) === 0) return 0;
+    const { mono, wall } = this.#options.clock.now();
+    const oldest = this.#writeTimes.of(driver, beginOf(driver) + 1);
+    return oldest === undefined ? mono - this.#wholeAt.get(partition)! : Math.max(0, wall - oldest);
   }
 
   /** Time passes. */
@@ -166,10 +180,15 @@ export class Archiver {
     return running;
   }
 
-  /** Registers the handler of {@link ArchiveNow}. */
+  /** Registers the handlers of {@link ArchiveNow} and {@link LateArchives}. */
   register(server: RpcServer): void {
     server.handle(ArchiveNow, ({ partitions, wall }, call) => {
       void this.flush(partitions, wall).then((whole) => call.reply({ whole }));
+    });
+    server.handle(LateArchives, (_, call) => {
+      const lateMs = LATE_MS + 3 * this.#options.intervalMs;
+      const late = [...this.#wholeAt.keys()].filter((one) => this.#lagMs(one) > lateMs);
+      call.reply({ tables: [...new Set(late.map(tableOf))] });
     });
   }
 
@@ -275,6 +294,7 @@ export class Archiver {
     byStore.delete("");
     const whole = new Set<PartitionId>();
     for (const [store, own] of byStore) {
+      if (this.#options.mayWrite?.(store) === false) continue;
       for (let isMore = true; isMore && !this.#end.signal.aborted;) {
         const stored = await this.#bundle(store, own, asked);
         isMore = stored.isMore;

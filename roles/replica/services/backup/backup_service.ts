@@ -20,7 +20,13 @@ export function startBackups(host: ShardHost): ShardService {
     bytesPerSecond,
     paceMemory: host.paces?.backups,
   });
+  // A meta server of an earlier build names no repositories, and all are permitted.
+  let permitted: Map<string, boolean> | undefined;
   const archiver = new Archiver({
+    mayWrite: (store) => {
+      if (permitted?.has(store) === false) host.requestConfigSync();
+      return permitted === undefined || permitted.get(store) === true;
+    },
     clock,
     logger,
     node,
@@ -54,6 +60,9 @@ export function startBackups(host: ShardHost): ShardService {
       copies.tick();
       archiver.tick();
     },
+    command(command) {
+      if (command.kind === "tables") permitted = withDecisions(permitted, command.repositories);
+    },
     collect({ archive }) {
       const { bytes, failures, lagSeconds } = archiver.view;
       archive.lagSeconds.clear();
@@ -66,4 +75,16 @@ export function startBackups(host: ShardHost): ShardService {
       await Promise.all([archiver.close(), copies.close()]);
     },
   };
+}
+
+/** While a new meta leader is undecided about a repository, the decision of the previous one holds. */
+function withDecisions(
+  permitted: ReadonlyMap<string, boolean> | undefined,
+  decided: { readonly own: readonly string[]; readonly foreign: readonly string[] } | undefined,
+): Map<string, boolean> | undefined {
+  if (decided === undefined) return undefined;
+  const next = new Map(permitted);
+  for (const store of decided.own) next.set(store, true);
+  for (const store of decided.foreign) next.set(store, false);
+  return next;
 }
