@@ -84,8 +84,8 @@ export class ProductionCluster implements RunningCluster {
         `create ${WIDE_TABLE} -p ${widePartitions}`,
         `add_cluster west 1 --self; add_cluster east 2 -m ${east.metaAddresses}`,
         `add_dup ${TABLE} east -r 1 --wait`,
-        `add_backup_policy -p ${POLICY} -b ${REPOSITORY} -a ${TABLES} -i 600 -c 3 --archive 1h`,
         "balance",
+        `add_backup_policy -p ${POLICY} -b ${REPOSITORY} -a ${TABLES} -i 600 -c 3 --archive 1h`,
       ].join("; "),
       recoveryMs,
     );

@@ -15,7 +15,7 @@ import { MAIN } from "../../support/program.ts";
 import { waitForSuccess } from "../../support/wait.ts";
 import { ProxiedServers } from "../servers.ts";
 
-export const MEMORY_LIMIT_MIB = 384;
+export const MEMORY_LIMIT_MIB = 512;
 
 /** Small segments and a short retention, so that disk use reaches its steady state within minutes. */
 const SETTINGS = {

@@ -14,6 +14,6 @@ Deno.test("Figures that level off pass, and those that keep growing or exceed th
     assert.match(judgeSamples("r1", growing, true).violations.join(), /do not level off/);
     assert.deepEqual(judgeSamples("r1", growing, false).violations, []);
   }
-  const large = samplesOf("resident, MiB", () => 400);
+  const large = samplesOf("resident, MiB", () => 513);
   assert.match(judgeSamples("r1", large, false).violations.join(), /exceeded its limit/);
 });

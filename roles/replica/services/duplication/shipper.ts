@@ -52,6 +52,7 @@ import {
 } from "../../../../src/duplication/tombstones.ts";
 import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { TakerHost } from "./write_taker.ts";
+import { despiteReadErrors } from "../../unreadable_rows.ts";
 import { WriteTimes } from "../../copies/write_time.ts";
 
 /** What a shipper needs of its shard. */
@@ -198,9 +199,11 @@ export class Shipper {
       const { core, engine, partition } = driver;
       const isLed = core.status === "primary" && core.readable && engine !== undefined;
       const isShared = dups.dups.size > 0 || dups.role !== undefined;
-      if (!isLed || !isShared || readRole(engine) === undefined) this.#end(partition);
-      else this.#keep(driver, dups);
-      if (isLed) this.#release(driver, dups);
+      despiteReadErrors(() => {
+        if (!isLed || !isShared || readRole(engine) === undefined) this.#end(partition);
+        else this.#keep(driver, dups);
+        if (isLed) this.#release(driver, dups);
+      });
     }
   }
 
