@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import { EMPTY, utf8 } from "../../../src/base/bytes.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { encodeKey } from "../../../src/schema/key_format.ts";
+import { encodeKey, ownsKey } from "../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../src/schema/value_format.ts";
 import { WriteBatch } from "../../../src/schema/write_batch.ts";
 import { META_KEY_PREFIX } from "../../../storage/engine/engine.ts";
@@ -53,13 +53,20 @@ export class Dataset {
   rows = 0;
   readonly #values: Uint8Array[];
 
-  constructor(dir: string, shape: string, bytes: number) {
-    this.path = `${dir}/${shape}-${bytes}`;
+  /** @param index With `count`, the partition whose keys it has. */
+  constructor(dir: string, shape: string, bytes: number, readonly index = 0, readonly count = 1) {
+    this.path = `${dir}/${shape}-${bytes}${count === 1 ? "" : `-${index}-of-${count}`}`;
     this.bytes = bytes;
     this.#values = Array.from({ length: VALUES }, (_, n) => utf8(SHAPES[shape]!(n)));
     if (diskFiles.exists(`${this.path}/rows`)) {
       this.rows = Number(Deno.readTextFileSync(`${this.path}/rows`));
     }
+  }
+
+  get firstRow(): number {
+    let row = 0;
+    while (!ownsKey(encodeKey(utf8(hashKeyOf(row)), EMPTY), this.index, this.count)) row++;
+    return row;
   }
 
   /** The value of a row after it was overwritten `version` times. */
@@ -75,12 +82,15 @@ export class Dataset {
     const key = encodeKey(utf8(hashKeyOf(0)), EMPTY).slice();
     const engine = await openLevelEngine(this.path);
     try {
-      for (let bytes = 0; bytes < this.bytes; progress(bytes)) {
+      for (let bytes = 0, next = 0; bytes < this.bytes; progress(bytes)) {
         signal.throwIfAborted();
         for (let i = 0; i < 16; i++) {
           const batch = new WriteBatch();
-          for (let row = 0; row < batchRows; row++) {
-            batch.put(key, stored[this.rows++ % VALUES]!);
+          for (; batch.count < batchRows; next++) {
+            if (this.count === 1 || ownsKey(key, this.index, this.count)) {
+              batch.put(key, stored[next % VALUES]!);
+              this.rows++;
+            }
             for (let at = key.length - 1; ++key[at]! > 0x39; at--) key[at] = 0x30;
           }
           await engine.write(batch);

@@ -9,7 +9,7 @@ import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { replicaPath } from "../../../storage/replicas/replica_dir.ts";
 import { waitFor } from "../../support/wait.ts";
 import { hashKeyOf } from "./dataset.ts";
-import { watchResources } from "./resources.ts";
+import { measureStep } from "./resources.ts";
 import { planCluster, type RigOptions, TABLE } from "./rig.ts";
 import { Verifier } from "./verifier.ts";
 
@@ -48,14 +48,9 @@ export async function* measureFullServer(options: RigOptions, replicas: number) 
     await everywhere((key) => table.get(key, ""));
   };
   const measure = async (step: string, run: () => Promise<object | void>) => {
-    const startedAt = performance.now();
-    let seconds = 0;
-    const [used, seen] = await Promise.all([
-      watchResources(servers, () => seconds > 0),
-      run().finally(() => seconds = (performance.now() - startedAt) / 1000),
-    ]);
+    const result = await measureStep(servers, step, run);
     signal.throwIfAborted();
-    return { step, seconds, ...used, ...seen };
+    return result;
   };
   try {
     await servers.startAll();

@@ -11,6 +11,7 @@ import { diskSpaceOf } from "../../../storage/fs/disk_space.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
 import { Dataset, SHAPES } from "./dataset.ts";
+import { DISASTER_PARTITIONS, measureDisaster } from "./disaster.ts";
 import { measureFullServer } from "./full_server.ts";
 import { MAINTENANCE_STEPS } from "./maintenance_steps.ts";
 import { watchResources } from "./resources.ts";
@@ -18,18 +19,22 @@ import { Rig, type RigOptions } from "./rig.ts";
 import { type Step, STEPS } from "./steps.ts";
 
 const ALL_STEPS = [...STEPS, ...MAINTENANCE_STEPS];
-const NAMES = [...ALL_STEPS.map(({ name }) => name), "full-server"];
+const DISASTERS = ["disaster-verify", "disaster", "disaster-unthrottled"];
+const NAMES = [...ALL_STEPS.map(({ name }) => name), "full-server", ...DISASTERS];
 /** A run needs this many times the replica's size, besides the loaded data. */
 const SPACE_FACTOR = 3;
 /** Maintenance rewrites all three replicas, and adds a backup and other tables. */
 const MAINTENANCE_SPACE_FACTOR = 6;
+
+/** The partitions of the lost table, the repository, and three replicas. */
+const DISASTER_SPACE_FACTOR = 5;
 
 const USAGE: Usage = {
   task: "bench:large",
   summary:
     "Measures operations on one large replica with default settings. Run it on an idle machine.",
   flags: {
-    "--gigabytes": { value: "M", help: "size of the replica on disk (8)" },
+    "--gigabytes": { value: "M", help: "size of the replica on disk, or of the lost table (8)" },
     "--rows": { value: "A,B", help: "json for values of 1 kB, small for 100 bytes (json)" },
     "--only": { value: "A,B", help: `some of the steps ${NAMES.join(", ")} (those up to compare)` },
     "--replicas": { value: "N", help: "replicas of the step full-server (500)" },
@@ -96,10 +101,12 @@ async function load(data: Dataset): Promise<void> {
   const startedAt = performance.now();
   let notedAt = startedAt;
   await data.load(signal, (done) => {
-    if (performance.now() - notedAt < 10_000 && done < bytes) return;
+    if (performance.now() - notedAt < 10_000 && done < data.bytes) return;
     notedAt = performance.now();
     console.error(
-      `Loaded ${mb(done)} of ${mb(bytes)} MB in ${((notedAt - startedAt) / 1000).toFixed(1)} s`,
+      `Loaded ${mb(done)} of ${mb(data.bytes)} MB in ${
+        ((notedAt - startedAt) / 1000).toFixed(1)
+      } s`,
     );
   });
 }
@@ -125,13 +132,29 @@ async function run(shape: string, data: Dataset, dir: string): Promise<void> {
   for (const step of ALL_STEPS) if (wanted.includes(step.name)) await measure(rig, shape, step);
 }
 
+async function runDisasters(shape: string, dir: string): Promise<void> {
+  const count = DISASTER_PARTITIONS;
+  const parts = Array.from(
+    { length: count },
+    (_, index) => new Dataset(root, shape, Math.round(bytes / count), index, count),
+  );
+  for (const part of parts) if (part.rows === 0) await load(part);
+  for await (const result of measureDisaster(dir, parts, disasters, signal)) {
+    report({ rows: shape, ...result }, true);
+  }
+}
+
 diskFiles.makeDir(root);
+const disasters = DISASTERS.filter((name) => wanted.includes(name));
+const needsReplica = wanted.some((name) => !DISASTERS.includes(name));
 const datasets = shapes.map((shape) => new Dataset(root, shape, bytes));
 let dir = "";
 try {
   const maintains = MAINTENANCE_STEPS.some(({ name }) => wanted.includes(name));
   const factor = maintains ? MAINTENANCE_SPACE_FACTOR : SPACE_FACTOR;
-  const needed = (factor + datasets.filter(({ rows }) => rows === 0).length) * bytes + 1e9;
+  const missing = needsReplica ? datasets.filter(({ rows }) => rows === 0) : [];
+  const disasterFactor = disasters.length > 0 ? DISASTER_SPACE_FACTOR : 0;
+  const needed = (Math.max(factor, disasterFactor) + missing.length) * bytes + 1e9;
   const { freeBytes } = diskSpaceOf(root);
   if (freeBytes < needed) {
     throw new Error(
@@ -142,7 +165,7 @@ try {
   }
   await buildAddonIfPossible();
   console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], bytes }));
-  for (const data of datasets) if (data.rows === 0) await load(data);
+  for (const data of missing) await load(data);
   const sizes = ["CPU, s", "Written, MB", "Extra disk, MB", "Memory, MB"];
   if (!isJson) {
     printHeader(["Rows", "Step"], ["Time, s", "MB/s", ...sizes, "Errors", "P99, ms", "Max, ms"]);
@@ -154,6 +177,7 @@ try {
       const results = measureFullServer(optionsOf(data, `${dir}/full`), number("--replicas", 500));
       for await (const result of results) report({ rows: shapes[i], ...result });
     }
+    if (disasters.length > 0) await runDisasters(shapes[i]!, `${dir}/disaster`);
     diskFiles.remove(dir);
   }
 } catch (error) {

@@ -63,3 +63,18 @@ export async function watchResources(
   }
   return { written, cpuSeconds, peakDisk, peakMemory };
 }
+
+/** Runs a step that has no verifying client beside it. @param run May return more figures. */
+export async function measureStep(
+  cluster: LocalCluster,
+  step: string,
+  run: () => Promise<object | void>,
+) {
+  const startedAt = performance.now();
+  let seconds = 0;
+  const [used, seen] = await Promise.all([
+    watchResources(cluster, () => seconds > 0),
+    run().finally(() => seconds = (performance.now() - startedAt) / 1000),
+  ]);
+  return { step, seconds, ...used, ...seen };
+}

@@ -33,17 +33,26 @@ export function planCluster(
   dir: string,
   servers: number,
   flagsOf: (name: string) => string[] = () => [],
+  stores = `${dir}/stores.toml`,
 ): LocalCluster {
   diskFiles.makeDir(`${dir}/backup`);
   Deno.writeTextFileSync(`${dir}/backup/${MARK}`, "");
   Deno.writeTextFileSync(`${dir}/stores.toml`, `[local]\nurl = "file://${dir}/backup"\n`);
   const cluster = new LocalCluster({
     ...{ dir, cluster: "large", main: MAIN },
-    flagsOf: (name) => [`--backup-stores=${dir}/stores.toml`, ...flagsOf(name)],
+    flagsOf: (name) => [`--backup-stores=${stores}`, ...flagsOf(name)],
     moreDirs: (name) => SERVERS.includes(name) ? [`${dir}/${name}/disk2`] : [],
   });
   cluster.plan(planServers(1, servers, 0).map((one) => ({ ...one, address: reserveAddress() })));
   return cluster;
+}
+
+/** Runs the program. @throws {Error} If it fails. */
+export async function pegasus(signal: AbortSignal, ...words: string[]): Promise<void> {
+  const args = ["run", "-A", MAIN, ...words];
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, signal })
+    .output();
+  if (!success) throw new Error(`${words.join(" ")}: ${fromUtf8(stdout)}${fromUtf8(stderr)}`);
 }
 
 /** The cluster and the client on which the steps run. */
@@ -126,13 +135,8 @@ export class Rig {
   }
 
   /** Runs a shell command. @throws {Error} If it fails. */
-  async shell(line: string): Promise<void> {
-    const args = ["run", "-A", MAIN, "shell", `--meta=${this.servers.metas[0]}`, "-e", line];
-    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args,
-      signal: this.options.signal,
-    }).output();
-    if (!success) throw new Error(`${line}: ${fromUtf8(stdout)}${fromUtf8(stderr)}`);
+  shell(line: string): Promise<void> {
+    return pegasus(this.options.signal, "shell", `--meta=${this.servers.metas[0]}`, "-e", line);
   }
 
   /** Changes a setting on all running replica servers. */
