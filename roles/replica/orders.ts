@@ -19,6 +19,10 @@ interface Entry<J> {
 
 const LOOK_MS = 1000;
 
+/** Running work that shows no progress for so long has failed, ms. */
+export const STALL_MS = 900_000;
+export const STALLED = `The work has made no progress for ${STALL_MS / 60_000} minutes`;
+
 /** See the file comment. */
 export class OrderTable<Key, J extends Job> {
   readonly #clock: Clock;

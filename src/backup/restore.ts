@@ -16,6 +16,7 @@ import { fromHex } from "../base/bytes.ts";
 import { RESTORE_BLOCKED } from "../base/frozen_texts.ts";
 import { NAME_LEASE_MS } from "../schema/messages/meta_rpc.ts";
 import type { PartitionConfig } from "../schema/types.ts";
+import { RepositoryAccess } from "./restore_access.ts";
 import { type InstallOrder, PartInstall } from "./restore_install.ts";
 import type { GroupStage } from "./restore_group.ts";
 import {
@@ -48,6 +49,8 @@ export interface RestorePart {
   node: NodeId;
   isAsking: boolean;
   askAt: number;
+  /** It is not assigned before this time, monotonic ms. */
+  retryAt: number;
   /** Since when the server has not answered, monotonic ms; Infinity = it has. */
   silentSince: number;
   /** Servers that failed, and how often. */
@@ -66,6 +69,7 @@ export interface RestoreRun {
   version: number;
   readonly tables: readonly BackupTable[];
   readonly parts: readonly RestorePart[];
+  readonly access: RepositoryAccess;
   /** A step other than a question to a server is under way. */
   isBusy: boolean;
   /** Not before, monotonic ms. */
@@ -103,6 +107,13 @@ export type RestoreAction =
   /** The table that gets the name gets its variables with it. */
   | { readonly kind: "rename"; readonly from: string; readonly to: string }
   | { readonly kind: "install"; readonly part: RestorePart; readonly order: InstallOrder }
+  /** Moves a primary to a server that can reach the repository. */
+  | {
+    readonly kind: "move";
+    readonly part: RestorePart;
+    readonly config: PartitionConfig;
+    readonly to: NodeId;
+  }
   /** Logs why a part's rows are written instead. */
   | { readonly kind: "warn"; readonly part: RestorePart; readonly reason: string }
   /** `cancel`: the server shall stop; whether it hears it does not matter. */
@@ -123,6 +134,8 @@ const SILENT_MS = 15_000;
 export const QUIET_MS = 45_000;
 /** So often a part may fail, on different servers if there are some, before it counts as damaged. */
 const TRIES = 2;
+/** A restore fails if no server can read the repository for so long. */
+const OUTAGE_MS = 600_000;
 
 /**
  * @param source `undefined` = it cannot be read: such a restore can only be cancelled.
@@ -136,6 +149,7 @@ export function newRun(
 ): RestoreRun {
   const tables = source === undefined ? [] : tablesOf(source, record.tables);
   const hashKeys = record.hashKeys.map((hex) => fromHex(hex)!);
+  const access = new RepositoryAccess();
   const done = new Set(record.done);
   const skipped = new Set(record.skipped);
   const exactEnds = (record.transactions?.ends ?? []).map((end) => ({ ...end, decree: 0 }));
@@ -146,7 +160,7 @@ export function newRun(
       const name = `${table.id}.${ref.index}`;
       const { object, sha256, data = 0 } = ref;
       const state = done.has(name) ? "done" : skipped.has(name) ? "skipped" : "waiting";
-      const ask = { isAsking: false, askAt: 0, silentSince: Infinity, node: "" };
+      const ask = { isAsking: false, askAt: 0, retryAt: 0, silentSince: Infinity, node: "" };
       const progress = { rows: 0, bytesAll: 2 * data, bytesDone: state === "done" ? 2 * data : 0 };
       const cuts = source?.point?.tables.find(({ id }) => id === table.id)?.cuts;
       const cut = cuts?.find(({ index }) => index === ref.index);
@@ -157,7 +171,7 @@ export function newRun(
         name,
         index: ref.index,
         install: state === "waiting" && installsFiles(record, table)
-          ? new PartInstall()
+          ? new PartInstall(access)
           : undefined,
         ends: cuts === undefined ? exactEnds : children,
         object,
@@ -179,6 +193,7 @@ export function newRun(
     version: -1,
     tables,
     parts,
+    access,
     isBusy: false,
     retryAt: 0,
     quietAt: isOld ? mono + QUIET_MS : 0,
@@ -202,6 +217,8 @@ export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage):
     fail(run, stage.reason, "cancelled");
   }
   const actions: RestoreAction[] = [];
+  const outageMs = view.mono - (run.access.outageSince(view.nodes) ?? view.mono);
+  if (run.record.phase === "writing" && outageMs > OUTAGE_MS) fail(run, run.access.text);
   if (run.record.phase === "writing") {
     install(run, view, actions);
     assign(run, view, actions);
@@ -307,13 +324,16 @@ function install(run: RestoreRun, view: RestoreView, actions: RestoreAction[]): 
     // If the table was dropped, writing the rows reports that.
     if (config === undefined) part.install = undefined;
     if (install === undefined || config === undefined) continue;
-    const next = install.next(config, view.mono);
+    const next = install.next(config, view.nodes, view.mono);
     part.bytesDone = Math.floor(
       part.bytesAll * { working: install.fraction, done: 1, abandoned: 0 }[next.kind],
     );
     if (next.kind !== "working") part.install = undefined;
     if (next.kind === "done") finish(run, part, next.restored);
     else for (const order of next.orders) actions.push({ kind: "install", part, order });
+    if (next.kind === "working" && next.moveTo !== undefined) {
+      actions.push({ kind: "move", part, config, to: next.moveTo });
+    }
     if (next.kind !== "abandoned") continue;
     actions.push({ kind: "warn", part, reason: next.reason });
     // A delayed installation would replace the writes of clients.
@@ -331,8 +351,11 @@ function assign(run: RestoreRun, view: RestoreView, actions: RestoreAction[]): v
     if (isLost) giveUp(run, part, view, actions);
     else load.set(part.node, load.get(part.node)! + 1);
   }
+  const usable = run.access.usable(nodes);
+  for (const node of nodes) if (!usable.includes(node)) load.delete(node);
   for (const part of run.parts) {
     if (part.state === "waiting" && part.install === undefined) {
+      if (mono < part.retryAt) continue;
       const node = leastLoaded(load, part.failed);
       if (node === undefined) continue;
       load.set(node, load.get(node)! + 1);
@@ -391,11 +414,12 @@ export function onAnswer(
   part: RestorePart,
   node: NodeId,
   answer: ResponseOf<typeof RestorePartition>,
-  { mono }: RestoreView,
+  { mono, nodes }: RestoreView,
 ): void {
   if (part.node !== node || part.state !== "working") return;
   run.trouble = "";
   const { rows, bytesAll, bytesDone } = answer;
+  if (answer.state === "finished" || bytesDone > part.bytesDone) run.access.succeeded(node);
   const all = bytesAll === 0 ? part.bytesAll : bytesAll;
   Object.assign(part, { isAsking: false, askAt: mono + ASK_MS, silentSince: Infinity });
   Object.assign(part, { rows, bytesAll: all, bytesDone });
@@ -412,6 +436,13 @@ export function onAnswer(
   }
   if (answer.state === "finished") return finish(run, part, answer);
   part.failed.add(node);
+  if (answer.lacksAccess) {
+    run.access.failed(node, answer.detail, mono);
+    Object.assign(part, { state: "waiting", retryAt: mono + RETRY_MS });
+    // Only a restore waits for the end of an outage, because it would lose its finished parts.
+    const isOver = record.work !== "restore" && run.access.outageSince(nodes) !== undefined;
+    return isOver ? fail(run, `Partition ${part.name}: ${run.access.text}`) : undefined;
+  }
   part.failures++;
   const text = `Partition ${part.name}: ${answer.detail}`;
   if (part.failures < TRIES) {
@@ -519,6 +550,12 @@ function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: num
   }
 }
 
+function detailOf(run: RestoreRun, mono: number): string {
+  const { text, isOutage } = run.access;
+  if (text === "" || run.record.phase !== "writing") return progressText(run, mono);
+  return isOutage ? RESTORE_BLOCKED + text : `${progressText(run, mono)}; ${text}`;
+}
+
 /** How far it is, for callers that ask. */
 export function infoOf(run: RestoreRun, mono: number): RestoreInfo {
   const { parts, record } = run;
@@ -526,7 +563,7 @@ export function infoOf(run: RestoreRun, mono: number): RestoreInfo {
     parts.reduce((total, part) => total + count(part), 0);
   return {
     ...infoOfRecord(record),
-    detail: progressText(run, mono),
+    detail: detailOf(run, mono),
     parts: parts.length,
     partsDone: parts.filter(({ state }) => state === "done").length,
     rows: record.rows + sum(({ state, rows }) => state === "working" ? rows : 0),

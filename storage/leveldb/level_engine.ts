@@ -25,6 +25,7 @@ import {
   type RowTest,
   type SkippedRows,
 } from "../engine/engine.ts";
+import { readRestoreTime } from "../engine/restore_time.ts";
 import { openBackend } from "./addon/level_library.ts";
 import type { Backend, BackendOptions, Cursor, PinnedVersion } from "./backend.ts";
 import { ClosedLevel } from "./closed_level.ts";
@@ -84,6 +85,7 @@ export async function openLevelEngine(
       backend.get(FORMAT_KEY)?.length !== 1,
       (error) => noteUnreadable(options.unreadableFiles, dir, error),
     );
+    check.restoredUs = readRestoreTime({ get: (key) => check.open(key, backend.get(key)) });
     return new LevelEngine(backend, dir, check, options.memory);
   } catch (error) {
     options.memory?.release();

@@ -7,7 +7,9 @@ import { blocks } from "../../src/base/block_pool.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
 import { plainBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
+import { isUserKey } from "../../src/schema/key_format.ts";
 import { EngineError } from "../engine/engine.ts";
+import { withRestoreTime } from "../engine/restore_time.ts";
 import { engineError } from "./level_errors.ts";
 
 /** Bytes behind a value: CRC-32 of key and value, big-endian. */
@@ -49,6 +51,8 @@ export class RowSeal {
 export class RowCheck {
   readonly hasChecksums: boolean;
   damage: string | undefined;
+  /** The time of the restore that installed the database, which its rows get as their version; 0 if there was none. */
+  restoredUs: number = 0;
 
   readonly #onFailure: ((error: EngineError) => void) | undefined;
 
@@ -57,12 +61,14 @@ export class RowCheck {
     this.hasChecksums = hasChecksums;
   }
 
-  /** The value of a row as it is stored. @throws {EngineError} */
+  /** The value of a row, without its checksum. @throws {EngineError} */
   open(key: Uint8Array, stored: Uint8Array | undefined): Uint8Array | undefined {
     if (stored === undefined) return undefined;
     if (!this.hasChecksums) return plainBytes(stored);
     try {
-      return unsealRow(key, stored);
+      const value = unsealRow(key, stored);
+      if (this.restoredUs === 0 || !isUserKey(key)) return value;
+      return withRestoreTime(value, this.restoredUs);
     } catch (error) {
       this.damage ??= (error as Error).message;
       throw error;

@@ -5,6 +5,7 @@ import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import { EngineError } from "../engine/engine.ts";
 import { writeVersion } from "./frozen_tables.ts";
+import { withRestoreTime } from "../engine/restore_time.ts";
 import { openLevelEngine } from "./level_engine.ts";
 import {
   type LevelTable,
@@ -70,21 +71,29 @@ export async function writeTables(
   return tables;
 }
 
-/** Makes the same rows anew, with sequences above `sequence`. @param to Empty @param keeps Others are left out */
+/**
+ * Makes the same rows anew, with sequences above `sequence`.
+ *
+ * @param to Empty
+ * @param keeps Others are left out
+ * @param timestampUs Replaces older timestamps.
+ */
 export async function renewRun(
   from: string,
   run: TableRun,
   to: string,
   sequence: number,
   keeps: (key: Uint8Array) => boolean = () => true,
+  timestampUs: number = 0,
 ): Promise<string[]> {
-  return await writeRun(to, sequence, rowsOf(from, run, keeps));
+  return await writeRun(to, sequence, rowsOf(from, run, keeps, timestampUs));
 }
 
 async function* rowsOf(
   dir: string,
   run: TableRun,
   keeps: (key: Uint8Array) => boolean,
+  timestampUs: number,
 ): AsyncGenerator<BodyOp[]> {
   const check = new RowCheck(true);
   let ops: BodyOp[] = [];
@@ -95,7 +104,7 @@ async function* rowsOf(
     };
     for (const { key, stored } of versionsInTable(`${dir}/${name}`, EMPTY, fail)) {
       if (!keeps(key)) continue;
-      ops.push({ key, value: check.open(key, stored)! });
+      ops.push({ key, value: withRestoreTime(check.open(key, stored)!, timestampUs) });
       bytes += key.length + stored!.length;
       if (ops.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
       yield ops;

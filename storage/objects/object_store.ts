@@ -34,6 +34,12 @@ export function isMissingOrCorrupt(error: unknown): error is StoreProblem {
   return error instanceof StoreProblem && (error.kind === "absent" || error.kind === "wrong");
 }
 
+/** Whether another server, or a later attempt, might read the object. The error may have come from another thread. */
+export function isAccessFailure(error: unknown): boolean {
+  const { name, kind } = error as Partial<StoreProblem>;
+  return name === "StoreProblem" && kind !== "absent" && kind !== "wrong";
+}
+
 /** Settles like `work`, or fails as `unreachable` after `ms`. The work may still complete later. */
 export async function inTime<T>(work: Promise<T>, ms: number, message: string): Promise<T> {
   const done = await withTimeout(work.then((value) => ({ value })), ms);

@@ -57,6 +57,8 @@ export interface PartOrder {
   readonly createdAt?: number;
   /** Hears of every table that is there. */
   readonly onBytes?: (done: number, all: number) => void;
+  /** Called after every few replayed mutations, to show that the work continues. */
+  readonly onReplay?: () => void;
   /** Called before so many bytes are fetched. */
   readonly pause?: (bytes: number) => Promise<void>;
   readonly signal?: AbortSignal;
@@ -83,6 +85,7 @@ const TRIES = 3;
 const RETRY_MS = 500;
 /** Mutations are applied in batches of about so many bytes. */
 const BATCH_BYTES = 1024 * 1024;
+const REPLAY_STEP = 100;
 const BLOCK_ROWS = 1000;
 const BLOCK_BYTES = 256 * 1024;
 /** Which part a folder is for, and what of it. */
@@ -309,12 +312,13 @@ async function writeManifest(
 }
 
 async function applyTail(
-  { store, pause }: PartOrder,
+  { store, pause, onReplay }: PartOrder,
   part: BackupPart,
   applier: Applier,
 ): Promise<void> {
   let next = part.tablesDecree + 1;
   for (const { object, sha256, bytes } of tailsOf(part)) {
+    onReplay?.();
     await pause?.(bytes);
     for (const mutation of mutationsIn(await fetchObject(store, object, sha256), object, next)) {
       if (!await applier.take(mutation)) return;
@@ -463,11 +467,12 @@ async function follow(
   archive: ArchiveReader,
   start: ArchiveStart,
   applier: Applier,
-  { signal, ref }: PartOrder,
+  { signal, ref, onReplay }: PartOrder,
 ): Promise<number> {
   const log = archive.read({ ...start, backupMs: backupMsOf(ref) });
   for await (const mutation of log.mutations) {
     signal?.throwIfAborted();
+    if (mutation.decree % REPLAY_STEP === 0) onReplay?.();
     if (!await applier.take(mutation) || applier.isThere) return Infinity;
   }
   return log.wholeUntil;

@@ -14,7 +14,7 @@ import type { ReplicaEngine } from "../engine/engine.ts";
 import type { TableRun } from "../engine/checkpoint.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
-import { restoreTimeOp } from "../rows/restore_time.ts";
+import { restoreTimeOp } from "../engine/restore_time.ts";
 import type { PreparedJoin } from "./prepared_join.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";
 import type { BodyOp } from "../../src/schema/mutation_body.ts";
@@ -26,7 +26,11 @@ export type PartContent =
   | { readonly run?: undefined; readonly restored: RestoredPart };
 
 /** A part with the number of its load, which the table never uses again. */
-export type WaitingPart = PartContent & { readonly load: number };
+export type WaitingPart = PartContent & {
+  readonly load: number;
+  /** When it became ready, in Unix ms. Earlier versions do not store it. */
+  readonly keptAt?: number;
+};
 
 /** What the log says of the moment at which a part is taken in. */
 export interface TakeIn {
@@ -44,7 +48,8 @@ export function unfinishedPart(replicaPath: string, load: number): string {
   return `${replicaPath}/part.${load}.new`;
 }
 
-function pathOf(replicaPath: string, load: number): string {
+/** Where a whole part waits. */
+export function partPath(replicaPath: string, load: number): string {
   return `${replicaPath}/part.${load}`;
 }
 
@@ -53,14 +58,14 @@ export async function keepPart(files: Files, path: string, part: WaitingPart): P
   const unfinished = unfinishedPart(path, part.load);
   await files.writeFileAtomic(`${unfinished}/part`, encodeChecked({ ...part }));
   await files.syncDir(unfinished);
-  files.remove(pathOf(path, part.load));
-  files.rename(unfinished, pathOf(path, part.load));
+  files.remove(partPath(path, part.load));
+  files.rename(unfinished, partPath(path, part.load));
   await files.syncDir(path);
 }
 
 /** Reads what {@link keepPart} has stored. */
 export function readWaitingPart(files: Files, path: string, load: number): WaitingPart {
-  return readChecked(files, `${pathOf(path, load)}/part`) as unknown as WaitingPart;
+  return readChecked(files, `${partPath(path, load)}/part`) as unknown as WaitingPart;
 }
 
 /** Numbers of the loads whose parts wait here, ascending. */
@@ -101,7 +106,7 @@ export async function takeIn(
 ): Promise<{ engine: ReplicaEngine; loadedRows: number }> {
   const { files, openEngine, prepared } = options;
   assert(engine.format !== undefined, "An engine without files cannot ingest any");
-  const place = pathOf(dir.path, at.load);
+  const place = partPath(dir.path, at.load);
   const { run } = readWaitingPart(files, dir.path, at.load);
   const to = await dir.prepareEngine(number);
   await engine.flush();
@@ -111,7 +116,7 @@ export async function takeIn(
   assert(run !== undefined || old === undefined, "A restored database must replace all rows");
   if (run === undefined) await engine.format.install(place, to);
   else await engine.format.join(old, { dir: place, run }, to);
-  const joined = await openEngine(to);
+  let joined = await openEngine(to);
   try {
     await ensureFormat(joined);
     if (old === undefined) await copyResults(engine, joined);
@@ -122,6 +127,11 @@ export async function takeIn(
       appliedOp(at.decree, at.timestampUs),
     ]));
     await joined.flush();
+    if (run === undefined) {
+      // A database reads the time of its restore when it is opened.
+      await joined.close();
+      joined = await openEngine(to);
+    }
     await dir.commitEngine(number, at.decree);
   } catch (error) {
     await joined.close();

@@ -27,7 +27,7 @@ import {
 } from "../engine/engine.ts";
 import { DUP_ROWS_END, isDupRow } from "./dup_rows.ts";
 import { isLockRow } from "./locks.ts";
-import { RESTORED_KEY } from "./restore_time.ts";
+import { RESTORED_KEY } from "../engine/restore_time.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
 /**

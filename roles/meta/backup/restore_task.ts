@@ -105,6 +105,7 @@ const TOO_OLD = {
   bytesAll: 0,
   bytesDone: 0,
   restored: undefined,
+  cause: "permanent",
 } as const;
 
 /** Looks at all of a backup. @returns What is wrong with it; "" = nothing. @throws {StoreError} If it cannot begin */
@@ -556,6 +557,13 @@ export class RestoreTask implements LeaderTask {
   #perform(run: RestoreRun, action: RestoreAction): void {
     if (action.kind === "ask") return this.#askServer(run, action);
     if (action.kind === "install") return this.#askMember(run, action);
+    if (action.kind === "move") {
+      const { config: { partition, primary: from }, to } = action;
+      const move = { partition, kind: "copyPrimary", from, to } as const;
+      // A move that is refused is repeated, and finally the part's rows are written.
+      const ask = (): Promise<void> => this.#ask("moveReplica", { move });
+      return void background("restore_step", ask, [isReported]);
+    }
     if (action.kind === "warn") {
       const details = {
         restore: run.record.restore,
@@ -685,14 +693,16 @@ export class RestoreTask implements LeaderTask {
 
   #askMember(run: RestoreRun, { part, order }: Extract<RestoreAction, { kind: "install" }>): void {
     const { client, clock } = this.#host;
-    const { node, ...fields } = order;
+    const { node, source, ...fields } = order;
     const request = {
       ...fields,
       parts: run.record.partitionCount,
       backup: this.#orderOf(run, part),
+      source: source && this.#cluster.address(source, order.partition),
     };
     const address = this.#cluster.address(node, order.partition);
     client.start(address, InstallPart, request, ANSWER_MS, (error, report) => {
+      if (order.step === "release") return;
       part.install?.answered(
         order,
         error === Err.HANDLER_NOT_FOUND ? TOO_OLD : report,

@@ -55,6 +55,7 @@ import { isIoError } from "../../../storage/replicas/repair_logs.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
 import { formatsAt, type KeyFormats } from "../../../src/schema/redis_formats.ts";
+import { RESTORE_LOAD } from "../../../src/schema/messages/part_rpc.ts";
 import { Version } from "../../../src/schema/cluster_version.ts";
 import { Learning, type LearningHost } from "./learning.ts";
 
@@ -569,8 +570,13 @@ export class ReplicaDriver implements Replica {
           this.measure();
           const ms = Math.round(this.#host.clock.now().mono - since);
           const details = { partition: formatPartition(this.partition), load: effect.load, ms };
-          this.#host.logger.info("Bulk-loaded SST files ingested", details);
-          this.#host.tookIn(this, ms, loadedRows);
+          const isRestore = effect.load === RESTORE_LOAD;
+          const text = isRestore
+            ? "Restored SST files installed"
+            : "Bulk-loaded SST files ingested";
+          this.#host.logger.info(text, details);
+          if (isRestore) this.versions?.forgetState();
+          else this.#host.tookIn(this, ms, loadedRows);
           this.#onApplied({ kind: "applied", decree: effect.decree });
         },
         (error) => {

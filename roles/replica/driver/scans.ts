@@ -30,7 +30,6 @@ import {
 } from "../../../src/schema/value_format.ts";
 import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
 import { MEMTABLE_BYTES_MAX } from "../../../storage/engine/engine_memory.ts";
-import { readRestoreTime, withRestoreTime } from "../../../storage/rows/restore_time.ts";
 import { BLOCK, type BlockSize, RangeReader } from "./range_reader.ts";
 import {
   type Answer,
@@ -75,8 +74,6 @@ interface OpenScan {
   readonly request: GetScannerRequest;
   /** Time of the snapshot, in seconds since 2016. A later time would drop rows whose TTL has been extended since. */
   readonly nowSeconds: number;
-  /** The time of the table's restore if the scan returns timestamps, and otherwise 0. */
-  readonly restoredUs: number;
   /** Monotonic ms from which on the scan may be given up; 0 during its first batch. */
   idleUntil: number;
   /** Since when it waits for its client, monotonic ms, and the memory of its reader meanwhile. */
@@ -146,7 +143,6 @@ export class ScanContexts {
     if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
     const { engine, nowSeconds, skipped, endOfTurn, isShared, budget } = scope;
     const form = scanForm(scope, request);
-    const restoredUs = request.returnVersion || request.returnWriteTs ? readRestoreTime(engine) : 0;
     const head = form === "fitting" ? headAt(scope, request.startKey) : undefined;
     const shows = shownRows(scope, form);
     const range = { ...bounds, live: { nowSeconds, skipped }, budget };
@@ -168,7 +164,6 @@ export class ScanContexts {
       values,
       request,
       nowSeconds,
-      restoredUs,
       ...idle,
     };
     return await this.#run(scope, scan);
@@ -372,11 +367,10 @@ function nextCandidate(
 /** @param shown The value to return, if it may differ from the stored one. */
 function addRow(
   rows: RowBlock,
-  [key, original]: Entry,
-  { request, restoredUs }: OpenScan,
+  [key, stored]: Entry,
+  { request }: OpenScan,
   shown: Uint8Array | undefined,
 ): void {
-  const stored = withRestoreTime(original, restoredUs);
   if (request.returnVersion && !request.noValue) {
     return rows.add(
       key,

@@ -200,5 +200,7 @@ export const RestorePartition = defineRpc({
     undecided: optional(u32),
     /** False: the server ignores `redis`. */
     knowsRedis: withDefault(bool, false),
+    /** It has failed because this server cannot read the repository, which says nothing about the part. */
+    lacksAccess: withDefault(bool, false),
   },
 });

@@ -3,7 +3,9 @@
 
 import {
   bool,
+  bytes,
   choice,
+  list,
   type Of,
   optional,
   str,
@@ -54,6 +56,9 @@ export const TakePart = defineRpc({
   },
 });
 
+/** A restore is the first load of its table. Bulk loads are numbered by their start times. */
+export const RESTORE_LOAD = 1;
+
 /** What a member has rebuilt from a part of a backup. */
 const restoredPart = struct({
   /** Identifies the replayed mutations. Members may differ if the log archive grew while they read it. */
@@ -77,6 +82,8 @@ export const InstallPart = defineRpc({
     /** A `take` applies only to the members of this ballot, whose results the sender has compared. */
     ballot: u53,
     backup: struct(restoreOrder),
+    /** The address of the shard whose files it copies. Without one, or if either is too old, it reads the repository. */
+    source: optional(str),
   },
   response: {
     state: choice("working", "ready", "taken", "failed"),
@@ -85,7 +92,33 @@ export const InstallPart = defineRpc({
     bytesDone: u53,
     /** Present from `ready` on, unless the server has restarted since `taken`. */
     restored: optional(restoredPart),
+    /** Why it has `failed`. Unless the failure is permanent, it is reported once, and a later `copy` retries. */
+    cause: withDefault(choice("permanent", "transient", "repository"), "permanent"),
   },
+});
+
+/** Lists the files of a restored part that is ready, for another member. */
+export const ListPart = defineRpc({
+  code: 424,
+  name: "list_part",
+  access: "server",
+  request: { partition: u53 },
+  response: {
+    /** Changes if the part is built again. */
+    build: u53,
+    restored: restoredPart,
+    files: list(struct({ name: str, bytes: u53 }), 1_000_000),
+  },
+});
+
+/** Reads up to `length` bytes of one of those files. */
+export const ReadPart = defineRpc({
+  code: 425,
+  name: "read_part",
+  access: "server",
+  request: { partition: u53, name: str, offset: u53, length: u32 },
+  /** The checksum is a CRC-32, and the pause keeps the source within its rate limit. */
+  response: { data: bytes, checksum: u32, pauseMs: u53 },
 });
 
 /** How a load stands. */

@@ -79,6 +79,7 @@ export const REQUIRED: readonly string[] = [
   // Judgements.
   "judged.policy",
   "judged.restore",
+  "restore.copied",
   "restore.files",
   "restore.rows",
   "judged.shared",

@@ -34,6 +34,10 @@ import { buildDatabase } from "../../../roles/replica/services/restore/restored_
 import { utf8 } from "../../../src/base/bytes.ts";
 import { encodeBody } from "../../../src/schema/mutation_body.ts";
 import { isUserKey } from "../../../src/schema/key_format.ts";
+import { crc32 } from "../../../src/base/crc.ts";
+import { CopyRate } from "../../../roles/replica/copies/copy_rate.ts";
+import { PartCopies } from "../../../roles/replica/services/bulk_load/part_copies.ts";
+import { withRestoreTime } from "../../../storage/engine/restore_time.ts";
 import { PartProblem } from "../../../roles/replica/services/bulk_load/part_fetch.ts";
 import { doPart } from "../../../roles/replica/services/restore/part_work.ts";
 import type { RestoreProgram } from "../../../roles/replica/services/restore/restore_worker.ts";
@@ -144,11 +148,10 @@ export function openServerSide(
   process: object,
   around: Surroundings,
 ): ServerExtension {
-  const { node, inbox, server, client, lease, pause, files: diskFiles } = parts;
+  const { node, inbox: { drivers, tables }, server, client, lease, pause } = parts;
   // What goes wrong there is judged by what users see.
   const logger = SILENT;
   const clock = wholeMs(parts.clock);
-  const { drivers, tables } = inbox;
   const { scheduler, objects, loaded, logBytesMax } = around;
   const store = new ProcessStore(objects, scheduler, process);
   const files: FolderFiles = new Map();
@@ -192,11 +195,12 @@ export function openServerSide(
   const duplication = duplicationOf({ ...parts, clock, logger }, logBytesMax);
   server.handle(RemoteCommand, (_request, call) => call.reply({ output: STORE_FINE }));
   const loads = new PartOrders({
-    ...{ clock, logger, reserveBytes: 0, files: diskFiles },
+    copies: partCopiesOf(parts, around),
+    ...{ clock, logger, reserveBytes: 0, files: parts.files },
     driver: (partition) => drivers.get(partition),
     drivers: () => drivers.values(),
     fetch: loaded.fetchFrom(store),
-    restore: databasesOf(store, diskFiles, around),
+    restore: databasesOf(store, parts.files, around),
     copied: () => {},
   });
   loads.register(server);
@@ -206,6 +210,27 @@ export function openServerSide(
     learn: (clusters) => duplication.learn(clusters),
     heldBack: (replica) => duplication.heldBack(replica),
     onHeldBack: (replica, rows) => duplication.onHeldBack(replica, rows),
+  };
+}
+
+/** As startLoads. */
+function partCopiesOf(
+  { files, client, server, clock, pause, inbox: { drivers } }: ServerParts,
+  { coverage }: Surroundings,
+): Pick<PartCopies, "pull"> {
+  const rate = new CopyRate(clock, { copyBytesPerSecond: 0 });
+  const copies = new PartCopies({
+    ...{ files, client, pause, sendRate: rate, receiveRate: rate },
+    driver: (partition) => drivers.get(partition),
+    freeBytes: () => Infinity,
+  });
+  copies.register(server);
+  return {
+    async pull(...args) {
+      const restored = await copies.pull(...args);
+      coverage.hit("restore.copied");
+      return restored;
+    },
   };
 }
 
@@ -294,9 +319,15 @@ function databasesOf(
       openTables: async (part) => engine = await openPart(part, store),
     });
     const entries = await engine.survivor("power").range({}).next(Infinity);
-    const rows = entries.map(([key, value]) => ({ key, value }));
-    await files.writeFileAtomic(`${job.to}/1.ldb`, encodeBody([], rows));
-    await files.writeFileAtomic(`${job.to}/CURRENT`, utf8('[{"name":"1.ldb"}]'));
+    // LevelDB's engine does this when it reads a row, and the simulated one does not.
+    const rows = entries.map(([key, value]) => ({
+      key,
+      value: isUserKey(key) ? withRestoreTime(value, 1000 * job.backup.restore) : value,
+    }));
+    const body = encodeBody([], rows);
+    const name = `${crc32(body)}.ldb`;
+    await files.writeFileAtomic(`${job.to}/${name}`, body);
+    await files.writeFileAtomic(`${job.to}/CURRENT`, utf8(JSON.stringify([{ name }])));
     loaded.restored(job.to, rows.filter(({ key }) => isUserKey(key)));
     coverage.hit("restore.files");
     return restored;

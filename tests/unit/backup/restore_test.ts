@@ -95,6 +95,8 @@ class World {
   /** Parts of which each server has been asked so often. */
   readonly work = new Map<string, number>();
   readonly damaged = new Set<string>();
+  /** Servers that cannot read the repository. */
+  readonly cutOff = new Set<string>();
   /** Since when the archive lacks what was written to parts. */
   readonly lacking = new Map<string, number>();
   /** When each server was last asked to write something, by itself: it goes on for a while. */
@@ -191,6 +193,17 @@ class World {
       this.writingUntil.delete(key);
       return;
     }
+    if (this.cutOff.has(node)) {
+      const answer = {
+        state: "failed",
+        detail: "refused",
+        lacksAccess: true,
+        rows: 0,
+        bytesAll: 0,
+        bytesDone: 0,
+      };
+      return onAnswer(this.run, part, node, answer, this.view);
+    }
     const asked = (this.work.get(key) ?? 0) + 1;
     this.work.set(key, asked);
     const isDamaged = this.damaged.has(part.name);
@@ -250,6 +263,18 @@ Deno.test("Damage ends a restore without a table, and is named; or the part is l
   lenient.damaged.add("3.2");
   const { state, skipped } = lenient.play();
   assert.deepEqual([state, skipped, lenient.tables.has("orders")], ["done", ["3.2"], true]);
+});
+
+Deno.test("An unreachable repository skips no part, and ends a restore only if no server reads it for ten minutes", () => {
+  for (const [cutOff, expected] of [["ab", "done"], ["abc", "failed"]]) {
+    const world = new World({ skipDamaged: true }, 5);
+    for (const node of cutOff) world.cutOff.add(node);
+    const { state, skipped, detail } = world.play(() => world.mono += 1000);
+    assert.deepEqual([state, skipped], [expected, []]);
+    if (state === "done") continue;
+    assert.match(detail, /^\w, \w, \w cannot read the repository: refused$/);
+    assert(world.mono > 600_000);
+  }
 });
 
 Deno.test("A cancel takes the table along, until it gets its name", () => {

@@ -3,6 +3,9 @@
 // docs/develop/bulk-load.md, "Loading".
 
 import { sleep } from "../../../../src/base/async.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
+import { timestampUsOf } from "../../../../src/schema/value_format.ts";
+import { versionsInTable } from "../../../../storage/leveldb/level_versions.ts";
 import { crc32 } from "../../../../src/base/crc.ts";
 import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
@@ -41,6 +44,8 @@ export interface PartJob {
   /** So much of the disk stays free. */
   readonly reserveBytes: number;
   readonly redis?: RedisTarget | undefined;
+  /** The time of the restore that installed `engine`, if any. */
+  readonly restoredUs?: number;
 }
 
 /** How far it is, in bytes. */
@@ -152,9 +157,8 @@ export async function fetchPart(
 ): Promise<FetchedPart> {
   const store: Reads = { get: (name, range) => endsWith(signal, from.get(name, range)) };
   const { part, parts } = await readPart(job, store);
-  const { freeBytes, totalBytes } = diskSpaceOf(job.to);
   // Twice: it may have to be made anew.
-  if (totalBytes > 0 && freeBytes < 2 * part.bytes + job.reserveBytes) {
+  if (bytesBeyond(job.to, job.reserveBytes) < 2 * part.bytes) {
     throw new PartProblem(
       `The disk has too little free space for ${part.bytes} bytes of SST files`,
     );
@@ -210,6 +214,12 @@ async function readPart(
   } catch (error) {
     throw final(error);
   }
+}
+
+/** Returns the free space of a directory's disk beyond a reserve, or Infinity if it is not known. */
+export function bytesBeyond(dir: string, reserveBytes: number): number {
+  const { freeBytes, totalBytes } = diskSpaceOf(dir);
+  return totalBytes > 0 ? freeBytes - reserveBytes : Infinity;
 }
 
 /** What a store says of wrong content does not change. */
@@ -310,6 +320,14 @@ async function inspect(
   }
 }
 
+/** All rows of a dataset have the same timestamp. */
+function timestampOf(dir: string, { tables }: TableRun): number {
+  const [first] = versionsInTable(`${dir}/${tables[0]!.name}`, EMPTY, (problem) => {
+    throw new PartProblem(problem);
+  });
+  return timestampUsOf(first!.stored!);
+}
+
 /**
  * Tables that may be taken in as they are. An older set is made anew above what the database has written, or a get and a
  * range would not agree; a part that has rows of other partitions, too, without those.
@@ -320,10 +338,12 @@ async function made(
   parts: number,
   signal: AbortSignal,
 ): Promise<TableRun> {
-  const { to, engine, index, count } = job;
+  const { to, engine, index, count, restoredUs = 0 } = job;
   if (run.rows === 0) return run;
   const written = engine === "" ? 0 : readVersion(engine).lastSequence + SPARE_SEQUENCES;
-  if (run.firstSequence > written && parts === count) return run;
+  // The rows of a dataset that is older than the restore would read as restored rows.
+  const isNewer = restoredUs === 0 || timestampOf(to, run) > restoredUs;
+  if (run.firstSequence > written && parts === count && isNewer) return run;
   const renewed = `${to}/renewed`;
   diskFiles.makeDir(renewed);
   const sequence = Math.max(written, run.firstSequence - 1);
@@ -336,7 +356,7 @@ async function made(
     import("../../../../storage/leveldb/run_writer.ts")
   );
   signal.throwIfAborted();
-  const names = await renewRun(to, run, renewed, sequence, keeps);
+  const names = await renewRun(to, run, renewed, sequence, keeps, isNewer ? 0 : restoredUs + 1);
   for (const { name } of run.tables) diskFiles.remove(`${to}/${name}`);
   for (const name of names) diskFiles.rename(`${renewed}/${name}`, `${to}/${name}`);
   diskFiles.remove(renewed);

@@ -9,10 +9,12 @@ import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import {
   InstallPart,
+  RESTORE_LOAD,
   type RestoredPart,
   TakePart,
 } from "../../../../src/schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import { readRestoreTime } from "../../../../storage/engine/restore_time.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
 import {
@@ -24,8 +26,17 @@ import {
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
-import { type Job, OrderTable } from "../../orders.ts";
-import { PartProblem, type PartProgram, type PartProgress, PartThreads } from "./part_fetch.ts";
+import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
+import { CopyRate } from "../../copies/copy_rate.ts";
+import { PartCopies } from "./part_copies.ts";
+import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
+import {
+  bytesBeyond,
+  PartProblem,
+  type PartProgram,
+  type PartProgress,
+  PartThreads,
+} from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
 import { encodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { EMPTY, fromUtf8, startsWithBytes } from "../../../../src/base/bytes.ts";
@@ -33,8 +44,8 @@ import { unpackBytes } from "../../../../src/schema/packed_bytes.ts";
 
 type Order =
   & RequestOf<typeof TakePart>
-  & Partial<Pick<RequestOf<typeof InstallPart>, "backup" | "ballot">>;
-type Report = ResponseOf<typeof TakePart> & { readonly restored: RestoredPart | undefined };
+  & Partial<Pick<RequestOf<typeof InstallPart>, "backup" | "ballot" | "source">>;
+type Report = ResponseOf<typeof TakePart> & ResponseOf<typeof InstallPart>;
 
 /** What the orders of a shard need of it. */
 export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger">, PartProgram {
@@ -44,20 +55,20 @@ export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger">, 
   /** Hears of bytes that came from stores. */
   readonly copied: (bytes: number) => void;
   readonly files: Files;
+  readonly copies: Pick<PartCopies, "pull">;
 }
 
-/** Parts that a shard fetches at a time. */
+/** Parts of one bulk load or restore that a shard reads from a repository at a time, and as many from other members. */
 const FETCHES_MAX = 2;
+/** The same for all of them together. The spare place lets a small one pass a large one. */
+const ALL_FETCHES_MAX = 3;
 /** Pause after one that failed and may succeed, ms. */
 const RETRY_MS = 2000;
 /** A part that meta does not ask about is not wanted any more, ms. */
 const IDLE_MS = 3_600_000;
 const SWEEP_MS = 10_000;
 
-/** A restore is the first load of its table. Bulk loads are numbered by their start times. */
-const RESTORE = { load: 1, replace: true, store: "", folder: "", sha256: "" } as const;
-/** After this many failures, the meta leader restores the part by writing its rows. */
-const RESTORE_TRIES = 5;
+const RESTORE = { load: RESTORE_LOAD, replace: true, store: "", folder: "", sha256: "" } as const;
 
 const WAITING: Report = {
   state: "working",
@@ -66,6 +77,7 @@ const WAITING: Report = {
   bytesDone: 0,
   logged: "some",
   restored: undefined,
+  cause: "permanent",
 };
 
 /** A load in one partition. */
@@ -76,10 +88,10 @@ class Copy implements Job {
   isRunning = false;
   isQueued: boolean = false;
   retryAt = 0;
-  #failures: number = 0;
+  #progressAt: number = 0;
   #onDownloaded: (() => void) | undefined;
   readonly #options: PartOrdersOptions;
-  readonly #order: Order;
+  readonly order: Order;
   readonly #before: Promise<void>;
   readonly #abort = new AbortController();
   #fetching: Promise<unknown> | undefined;
@@ -94,7 +106,7 @@ class Copy implements Job {
     this.load = order.load;
     this.driver = driver;
     this.#options = options;
-    this.#order = order;
+    this.order = order;
     this.#before = before;
   }
 
@@ -103,13 +115,38 @@ class Copy implements Job {
   }
 
   get isRestore(): boolean {
-    return this.#order.backup !== undefined;
+    return this.order.backup !== undefined;
+  }
+
+  /** The bulk load or restore that it belongs to, by its start time. */
+  get task(): number {
+    return this.order.backup?.restore ?? this.load;
+  }
+
+  get isFromMember(): boolean {
+    return this.order.source !== undefined;
   }
 
   /** The download is the first half of a restore's progress. */
   get isDownloading(): boolean {
     const { bytesDone, bytesAll } = this.report;
-    return this.isRestore && this.isRunning && (bytesAll === 0 || 2 * bytesDone < bytesAll);
+    return this.isRestore && !this.isFromMember && this.isRunning &&
+      (bytesAll === 0 || 2 * bytesDone < bytesAll);
+  }
+
+  /** Returns the state for the meta leader, which hears of each transient failure once. */
+  takeReport(): Report {
+    const { report } = this;
+    if (report.state === "failed" && report.cause !== "permanent") this.report = WAITING;
+    return report;
+  }
+
+  /** A thread that hangs ignores the signal, so the failure does not wait for it. A bulk load's checks report no progress. */
+  failIfStalled(now: number): void {
+    if (!this.isRestore || !this.isRunning || now - this.#progressAt < STALL_MS) return;
+    this.#abort.abort();
+    this.#failed(new PartProblem(STALLED));
+    this.isRunning = false;
   }
 
   async stop(isWanted: boolean): Promise<void> {
@@ -123,6 +160,7 @@ class Copy implements Job {
     this.#onDownloaded = onDownloaded;
     this.isRunning = true;
     this.isQueued = false;
+    this.#progressAt = this.#options.clock.now().mono;
     try {
       await this.#before;
       await this.#copy();
@@ -134,7 +172,7 @@ class Copy implements Job {
 
   async #copy(): Promise<void> {
     const { driver, load } = this;
-    const { backup } = this.#order;
+    const { backup } = this.order;
     const { files } = this.#options;
     const { path } = driver.store;
     const to = unfinishedPart(path, load);
@@ -144,12 +182,18 @@ class Copy implements Job {
     const content = await (backup === undefined ? this.#fetch(to) : this.#restore(to, backup));
     this.#abort.signal.throwIfAborted();
     if (driver.closed) throw new Error("The replica was closed");
-    await keepPart(files, path, { load, ...content });
+    await keepPart(files, path, {
+      load,
+      keptAt: Math.floor(this.#options.clock.now().wall),
+      ...content,
+    });
     if (content.restored) this.report = { ...this.report, restored: content.restored };
     driver.deliver({ kind: "partReady", load });
   }
 
   readonly #progress = ({ done, all, fresh }: PartProgress): void => {
+    if (this.#abort.signal.aborted) return;
+    this.#progressAt = this.#options.clock.now().mono;
     this.#options.copied(fresh);
     const wasDownloading = this.isDownloading;
     this.report = { ...WAITING, bytesAll: all, bytesDone: done };
@@ -166,18 +210,22 @@ class Copy implements Job {
       reserveBytes: this.#options.reserveBytes,
     };
     const context = { signal: this.#abort.signal, progress: this.#progress };
-    return { restored: await (this.#fetching = this.#options.restore(job, context)) };
+    const { source } = this.order;
+    const copied = source === undefined
+      ? undefined
+      : await (this.#fetching = this.#options.copies.pull(this.driver, source, to, context));
+    return { restored: copied ?? await (this.#fetching = this.#options.restore(job, context)) };
   }
 
   async #fetch(to: string): Promise<PartContent> {
     const { driver } = this;
     const { partition, guard, store: { enginePath } } = driver;
-    const { store, folder, sha256 } = this.#order;
+    const { store, folder, sha256 } = this.order;
     const { signal } = this.#abort;
-    const isReplacing = replacesAll(driver, this.#order);
+    const isReplacing = replacesAll(driver, this.order);
     if (!isReplacing) await driver.engine?.makeFiles();
     const layout = guard.envs.redis;
-    const isMerged = layout !== undefined && !this.#order.replace && await hasRows(driver);
+    const isMerged = layout !== undefined && !this.order.replace && await hasRows(driver);
     const fetching = this.#fetching = this.#options.fetch({
       store,
       folder,
@@ -186,6 +234,7 @@ class Copy implements Job {
       count: guard.count,
       to,
       engine: isReplacing ? "" : enginePath,
+      restoredUs: isReplacing || driver.engine === undefined ? 0 : readRestoreTime(driver.engine),
       reserveBytes: this.#options.reserveBytes,
       ...layout && { redis: { layout, isMerged, nowMs: this.#options.clock.now().wall } },
     }, { signal, progress: this.#progress });
@@ -197,11 +246,15 @@ class Copy implements Job {
     return { run };
   }
 
-  #failed({ name, message: detail }: Error): void {
+  #failed(error: Error): void {
+    const { name, message: detail } = error;
     this.retryAt = this.#options.clock.now().mono + RETRY_MS;
     const { isRestore } = this;
-    const isFinal = name === "PartProblem" || (isRestore && ++this.#failures >= RESTORE_TRIES);
-    this.report = { ...this.report, state: isFinal ? "failed" : "working", detail };
+    const isFinal = name === "PartProblem";
+    const cause = isFinal ? "permanent" : isAccessFailure(error) ? "repository" : "transient";
+    // The meta leader decides who retries a part of a restore.
+    const state = isFinal || isRestore ? "failed" : "working";
+    this.report = { ...this.report, state, detail, cause };
     const partition = formatPartition(this.driver.partition);
     const text = isRestore ? "Cannot copy a part of a backup" : "Cannot copy a part of a bulk load";
     this.#options.logger.warn(text, { partition, detail });
@@ -280,8 +333,11 @@ export class PartOrders {
 
   /** Time passes. */
   tick(): void {
-    if (this.#orders.tick()) this.#startNext();
     const { mono } = this.#options.clock.now();
+    if (this.#orders.tick()) {
+      for (const copy of this.#orders.jobs) copy.failIfStalled(mono);
+      this.#startNext();
+    }
     if (mono < this.#sweepAt) return;
     this.#sweepAt = mono + SWEEP_MS;
     for (const driver of this.#options.drivers()) this.#sweep(driver, mono);
@@ -305,7 +361,10 @@ export class PartOrders {
   #copy(driver: Replica, order: Order): Report {
     const { partition } = driver;
     let copy = this.#orders.find(partition);
-    if (copy === undefined || copy.load < order.load || copy.driver !== driver) {
+    if (
+      copy === undefined || copy.load < order.load || copy.driver !== driver ||
+      copy.order.source !== order.source
+    ) {
       copy = new Copy(this.#options, driver, order, this.#orders.end(partition, true));
       this.#orders.add(partition, copy);
     }
@@ -313,7 +372,7 @@ export class PartOrders {
       return { ...WAITING, state: "failed", detail: "A newer bulk load is running" };
     }
     const isPausing = this.#options.clock.now().mono < copy.retryAt;
-    if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.report;
+    if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.takeReport();
     if (!copy.isQueued) {
       copy.isQueued = true;
       this.#startNext();
@@ -324,15 +383,23 @@ export class PartOrders {
   /** One part of a backup is downloaded while another is verified. Two that started together would leave the rate unused. */
   readonly #startNext = (): void => {
     const { jobs } = this.#orders;
-    if (jobs.filter(({ isRunning }) => isRunning).length >= FETCHES_MAX) return;
-    const isBusy = jobs.some(({ isDownloading }) => isDownloading);
-    const next = jobs.find(({ isQueued, isRestore }) => isQueued && !(isRestore && isBusy));
-    void next?.run(this.#startNext).then(this.#startNext);
+    const running = jobs.filter(({ isRunning }) => isRunning);
+    const [next] = jobs.filter(({ isQueued }) => isQueued).flatMap((copy) => {
+      const alike = running.filter(({ isFromMember }) => isFromMember === copy.isFromMember);
+      const own = alike.filter(({ task }) => task === copy.task);
+      const mayStart = alike.length < ALL_FETCHES_MAX && own.length < FETCHES_MAX &&
+        !own.some(({ isDownloading }) => isDownloading);
+      return mayStart ? [{ copy, places: own.length }] : [];
+    }).sort((a, b) => a.places - b.places || b.copy.task - a.copy.task);
+    void next?.copy.run(this.#startNext).then(this.#startNext);
   };
 
   #release(driver: Replica, load: number): void {
     const { partition } = driver;
-    const isOver = (this.#orders.find(partition)?.load ?? Infinity) <= load;
+    const copy = this.#orders.find(partition);
+    // The next copy of the same part then waits until the files are removed.
+    if (copy?.load === load && copy.driver === driver) return void this.#orders.end(partition);
+    const isOver = (copy?.load ?? Infinity) <= load;
     const ended = isOver ? this.#orders.end(partition, true) : Promise.resolve();
     forget(driver, load, ended).catch((error) => {
       const about = { partition: formatPartition(partition), error: String(error) };
@@ -404,7 +471,19 @@ export function startLoads(host: ShardHost): ShardService {
     bytesPerSecond,
     paceMemory: host.paces?.bulkLoads,
   });
+  const { client, paces, settings: { replication } } = host;
+  const copies = new PartCopies({
+    client,
+    files: diskFiles,
+    driver: (partition) => drivers.get(partition),
+    sendRate: new CopyRate(clock, replication, paces?.copiesSent),
+    receiveRate: new CopyRate(clock, replication, paces?.copiesReceived),
+    pause: (ms) => host.pause(ms),
+    freeBytes: (dir) => bytesBeyond(dir, replicaServer.dataDirReserveBytes),
+  });
+  copies.register(host.server);
   const parts = new PartOrders({
+    copies,
     clock,
     logger,
     files: diskFiles,

@@ -2,12 +2,11 @@
 // event loop that serves.
 
 import { BytePace } from "../../../../src/base/byte_pace.ts";
-import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
 import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
-import { serveThread } from "../../../process/thread.ts";
-import { fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
+import { endsWith, serveThread } from "../../../process/thread.ts";
+import { bytesBeyond, fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
 
 /** The readers by repository and cluster, which keep what they have listed for the next part. */
 const archives = new Map<string, ArchiveReader>();
@@ -28,13 +27,16 @@ serveThread(({ stores, bytesPerSecond, paceMemory }: PartPlan): PartProgram => (
     archives.set(name, archive);
     const pace = new BytePace(bytesPerSecond, paceMemory);
     return await buildDatabase(job, {
-      store,
+      // A request to an unreachable repository can take minutes, and the copy from another member waits for this call.
+      store: {
+        get: (name, range) => endsWith(signal, store.get(name, range)),
+        list: (...args) => store.list(...args),
+        put: (...args) => store.put(...args),
+        remove: (names) => store.remove(names),
+      },
       archive,
       signal,
-      freeBytes(): number {
-        const { freeBytes, totalBytes } = diskSpaceOf(job.to);
-        return totalBytes > 0 ? freeBytes - job.reserveBytes : Infinity;
-      },
+      freeBytes: () => bytesBeyond(job.to, job.reserveBytes),
       pace: (bytes) => pace.take(bytes, Date.now()),
       progress: (done, all) => progress({ done, all, fresh: 0 }),
     }).catch((error) => {

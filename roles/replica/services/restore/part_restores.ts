@@ -3,13 +3,15 @@
 // others wait; no disk is filled beyond its reserve, and every folder goes when its part has ended, at the latest when the
 // server starts again. docs/internals/backup-format.md, "Restoring".
 
+import type { Clock } from "../../../../src/base/clock.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import { RestorePartition } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
+import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
 import { type Running, Thread } from "../../../process/thread.ts";
-import { type Job, OrderTable } from "../../orders.ts";
+import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import type { PartProgress } from "./part_work.ts";
 import type { RestorePlan, RestoreProgram } from "./restore_worker.ts";
@@ -59,14 +61,18 @@ class PartRestore implements Job {
     lacksSince: 0,
     undecided: 0,
     knowsRedis: true,
+    lacksAccess: false,
     found: new RowBlock(),
   };
   /** While it runs. */
   running: Promise<void> | undefined;
   readonly #abort = new AbortController();
+  readonly #clock: Clock;
+  #progressAt: number = Infinity;
 
-  constructor(order: Order) {
+  constructor(order: Order, clock: Clock) {
     this.order = order;
+    this.#clock = clock;
   }
 
   get idleMs(): number {
@@ -86,14 +92,28 @@ class PartRestore implements Job {
   ): Promise<void> {
     const { metas, step: _step, ...order } = this.order;
     const job = { order, metas, dir, roomBytes, startedAt };
-    const progress = (now: PartProgress) => this.report = { ...this.report, ...now };
+    const progress = (now: PartProgress): void => {
+      this.#progressAt = this.#clock.now().mono;
+      this.report = { ...this.report, ...now };
+    };
+    this.#progressAt = this.#clock.now().mono;
     this.report = { ...this.report, detail: "" };
     try {
       const found = await thread.program.restore(job, { signal: this.#abort.signal, progress });
       this.report = { ...this.report, state: "finished", found: RowBlock.received(found, "found") };
     } catch (error) {
-      this.report = { ...this.report, state: "failed", detail: (error as Error).message };
+      if (this.report.state === "failed") return;
+      const [detail, lacksAccess] = [(error as Error).message, isAccessFailure(error)];
+      this.report = { ...this.report, state: "failed", detail, lacksAccess };
     }
+  }
+
+  /** A thread that hangs ignores the signal, so the failure does not wait for it. */
+  failIfStalled(): void {
+    if (this.report.state !== "working") return;
+    if (this.#clock.now().mono - this.#progressAt < STALL_MS) return;
+    this.report = { ...this.report, state: "failed", detail: STALLED };
+    this.#abort.abort();
   }
 
   async stop(): Promise<void> {
@@ -125,7 +145,7 @@ export class PartRestores {
   take(order: Order): Report {
     const key = `${order.restore}/${order.work}/${order.object}`;
     const known = this.#orders.find(key);
-    const part = known ?? new PartRestore(order);
+    const part = known ?? new PartRestore(order, this.#options.clock);
     if (order.step === "cancel") void this.#orders.end(key);
     else if (known === undefined) {
       this.#orders.add(key, part);
@@ -136,7 +156,9 @@ export class PartRestores {
 
   /** Time passes. */
   tick(): void {
-    if (this.#orders.tick()) this.#startSome();
+    if (!this.#orders.tick()) return;
+    for (const part of this.#orders.jobs) part.failIfStalled();
+    this.#startSome();
   }
 
   async close(): Promise<void> {
@@ -145,7 +167,8 @@ export class PartRestores {
 
   #startSome(): void {
     const parts = this.#orders.jobs;
-    const free = PARTS_MAX - parts.filter(({ running }) => running !== undefined).length;
+    const free = PARTS_MAX -
+      parts.filter(({ running, report }) => running && report.detail !== STALLED).length;
     for (const part of parts.filter(({ isWaiting }) => isWaiting).slice(0, free)) this.#start(part);
   }
 

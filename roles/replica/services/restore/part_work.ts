@@ -154,6 +154,7 @@ class PartWork {
         this.#advance(done - fetched, 0);
         fetched = done;
       },
+      onReplay: () => this.#advance(0, 0),
       pause: (bytes) => this.#wait(bytes),
     });
     this.#progress.lacksSince = lacksSince(part);

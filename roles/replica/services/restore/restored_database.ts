@@ -1,6 +1,6 @@
 // Turns a part of a backup into the database of a restored partition. It verifies every row, and writes only those that must
 // differ from the backup. Invariants: the rows equal those that part_work.ts would write; they depend only on the order and the
-// replayed mutations, so every member gets the same. docs/internals/backup-format.md, "Installing files".
+// replayed mutations. docs/internals/backup-format.md, "Installing files".
 
 import { sleep } from "../../../../src/base/async.ts";
 import { equalBytes, latin, successor } from "../../../../src/base/bytes.ts";
@@ -76,6 +76,7 @@ export async function buildDatabase(job: DatabaseJob, tools: Tools): Promise<Res
       fileBytes = all;
       progress(done, 2 * all);
     },
+    onReplay: () => progress(fileBytes, 2 * fileBytes),
     async pause(bytes: number): Promise<void> {
       const ms = tools.pace(bytes);
       if (ms > 0) await sleep(ms, signal);

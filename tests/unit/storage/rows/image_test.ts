@@ -18,7 +18,7 @@ import {
   rowsChecksum,
 } from "../../../../storage/rows/image.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
-import { readRestoreTime, restoreTimeOp } from "../../../../storage/rows/restore_time.ts";
+import { readRestoreTime, restoreTimeOp } from "../../../../storage/engine/restore_time.ts";
 import { resultKey } from "../../../../src/schema/result_rows.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";

@@ -73,7 +73,7 @@ Deno.test("A shard downloads one part of a backup while it verifies another, and
     },
   }));
   const options = {
-    ...{ clock: { now: () => ({ mono: 0 }) }, files: new MemoryFiles(), copied() {} },
+    ...{ clock: { now: () => ({ mono: 0, wall: 0 }) }, files: new MemoryFiles(), copied() {} },
     driver: (partition) => drivers[partition],
     restore: (_job, { progress }) => new Promise((resolve) => started.push({ progress, resolve })),
   };
@@ -99,4 +99,69 @@ Deno.test("A shard downloads one part of a backup while it verifies another, and
   assert.deepEqual([report.state, report.restored, events], ["ready", { rows: 9 }, ["partReady"]]);
   ask(0, { step: "take", ballot: 4 });
   assert.deepEqual(events, ["partReady", "ingest"]);
+});
+
+/** A shard with four partitions, whose builds never end by themselves. */
+function shardOfRestores() {
+  const time = { mono: 0, wall: 0 };
+  const started = [];
+  const drivers = [0, 1, 2, 3].map((partition) => ({
+    ...{ partition, engine: { get() {} }, core: {}, guard: { count: 4 } },
+    store: { path: `/${partition}` },
+  }));
+  const orders = new PartOrders({
+    ...{ clock: { now: () => time }, files: new MemoryFiles(), copied() {}, logger: { warn() {} } },
+    driver: (partition) => drivers[partition],
+    drivers: () => [],
+    restore: ({ index }, context) =>
+      new Promise((_, reject) => started.push({ index, reject, ...context })),
+  });
+  const ask = async (partition, restore) => {
+    let report;
+    const order = { load: 1, partition, step: "copy", parts: 4, backup: { restore } };
+    orders.take(order, { reply: (one) => report = one });
+    await new Promise((resolve) => setTimeout(resolve));
+    return report;
+  };
+  return { time, started, orders, ask };
+}
+
+Deno.test("A small restore does not wait for the parts of a large one", async () => {
+  const { started, ask } = shardOfRestores();
+  for (const partition of [0, 1, 2]) await ask(partition, 100);
+  started[0].progress({ done: 5, all: 10 });
+  await ask(2, 100);
+  await ask(3, 200);
+  assert.deepEqual(started.map(({ index }) => index), [0, 1, 3]);
+});
+
+Deno.test("A build without progress fails and frees its place, even if its thread never returns", async () => {
+  const { time, started, orders, ask } = shardOfRestores();
+  for (const partition of [0, 1]) await ask(partition, 100);
+  const after = (minutes) => {
+    time.mono += minutes * 60_000;
+    orders.tick();
+    return ask(0, 100);
+  };
+  assert.equal((await after(10)).state, "working");
+  started[0].progress({ done: 1, all: 10 });
+  assert.equal((await after(10)).state, "working");
+  const { state, detail } = await after(10);
+  assert.deepEqual([state, detail], ["failed", "The work has made no progress for 15 minutes"]);
+  assert.deepEqual(started.map(({ signal }) => signal.aborted), [true, false]);
+});
+
+Deno.test("A failure to read the repository is reported once, and a later order retries", async () => {
+  const { time, started, ask } = shardOfRestores();
+  await ask(0, 100);
+  started[0].reject(
+    Object.assign(new Error("refused"), { name: "StoreProblem", kind: "unreachable" }),
+  );
+  await ask(1, 100);
+  const { state, cause, detail } = await ask(0, 100);
+  assert.deepEqual([state, cause, detail], ["failed", "repository", "refused"]);
+  started[1].progress({ done: 5, all: 10 });
+  time.mono += 2000;
+  assert.equal((await ask(0, 100)).state, "working");
+  assert.deepEqual(started.map(({ index }) => index), [0, 1, 0]);
 });

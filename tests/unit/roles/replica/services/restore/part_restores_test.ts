@@ -5,6 +5,7 @@ import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { RestorePartition } from "../../../../../../src/schema/messages/backup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { DirectoryStore, MARK } from "../../../../../../storage/objects/directory_store.ts";
+import { PartRestores } from "../../../../../../roles/replica/services/restore/part_restores.ts";
 import { mutationOf, storePart } from "../../../../storage/objects/part_fixture.ts";
 import { withCluster } from "../../group_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
@@ -79,4 +80,26 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
     );
   }, { backup });
   Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("Parts without progress fail and free their places, even if their thread never returns", () => {
+  const time = { mono: 0, wall: 0 };
+  const started = [];
+  const restore = (_job, context) => new Promise(() => started.push(context));
+  const restores = new PartRestores({
+    ...{ clock: { now: () => time }, thread: { program: { restore } } },
+    ...{ dataDirs: () => ["/disk"], roomOf: () => 1, discard: () => Promise.resolve() },
+  });
+  const after = (minutes) => {
+    time.mono += minutes * 60_000;
+    const ask = () => ["a", "b", "c"].map((object) => restores.take({ object }).state);
+    ask();
+    restores.tick();
+    return ask();
+  };
+  after(0);
+  after(10);
+  started[1].progress({ rows: 1 });
+  assert.deepEqual(after(10), ["failed", "working", "working"]);
+  assert.deepEqual(started.map(({ signal }) => signal.aborted), [true, false, false]);
 });

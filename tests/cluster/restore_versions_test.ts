@@ -1,0 +1,71 @@
+// A restored row has the time of its restore as its version, wherever versions are read or compared.
+
+import assert from "node:assert/strict";
+import { SETS_FOLDER } from "../../roles/process/backup_stores.ts";
+import { fromUtf8 } from "../../src/base/bytes.ts";
+import { openCluster } from "../../src/client/mod.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { makeSet } from "../support/bulk_set.ts";
+import { withCluster } from "../support/harness.ts";
+import { ROOT, run } from "../support/previous_version.ts";
+import { waitFor } from "../support/wait.ts";
+
+const rowsOf = async (table) =>
+  Object.fromEntries(
+    (await Array.fromAsync(table.fullScan({ returnVersion: true })))
+      .map((
+        { hashKey, value, version },
+      ) => [fromUtf8(hashKey), { value: fromUtf8(value), version }]),
+  );
+
+Deno.test("Restored rows win against older writes of another cluster, and lose against a later bulk load", async () => {
+  const store = makeStore();
+  await withCluster(
+    { replicas: 1, settings: store.settings },
+    (west) =>
+      withCluster({ replicas: 1 }, async (east) => {
+        await using here = openCluster({ meta: west.metas, timeoutMs: 60_000 });
+        await using there = openCluster({ meta: east.metas, timeoutMs: 60_000 });
+        await west.createTable("t", 2, 1);
+        await east.createTable("copy", 2, 1);
+        for (const key of ["undone", "later", "kept"]) await here.table("t").set(key, "s", "good");
+        await backUp(west, ["t"]);
+        await makeSet(`${store.dir}/objects/${SETS_FOLDER}/old`, 2, [["loaded", "s", "old"]]);
+        await there.table("copy").set("undone", "s", "bad");
+        assert.equal((await restore(here, { table: "t", target: "copy" })).state, "done");
+        await there.table("copy").set("later", "s", "new");
+        const { undone, kept } = await rowsOf(here.table("copy"));
+
+        await here.admin.regions.add("west", 1, [], true);
+        await here.admin.regions.add("east", 2, east.metas);
+        await there.admin.regions.add("east", 2, [], true);
+        await there.admin.regions.add("west", 1, west.metas);
+        await here.admin.regions.share("copy", "east", { peer: true });
+        const bothHave = async (values) => {
+          let found;
+          const isSo = async () => {
+            found = await Promise.all([here, there].map((one) => rowsOf(one.table("copy"))));
+            const textOf = (rows) =>
+              Object.keys(rows).sort().map((key) => `${key}=${rows[key].value}`).join();
+            return found.every((rows) => textOf(rows) === values);
+          };
+          await waitFor(() => Deno.inspect(found), isSo, { timeoutMs: 60_000 });
+          assert.deepEqual(found[0], found[1]);
+          return found[0];
+        };
+        const merged = await bothHave("kept=good,later=new,undone=good");
+        assert.deepEqual([merged.undone, merged.kept], [undone, kept]);
+
+        // The dataset is older than the restore, but its rows must not be taken for restored ones.
+        await run(
+          ROOT,
+          "shell",
+          `--meta=${west.metas[0]}`,
+          "-e",
+          "bulk_load start copy here/old --replace --wait",
+        );
+        await bothHave("loaded=old");
+      }),
+  );
+  Deno.removeSync(store.dir, { recursive: true });
+});
