@@ -11,6 +11,8 @@ export interface Program {
   readonly conda?: string;
   /** The conda-forge packages are installed in this directory, which is not on PATH, because their commands have taken names. */
   readonly prefix?: string;
+  /** Only nightly tests need it, so an ordinary CI run does not install it. */
+  readonly isNightly?: boolean;
 }
 
 const PYTHON_PACKAGES = "/usr/lib/python3/dist-packages";
@@ -31,6 +33,10 @@ export const PROGRAMS = {
   "faketime": {
     files: [`/usr/lib/${Deno.build.arch}-linux-gnu/faketime/libfaketime.so.1`],
     apt: "libfaketime",
+  },
+  "feast": {
+    ...inOwnPrefix("python=3.12 feast=0.59 redis-py", "python", "feast"),
+    isNightly: true,
   },
   "git": { files: ["git"], apt: "git" },
   "hadoop": inOwnPrefix("python=3.7 pyspark=2.4.6 openjdk=17", "java", "hadoop"),

@@ -23,6 +23,8 @@ export function frontOf(cluster: Cluster, ...tables: string[]): Host {
     isRequired: false,
     isTestMode: false,
     rowsMax: 10_000,
+    spoolDir: "",
+    spoolBytesMax: 0,
   } as const;
   const front = new Front(settings, openMetrics().live.redis, () => ({ cluster }));
   return front.host(() => "127.0.0.1:1", false);
