@@ -240,13 +240,17 @@ function warnings(s: MetaState, reign: Reign): [string, string][] {
     foreignText(reign),
     aheadText(reign),
     reign.backupWarning ?? "",
-    reign.policyWarning ?? "",
     spaceText(s, reign),
     doubt === undefined || !isLong ? "" : doubtText(reign, doubt),
     doubt === undefined ? outdatedText(reign) : "",
   ]);
   texts.delete("");
-  return texts.size === 0 ? [] : [["warning", [...texts].join("; ")]];
+  // Tools take a `warning` for a cluster that cannot serve, so a failing policy has its own key.
+  const rows: [string, string][] = [
+    ["warning", [...texts].join("; ")],
+    ["backup_problem", reign.policyWarning ?? ""],
+  ];
+  return rows.filter(([, text]) => text !== "");
 }
 
 /** Names the live servers that lack the built storage engine. They work, so this is not among the warnings. */

@@ -82,7 +82,9 @@ export async function overviewOf(
     cluster: info.answer.cluster,
     leader: info.answer.primaryMeta,
     level: info.answer.level,
-    warning: ["warning", "store_problem"].flatMap((key) => info.answer!.details.get(key) ?? [])
+    warning: ["warning", "store_problem", "backup_problem"].flatMap((key) =>
+      info.answer!.details.get(key) ?? []
+    )
       .join("; "),
     storageEngine: info.answer.details.get("storage_engine") ?? "",
     at: Date.now(),

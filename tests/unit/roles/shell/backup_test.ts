@@ -128,7 +128,14 @@ Deno.test("Policies take the flags of the original, and tell when they do not wo
   }];
   const state = { nextAt: 0, newestAt: 0, healthy: false, backups: [INFO], moments };
   const verified = { backup: INFO.backup, problem: "tables/00/1 is missing" };
-  const told = { ...state, policy: POLICY, unsaved: ["logs"], verified, retentionPaused: false };
+  const told = {
+    ...state,
+    policy: POLICY,
+    unsaved: ["logs"],
+    verified,
+    retentionPaused: false,
+    problem: "",
+  };
   const [code, text] = await shell("query_backup_policy -p nightly", {
     list_backup_policies: { policies: [told] },
   });

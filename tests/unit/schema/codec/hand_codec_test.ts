@@ -246,6 +246,10 @@ const REPORTS: Message[] = [
       handOver: u32,
       spareHalves: fc.array(anyNumber),
       voters: fc.option(fc.array(fc.string()), { nil: undefined }),
+      repositories: fc.option(
+        fc.record({ own: fc.array(fc.string()), foreign: fc.array(fc.string()) }),
+        { nil: undefined },
+      ),
       clusterVersion: fc.option(fc.nat(), { nil: undefined }),
       clusters: fc.constant([]),
     }),
