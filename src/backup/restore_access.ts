@@ -1,5 +1,5 @@
 // Remembers which servers could not read the repository of one restore, so that its other parts do not wait for them. Pure.
-// docs/internals/backup-format.md, "Restoring".
+// docs/internals/backup-format.md, "Unreachable repositories".
 
 import type { NodeId } from "../base/ids.ts";
 
