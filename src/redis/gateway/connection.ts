@@ -94,8 +94,8 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
   /** When the socket last took output or had none to take, and when input last arrived, with the byte counts at those times. */
   readonly #lastSent = { at: 0, bytes: 0 };
   readonly #lastReceived = { at: 0, bytes: 0 };
-  /** Whether the client has stopped reading its replies. */
-  #isStalled = false;
+  /** For how long the client had read nothing at the last tick. */
+  #unreadMs = 0;
   /** Once the spool has overflowed, the number of commands that are owed {@link SPOOL_FULL}. */
   #refusals: number | undefined;
   /** The connection ends when the client has no pipeline under way. */
@@ -166,14 +166,17 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     return this.#isHeld || this.#isPaused || this.#stream.isPaused;
   }
 
-  /** Whether no more replies should be produced. Beyond the send buffer, the spool grows only to unblock a sending client. */
+  /** Whether no more replies should be produced. Beyond the send buffer, the spool grows only for a client that has stopped reading. */
   get #isBackedUp(): boolean {
     if (this.#stream.isBackedUp) return true;
     const { spooledBytes } = this.#wire;
     if (spooledBytes === 0) return false;
     if (this.#wire.isFull) return true;
-    return spooledBytes >= this.#listener.context.settings.sendBufferBytesMax &&
-      !(this.#isStalled && this.#isInputStopped);
+    const { sendBufferBytesMax, keepAliveMs } = this.#listener.context.settings;
+    if (spooledBytes < sendBufferBytesMax) return false;
+    if (this.#isInputStopped) return this.#unreadMs < SPOOL_AFTER_MS;
+    // Commands that wait hold memory, so they are eventually executed even if their client is not blocked.
+    return this.#pushes !== undefined || this.#unreadMs < keepAliveMs;
   }
 
   /** Settles when more replies may be produced, or the connection is closed. */
@@ -486,7 +489,7 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
   }
 
   onProgress(): void {
-    this.#isStalled = false;
+    this.#unreadMs = 0;
     this.#wake();
     if (this.#isEnding) this.end();
     else if (this.#refusals !== undefined) this.#endIfOver();
@@ -566,18 +569,19 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
       last.bytes = wire.sentBytes;
     }
     if (wire.isDrained) return void (this.#stalledSince = undefined);
-    const unreadMs = now - last.at;
+    const unreadMs = this.#unreadMs = now - last.at;
     const pendingMs = now - (this.#stalledSince ??= now);
-    this.#isStalled = unreadMs >= SPOOL_AFTER_MS;
+    const isStalled = unreadMs >= SPOOL_AFTER_MS;
     const spools = this.#maySpool && wire.canSpool;
-    if (spools && (this.#isStalled || (isOutputShort && pendingMs >= SPOOL_AFTER_MS))) wire.spool();
+    if (spools && (isStalled || (isOutputShort && pendingMs >= SPOOL_AFTER_MS))) wire.spool();
     this.#wake();
     if (!spools && isOutputShort && pendingMs >= STALLED_MS) {
       return this.#close("Closed a slow reader, because memory for responses is short");
     }
     const { keepAliveMs } = this.#listener.context.settings;
     if (this.#maySpool) {
-      if (!wire.isFull) return;
+      // A streamed reply holds a snapshot, so it cannot wait forever.
+      if (!wire.isFull && (this.#pushes === undefined || this.#isInputStopped)) return;
       const mayRefuse = this.#refusals === undefined && !this.#isEnding && this.#fault === "";
       const isDeadlocked = this.#isInputStopped && this.#isBackedUp &&
         unreadMs >= Math.min(REFUSE_AFTER_MS, keepAliveMs);
@@ -589,7 +593,7 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     }
     if (unreadMs < 2 * keepAliveMs) return;
     this.#close(
-      "Closed a connection that has read nothing for twice rpc-keep-alive, and whose output cannot wait on disk (redis-spool-bytes-max)",
+      "Closed a connection that has read nothing for twice rpc-keep-alive, and whose output is streamed or exceeds redis-spool-bytes-max",
     );
   }
 

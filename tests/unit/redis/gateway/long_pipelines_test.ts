@@ -96,6 +96,14 @@ for (
   });
 }
 
+Deno.test("The commands of a client that has stopped reading do not stay in memory", async () => {
+  await using gateway = await start(undefined, { keepAliveMs: 500 });
+  await gateway.other.say(`SETRANGE big ${MIB / 2} v`);
+  await gateway.send(`${"GET big\r\n".repeat(60)}SET last 1\r\n`);
+  const isDone = async () => await gateway.other.say("EXISTS last") === ":1";
+  await waitFor("the last command", isDone, { timeoutMs: 60_000 });
+});
+
 Deno.test("A client that disconnects frees its spooled replies", async () => {
   await using gateway = await start();
   await gateway.send(PIPELINE);
