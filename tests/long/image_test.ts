@@ -3,17 +3,11 @@
 import assert from "node:assert/strict";
 import { ROOT, run } from "../../roles/tools/package/steps.ts";
 import { hostsForbidden, runInside } from "../support/faults/sandbox.ts";
-import { findProgram, needs } from "../support/requirements.ts";
-
-/** These are not among the programs that CI installs, because only this nightly test needs them. */
-function buildersMissing(): string | undefined {
-  if (findProgram("buildah") && findProgram("debootstrap")) return undefined;
-  return "Install the image builders with: apt-get install -y buildah debootstrap";
-}
+import { needs } from "../support/requirements.ts";
 
 Deno.test(
   "The README's container serves the host's clients, and keeps its data",
-  needs(buildersMissing, "namespaces", "redis", "chromium", hostsForbidden),
+  needs("buildah", "namespaces", "redis", "chromium", hostsForbidden),
   async () => {
     const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-image-" }));
     await run(["sh", `${import.meta.dirname}/image/build.sh`, dir], { cwd: ROOT });

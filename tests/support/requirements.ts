@@ -26,6 +26,11 @@ function inOwnPrefix(conda: string, command: string, name = conda): Program {
 
 export const PROGRAMS = {
   "actionlint": { files: ["actionlint"], conda: "actionlint" },
+  "buildah": {
+    files: ["buildah", "/usr/sbin/debootstrap"],
+    apt: "buildah debootstrap",
+    isNightly: true,
+  },
   "cc": { files: ["cc", "/usr/include/stdio.h"], apt: "gcc libc6-dev" },
   "c++": { files: ["c++"], apt: "g++" },
   "chromium": { files: ["chromium|chromium-browser|google-chrome"], apt: "chromium" },
