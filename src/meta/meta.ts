@@ -305,7 +305,9 @@ function tick(s: MetaState): void {
   if (reign === undefined) return;
   tickWrites(s, reign);
   const { dead, pausedMs } = reign.detector.check(s.now.mono);
-  if (pausedMs > 0) note(s, "detectorPaused", { pausedMs: Math.round(pausedMs) });
+  if (pausedMs > 0 && reign.detector.knownCount > 0) {
+    note(s, "detectorPaused", { pausedMs: Math.round(pausedMs) });
+  }
   if (!reign.started || !leads(s)) {
     // Servers that have died meanwhile are looked at then.
     reign.nextCureAt = s.now.mono;
