@@ -51,7 +51,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     edits: [['primary.split?.phase === "cutting"', 'primary.split?.phase === "preparing"']],
   },
   {
-    name: "M520 a resumed initial scan takes a new starting point",
+    name: "M522 a resumed initial scan takes a new starting point",
     file: "src/client/feed/changes.ts",
     together: true,
     edits: [[

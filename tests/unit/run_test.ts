@@ -70,7 +70,9 @@ Deno.test("A test that never ends fails after the timeout", async () => {
 });
 
 Deno.test("Every test file belongs to a tier", () => {
-  const inTiers = Object.values(TIERS).flat().flatMap(jobsIn).flatMap(({ files }) => files);
+  const inTiers = Object.values(TIERS).flat().flatMap((folder) => jobsIn(folder)).flatMap((
+    { files },
+  ) => files);
   const outside = jobsIn("tests").flatMap(({ files }) => files)
     .filter((file) => !inTiers.includes(file));
   assert.deepEqual(outside, []);
