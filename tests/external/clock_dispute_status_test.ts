@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
+import { reserveAddress } from "../support/ports.ts";
 import { MAIN } from "../support/program.ts";
 import { withProxy } from "../support/proxy.ts";
 import { Front } from "../support/redis_front.ts";
@@ -19,11 +20,6 @@ async function expectHealth(url: string, expected: RegExp, status = 200) {
   }, { timeoutMs: 40_000, intervalMs: 200 });
 }
 
-function unusedAddress() {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return `127.0.0.1:${listener.addr.port}`;
-}
-
 async function expectInShell(meta: string, cause: string) {
   const args = ["run", "-A", MAIN, "shell", "--meta", meta, "-e", "nodes; cluster_info; ls -d"];
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
@@ -37,7 +33,7 @@ Deno.test("Every role reports a clock dispute until it ends", needs("faketime"),
     await servers.createTable("t", 2, 1);
     await servers.killAll();
     clockOf("r1").set(YEAR);
-    const http = unusedAddress();
+    const http = reserveAddress();
     await using gateway = new Front(servers, [
       "--redis-tables=t",
       `--http=${http}`,

@@ -7,8 +7,10 @@ import { choice, text, type Values } from "../../../src/config/field.ts";
 import { refuseWords, runCommand } from "../../process/command_line.ts";
 import { V8_FLAGS } from "../../process/runtime_flags.ts";
 import { buildAddon, buildAddonIfPossible } from "../engine/build.ts";
-import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
-import { TARGETS, unusedIn } from "./targets.ts";
+import { ADDON_DIRECTORY } from "../../../storage/leveldb/addon/built_addon.ts";
+import { stageProgram } from "./staged_program.ts";
+import { ROOT, run, sizeOf } from "./steps.ts";
+import { TARGETS } from "./targets.ts";
 import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */
@@ -61,7 +63,7 @@ function checkStub(path: string, target: string): void {
   );
 }
 
-function compilerArgs(root: string, target: string, output: string, addon?: string): string[] {
+function compilerArgs(root: string, target: string, output: string, hasAddon: boolean): string[] {
   return [
     ...["compile", "--no-check", "--no-code-cache", "--no-prompt", "--frozen"],
     // Each role gives up what it does not need (roles/process/permissions.ts).
@@ -69,12 +71,11 @@ function compilerArgs(root: string, target: string, output: string, addon?: stri
     // The runtime of a compiled program ignores DENO_V8_FLAGS.
     `--v8-flags=${V8_FLAGS}`,
     ...["--target", target, "--output", output],
-    ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/package/"))
       .flatMap((path) => ["--include", path]),
     ...["--include", "storage/leveldb/addon/classic-level.patch"],
     ...["--include", "storage/leveldb/addon/native"],
-    ...addon === undefined ? [] : ["--include", addon],
+    ...hasAddon ? ["--include", ADDON_DIRECTORY] : [],
     // Programs of threads: the compiler does not follow `new Worker`.
     ...WORKERS.flatMap((path) => ["--include", path]),
     "roles/main.ts",
@@ -108,12 +109,15 @@ export async function compile(
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
   addon ??= await addonFor(target);
-  // The arguments list the files to include, among them the one that records the commit.
-  const compiler = (): string[] => [Deno.execPath(), ...compilerArgs(root, target, part, addon)];
-  await withCommit(
-    root,
-    () => run(compiler(), { cwd: root, env }, (said) => explain(said, target)),
-  );
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-compile-" });
+  try {
+    const app = `${dir}/app`;
+    await stageProgram(root, app, target, addon);
+    const compiler = [Deno.execPath(), ...compilerArgs(app, target, part, addon !== undefined)];
+    await run(compiler, { cwd: app, env }, (said) => explain(said, target));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
   if (target === Deno.build.target) {
     await run([part, "--version"], {}, () => "The executable does not start:");
   }

@@ -4,16 +4,11 @@
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { basename, dirname } from "node:path";
-import { ADDON_DIRECTORY } from "../../../storage/leveldb/addon/built_addon.ts";
+import { dirname } from "node:path";
 import { buildAddonIfPossible } from "../engine/build.ts";
-import { unusedIn } from "./targets.ts";
-import { removeTestTools } from "./test_tools.js";
-import { markCommit, run, sha256 } from "./steps.ts";
+import { stageProgram } from "./staged_program.ts";
+import { run, sha256 } from "./steps.ts";
 import { createDirectory, publishFile } from "../../../storage/fs/durable_file.ts";
-
-/** Parts of the project that the program consists of. */
-const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
 
 /** The script in front of the archive. @param key Names the content of the archive. */
 export function launcher(key: string): string {
@@ -41,18 +36,7 @@ export async function pack(root: string, output: string): Promise<void> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-package-" });
   try {
     const app = `${dir}/content/app`;
-    Deno.mkdirSync(app, { recursive: true });
-    await run(["cp", "-a", ...PARTS.map((part) => `${root}/${part}`), app]);
-    markCommit(app);
-    const addon = await buildAddonIfPossible();
-    if (addon !== undefined) {
-      Deno.mkdirSync(`${app}/${ADDON_DIRECTORY}`, { recursive: true });
-      Deno.copyFileSync(addon, `${app}/${ADDON_DIRECTORY}/${basename(addon)}`);
-    }
-    removeTestTools(app);
-    for (const path of unusedIn(app, Deno.build.target)) {
-      if (path.includes("/classic-level/")) Deno.removeSync(path, { recursive: true });
-    }
+    await stageProgram(root, app, Deno.build.target, await buildAddonIfPossible());
     Deno.copyFileSync(Deno.execPath(), `${dir}/content/deno`);
     Deno.chmodSync(`${dir}/content/deno`, 0o755);
     await run(["tar", "czf", `${dir}/content.tar.gz`, "-C", `${dir}/content`, "deno", "app"]);

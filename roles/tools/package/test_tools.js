@@ -27,13 +27,8 @@ function testPackagesOf({ specifiers, npm }) {
   return ids.filter((id) => !needed.has(id));
 }
 
-/**
- * The directories in which Deno has installed the test tools of a project, and their dependencies.
- *
- * @param {string} root
- * @returns {string[]}
- */
-export function installedTestTools(root) {
+/** The directories in which Deno has installed the test tools of a project, and their dependencies. */
+function installedTestTools(root) {
   return testPackagesOf(readJson(`${root}/deno.lock`))
     .map((id) => `${root}/node_modules/.deno/${id.replace("/", "+")}`)
     .filter((path) => fs.existsSync(path));
@@ -65,5 +60,7 @@ function removeDanglingLinks(dir) {
     const path = `${dir}/${entry.name}`;
     if (entry.isDirectory()) removeDanglingLinks(path);
     else if (entry.isSymbolicLink() && !fs.existsSync(path)) fs.unlinkSync(path);
+    const isScope = entry.isDirectory() && entry.name.startsWith("@");
+    if (isScope && fs.readdirSync(path).length === 0) fs.rmdirSync(path);
   }
 }
