@@ -178,11 +178,15 @@ Deno.test(
     }),
 );
 
+const LONG_ASSIGN_DELAY = { ...DEFAULT_TIMINGS, "replica-assign-delay": "10m" };
+
 Deno.test(
   "An open dashboard notices that a server is no longer safe to stop, and shows what partitions wait for",
   needs("chromium"),
   () =>
-    withCluster({ replicas: 3, settings: DEFAULT_TIMINGS }, async (cluster) => {
+    withCluster({ replicas: 4, settings: LONG_ASSIGN_DELAY }, async (cluster) => {
+      await cluster.stop("r4");
+      await cluster.waitForExactly(3);
       await cluster.createTable("notes", 1, 3);
       await withBrowser(async (openPage) => {
         const { page } = await openPage();
@@ -192,7 +196,11 @@ Deno.test(
         await cluster.kill("r3");
         await page.getByText("Not safe to stop").waitFor();
         await open(desk, "");
-        await page.getByText(/waiting for \d+ second/).first().waitFor();
+        const countdown = page.getByText(/waiting for \d+ (second|minute)/);
+        await page.getByText(/only 2 servers are alive: start another one/).waitFor();
+        assert.equal(await countdown.count(), 0);
+        await cluster.start("r4");
+        await countdown.first().waitFor();
       });
     }),
 );
