@@ -299,17 +299,24 @@ export class BackupWorld {
 
   /** Once the faults have ended, a new leader can take a snapshot of all tables. */
   #checkRecovery(): void {
-    let result: unknown = "no response";
-    let isDone = false;
-    for (let attempt = 0; attempt < 3 && !isDone; attempt++) {
-      this.time.runUntil(this.time.now + 60_000);
-      const request = { name: "recovered", store: "store" };
-      this.#leader.ask("makeRestorePoint", request, (error, answer) => {
-        [isDone, result] = [error === Err.OK, answer];
-      });
-      this.time.runUntil(this.time.now + 60_000);
+    for (let attempt = 0; attempt < 3; attempt++) {
+      this.time.runUntil(this.time.now + 3_600_000);
+      const tables = [...this.servers.tables.values()].map(({ name }) => name);
+      let backup: number | undefined;
+      this.#leader.ask(
+        "startBackup",
+        { tables, store: "store", consistent: true },
+        (error, response) => {
+          if (error === Err.OK) backup = (response as BackupAnswer<"startBackup">).backup;
+        },
+      );
+      this.time.runUntil(this.time.now + 3_600_000);
+      const shelf = this.#leader.core.reign?.shelves.get("store");
+      if (shelf !== undefined && backupsOf(shelf).some(({ info }) => info.backup === backup)) {
+        return;
+      }
     }
-    if (!isDone) throw new Violation(`No restore point succeeds after the faults: ${result}`);
+    throw new Violation("No consistent backup succeeds after the faults");
   }
 
   #onStored(name: string, change: "put" | "remove"): void {

@@ -194,7 +194,8 @@ export class Region {
           },
         }));
       });
-      call.reply({ streams: table === 0 ? [] : streams });
+      const complete = [...this.roles.keys()];
+      call.reply({ streams: table === 0 ? [] : streams, complete, incomplete: [] });
     });
   }
 
