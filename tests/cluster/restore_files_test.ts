@@ -153,7 +153,10 @@ Deno.test(
         const versions = async () =>
           (await scan(client.table("copy"))).map(({ version }) => version).sort();
         const before = await versions();
-        assert.equal(new Set(before).size, 2);
+        // Each partition has one version, and both can be installed in the same millisecond.
+        assert(new Set(before).size <= 2);
+        const originals = await scan(client.table("t"));
+        assert(before.every((restored) => originals.every(({ version }) => version < restored)));
         await older.stop();
         await older.start(ROOT, replicaFlags);
         await waitFor("both members", async () => {
