@@ -17,7 +17,7 @@ import type { ClusterIdentity } from "./contract.ts";
 import { otherCluster } from "./identity/hello.ts";
 import { FrameKind, type FrameParser, HEADER_BYTES } from "./frame.ts";
 import type { RpcContext } from "./options.ts";
-import { dial } from "./tcp_transport.ts";
+import { dial, TLS_HANDSHAKE_MS } from "./tcp_transport.ts";
 
 const U32_MAX = 0xffffffff;
 const S32_MAX = 0x7fffffff;
@@ -65,6 +65,8 @@ export class ClientPeer implements ConnectionUser {
   readonly #opinion: AnswerProbe;
   #cancelDial: (() => void) | undefined;
   #dialBy = Infinity;
+  /** Until then, the attempt outlasts the connect timeout, because its TLS handshake is in the server's queue. */
+  #queuedUntil = -Infinity;
 
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
@@ -169,11 +171,7 @@ export class ClientPeer implements ConnectionUser {
     this.#current?.calls.expire(readAt, late);
     this.#current?.connection.tick(now);
     this.#opinion.look(this.#current?.connection, now);
-    if (now >= this.#dialBy) {
-      this.#cancelDial?.();
-      const { connectTimeoutMs } = this.#context.settings;
-      this.#onDialFailed(Err.CONNECT_FAILED, `No connection within ${connectTimeoutMs} ms`);
-    }
+    if (readAt >= this.#dialBy) this.#onDialTimeout(now);
     if (this.#waiting.length > 0) this.#expireWaiting(now);
     if (this.#isWanted && now >= this.#pauseUntil) {
       this.#isWanted = false;
@@ -370,25 +368,49 @@ export class ClientPeer implements ConnectionUser {
   }
 
   #dial(now: number): void {
-    this.#dialBy = now + this.#context.settings.connectTimeoutMs;
-    const handshakeBy = this.#dialBy;
+    const { settings: { connectTimeoutMs }, timers, dial: security } = this.#context;
+    this.#dialBy = now + connectTimeoutMs;
+    this.#queuedUntil = -Infinity;
     this.#cancelDial = dial(
       this.#dialAddress,
       (wire) => {
         this.#cancelDial = undefined;
+        // The login of a queued connection gets its own timeout.
+        if (this.#queuedUntil !== -Infinity) this.#dialBy = timers.now() + connectTimeoutMs;
+        this.#queuedUntil = -Infinity;
         this.#events.onWire(wire.closed);
-        this.#current = new ClientConnection(wire, this.#context, this, handshakeBy);
+        this.#current = new ClientConnection(wire, this.#context, this, this.#dialBy);
       },
       (reason) => this.#onDialFailed(Err.CONNECT_FAILED, reason),
-      this.#context.dial?.tls,
+      security?.tls,
+      {
+        isServer: security?.isServer,
+        onConnected: () => this.#queuedUntil = timers.now() + TLS_HANDSHAKE_MS,
+      },
     );
+  }
+
+  /** Calls fail on time in any case. A queued handshake continues, because a new one would only add to the server's load. */
+  #onDialTimeout(now: number): void {
+    const { connectTimeoutMs } = this.#context.settings;
+    const reason = `No connection within ${connectTimeoutMs} ms`;
+    if (now < this.#queuedUntil) {
+      this.#dialBy = now + connectTimeoutMs;
+      return this.#reportFailure(Err.CONNECT_FAILED, reason);
+    }
+    this.#cancelDial?.();
+    this.#onDialFailed(Err.CONNECT_FAILED, reason);
   }
 
   #onDialFailed(code: number, reason: string): void {
     this.#cancelDial = undefined;
     this.#dialBy = Infinity;
-    this.#lastFailure = { code, reason: `Cannot connect to ${this.#address}: ${reason}` };
     this.#pauseAfterFailure(this.#context.timers.now());
+    this.#reportFailure(code, reason);
+  }
+
+  #reportFailure(code: number, reason: string): void {
+    this.#lastFailure = { code, reason: `Cannot connect to ${this.#address}: ${reason}` };
     this.#context.log("debug", "Connecting failed", { peer: this.#address, reason });
     this.#failWaiting(code, this.#lastFailure.reason);
     this.#events.onPeer("down");
@@ -507,6 +529,7 @@ class AnswerProbe implements ConnectionUser {
       },
       () => this.#cancelDial = undefined,
       this.#context.dial?.tls,
+      { isServer: this.#context.dial?.isServer },
     );
   }
 }

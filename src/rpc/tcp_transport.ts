@@ -7,12 +7,14 @@
 
 import net from "node:net";
 import tls from "node:tls";
+import { concatBytes } from "../base/bytes.ts";
 import { inMicrotask, realTime } from "../base/real_time.ts";
 import { Backlog, peerReadBudget, readBudget, type Source } from "./read_budget.ts";
 import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
 import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
+import { HandshakeQueue } from "./serving/handshake_queue.ts";
 import { resumeReading, stopReading, tcpHandleOf } from "../runtime/socket_pause.ts";
 
 /** What a wire reports. */
@@ -70,6 +72,18 @@ export interface Listening {
 export const TLS_HANDSHAKE_MS = 10_000;
 /** Most TLS handshakes of one listener at a time. */
 const TLS_PENDING_MAX = 1000;
+/** The number of a listener's connections that may wait for their first byte or for the start of their handshake. */
+const TLS_WAITING_MAX = 10_000;
+const TOO_MANY_HANDSHAKES = "Too many TLS handshakes are pending";
+/** More than a client sends before the server's first response, including early data. */
+const TLS_HELLO_BYTES_MAX = 32 * 1024;
+/**
+ * The application protocol that servers offer each other. No listener selects it. It only moves a handshake to the front of
+ * the queue, so a client that imitates it gains no permission.
+ */
+const SERVER_PROTOCOL = "pegasus-peer";
+/** The kernel drops connection attempts beyond this backlog, which delays them by a second or more. */
+const BACKLOG = 4096;
 
 /** How long a closing wire waits for its last bytes to leave, ms. */
 export const LINGER_MS = 1000;
@@ -115,7 +129,7 @@ class TcpWire implements Wire, Source {
   constructor(socket: net.Socket, certified?: Certified) {
     this.#socket = socket;
     this.certified = certified;
-    this.remote = formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0);
+    this.remote = remoteOf(socket);
     this.localPort = socket.localPort ?? 0;
     this.isEncrypted = socket instanceof tls.TLSSocket;
     socket.setNoDelay(true);
@@ -220,6 +234,14 @@ const NO_TLS: ReadonlySet<string | undefined> = new Set([
   "ECONNRESET",
 ]);
 
+/** What only TLS connections need. */
+export interface TlsDialOptions {
+  /** The listener starts this handshake before those of clients. */
+  readonly isServer?: boolean | undefined;
+  /** The TCP connection is established, and the TLS handshake is pending. */
+  readonly onConnected?: () => void;
+}
+
 /**
  * Connects to "host:port", encrypted if `book` is given. Exactly one of the callbacks runs, unless the returned function
  * cancels before.
@@ -231,14 +253,21 @@ export function dial(
   opened: (wire: Wire) => void,
   failed: (reason: string) => void,
   book?: TlsBook,
+  options: TlsDialOptions = {},
 ): () => void {
   const fail = (error: Error) => failed(error.message || "Connection failed");
-  let cancel = connect(address, opened, (error) => {
-    const isPlain = book?.material.isOptional === true && NO_TLS.has(error.code);
-    if (isPlain) cancel = connect(address, opened, fail);
-    else if (BAD_CERTIFICATE.test(error.code ?? "")) cancel = tellEnd(address, error, fail);
-    else fail(error);
-  }, book);
+  let cancel = connect(
+    address,
+    opened,
+    (error) => {
+      const isPlain = book?.material.isOptional === true && NO_TLS.has(error.code);
+      if (isPlain) cancel = connect(address, opened, fail);
+      else if (BAD_CERTIFICATE.test(error.code ?? "")) cancel = tellEnd(address, error, fail);
+      else fail(error);
+    },
+    book,
+    options,
+  );
   return () => cancel();
 }
 
@@ -270,6 +299,7 @@ function connect(
   opened: (wire: Wire) => void,
   failed: (error: Error & { readonly code?: string }) => void,
   book?: TlsBook,
+  { isServer, onConnected }: TlsDialOptions = {},
 ): () => void {
   let target: { host: string; port: number };
   try {
@@ -278,13 +308,15 @@ function connect(
     inMicrotask(() => failed(error as Error));
     return () => {};
   }
-  const socket = book === undefined
-    ? net.connect({ ...target, noDelay: true })
-    : tls.connect({ ...target, ...pemOf(book.material) });
+  const socket = book === undefined ? net.connect({ ...target, noDelay: true }) : tls.connect({
+    ...target,
+    ...pemOf(book.material),
+    ...(isServer === true ? { ALPNProtocols: [SERVER_PROTOCOL] } : {}),
+  });
   socket.once("connect", () => {
     if (isSelfConnected(socket)) {
       socket.destroy(new Error("No server is listening at this address"));
-    }
+    } else if (book !== undefined) onConnected?.();
   });
   const ready = book === undefined ? "connect" : "secureConnect";
   let over = false;
@@ -383,25 +415,79 @@ function createServer(
   const plain = (socket: net.Socket) => accepted(new TcpWire(socket).accepted());
   if (security === undefined) return net.createServer({ noDelay: true }, plain);
   const encrypted = createTlsServer(host, security, accepted);
-  if (security.book.material.isOptional !== true) return encrypted;
-  const silent = new Set<net.Socket>();
-  const both = net.createServer({ noDelay: true }, (socket) => {
-    silent.add(socket);
-    // Who has waited longest gives way, as with TLS alone.
-    if (silent.size > TLS_PENDING_MAX) [...silent][0]!.destroy();
-    socket.on("error", () => {});
-    socket.once("close", () => silent.delete(socket));
-    socket.once("readable", () => {
-      silent.delete(socket);
-      const first: Uint8Array | null = socket.read(1);
-      if (first === null) return void socket.destroy();
-      socket.unshift(first);
-      if (first[0] === TLS_HANDSHAKE) encrypted.emit("connection", socket);
+  const isOptional = security.book.material.isOptional === true;
+  // The TLS server of Deno 2.4 cannot take over a socket.
+  if (!isOptional && !canAskForCertificates()) return encrypted;
+  const queue = new HandshakeQueue(realTime.setImmediate);
+  const waiting = new Set<net.Socket>();
+  const front = net.createServer({ noDelay: true }, (socket) => {
+    waiting.add(socket);
+    if (waiting.size > TLS_WAITING_MAX) {
+      const [oldest] = waiting;
+      waiting.delete(oldest!);
+      security.refused(remoteOf(oldest!), TOO_MANY_HANDSHAKES);
+      oldest!.destroy();
+    }
+    const handOver = (isTls: boolean): void => {
+      waiting.delete(socket);
+      if (isTls) encrypted.emit("connection", socket);
       else plain(socket);
-    });
+    };
+    socket.once("close", () => waiting.delete(socket));
+    awaitHandshake(socket, queue, isOptional, handOver);
   });
-  both.once("close", () => encrypted.emit("close"));
-  return both;
+  front.once("close", () => encrypted.emit("close"));
+  return front;
+}
+
+function remoteOf(socket: net.Socket): string {
+  return formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0);
+}
+
+/**
+ * Holds a new connection until the queue starts its handshake. It keeps reading, so that a client which has given up costs
+ * no handshake.
+ *
+ * @param isOptional Plain connections are accepted too. They are handed over at once, and may stay silent indefinitely.
+ */
+function awaitHandshake(
+  socket: net.Socket,
+  queue: HandshakeQueue,
+  isOptional: boolean,
+  handOver: (isTls: boolean) => void,
+): void {
+  let received: Uint8Array | undefined;
+  let withdraw: (() => void) | undefined;
+  const startTimer = () => realTime.setTimeout(() => socket.destroy(), TLS_HANDSHAKE_MS);
+  let timer = isOptional ? undefined : startTimer();
+  const stopWaiting = (): void => {
+    if (timer !== undefined) realTime.clearTimeout(timer);
+    withdraw?.();
+  };
+  const start = (isTls: boolean): void => {
+    stopWaiting();
+    if (socket.destroyed || socket.readableEnded) return;
+    socket.off("readable", read);
+    socket.unshift(received);
+    received = undefined;
+    handOver(isTls);
+  };
+  const read = (): void => {
+    const chunk: (Uint8Array & { includes(text: string): boolean }) | null = socket.read();
+    if (chunk === null) return;
+    if (received !== undefined) {
+      received = concatBytes([received, chunk]);
+      if (received.length > TLS_HELLO_BYTES_MAX) socket.destroy();
+      return;
+    }
+    received = chunk;
+    if (chunk[0] !== TLS_HANDSHAKE) return start(!isOptional);
+    timer ??= startTimer();
+    withdraw = queue.add(() => start(true), chunk.includes(SERVER_PROTOCOL));
+  };
+  socket.on("error", () => {});
+  socket.once("close", stopWaiting);
+  socket.on("readable", read);
 }
 
 function createTlsServer(
@@ -435,14 +521,12 @@ function createTlsServer(
   server.on("connection", (socket: net.Socket) => {
     const name = nameOf(socket);
     pending.set(name, socket);
-    const remote = formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0);
+    const remote = remoteOf(socket);
     socket.once("close", () => {
       if (!pending.delete(name) && !evicted.has(socket)) return;
       // The error of the handshake may come just before or just after this event.
       setTimeout(() => {
-        const reason = evicted.has(socket)
-          ? "Too many TLS handshakes are pending"
-          : reasons.shift();
+        const reason = evicted.has(socket) ? TOO_MANY_HANDSHAKES : reasons.shift();
         if (reason !== undefined) refused(remote, reason);
       });
     });
@@ -471,7 +555,7 @@ function createTlsServer(
 /** Starts listening. The TLS server of Deno 2.4 is a thing of its own: no host, and it throws. */
 function bind(server: net.Server, port: number, host: string, done: () => void): void {
   if (server instanceof net.Server) {
-    server.listen(port, host, done);
+    server.listen(port, host, BACKLOG, done);
     return;
   }
   const other = server as unknown as { listen(port: number, done: () => void): void };

@@ -58,6 +58,8 @@ export interface DialSecurity {
   readonly tickets?: TicketProver;
   /** The acceptor must prove that it knows our verifier. */
   readonly strict: boolean;
+  /** The dialer is a server of the same cluster, whose TLS handshakes do not wait behind those of clients. */
+  readonly isServer?: boolean;
 }
 
 /** The accepting end's part. */
@@ -86,7 +88,7 @@ export function serverDialSecurity(
   const credentials = { user: CLUSTER_USER, password: clusterSecret };
   const prover = clusterSecret === "" ? undefined : new Prover(credentials);
   // While authentication is being switched on, some servers cannot answer yet.
-  return { tls, prover, strict: auth === "required" };
+  return { tls, prover, strict: auth === "required", isServer: true };
 }
 
 /** What a client uses. */
