@@ -18,22 +18,37 @@ function remove(dir: string): void {
 
 /** Limits a running process, which is in a {@link ControlGroup}, to a percentage of one core. */
 export class CpuQuota {
+  /** The group in version 1, where CPU time and memory have separate hierarchies. */
   readonly #dir: string | undefined;
+  readonly #limitFile: string;
 
   constructor(pid: number, percent: number) {
     const groups = Deno.readTextFileSync(`/proc/${pid}/cgroup`);
-    const quota = Math.round(CPU_PERIOD_US * percent / 100);
     const own = /^\d+:(?:cpuacct,)?cpu(?:,cpuacct)?:(.*)$/m.exec(groups)?.[1];
     if (own === undefined) {
-      const dir = `/sys/fs/cgroup${/^0::(.*)$/m.exec(groups)![1]}`;
-      Deno.writeTextFileSync(`${dir}/cpu.max`, `${quota} ${CPU_PERIOD_US}`);
-      return;
+      this.#limitFile = `/sys/fs/cgroup${/^0::(.*)$/m.exec(groups)![1]}/cpu.max`;
+    } else {
+      this.#dir = `${CPU_V1}${own}/pegasus-bench-${pid}`;
+      this.#limitFile = `${this.#dir}/cpu.cfs_quota_us`;
+      Deno.mkdirSync(this.#dir);
+      Deno.writeTextFileSync(`${this.#dir}/cpu.cfs_period_us`, String(CPU_PERIOD_US));
     }
-    this.#dir = `${CPU_V1}${own}/pegasus-bench-${pid}`;
-    Deno.mkdirSync(this.#dir);
-    Deno.writeTextFileSync(`${this.#dir}/cpu.cfs_period_us`, String(CPU_PERIOD_US));
-    Deno.writeTextFileSync(`${this.#dir}/cpu.cfs_quota_us`, String(quota));
-    Deno.writeTextFileSync(`${this.#dir}/cgroup.procs`, String(pid));
+    this.set(percent);
+    this.take(pid);
+  }
+
+  /** @param percent `Infinity` lifts the limit. */
+  set(percent: number): void {
+    const quota = Math.round(CPU_PERIOD_US * percent / 100);
+    const text = this.#dir === undefined
+      ? `${percent === Infinity ? "max" : quota} ${CPU_PERIOD_US}`
+      : String(percent === Infinity ? -1 : quota);
+    Deno.writeTextFileSync(this.#limitFile, text);
+  }
+
+  /** Lets another process of the same {@link ControlGroup} share the quota. */
+  take(pid: number): void {
+    if (this.#dir !== undefined) Deno.writeTextFileSync(`${this.#dir}/cgroup.procs`, String(pid));
   }
 
   /** Removes the group, whose process must have ended. */
