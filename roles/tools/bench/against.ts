@@ -1,6 +1,7 @@
 // The peer of a comparison: another store on this machine, or another table or cluster of this one, that runs the
 // same workload in turns. Processes that were started for it end with the comparison.
 
+import { type Clients, closeClients, openClients } from "./clients.ts";
 import { unlessStopped } from "./end_signals.ts";
 import { type BenchOptions, otherTable } from "./flags.ts";
 import { openPegasus } from "./open_pegasus.ts";
@@ -17,7 +18,7 @@ import { isWriting, type Target, type Workload } from "./workload.ts";
 
 /** A peer that is ready. */
 export interface Peer {
-  readonly target: Target;
+  readonly clients: Clients<Target>;
   /** What runs, for people and results. */
   readonly description: string;
   /** It was started for this run, and holds nothing. */
@@ -41,10 +42,10 @@ export async function openPeer(
   if (options.against !== "pegasus") return await openStore(options, workload, layout, signal);
   const place = otherTable(options);
   if (typeof place === "string") throw new Error(place);
-  const target = await unlessStopped(openPegasus(place, options, layout), signal);
+  const clients = await unlessStopped(openPegasus(place, options, layout), signal);
   const at = options.againstAddress === "" ? "" : ` at ${options.againstAddress}`;
-  const description = `${target.name}${at}, table "${place.table}"`;
-  return { target, description, isEmpty: false, pids: [], close: () => target.close() };
+  const description = `${clients[0].name}${at}, table "${place.table}"`;
+  return { clients, description, isEmpty: false, pids: [], close: () => closeClients(clients) };
 }
 
 const STARTS = { redis: startRedis, kvrocks: startKvrocks, etcd: startEtcd, mongodb: startMongo };
@@ -71,13 +72,18 @@ async function openStore(
     return new EtcdTarget(addresses, layout);
   };
   try {
-    const target = await unlessStopped(connect(), signal);
+    const clients = await unlessStopped(openClients(options.clients, connect), signal);
     const close = async () => {
-      await target.close();
+      await closeClients(clients);
       await servers.stop();
     };
-    const how = isRedis && !isShared ? ", a connection per operation" : "";
-    return { target, description: servers.description + how, isEmpty, pids: servers.pids, close };
+    // MongoDB's protocol has no pipelining, and WATCH belongs to a connection.
+    const isPooled = isRedis
+      ? !isShared || workload.mix.transfer !== undefined
+      : against === "mongodb";
+    const hasMore = isPooled && options.clients < options.concurrency;
+    const how = hasMore ? ", a connection per operation" : "";
+    return { clients, description: servers.description + how, isEmpty, pids: servers.pids, close };
   } catch (error) {
     await servers.stop();
     throw error;

@@ -27,6 +27,8 @@ import { type Workload, workloadNameOf, WORKLOADS } from "./workload.ts";
  */
 const WARM_UP_MAX = 50_000;
 
+const CLIENTS_MAX = 10_000;
+
 /** Where a cluster is. */
 const META = hostPorts({ default: ["127.0.0.1:34601"], doc: "Meta server addresses" });
 
@@ -54,6 +56,13 @@ export const FLAGS = {
     doc: "Number of operations to measure; for fill, the default is one per record",
   }),
   concurrency: int({ default: 32, min: 1, max: 100_000, doc: "Number of outstanding operations" }),
+  clients: int({
+    default: 0,
+    min: 0,
+    max: CLIENTS_MAX,
+    doc: "Number of clients that share the outstanding operations, each with its own " +
+      "connections and session; 0 means one, or with --against, one per outstanding operation",
+  }),
   valueSize: int({ default: 100, min: 1, max: 900_000, doc: "Value size in bytes" }),
   distribution: choice(["workload", ...DISTRIBUTIONS], {
     default: "workload",
@@ -112,8 +121,8 @@ export const FLAGS = {
   }),
   againstConnections: choice(["shared", "each"], {
     default: "shared",
-    doc: "Connections to Redis and kvrocks; shared pipelines all reads over one, and each " +
-      "opens one per outstanding operation",
+    doc: "Connections of each client to Redis and kvrocks; shared pipelines its operations " +
+      "over one, and each opens one per outstanding operation",
   }),
   memory: int({
     default: 0,
@@ -245,10 +254,25 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
         "record once, and warming up would insert more",
     );
   }
+  const concurrency = flags.given.has("concurrency")
+    ? options.concurrency
+    : Math.max(options.concurrency, options.clients);
+  if (options.clients > concurrency) {
+    problems.push(
+      `Flag "--clients": expected at most the --concurrency of ${concurrency}, got "${options.clients}"`,
+    );
+  }
   if (problems.length > 0 || workload === undefined) return { kind: "invalid", problems };
+  // An explicit --against-connections predates --clients, and describes the connections of a single client.
+  const isPooled = options.against !== "none" && !flags.given.has("against-connections");
+  const clients = options.clients || (isPooled ? Math.min(concurrency, CLIENTS_MAX) : 1);
   const fillsAll = workload.mix.insert === 1 && !flags.given.has("operations");
   const operations = fillsAll ? options.records : options.operations;
-  return { kind: "run", options: { ...options, workload: name, operations }, workload };
+  return {
+    kind: "run",
+    options: { ...options, workload: name, operations, concurrency, clients },
+    workload,
+  };
 }
 
 /** The text of --help. */

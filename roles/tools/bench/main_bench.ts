@@ -4,6 +4,7 @@
 import { messageOf } from "../../../src/base/errors.ts";
 import { fileProblem } from "../../process/file_problem.ts";
 import { openPeer, type Peer } from "./against.ts";
+import { type Clients, closeClients } from "./clients.ts";
 import { compare, comparedFiles } from "./compare.ts";
 import { EndSignals, Stopped, unlessStopped } from "./end_signals.ts";
 import { benchHelp, type BenchOptions, readBenchFlags, turnsOf, warmUpOf } from "./flags.ts";
@@ -54,16 +55,16 @@ async function measure(options: BenchOptions, workload: Workload): Promise<numbe
   const ending = new EndSignals();
   const { signal } = ending;
   let peer: Peer | undefined;
-  let target: Target | undefined;
+  let clients: Clients<Target> | undefined;
   const limits = options.memory === 0 ? undefined : new MemoryLimits(options.memory * 1024 * 1024);
   try {
     // First what may not be installed: nothing is loaded in vain.
     if (options.against !== "none") peer = await openPeer(options, workload, layout, signal);
-    target = await unlessStopped(openPegasus(options, options, layout), signal);
+    clients = await unlessStopped(openPegasus(options, options, layout), signal);
     if (limits !== undefined) await limitBoth(limits, options, peer);
-    return await measureBoth(options, workload, target, peer, signal);
+    return await measureBoth(options, workload, clients, peer, signal);
   } finally {
-    await target?.close();
+    await closeClients(clients ?? []);
     await peer?.close();
     limits?.close();
     ending.release();
@@ -92,7 +93,7 @@ interface Side {
 
 function sideOf(
   label: string,
-  target: Target,
+  clients: Clients<Target>,
   records: number,
   isEmpty: boolean,
   options: BenchOptions,
@@ -101,19 +102,19 @@ function sideOf(
   // One that was started for this run is empty, whatever the flag says.
   const mustLoad = workload.load && (isEmpty || !options.skipLoad);
   const { distribution } = options;
-  const runner = new Runner(target, {
+  const runner = new Runner(clients, {
     ...options,
     records,
     workload,
     distribution: distribution === "workload" ? workload.distribution : distribution,
   });
-  return { label, target, records, mustLoad, runner };
+  return { label, target: clients[0], records, mustLoad, runner };
 }
 
 async function measureBoth(
   options: BenchOptions,
   workload: Workload,
-  target: Target,
+  clients: Clients<Target>,
   peer: Peer | undefined,
   signal: AbortSignal,
 ): Promise<number> {
@@ -121,11 +122,11 @@ async function measureBoth(
   const { records, againstRecords } = options;
   const turns = turnsOf(options);
   const turnOptions = { ...options, durationMs: options.durationMs / turns.length };
-  const ours = sideOf(target.name, target, records, false, turnOptions, workload);
+  const ours = sideOf(clients[0].name, clients, records, false, turnOptions, workload);
   const peerRecords = againstRecords === 0 ? records : againstRecords;
   const sides = peer === undefined
     ? [ours]
-    : [ours, sideOf("peer", peer.target, peerRecords, peer.isEmpty, turnOptions, workload)];
+    : [ours, sideOf("peer", peer.clients, peerRecords, peer.isEmpty, turnOptions, workload)];
   signal.addEventListener("abort", () => sides.forEach(({ runner }) => runner.stop()));
   const prepared: Prepared[] = [];
   for (const side of sides) {
@@ -152,7 +153,7 @@ async function measureBoth(
   }
   if (signal.aborted && ours.runner.result().operations === 0) throw signal.reason;
   const interrupted = signal.aborted;
-  const report = reportOf(options, target.name, ours, { ...prepared[0]!, interrupted });
+  const report = reportOf(options, ours.target.name, ours, { ...prepared[0]!, interrupted });
   const against = peer === undefined
     ? undefined
     : reportOf(options, peer.description, sides[1]!, { ...prepared[1]!, interrupted });

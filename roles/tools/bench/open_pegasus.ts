@@ -2,6 +2,7 @@
 
 import { type Cluster, Err, openCluster, StoreError } from "../../../src/client/mod.ts";
 import { readClientSecurity } from "../../process/client_security.ts";
+import { type Clients, openClients } from "./clients.ts";
 import type { BenchOptions, TablePlace } from "./flags.ts";
 import { PegasusTarget } from "./pegasus_target.ts";
 import type { RowLayout } from "./row_layout.ts";
@@ -14,23 +15,25 @@ export async function connect(options: BenchOptions, meta = options.meta): Promi
   return await openCluster({ meta: [...meta], timeoutMs: 10_000, role: "bench", ...security });
 }
 
-/** @throws {StoreError} If the cluster does not answer, or cannot have the table. */
-export async function openPegasus(
+/** Opens `options.clients` clients. @throws {StoreError} If the cluster does not respond, or cannot create the table. */
+export function openPegasus(
   { meta, table }: TablePlace,
   options: BenchOptions,
   layout: RowLayout,
-): Promise<Target> {
-  if (options.protocol === "thrift") {
-    return await ThriftTarget.open({ meta, table }, options.partitions, layout);
-  }
-  const cluster = await connect(options, meta);
-  try {
-    await ensureTable(cluster, table, options.partitions);
-  } catch (cause) {
-    await cluster.close();
-    throw cause;
-  }
-  return new PegasusTarget(cluster, table, layout);
+): Promise<Clients<Target>> {
+  return openClients<Target>(options.clients, async (index) => {
+    if (options.protocol === "thrift") {
+      return await ThriftTarget.open({ meta, table }, options.partitions, layout);
+    }
+    const cluster = await connect(options, meta);
+    try {
+      if (index === 0) await ensureTable(cluster, table, options.partitions);
+    } catch (cause) {
+      await cluster.close();
+      throw cause;
+    }
+    return new PegasusTarget(cluster, table, layout);
+  });
 }
 
 /** Makes a table if there is none. */

@@ -61,6 +61,7 @@ export function renderReport(report: Report): string {
       ? ` (${format(report.rowsPerSecond)} rows/s)`
       : "") +
     `, ${report.operations} in ${report.seconds.toFixed(2)} s, ${report.errors} errors` +
+    (clientsOf(report) > 1 ? `, ${clientsOf(report)} clients` : "") +
     (report.misses > 0 ? `, ${report.misses} reads found nothing` : "") +
     (report.warmedUp > 0 ? `, after ${report.warmedUp} to warm up` : "") +
     (report.interrupted ? ", interrupted" : ""),
@@ -127,6 +128,7 @@ export function renderAgainst(ours: Report, theirs: Report): string {
     ...columns([
       ["", ours.target, "peer", "ratio"],
       row("records", ours.records, theirs.records),
+      row("clients", clientsOf(ours), clientsOf(theirs)),
       row("operations to warm up", ours.warmedUp, theirs.warmedUp),
       compared("operations/s", ours.throughput, theirs.throughput, ratios.throughput),
       ...latencies,
@@ -137,6 +139,10 @@ export function renderAgainst(ours: Report, theirs: Report): string {
     ]),
     ...[...ours.errorSamples, ...theirs.errorSamples].map((sample) => `error: ${sample}`),
   ].join("\n");
+}
+
+function clientsOf({ settings }: Report): number {
+  return Number(settings.clients ?? 1);
 }
 
 function latencyRow(name: string, own: Latency): string[] {

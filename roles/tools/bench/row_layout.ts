@@ -49,6 +49,20 @@ export class Records {
 /** Random bytes that values are cut from. */
 const POOL_BYTES = 1 << 20;
 
+/** The pools by value size. Thousands of clients share them. */
+const pools = new Map<number, Uint8Array>();
+
+function poolFor(bytes: number): Uint8Array {
+  let pool = pools.get(bytes);
+  if (pool !== undefined) return pool;
+  pools.set(bytes, pool = new Uint8Array(POOL_BYTES + bytes));
+  // The runtime gives at most 64 KiB of randomness at a time.
+  for (let at = 0; at < pool.length; at += 65536) {
+    crypto.getRandomValues(pool.subarray(at, at + 65536));
+  }
+  return pool;
+}
+
 /**
  * Incompressible values, one after the other: a compressing engine must not look faster than it is, so what lies
  * next to each other in a block must not repeat either.
@@ -56,15 +70,12 @@ const POOL_BYTES = 1 << 20;
 export class Values {
   readonly #pool: Uint8Array;
   readonly #bytes: number;
-  #at = 0;
+  /** Each client starts at another offset, so that clients do not write equal values. */
+  #at = Math.floor(Math.random() * POOL_BYTES);
 
   constructor(bytes: number) {
     this.#bytes = bytes;
-    this.#pool = new Uint8Array(POOL_BYTES + bytes);
-    // The runtime gives at most 64 KiB of randomness at a time.
-    for (let at = 0; at < this.#pool.length; at += 65536) {
-      crypto.getRandomValues(this.#pool.subarray(at, at + 65536));
-    }
+    this.#pool = poolFor(bytes);
   }
 
   /** The next value; its bytes are shared and may not be changed. */

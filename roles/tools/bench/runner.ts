@@ -5,6 +5,7 @@
 import nodeProcess from "node:process";
 import { sleep } from "../../../src/base/async.ts";
 import { Prng } from "../../../src/base/prng.ts";
+import type { Clients } from "./clients.ts";
 import { type DistributionName, makeDistribution } from "./distribution.ts";
 import { LatencyHistogram } from "./latency_histogram.ts";
 import type { OperationName, Progress, Target, Workload } from "./workload.ts";
@@ -63,7 +64,7 @@ const FAILED_TURNS_MAX = 3;
 
 /** One run of a workload against a target. */
 export class Runner {
-  readonly #target: Target;
+  readonly #clients: Clients<Target>;
   readonly #options: RunOptions;
   readonly #byOperation = new Map<OperationName, LatencyHistogram>();
   readonly #all = new LatencyHistogram();
@@ -89,8 +90,9 @@ export class Runner {
   #cpuMicros = 0;
   #serverCpuMs = 0;
 
-  constructor(target: Target, options: RunOptions) {
-    this.#target = target;
+  /** @param target Several clients of one store share the outstanding operations evenly. */
+  constructor(target: Target | Clients<Target>, options: RunOptions) {
+    this.#clients = "length" in target ? target : [target];
     this.#options = options;
     this.#prng = new Prng(options.seed);
     const inserts = options.workload.mix.insert ?? 0;
@@ -142,7 +144,7 @@ export class Runner {
 
   /** NaN where they do not tell, as a user who may use tables and not servers. */
   #serversCpuMs(): Promise<number> {
-    return this.#target.serverCpuMs().catch(() => NaN);
+    return this.#clients[0].serverCpuMs().catch(() => NaN);
   }
 
   async #slice(operations: number, durationMs: number, progress: Progress): Promise<void> {
@@ -158,7 +160,10 @@ export class Runner {
     const goesOn = () => this.#started < operations && !this.#stopped && !isLate;
     try {
       if (rate > 0) await this.#openLoop(begin, goesOn);
-      else await Promise.all(Array.from({ length: concurrency }, () => this.#closedLoop(goesOn)));
+      else {
+        const loop = (_: unknown, i: number) => this.#closedLoop(this.#clientOf(i), goesOn);
+        await Promise.all(Array.from({ length: concurrency }, loop));
+      }
     } finally {
       clearInterval(timer);
       clearTimeout(limit);
@@ -166,14 +171,18 @@ export class Runner {
     progress(this.#done, this.#done, (performance.now() - begin) / 1000);
   }
 
-  async #closedLoop(goesOn: () => boolean): Promise<void> {
+  #clientOf(index: number): Target {
+    return this.#clients[index % this.#clients.length]!;
+  }
+
+  async #closedLoop(client: Target, goesOn: () => boolean): Promise<void> {
     while (goesOn()) {
       this.#started++;
       const name = this.#pickOperation();
       const startedAt = performance.now();
       // Written out, not a call of #one: an async function less per operation.
       try {
-        this.#count(name, await this.#perform(name), startedAt);
+        this.#count(name, await this.#perform(client, name), startedAt);
       } catch (cause) {
         this.#fail(cause);
       }
@@ -186,7 +195,9 @@ export class Runner {
     let intended = begin;
     while (goesOn()) {
       this.#started++;
-      const one = this.#one(intended).finally(() => outstanding.delete(one));
+      const one = this.#one(this.#clientOf(this.#started), intended).finally(() =>
+        outstanding.delete(one)
+      );
       outstanding.add(one);
       // The pause belongs to the operation before it: the last has one too, and nothing starts late after it.
       intended = begin + (this.#started * 1000) / rate;
@@ -197,10 +208,10 @@ export class Runner {
     await Promise.all(outstanding);
   }
 
-  async #one(startedAt: number): Promise<void> {
+  async #one(client: Target, startedAt: number): Promise<void> {
     const name = this.#pickOperation();
     try {
-      this.#count(name, await this.#perform(name), startedAt);
+      this.#count(name, await this.#perform(client, name), startedAt);
     } catch (cause) {
       this.#fail(cause);
     }
@@ -235,19 +246,19 @@ export class Runner {
     return (this.#mix.find(({ upTo }) => draw < upTo) ?? this.#mix.at(-1)!).name;
   }
 
-  #perform(name: OperationName): Promise<unknown> {
-    if (name === "insert") return this.#insert(this.#records++);
+  #perform(client: Target, name: OperationName): Promise<unknown> {
+    if (name === "insert") return this.#insert(client, this.#records++);
     const record = this.#pickRecord();
     if (name === "readModifyWrite") {
-      return this.#target.get(record).then(() => this.#target.set(record));
+      return client.get(record).then(() => client.set(record));
     }
-    if (name !== "transfer") return this.#target[name](record);
+    if (name !== "transfer") return client[name](record);
     const other = this.#pickRecord();
-    return this.#target.transfer(record, other === record ? (other + 1) % this.#records : other);
+    return client.transfer(record, other === record ? (other + 1) % this.#records : other);
   }
 
-  async #insert(record: number): Promise<void> {
-    await this.#target.set(record);
+  async #insert(client: Target, record: number): Promise<void> {
+    await client.set(record);
     this.#insertedAbove.add(record);
     while (this.#insertedAbove.delete(this.#known)) this.#known++;
   }

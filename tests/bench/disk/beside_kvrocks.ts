@@ -111,7 +111,7 @@ async function compare(
 export async function withKvrocks(
   plan: DiskPlan,
   limits: MemoryLimits,
-  use: (peer: RedisTarget) => Promise<void>,
+  use: (peer: RedisTarget, addresses: readonly string[]) => Promise<void>,
 ): Promise<void> {
   const kvrocks = await startKvrocks("single", undefined, plan.memoryMebibytes);
   let peer: RedisTarget | undefined;
@@ -119,7 +119,7 @@ export async function withKvrocks(
     for (const pid of kvrocks.pids) limits.take(pid);
     const layout = { ...plan, rowsPerHashKey: 1 };
     peer = await RedisTarget.open(kvrocks.addresses, { replicas: 0, isShared: true }, layout);
-    await use(peer);
+    await use(peer, kvrocks.addresses);
   } finally {
     await peer?.close();
     await kvrocks.stop();

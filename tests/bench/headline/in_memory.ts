@@ -1,15 +1,18 @@
 // Gets, sets and transactions on data that fits in memory: a onebox beside Redis and etcd.
 
 import { openPeer } from "../../../roles/tools/bench/against.ts";
+import { closeClients } from "../../../roles/tools/bench/clients.ts";
 import { readBenchFlags } from "../../../roles/tools/bench/flags.ts";
 import { openPegasus } from "../../../roles/tools/bench/open_pegasus.ts";
 import { load } from "../../../roles/tools/bench/runner.ts";
 import { SuiteCluster } from "../suite/cluster.ts";
 import {
+  CLIENTS,
   type Extent,
   type Load,
   LOAD_COLUMNS,
   loadCells,
+  PARTITIONS,
   printHeader,
   printRow,
 } from "./rounds.ts";
@@ -24,7 +27,8 @@ interface Group {
 
 const RECORDS = 10_000;
 /** The JIT compiler needs this many gets and sets to reach full speed. */
-const WARM_UP_OPERATIONS = 400_000;
+const WARM_UP_OPERATIONS = 200_000;
+const SHAPE = ["--table", "rows", "--partitions", `${PARTITIONS}`, "--clients", `${CLIENTS}`];
 
 const GET = { name: "get", workload: "get" };
 const SET = { name: "set", workload: "set" };
@@ -41,7 +45,7 @@ const GROUPS: readonly Group[] = [
   { peer: "etcd", flags: "--against etcd", loads: [GET, SET, TRANSFER, oneAtATime(TRANSFER)] },
   {
     peer: "Redis, `WAIT 2`",
-    flags: "--against redis --table ycsb --value-size 1000",
+    flags: "--against redis --value-size 1000",
     loads: [{ name: "YCSB A", workload: "a" }, { name: "YCSB B", workload: "b" }],
   },
 ];
@@ -50,7 +54,7 @@ export async function measureInMemory(extent: Extent): Promise<void> {
   const cluster = await SuiteCluster.start();
   try {
     const warmUp = { workload: "mixed", records: RECORDS, operations: WARM_UP_OPERATIONS };
-    await cluster.run({ name: "warm-up", ...warmUp, warmUp: 0 }, extent.scale);
+    await cluster.run({ name: "warm-up", ...warmUp, warmUp: 0, flags: SHAPE }, extent.scale);
     printHeader(["Operation", "Peer"], LOAD_COLUMNS);
     for (const group of GROUPS) await measureGroup(group, cluster.meta, extent);
   } finally {
@@ -59,19 +63,19 @@ export async function measureInMemory(extent: Extent): Promise<void> {
 }
 
 async function measureGroup(group: Group, meta: string, extent: Extent): Promise<void> {
-  const request = readBenchFlags(["--meta", meta, ...group.flags.split(" ")]);
+  const request = readBenchFlags(["--meta", meta, ...SHAPE, ...group.flags.split(" ")]);
   if (request.kind !== "run") throw new Error(`Invalid flags: ${group.flags}`);
   const { options, workload } = request;
   const layout = { rowsPerHashKey: 1, valueBytes: options.valueSize };
   const records = Math.ceil(RECORDS * extent.scale);
   await using stack = new globalThis.AsyncDisposableStack();
-  const own = stack.adopt(await openPegasus(options, options, layout), (it) => it.close());
+  const own = stack.adopt(await openPegasus(options, options, layout), closeClients);
   const peer = stack.adopt(
     await openPeer(options, workload, layout, extent.signal),
     (it) => it.close(),
   );
-  const stores = [own, peer.target] as const;
-  for (const store of stores) await load(store, records, 1, () => {}, extent.signal);
+  const stores = [own, peer.clients] as const;
+  for (const store of stores) await load(store[0], records, 1, () => {}, extent.signal);
   for (const each of group.loads) {
     printRow(each.name, group.peer, ...await loadCells(each, stores, records, extent));
   }

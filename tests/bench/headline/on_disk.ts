@@ -1,14 +1,24 @@
 // Gets and sets on ten times as much data as memory: one replica server beside Kvrocks, under the same cgroup limit.
 
+import { closeClients, openClients } from "../../../roles/tools/bench/clients.ts";
 import { MemoryLimits } from "../../../roles/tools/bench/memory_limit.ts";
 import { PegasusTarget } from "../../../roles/tools/bench/pegasus_target.ts";
+import { RedisTarget } from "../../../roles/tools/bench/peers/redis_target.ts";
 import { load } from "../../../roles/tools/bench/runner.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";
 import { settingsOf, withKvrocks } from "../disk/beside_kvrocks.ts";
 import { READS, WRITES } from "../disk/loads.ts";
 import { DISK_PLAN, limitBytesOf, recordsOf } from "../disk/plan.ts";
-import { type Extent, LOAD_COLUMNS, loadCells, printHeader, printRow } from "./rounds.ts";
+import {
+  CLIENTS,
+  type Extent,
+  LOAD_COLUMNS,
+  loadCells,
+  PARTITIONS,
+  printHeader,
+  printRow,
+} from "./rounds.ts";
 
 export async function measureOnDisk(extent: Extent): Promise<void> {
   const plan = { ...DISK_PLAN, times: 10 * extent.scale };
@@ -17,20 +27,25 @@ export async function measureOnDisk(extent: Extent): Promise<void> {
   try {
     await withCluster({ replicas: 1, settings: settingsOf(plan) }, async (cluster) => {
       limits.take(cluster.pidOf("r1"));
-      await cluster.createTable("temp", 8, 1);
-      await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
-      const own = new PegasusTarget(client, "temp", { ...plan, rowsPerHashKey: 1 });
-      await withKvrocks(plan, limits, async (peer) => {
-        const stores = [own, peer] as const;
+      await cluster.createTable("temp", PARTITIONS, 1);
+      const layout = { ...plan, rowsPerHashKey: 1 };
+      const open = () => openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+      await withKvrocks(plan, limits, async (_, addresses) => {
+        await using stack = new globalThis.AsyncDisposableStack();
+        const options = { replicas: 0, isShared: true };
+        const stores = [
+          stack.adopt(
+            await openClients(CLIENTS, () => new PegasusTarget(open(), "temp", layout)),
+            closeClients,
+          ),
+          stack.adopt(
+            await openClients(CLIENTS, () => RedisTarget.open(addresses, options, layout)),
+            closeClients,
+          ),
+        ] as const;
         await Promise.all(
-          stores.map((store) =>
-            load(
-              store,
-              records,
-              1,
-              progressOf(store === own ? "pegasus" : "Kvrocks"),
-              extent.signal,
-            )
+          stores.map(([first], i) =>
+            load(first, records, 1, progressOf(i === 0 ? "pegasus" : "Kvrocks"), extent.signal)
           ),
         );
         printHeader(["Operation"], LOAD_COLUMNS);

@@ -1,5 +1,6 @@
 // Measures pegasus and a peer in alternating rounds, and formats the medians and ranges as rows of a Markdown table.
 
+import type { Clients } from "../../../roles/tools/bench/clients.ts";
 import { Runner } from "../../../roles/tools/bench/runner.ts";
 import { type Target, WORKLOADS } from "../../../roles/tools/bench/workload.ts";
 import { median } from "../median.ts";
@@ -22,6 +23,10 @@ export interface Load {
   readonly concurrency?: number;
 }
 
+/** Each store gets this many clients, with one outstanding operation each. */
+export const CLIENTS = 32;
+/** As in the example of docs/operate/capacity-planning.md. */
+export const PARTITIONS = 64;
 const ROUND_MS = 1000;
 
 /** Runs a warm-up round and the measured rounds. The stores take turns at going first. */
@@ -73,8 +78,8 @@ export const LOAD_COLUMNS = ["pegasus, op/s", "Peer, op/s", "Ratio", "P99, ms"];
 
 /** Runs a load on two stores that have their records. @throws {Error} If an operation fails or a record is missing */
 export async function loadCells(
-  { name, workload: key, concurrency = 32 }: Load,
-  stores: Pair<Target>,
+  { name, workload: key, concurrency = CLIENTS }: Load,
+  stores: Pair<Clients<Target>>,
   records: number,
   extent: Extent,
 ): Promise<string[]> {
@@ -87,7 +92,9 @@ export async function loadCells(
     await runner.run(Infinity, () => {});
     const result = runner.result();
     if (result.errors + result.misses === 0) return result;
-    throw new Error(`${name} on ${store.name}: ${result.errorSamples[0] ?? "a record is missing"}`);
+    throw new Error(
+      `${name} on ${store[0].name}: ${result.errorSamples[0] ?? "a record is missing"}`,
+    );
   });
   const p99 = [0, 1].map((i) => median(pairs.map((pair) => pair[i]!.latency.p99)) / 1000);
   return [

@@ -1,6 +1,5 @@
 // The stores of the record benchmark. A record is a hash key with ten rows in pegasus, and a hash with ten fields in Kvrocks.
 
-import { openCluster } from "../../../src/client/mod.ts";
 import { Front } from "../../support/redis_front.ts";
 import { RespPool, withKvrocks, withPegasus } from "./stores.ts";
 
@@ -9,7 +8,7 @@ export const ROW_BYTES = 200;
 
 /** Starts both stores, each with its own memory limit. Their reads resolve to the number of rows that they have found. */
 export function withRecordStores(mebibytes, values, use) {
-  return withPegasus(1, mebibytes, async ({ cluster, pids }) => {
+  return withPegasus(1, mebibytes, async ({ cluster, pids, pool: tables }) => {
     await cluster.probe.createTable("redis", 8, 1, new Map([["redis.types", "all"]]));
     await cluster.waitForTable("redis", 1);
     const flags = [
@@ -19,20 +18,21 @@ export function withRecordStores(mebibytes, values, use) {
       "--log-level=error",
     ];
     await using gateway = await new Front(cluster, flags).start();
-    await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
     using pool = new RespPool(gateway.address);
-    const table = client.table("rows");
-    const count = async (...query) => (await table.multiGet(...query)).rows.length;
+    const count = async (...query) =>
+      (await tables.run((table) => table.multiGet(...query))).rows.length;
     const pegasus = {
       pids: () => [...pids(), gateway.pid],
       send: pool.send,
       write: (key, fields) =>
-        table.multiSet(key, fields.map((sortKey) => ({ sortKey, value: values.next() }))),
-      one: async (key) => Number(await table.get(key, "f3") !== undefined),
+        tables.run((table) =>
+          table.multiSet(key, fields.map((sortKey) => ({ sortKey, value: values.next() })))
+        ),
+      one: async (key) => Number(await tables.run((table) => table.get(key, "f3")) !== undefined),
       all: (key) => count(key),
       last: (key) => count(key, { reverse: true, countMax: 3 }),
       named: (key) => count(key, FIELDS),
-      count: (key) => table.sortKeyCount(key),
+      count: (key) => tables.run((table) => table.sortKeyCount(key)),
     };
     await withKvrocks(mebibytes, [], (send, pids) =>
       use(pegasus, {

@@ -5,8 +5,9 @@ import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts
 import { RespClient, type Word } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { Values } from "../../../roles/tools/bench/row_layout.ts";
 import { inParallel } from "../../../src/base/async.ts";
-import { openCluster } from "../../../src/client/mod.ts";
+import { type Cluster, openCluster, type Table } from "../../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
+import { PARTITIONS } from "../headline/rounds.ts";
 
 export const VALUE_BYTES = 1000;
 const MIB = 1024 * 1024;
@@ -32,6 +33,7 @@ export type WithStore = (
 /** A pegasus cluster, whose first server can be restarted. */
 export interface OwnStore extends Store {
   readonly cluster: TestCluster;
+  readonly pool: TablePool;
   restart(how: "stop" | "kill"): Promise<void>;
 }
 
@@ -61,16 +63,19 @@ export async function withPegasus(
     await withCluster({ replicas, settings }, async (cluster) => {
       const confine = (name: string) => mebibytes > 0 && limits.take(cluster.pidOf(name));
       names.forEach(confine);
-      await cluster.createTable("rows", 8, replicas);
-      await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
-      const table = client.table("rows");
+      await cluster.createTable("rows", PARTITIONS, replicas);
+      await using pool = new TablePool(cluster.metas);
       await use({
         cluster,
+        pool,
         pids: () => names.map((name) => cluster.pidOf(name)),
-        get: (key) => table.get(key, ""),
-        set: (key, ttl) => table.set(key, "", values.next(), ttl ? { ttl } : undefined),
+        get: (key) => pool.run((table) => table.get(key, "")),
+        set: (key, ttl) =>
+          pool.run((table) => table.set(key, "", values.next(), ttl ? { ttl } : undefined)),
         setMany: (keys) =>
-          table.batchSet(keys.map((hashKey) => ({ hashKey, sortKey: "", value: values.next() }))),
+          pool.run((table) =>
+            table.batchSet(keys.map((hashKey) => ({ hashKey, sortKey: "", value: values.next() })))
+          ),
         async restart(how) {
           await cluster[how]("r1");
           await cluster.start("r1");
@@ -100,6 +105,27 @@ export function kvrocks(isSyncing: boolean): WithStore {
         setMany: (keys) => send("MSET", ...keys.flatMap((key) => [key, values.next()])),
       }));
   };
+}
+
+/** Has a client of the table "rows", with its own connections and sessions, for each outstanding operation. */
+export class TablePool {
+  readonly #clients: Cluster[] = [];
+  readonly #idle: Table[] = [];
+  constructor(readonly meta: readonly string[]) {}
+
+  async run<T>(operation: (table: Table) => Promise<T>): Promise<T> {
+    const table = this.#idle.pop() ?? this.#open();
+    return await operation(table).finally(() => this.#idle.push(table));
+  }
+
+  #open(): Table {
+    this.#clients.push(openCluster({ meta: [...this.meta], timeoutMs: 60_000 }));
+    return this.#clients.at(-1)!.table("rows");
+  }
+
+  async [Symbol.asyncDispose]() {
+    await Promise.all(this.#clients.map((client) => client.close()));
+  }
 }
 
 /** Has a connection for each outstanding command. */

@@ -66,7 +66,7 @@ export const READS: readonly Line[] = [
     workload: "get",
     records: 10_000,
     operations: 300_000,
-    flags: [...redis, "--against-connections", "each"],
+    flags: [...redis, "--clients", "32"],
     peer: "Redis, 32 connections",
   },
   {

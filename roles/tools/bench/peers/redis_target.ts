@@ -1,7 +1,6 @@
 // Redis as the target of a benchmark. Rows that share a hash key are fields of a hash; other records are strings.
-// Reads of all loops share one pipelined connection, which is the fastest way, or have one each, like a pool of
-// connections or redis-benchmark. With replicas a write counts when both have it (WAIT), and because WAIT holds up
-// its connection, every write outstanding has one.
+// The operations of one target share a pipelined connection, or have one each, as in a connection pool. With replicas,
+// a write counts when both have it (WAIT). WAIT blocks its connection, so writes that are sent together share one.
 
 import type { RowLayout } from "../row_layout.ts";
 import { Records, Values } from "../row_layout.ts";
@@ -14,7 +13,7 @@ const WAIT_MS = 10_000;
 export interface RedisOptions {
   /** That must have a write before it counts; 0 = none is asked. */
   readonly replicas: number;
-  /** All reads share one connection; else each one outstanding has its own. */
+  /** All operations share one connection; otherwise each outstanding one has its own. */
   readonly isShared: boolean;
 }
 
@@ -30,6 +29,8 @@ export class RedisTarget implements Target {
   readonly #shared: RespClient;
   readonly #free: RespClient[] = [];
   readonly #all: RespClient[] = [];
+  /** The WAIT that will follow the writes of the current microtasks on the shared connection. */
+  #nextWait: Promise<Reply> | undefined;
 
   private constructor(
     addresses: readonly string[],
@@ -43,6 +44,8 @@ export class RedisTarget implements Target {
     this.#records = new Records(layout);
     this.#values = new Values(layout.valueBytes);
     this.#shared = shared;
+    // A client with one outstanding operation needs no second connection.
+    this.#free.push(shared);
   }
 
   /** @param addresses Of all servers, the one to write to first. @throws {Error} If no server listens there */
@@ -135,12 +138,25 @@ export class RedisTarget implements Target {
 
   async #write(...words: readonly Word[]): Promise<unknown> {
     if (this.#replicas === 0) return await this.#read(...words);
-    const client = this.#free.pop() ?? await this.#connect();
-    const done = client.command(...words);
-    const copies = await client.command("WAIT", String(this.#replicas), String(WAIT_MS));
-    this.#free.push(client);
+    const own = this.#isShared ? undefined : this.#free.pop() ?? await this.#connect();
+    const [reply, copies] = await Promise.all([
+      (own ?? this.#shared).command(...words),
+      own === undefined ? this.#sharedWait() : this.#wait(own),
+    ]);
+    if (own !== undefined) this.#free.push(own);
     if (Number(copies) < this.#replicas) throw new Error(`Only ${copies} replicas have the write`);
-    return await done;
+    return reply;
+  }
+
+  #sharedWait(): Promise<Reply> {
+    return this.#nextWait ??= Promise.resolve().then(() => {
+      this.#nextWait = undefined;
+      return this.#wait(this.#shared);
+    });
+  }
+
+  #wait(client: RespClient): Promise<Reply> {
+    return client.command("WAIT", String(this.#replicas), String(WAIT_MS));
   }
 
   async #connect(): Promise<RespClient> {

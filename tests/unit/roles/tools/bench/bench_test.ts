@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { makeDistribution } from "../../../../../roles/tools/bench/distribution.ts";
+import { readBenchFlags } from "../../../../../roles/tools/bench/flags.ts";
 import { Values } from "../../../../../roles/tools/bench/row_layout.ts";
 import { load, Runner, type RunResult } from "../../../../../roles/tools/bench/runner.ts";
 import { type Target, WORKLOADS } from "../../../../../roles/tools/bench/workload.ts";
@@ -269,4 +270,27 @@ Deno.test("A load writes a record again that failed, and ends with the reason if
   assert.deepEqual(written.toSorted((a, b) => a - b), Array.from({ length: 100 }, (_, i) => i));
   failing.set(5, Infinity);
   await assert.rejects(load(slow, 100, 1, () => {}, signal), /slow 5/);
+});
+
+Deno.test("Runner gives each client its share of the outstanding operations", async () => {
+  for (const [concurrency, rate] of [[4, 0], [12, 0], [4, 20_000]]) {
+    const clients = Array.from({ length: 4 }, () => new CountingTarget());
+    const load = { workload: WORKLOADS.get!, distribution: "uniform", records: 10, durationMs: 0 };
+    await new Runner(clients, { ...load, concurrency, rate, seed: "1" }).run(120, () => {});
+    assert.deepEqual(clients.map(({ calls }) => calls.get), [30, 30, 30, 30]);
+    if (rate === 0) assert.equal(clients[3].outstandingMax, concurrency / 4);
+  }
+});
+
+Deno.test("readBenchFlags gives a comparison one client per outstanding operation", () => {
+  const shapeOf = (flags: string) => {
+    const { options, problems } = readBenchFlags(flags.split(" "));
+    return problems ?? [options.clients, options.concurrency];
+  };
+  assert.deepEqual(shapeOf("--workload get"), [1, 32]);
+  assert.deepEqual(shapeOf("--clients 100"), [100, 100]);
+  assert.deepEqual(shapeOf("--against redis --concurrency 8"), [8, 8]);
+  assert.deepEqual(shapeOf("--against redis --clients 1"), [1, 32]);
+  assert.deepEqual(shapeOf("--against redis --against-connections each"), [1, 32]);
+  assert.match(shapeOf("--clients 9 --concurrency 8")[0], /at most the --concurrency of 8/);
 });
