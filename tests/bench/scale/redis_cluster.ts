@@ -1,14 +1,10 @@
 // Redis Cluster with two replicas per shard and `appendfsync always`, and a client that waits for both replicas.
 
-import {
-  freePorts,
-  isListening,
-  PeerGroup,
-  waitUntil,
-} from "../../../roles/tools/bench/peers/processes.ts";
+import { freePorts, isListening, PeerGroup } from "../../../roles/tools/bench/peers/processes.ts";
 import { infoOf, RespClient } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { Values } from "../../../roles/tools/bench/row_layout.ts";
 import type { Target } from "../../../roles/tools/bench/workload.ts";
+import { waitForSuccess } from "../../support/wait.ts";
 import { LAYOUT, RECORDS } from "./meter.ts";
 
 const SLOTS = 16_384;
@@ -36,7 +32,7 @@ export class RedisCluster {
     return [0, 1, 2].map((copy) => this.pids[copy * shards + (host + copy) % shards]!);
   }
 
-  async start(signal: AbortSignal): Promise<void> {
+  async start(): Promise<void> {
     const [shards, count] = [this.#shards, COPIES * this.#shards];
     const ports = await freePorts(2 * count);
     this.#ports = ports.slice(0, count);
@@ -49,7 +45,7 @@ export class RedisCluster {
       this.#group.start("redis-server", args, "redis-server");
     }
     const addresses = this.#ports.map((port) => `127.0.0.1:${port}`);
-    await waitUntil("Redis", () => isListening(addresses), signal);
+    await waitForSuccess("Redis", () => isListening(addresses));
     const nodes = await Promise.all(addresses.map((address) => RespClient.connect(address)));
     const text = async (node: RespClient, ...words: string[]) =>
       new TextDecoder().decode(await node.command(...words) as Uint8Array);
@@ -77,16 +73,15 @@ export class RedisCluster {
       for (let i = shards; i < count; i++) {
         const primary = await text(nodes[i % shards]!, "CLUSTER", "MYID");
         const follow = () => nodes[i]!.command("CLUSTER", "REPLICATE", primary).then(() => true);
-        await waitUntil("A Redis replica", follow, signal);
+        await waitForSuccess("A Redis replica", follow);
       }
       for (let i = 0; i < shards; i++) {
-        await waitUntil(
+        await waitForSuccess(
           "A Redis shard",
           async () =>
             (await text(nodes[i]!, "CLUSTER", "INFO")).includes("cluster_state:ok") &&
             (await infoOf(addresses[i]!, "replication")).match(/state=online/g)?.length ===
               COPIES - 1,
-          signal,
         );
       }
       const slotOf = (_: unknown, record: number) =>

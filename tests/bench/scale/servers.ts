@@ -51,10 +51,10 @@ export async function measureServers(meter: Meter, plan: Plan): Promise<void> {
     }
     doubling = await double(cluster, hosts, meter, plan);
   });
-  const peer = new Map<number, Cost>();
-  for (const servers of SIZES) peer.set(servers, await measureRedis(servers, meter, plan));
   printHeader(["Store"], ["Servers", ...COST_COLUMNS, "Gain"]);
   printSizes("pegasus", own);
+  const peer = new Map<number, Cost>();
+  for (const servers of SIZES) peer.set(servers, await measureRedis(servers, meter, plan));
   printSizes("Redis Cluster", peer);
   console.log();
   printHeader(["Doubling"], COST_COLUMNS);
@@ -98,7 +98,7 @@ async function measureRedis(servers: number, meter: Meter, plan: Plan): Promise<
   console.error(`Redis Cluster: ${servers} servers`);
   using hosts = new Hosts();
   await using redis = new RedisCluster(servers);
-  await redis.start(plan.signal);
+  await redis.start();
   for (let host = 0; host < servers; host++) hosts.add(redis.pidsOfHost(host));
   const clients = await openClients(CLIENTS_PER_SERVER * servers, () => redis.openClient());
   try {
