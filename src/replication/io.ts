@@ -612,6 +612,8 @@ export type ReplicaMachine =
     readonly preparedSince?: number;
     /** A member that has nothing to do: it is ticked rarely. @default false */
     readonly settled?: boolean;
+    /** A `flush` would do nothing, as after most messages of other replicas. @default false */
+    readonly isFlushed?: boolean;
     /** Inactive, but it may be a member: it waits for meta's word. @default false */
     readonly transient?: boolean;
     /** The configuration of its ballot, if it knows that and is a member of it. */

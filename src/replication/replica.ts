@@ -253,6 +253,12 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   get transient(): boolean {
     return this.#s.transient;
   }
+  /** Whether {@link onFlush} has nothing to do. */
+  get isFlushed(): boolean {
+    const { gapAsked, ackDue, queue, queueHead, primary } = this.#s;
+    return gapAsked === 0 && !ackDue && queueHead === queue.length &&
+      primary?.handOverSince === undefined;
+  }
   /** Whether time brings a member nothing but group checks and checkpoints, until it hears something. */
   get settled(): boolean {
     const { status, applied, list, reconfiguration, vouchDue, settings, cut, hold } = this.#s;

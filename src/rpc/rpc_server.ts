@@ -4,6 +4,7 @@
 // docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../base/errors.ts";
+import { inMicrotask } from "../base/real_time.ts";
 import type { Judge, Verifier } from "../schema/access.ts";
 import { Get, Incr, Put, Remove, Ttl } from "../schema/messages/client_rpc.ts";
 import type { Rpc } from "../schema/messages/rpc.ts";
@@ -94,7 +95,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   get turnNow(): number {
     if (this.#turnNow < 0) {
       this.#turnNow = this.#context.timers.now();
-      queueMicrotask(this.#endTurn);
+      inMicrotask(this.#endTurn);
     }
     return this.#turnNow;
   }

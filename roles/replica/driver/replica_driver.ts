@@ -306,6 +306,10 @@ export class ReplicaDriver implements Replica {
     let i = 0;
     try {
       for (; i < this.#queue.length; i++) {
+        if (this.#queue[i]!.kind === "flush" && this.core.isFlushed === true) {
+          this.#heavy = undefined;
+          continue;
+        }
         clear(this.#effects);
         const now = this.#host.clock.now();
         this.#stepAt = now.mono;

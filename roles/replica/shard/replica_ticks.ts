@@ -35,6 +35,11 @@ export class ReplicaTicks {
   readonly #replicas: ReadonlyMap<number, Replica>;
   readonly #rounds: Rounds<Replica>;
   readonly #due = new Set<Replica>();
+  /**
+   * The replicas that also write their private logs, which each does once in {@link SETTLED_TICKS}. With many partitions, a
+   * write in every tick would be a system call per mutation. The shared log has these records already.
+   */
+  readonly #logsDue = new Set<Replica>();
   #ticks = 0;
   /** Of the last tick, monotonic ms. */
   #now = 0;
@@ -56,20 +61,22 @@ export class ReplicaTicks {
     this.#now = now;
     let i = 0;
     for (const replica of this.#replicas.values()) {
+      const phase = this.#ticks + (i++ >> TOGETHER_BITS);
       const rare = replica.settled ? SETTLED_TICKS : IDLE_TICKS;
-      const isDue = replica.busy || (this.#ticks + (i++ >> TOGETHER_BITS)) % rare === 0;
-      if (isDue) this.#due.add(replica);
+      if (replica.busy || phase % rare === 0) this.#due.add(replica);
+      if (phase % SETTLED_TICKS === 0) this.#logsDue.add(replica);
     }
     this.#rounds.begin(this.#due);
   }
 
   #tickOne(replica: Replica): void {
     this.#due.delete(replica);
+    const isLogDue = this.#logsDue.delete(replica);
     if (replica.noticeFailure()) return;
     replica.busy = false;
     replica.scans.expire(this.#now);
     replica.deliver(TICK);
-    replica.writeLog();
+    if (isLogDue) replica.writeLog();
     replica.settled = replica.core.settled ?? false;
   }
 }

@@ -20,7 +20,8 @@ function replica(settled: boolean) {
       // As a driver does: the core has heard something.
       made.settled = false;
     },
-    writeLog: () => {},
+    logWrites: 0,
+    writeLog: () => void made.logWrites++,
   };
   return made;
 }
@@ -93,4 +94,14 @@ Deno.test("ReplicaTicks lets others have their turn when its replicas take long"
   for (let i = 0; i < 1000; i++) await Promise.resolve();
   assert.ok(pauses > 5);
   assert.deepEqual(new Set(all()), new Set([1]));
+});
+
+Deno.test("ReplicaTicks writes each private log once a second, however busy the replica is", () => {
+  const replicas = many(1300, true);
+  const ticks = new ReplicaTicks(replicas, INSTANT);
+  for (let i = 0; i < 30; i++) {
+    for (const [index, one] of replicas) one.busy = index % 3 === 0;
+    ticks.tick(true, 7);
+  }
+  assert.deepEqual(new Set(replicas.values().map(({ logWrites }) => logWrites)), new Set([3]));
 });
