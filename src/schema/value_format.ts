@@ -75,7 +75,12 @@ export function expireTsOf(stored: Uint8Array): number {
 
 /** When a version 1 value was written, microseconds. */
 export function timestampUsOf(stored: Uint8Array): number {
-  return getU32BE(stored, 4) * 0x100_0000 + (getU32BE(stored, 8) >>> 8);
+  return timestampUsAt(stored, 0);
+}
+
+/** As {@link timestampUsOf}, for a value that is a part of `bytes`. */
+export function timestampUsAt(bytes: Uint8Array, start: number): number {
+  return getU32BE(bytes, start + 4) * 0x100_0000 + (getU32BE(bytes, start + 8) >>> 8);
 }
 
 /** Where a version 1 value was written; 0 = before its cluster had an id. */

@@ -25,7 +25,7 @@ import {
   type RowTest,
   type SkippedRows,
 } from "../engine/engine.ts";
-import { readRestoreTime } from "../engine/restore_time.ts";
+import { RestoredVersions } from "../engine/restore_time.ts";
 import { openBackend } from "./addon/level_library.ts";
 import type { Backend, BackendOptions, Cursor, PinnedVersion } from "./backend.ts";
 import { ClosedLevel } from "./closed_level.ts";
@@ -85,7 +85,7 @@ export async function openLevelEngine(
       backend.get(FORMAT_KEY)?.length !== 1,
       (error) => noteUnreadable(options.unreadableFiles, dir, error),
     );
-    check.restoredUs = readRestoreTime({ get: (key) => check.open(key, backend.get(key)) });
+    check.restored = RestoredVersions.of({ get: (key) => check.open(key, backend.get(key)) });
     return new LevelEngine(backend, dir, check, options.memory);
   } catch (error) {
     options.memory?.release();
@@ -213,7 +213,8 @@ export class LevelEngine implements ClosableDatabase {
       this.#inputBytes += batch.bytes;
       if (this.#tail !== undefined) await this.#tail;
       try {
-        await backend.write(batch, this.#check.hasChecksums);
+        const { restored, hasChecksums } = this.#check;
+        await backend.write(restored?.toDisk(batch) ?? batch, hasChecksums);
       } finally {
         this.#cold.changed();
       }
@@ -292,6 +293,7 @@ export class LevelEngine implements ClosableDatabase {
       await this.#tail;
       await backend.flush();
       this.#flushedBatches = Math.max(this.#flushedBatches, batches);
+      this.#check.restored ??= RestoredVersions.of({ get: (key) => this.#lookUp(backend, key) });
     });
   }
 

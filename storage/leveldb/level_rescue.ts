@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { compareBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { EngineError, type Entry, FORMAT_KEY, META_KEY_PREFIX } from "../engine/engine.ts";
 import { readPages } from "../fs/broken_pages.ts";
-import { readRestoreTime } from "../engine/restore_time.ts";
+import { RestoredVersions } from "../engine/restore_time.ts";
 import { corruptionIn } from "./level_tables.ts";
 import { compactedLinks } from "./table_links.ts";
 import { takeInventory } from "./level_inventory.ts";
@@ -54,7 +54,7 @@ export class LevelRescue {
     const format = own.find(({ key }) => equalBytes(key, FORMAT_KEY))?.stored;
     this.#check = new RowCheck(format?.length !== 1);
     this.#own = new Map(this.#proven(own).map(([key, value]) => [toHex(key), value]));
-    this.#check.restoredUs = readRestoreTime(this);
+    this.#check.restored = RestoredVersions.of(this);
   }
 
   #verifyCompacted(link: string): void {

@@ -7,9 +7,8 @@ import { blocks } from "../../src/base/block_pool.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
 import { plainBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
-import { isUserKey } from "../../src/schema/key_format.ts";
 import { EngineError } from "../engine/engine.ts";
-import { withRestoreTime } from "../engine/restore_time.ts";
+import type { RestoredVersions } from "../engine/restore_time.ts";
 import { engineError } from "./level_errors.ts";
 
 /** Bytes behind a value: CRC-32 of key and value, big-endian. */
@@ -51,8 +50,8 @@ export class RowSeal {
 export class RowCheck {
   readonly hasChecksums: boolean;
   damage: string | undefined;
-  /** The time of the restore that installed the database, which its rows get as their version; 0 if there was none. */
-  restoredUs: number = 0;
+  /** Present if a restore has installed the database. */
+  restored: RestoredVersions | undefined;
 
   readonly #onFailure: ((error: EngineError) => void) | undefined;
 
@@ -67,8 +66,7 @@ export class RowCheck {
     if (!this.hasChecksums) return plainBytes(stored);
     try {
       const value = unsealRow(key, stored);
-      if (this.restoredUs === 0 || !isUserKey(key)) return value;
-      return withRestoreTime(value, this.restoredUs);
+      return this.restored === undefined ? value : this.restored.fromDisk(key, value);
     } catch (error) {
       this.damage ??= (error as Error).message;
       throw error;

@@ -116,7 +116,7 @@ export async function takeIn(
   assert(run !== undefined || old === undefined, "A restored database must replace all rows");
   if (run === undefined) await engine.format.install(place, to);
   else await engine.format.join(old, { dir: place, run }, to);
-  let joined = await openEngine(to);
+  const joined = await openEngine(to);
   try {
     await ensureFormat(joined);
     if (old === undefined) await copyResults(engine, joined);
@@ -127,11 +127,6 @@ export async function takeIn(
       appliedOp(at.decree, at.timestampUs),
     ]));
     await joined.flush();
-    if (run === undefined) {
-      // A database reads the time of its restore when it is opened.
-      await joined.close();
-      joined = await openEngine(to);
-    }
     await dir.commitEngine(number, at.decree);
   } catch (error) {
     await joined.close();

@@ -98,7 +98,8 @@ export class ImageExport {
   readonly #chunkBytesMax: number;
   readonly #shows: ImageOptions["shows"];
   readonly #omitsResults: boolean;
-  readonly #omitsRestoreTime: boolean;
+  /** It precedes the rows, because their versions are final. Earlier builds send it after rows whose versions it replaces. */
+  readonly #restoreTime: Uint8Array | undefined;
   readonly #verification: ImageOptions["verification"];
   /** Row that opens chunk 0. */
   readonly #sessions: Uint8Array;
@@ -123,13 +124,13 @@ export class ImageExport {
     this.#shows = options.shows;
     this.#verification = options.verification;
     this.#omitsResults = options.omitsResults ?? false;
-    this.#omitsRestoreTime = options.omitsRestoreTime ?? false;
     this.#chunkBytesMax = options.chunkBytesMax ?? IMAGE_CHUNK_BYTES;
     const moment = engine.snapshot();
     try {
       this.decree = readApplied(moment);
       this.timestampUs = readAppliedTimestamp(moment);
       this.#sessions = sessionsValue(this.decree, sessions);
+      this.#restoreTime = options.omitsRestoreTime ? undefined : moment.get(RESTORED_KEY)?.slice();
       this.#iterator = engine.range({ lt: DUP_ROWS_END });
     } finally {
       moment.close();
@@ -191,6 +192,10 @@ export class ImageExport {
     if (position === 0) {
       pack.add(SESSIONS_KEY);
       pack.add(this.#sessions);
+      if (this.#restoreTime !== undefined) {
+        pack.add(RESTORED_KEY);
+        pack.add(this.#restoreTime);
+      }
     }
     let left = this.#chunkBytesMax;
     let rowsLeft = CHUNK_ROWS_MAX;
@@ -203,9 +208,7 @@ export class ImageExport {
       for (const [key, value] of entries) {
         // Rows under the empty key and other non-row keys never exist; an image must not spread damage.
         if (!isUserKey(key)) {
-          const isOmitted = isResultRow(key)
-            ? this.#omitsResults
-            : this.#omitsRestoreTime && equalBytes(key, RESTORED_KEY);
+          const isOmitted = this.#omitsResults && isResultRow(key);
           if (isCopiedMetaRow(key) && !isOmitted) {
             pack.add(key);
             pack.add(value);
@@ -266,7 +269,9 @@ export class ImageImport {
   async add(rows: readonly Uint8Array[], checksum: number): Promise<string | undefined> {
     if (rows.length % 2 !== 0) return "Chunk has a key without a value";
     if (rowsChecksum(rows) !== checksum) return "Chunk does not match its checksum";
-    const batch = new WriteBatch();
+    let batch = new WriteBatch();
+    /** The rows up to the time of a restore, which the engine must know before it gets later ones. */
+    let head: WriteBatch | undefined;
     let userRows = 0;
     let sessions: Uint8Array | undefined;
     for (let i = 0; i < rows.length; i += 2) {
@@ -275,6 +280,9 @@ export class ImageImport {
       if (isUserKey(key) || isCopiedMetaRow(key)) {
         batch.put(key, value);
         if (isUserKey(key)) userRows++;
+      } else if (head === undefined && equalBytes(key, RESTORED_KEY)) {
+        batch.put(key, value);
+        [head, batch] = [batch, new WriteBatch()];
       } else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
       else return "Chunk holds an invalid row key";
     }
@@ -282,6 +290,10 @@ export class ImageImport {
       if (sessions.length < 8) return "Sessions row is too short";
       // A copy: the row is a view into a received frame.
       this.#sessions = parseSessions(new Uint8Array(sessions));
+    }
+    if (head !== undefined) {
+      await this.#engine.write(head);
+      await this.#engine.flush();
     }
     await this.#engine.write(batch);
     batch.release();
@@ -316,5 +328,5 @@ export class ImageImport {
 }
 
 function isCopiedMetaRow(key: Uint8Array): boolean {
-  return isDupRow(key) || isLockRow(key) || isResultRow(key) || equalBytes(key, RESTORED_KEY);
+  return isDupRow(key) || isLockRow(key) || isResultRow(key);
 }

@@ -32,6 +32,8 @@ Deno.test("Restored rows win against older writes of another cluster, and lose a
         await backUp(west, ["t"]);
         await makeSet(`${store.dir}/objects/${SETS_FOLDER}/old`, 2, [["loaded", "s", "old"]]);
         await there.table("copy").set("undone", "s", "bad");
+        await there.table("copy").set("theirs", "s", "old");
+        const { theirs } = await rowsOf(there.table("copy"));
         assert.equal((await restore(here, { table: "t", target: "copy" })).state, "done");
         await there.table("copy").set("later", "s", "new");
         const { undone, kept } = await rowsOf(here.table("copy"));
@@ -53,8 +55,8 @@ Deno.test("Restored rows win against older writes of another cluster, and lose a
           assert.deepEqual(found[0], found[1]);
           return found[0];
         };
-        const merged = await bothHave("kept=good,later=new,undone=good");
-        assert.deepEqual([merged.undone, merged.kept], [undone, kept]);
+        const merged = await bothHave("kept=good,later=new,theirs=old,undone=good");
+        assert.deepEqual([merged.undone, merged.kept, merged.theirs], [undone, kept, theirs]);
 
         // The dataset is older than the restore, but its rows must not be taken for restored ones.
         await run(
