@@ -124,7 +124,7 @@ function partOf(
     part.changes.push({
       kind: row === undefined ? "remove" : "put",
       sortKey,
-      value: row?.value ?? new Uint8Array(0),
+      value: row?.value ?? EMPTY,
       // Members live as long as their head, whatever the table's default.
       expireTs: row === undefined ? 0 : row.expireTs || EXPIRE_TS_MAX,
       increment: 0n,

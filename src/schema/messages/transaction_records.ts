@@ -1,6 +1,7 @@
 // What a transaction over several hash keys is made of: the same records travel in requests and stand in rows of a replica's
 // own. docs/internals/transactions.md.
 
+import { getU32BE, putU32BE } from "../../base/integers.ts";
 import {
   bool,
   bytes,
@@ -65,14 +66,16 @@ export function isSameVersion(before: number, now: number): boolean {
 /** @param version Timestamp of a row, microseconds; 0 = there is none. */
 export function versionOperand(version: number): Uint8Array {
   const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, BigInt(version));
+  // A DataView would move the array off the heap, which takes a microsecond.
+  putU32BE(bytes, 0, Math.floor(version / 2 ** 32));
+  putU32BE(bytes, 4, version >>> 0);
   return bytes;
 }
 
 /** The reverse of {@link versionOperand}; `undefined` if the operand is malformed. */
 export function versionInOperand(operand: Uint8Array): number | undefined {
   if (operand.length !== 8) return undefined;
-  return Number(new DataView(operand.buffer, operand.byteOffset).getBigUint64(0));
+  return getU32BE(operand, 0) * 2 ** 32 + getU32BE(operand, 4);
 }
 
 /** Checks and changes of one hash key; all checks are judged before the first change. */

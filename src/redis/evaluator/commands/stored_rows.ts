@@ -1,7 +1,8 @@
 // Rows of one key as they are stored: what a client asks for that evaluates commands on keys in several partitions by itself
 // (fetched_rows.ts). Clients of Redis cannot send it: fronts and scripts know the names in command_table.ts only.
 
-import { decode, encode } from "../../../schema/codec/codec.ts";
+import { slab } from "../../../base/byte_slab.ts";
+import { decode, encode, encodeShared } from "../../../schema/codec/codec.ts";
 import {
   bool,
   bytes,
@@ -30,13 +31,13 @@ import { basicView } from "./basic_encodings.ts";
 const ROWS_READ_MAX = BASE_LIMITS.rows + 1;
 
 /** Rows of a key in the order in which they are asked for. */
-const wantedRows = struct({
+const wantedRows = messageField({
   single: list(bytes, ROWS_READ_MAX),
   /** `from` inclusive, `to` exclusive. */
   ranges: list(struct({ from: bytes, to: bytes, isReverse: bool, count: u32 }), ROWS_READ_MAX),
   /** The version of the client. */
   version: withDefault(u32, Version.UNKNOWN),
-});
+}, "generated");
 export type WantedRows = Omit<Of<typeof wantedRows>, "version">;
 
 const foundRows = messageField({
@@ -71,7 +72,7 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
       "ERR the table has redis.colocate, which needs a later version of the gateway, proxy or client library",
     );
   }
-  const found = encode(foundRows, {
+  const shared = encodeShared(foundRows, {
     nowMs: context.nowMs,
     rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation },
     keyspaceEvents: context.rules.keyspaceEvents ?? "",
@@ -91,6 +92,7 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
       return [...rows];
     }),
   });
+  const found = slab.copy(shared);
   context.pay(found.length / BYTES_PER_STEP);
   return { kind: "bytes", value: found } as const;
 }
@@ -105,15 +107,16 @@ export const STORED_ROWS: Command = commandsOf("generic")(
 );
 
 /** Asks for rows of a hash key. */
-export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): CommandCall {
+export function storedRowsCall(hashKey: Uint8Array, { single, ranges }: WantedRows): CommandCall {
   return {
     name: STORED_ROWS.name,
-    args: [hashKey, encode(wantedRows, { ...wanted, version: OWN_VERSION })],
+    args: [hashKey, encode(wantedRows, { single, ranges, version: OWN_VERSION })],
   };
 }
 
 /** What the server answers. Its byte strings may be views. */
 export function foundRowsIn(answer: Uint8Array): FoundRows {
-  const { keyspaceEvents, formats, ...found } = decode(foundRows, answer, "stored rows");
-  return { ...found, rules: { ...found.rules, keyspaceEvents, formats } };
+  const found = decode(foundRows, answer, "stored rows");
+  const { nowMs, single, ranges, keyspaceEvents, formats } = found;
+  return { nowMs, single, ranges, rules: Object.assign(found.rules, { keyspaceEvents, formats }) };
 }

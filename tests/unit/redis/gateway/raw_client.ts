@@ -23,6 +23,7 @@ function endOf(text: string, at: number): number {
 /** See the file comment. */
 export class RawClient implements Disposable {
   readonly #connection: Deno.Conn;
+  readonly #buffer = new Uint8Array(65_536);
   #text = "";
 
   constructor(connection: Deno.Conn) {
@@ -55,7 +56,7 @@ export class RawClient implements Disposable {
 
   /** The next reply. @throws {Error} If the connection ends before. */
   async hear(): Promise<string> {
-    const buffer = new Uint8Array(65_536);
+    const buffer = this.#buffer;
     let end: number;
     while ((end = this.#text === "" ? -1 : endOf(this.#text, 0)) < 0) {
       const count = await this.#connection.read(buffer);
