@@ -176,8 +176,8 @@ export class Client {
   };
   /** The same, and it gives up the reply memory of the running commands meanwhile. */
   suspend: Suspend = this.whileConnected;
-  /** Ends the connection at once. */
-  hangUp: () => void = () => {};
+  /** Ends the connection at once, and logs the reason. */
+  hangUp: (reason: string) => void = () => {};
   #keyspace: Keyspace | undefined;
 
   constructor(host: Host, others: ClientList, remote: string) {

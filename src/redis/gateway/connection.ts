@@ -138,7 +138,7 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     };
     this.client.gather = (read) => this.#gather(read);
     this.client.suspend = (...pause) => this.#suspending(this.#reservation!)(...pause);
-    this.client.hangUp = () => this.drop();
+    this.client.hangUp = (reason) => this.hangUp(reason);
     this.#parser.isStranger = this.client.account === undefined;
     this.#wire = new SpoolingWire(wire, listener.host.spool, this);
     const { context } = listener;
@@ -387,6 +387,9 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
       this.drop();
     }
     this.#isRunning = false;
+    if (this.#isOpen && this.client.hasAbandoned) {
+      this.#logClose("it was closing while a command waited for a busy key");
+    }
     if (this.#fault !== "") this.#endWith(this.#fault);
     else if (this.client.isLeaving) this.end();
     else this.#endIfOver();
@@ -514,7 +517,9 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
   #endWith(fault: string): void {
     if (!this.#isOpen || this.#isEnding) return;
     const { log } = this.#listener.context;
-    log("debug", "Connection closed after a protocol error", {
+    // A connection that has executed nothing may be a port scanner.
+    const level = this.#wire.sentBytes > 0 && !this.#parser.isStranger ? "info" : "debug";
+    log(level, "Connection closed after a protocol error", {
       peer: this.client.remote,
       reason: fault,
     });
@@ -604,6 +609,20 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     this.drop();
   }
 
+  /** Closes at once, and logs why. */
+  hangUp(reason: string): void {
+    if (!this.#isOpen) return;
+    this.#logClose(reason);
+    this.drop();
+  }
+
+  /** It is a warning if replies are owed, because the client may then resend commands that were executed. */
+  #logClose(reason: string): void {
+    const isOwed = this.#isRunning || this.#waiting.length > 0 || !this.#wire.isDrained;
+    const fields = { peer: this.client.remote, reason };
+    this.#listener.context.log(isOwed ? "warn" : "info", "Closed a connection", fields);
+  }
+
   /** Ends the connection after the pipeline or transaction that is under way, so that the client does not resend a part of it. */
   finish(): void {
     this.#isFinishing = true;
@@ -613,6 +632,11 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
 
   /** Nothing more is read; ends when what runs is answered. */
   leave(): void {
+    // A blocked command has had no effect.
+    const isCutShort = this.client.unblock === undefined || this.#waiting.length > 0;
+    if (isCutShort && !this.client.isLeaving) {
+      this.#logClose("the gateway stops during its pipeline");
+    }
     this.client.isLeaving = true;
     this.#stream.hold();
     if (!this.#isRunning) this.end();

@@ -137,7 +137,7 @@ export class Conversation {
     drain: () => Promise<void> | undefined = () => undefined,
     stream = async (reply: StreamedReply): Promise<void> => {
       if (await streamReply(reply, client, out, () => !client.isLeaving) !== undefined) {
-        client.hangUp();
+        client.hangUp("a large reply failed");
       }
     },
   ) {

@@ -97,7 +97,9 @@ export class RedisPort implements RedisListener {
     if (this.#connections.size > 0) await withTimeout(idle, graceMs / 2);
     for (const connection of [...this.#connections]) connection.leave();
     if (this.#connections.size > 0) await withTimeout(idle, graceMs);
-    for (const connection of [...this.#connections]) connection.drop();
+    for (const connection of [...this.#connections]) {
+      connection.hangUp("the gateway stops before it has read all replies");
+    }
     this.#stopTicks?.();
     await this.#listening?.close();
   }

@@ -229,7 +229,7 @@ export class Messages {
         await this.#keyspace.waitFor([this.#stream], LOOK_MS, [seen]);
       } catch (error) {
         // Messages wait while a server is away.
-        if (isFinal(error)) this.#hangUp();
+        if (isFinal(error)) this.#hangUp("its messages cannot be read");
         else await sleep(PAUSE_MS);
       }
       const isAtOnce = performance.now() - startedAt < AT_ONCE_MS;
@@ -247,8 +247,8 @@ export class Messages {
     return this.#clients.size > 0;
   }
 
-  #hangUp(): void {
-    for (const client of this.listeners) client.hangUp();
+  #hangUp(reason: string): void {
+    for (const client of this.listeners) client.hangUp(reason);
     this.#clients.clear();
   }
 
@@ -270,7 +270,7 @@ export class Messages {
     if (entries.items.length === this.#count) {
       const { first, isWhole } = await this.#look();
       if (!isWhole && first > position) {
-        this.#hangUp();
+        this.#hangUp("messages were trimmed before it had received them");
         return false;
       }
     }

@@ -22,7 +22,7 @@ interface Party {
   isMonitor: boolean;
   unseen: Unseen[];
   readonly send: (reply: FrontReply) => void;
-  readonly hangUp: () => void;
+  readonly hangUp: (reason: string) => void;
 }
 
 interface Monitor {
@@ -114,8 +114,9 @@ export class Monitors {
         void this.#ask(monitor);
       }
       if (monitor.held === undefined) deliver(monitor, line);
-      else if ((monitor.held.bytes += line.text.length) > HELD_BYTES_MAX) monitor.client.hangUp();
-      else monitor.held.lines.push(line);
+      else if ((monitor.held.bytes += line.text.length) > HELD_BYTES_MAX) {
+        monitor.client.hangUp("too much MONITOR output waits for a permission check");
+      } else monitor.held.lines.push(line);
     }
   }
 
@@ -128,7 +129,7 @@ export class Monitors {
       // While meta does not respond, the last known permissions apply, as they do on servers.
       if (isFinal(error)) {
         monitor.client.isMonitor = false;
-        return monitor.client.hangUp();
+        return monitor.client.hangUp("its permissions for MONITOR cannot be confirmed");
       }
     }
     monitor.askedAt = performance.now();

@@ -132,7 +132,9 @@ class Notifier {
       // A user gets no events of a table that they may not read. The next poll tries again.
       const isDenied = hasCode(error, Err.ACL_DENY);
       if (isLive || (!isDenied && isFinal(error))) {
-        for (const client of this.#clients.keys()) if (this.#isOwn(client)) client.hangUp();
+        for (const client of this.#clients.keys()) {
+          if (this.#isOwn(client)) client.hangUp("its keyspace events cannot be read");
+        }
       }
     } finally {
       if (this.#feeds.get(database) === feed) this.#feeds.delete(database);

@@ -143,7 +143,7 @@ export class Follower {
 
   /** Its copies cannot be kept true any more. */
   hangUp(): void {
-    this.#client.hangUp();
+    this.#client.hangUp("changes of its tracked keys cannot be read");
   }
 
   #send(keys: Reply): void {

@@ -125,7 +125,7 @@ async function kill(client: Client, args: Args): Promise<Reply> {
   for (const one of found) {
     // This one hears the answer first.
     if (one === client) client.isLeaving = true;
-    else one.hangUp();
+    else one.hangUp("CLIENT KILL");
   }
   if (!isOld) return integer(found.length);
   return found.length === 0 ? NO_CLIENT : OK;

@@ -82,7 +82,7 @@ export async function resubscribe(client: Client): Promise<void> {
       messages.add(client, await messages.start());
     } catch {
       // A closed connection is how a subscriber learns that it misses messages.
-      return client.hangUp();
+      return client.hangUp("its messages cannot be read");
     }
   }
 }

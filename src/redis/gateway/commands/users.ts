@@ -152,7 +152,7 @@ async function deleteUsers(client: Client, args: Args): Promise<Reply> {
   if (problem !== undefined) return problem;
   for (const one of others.all()) {
     const isGone = one.account?.limits !== undefined && names.has(one.account.name);
-    if (isGone && one !== client) one.hangUp();
+    if (isGone && one !== client) one.hangUp("its user was deleted");
   }
   return integer(count);
 }

@@ -59,7 +59,9 @@ class StoredUsers extends HiddenHash<UserRules> {
       if (limited.length === 0) return void this.#followed.delete(clients);
       // While the table does not answer, what was true last counts.
       await background("reload_redis_users", () => this.look(), [isTransient]);
-      for (const client of limited) if (!mayStay(client)) client.hangUp();
+      for (const client of limited) {
+        if (!mayStay(client)) client.hangUp("its user or permissions were removed");
+      }
     }
   }
 }

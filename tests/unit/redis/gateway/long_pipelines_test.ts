@@ -26,7 +26,9 @@ async function start(spool = new SpoolSpace("", 1024 * MIB), settings = {}) {
     rpcContext({
       identity: { cluster: "", node: "", role: "redis" },
       settings: { sendBufferBytesMax: 256 * 1024, ...settings },
-      log: (level, message) => void (level !== "debug" && logged.push(message)),
+      log: (level, message, { reason = "" } = {}) => {
+        if (level !== "debug") logged.push(`${level} ${message}: ${reason}`);
+      },
     }),
   );
   const address = await port.listen("127.0.0.1:0");
@@ -128,4 +130,21 @@ Deno.test("A gateway that stops completes the pipeline that is under way", async
   await gateway.send(` n\r\n${"INCR n\r\n".repeat(98)}`);
   assert.deepEqual(await gateway.replies(), Array.from({ length: 100 }, (_, i) => `:${i + 1}`));
   await closed;
+  assert.deepEqual(gateway.logged, []);
 });
+
+for (
+  const [cause, close, line] of [
+    ["CLIENT KILL", ({ other }) => other.say("CLIENT KILL ID 1"), /^warn .*: CLIENT KILL$/],
+    ["a shutdown", ({ port }) => port.close(100), /^warn .*: the gateway stops /],
+    ["a protocol error", ({ send }) => send("*1\r\n!\r\n"), /^info .*: Protocol error/],
+  ]
+) {
+  Deno.test(`If ${cause} closes a connection that is owed replies, the log names the cause`, async () => {
+    await using gateway = await start();
+    await gateway.send(PIPELINE);
+    await close(gateway);
+    await waitFor("the log line", () => gateway.logged.length > 0);
+    assert.match(gateway.logged[0], line);
+  });
+}
