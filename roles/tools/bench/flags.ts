@@ -190,6 +190,47 @@ export function otherTable(
     "(--against-address)";
 }
 
+/** Resolves the defaults of `--clients` and `--concurrency`, which depend on each other. @returns A message if they conflict. */
+function shapeOf(
+  options: BenchOptions,
+  given: ReadonlyMap<string, unknown>,
+): Pick<BenchOptions, "clients" | "concurrency"> | string {
+  const { clients, against } = options;
+  const concurrency = given.has("concurrency")
+    ? options.concurrency
+    : Math.max(options.concurrency, clients);
+  if (clients > concurrency) {
+    return `Flag "--clients": expected at most the --concurrency of ${concurrency}, got "${clients}"`;
+  }
+  // A script that gives --against-connections without --clients describes a single client.
+  const isSeparate = against !== "none" && !given.has("against-connections");
+  return { concurrency, clients: clients || (isSeparate ? Math.min(concurrency, CLIENTS_MAX) : 1) };
+}
+
+/** The conflicts among the flags that describe the other database. */
+function peerProblems(options: BenchOptions): string[] {
+  const problems: string[] = [];
+  if (options.againstAddress !== "" && options.against === "none") {
+    problems.push('Flag "--against-address" requires --against with a database');
+  }
+  if (options.againstRecords !== 0 && options.against === "none") {
+    problems.push('Flag "--against-records" requires --against with a database');
+  }
+  if (options.memory !== 0 && (options.againstAddress !== "" || options.skipLoad)) {
+    problems.push(
+      'Flag "--memory" cannot be combined with --against-address or --skip-load, because memory already in use is not counted',
+    );
+  }
+  if (options.againstTable !== "" && options.against !== "pegasus") {
+    problems.push('Flag "--against-table" needs --against pegasus');
+  }
+  if (options.against === "pegasus") {
+    const other = otherTable(options);
+    if (typeof other === "string") problems.push(other);
+  }
+  return problems;
+}
+
 /** Reads the flags. */
 export function readBenchFlags(args: readonly string[]): BenchRequest {
   const byKey = new Map(Object.entries(FLAGS).map(([name, f]) => [keyOf(name, f), f] as const));
@@ -216,24 +257,7 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
     const hint = suggestion(name, names) || `: expected one of ${names.join(", ")}`;
     problems.push(`Unknown workload "${options.workload}"${hint}`);
   }
-  if (options.againstAddress !== "" && options.against === "none") {
-    problems.push('Flag "--against-address" requires --against with a database');
-  }
-  if (options.againstRecords !== 0 && options.against === "none") {
-    problems.push('Flag "--against-records" requires --against with a database');
-  }
-  if (options.memory !== 0 && (options.againstAddress !== "" || options.skipLoad)) {
-    problems.push(
-      'Flag "--memory" cannot be combined with --against-address or --skip-load, because memory already in use is not counted',
-    );
-  }
-  if (options.againstTable !== "" && options.against !== "pegasus") {
-    problems.push('Flag "--against-table" needs --against pegasus');
-  }
-  if (options.against === "pegasus") {
-    const other = otherTable(options);
-    if (typeof other === "string") problems.push(other);
-  }
+  problems.push(...peerProblems(options));
   if (workload?.mix.incr !== undefined && options.against === "etcd") {
     problems.push('Workload "incr" cannot run on etcd: it has no increment');
   }
@@ -254,23 +278,14 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
         "record once, and warming up would insert more",
     );
   }
-  const concurrency = flags.given.has("concurrency")
-    ? options.concurrency
-    : Math.max(options.concurrency, options.clients);
-  if (options.clients > concurrency) {
-    problems.push(
-      `Flag "--clients": expected at most the --concurrency of ${concurrency}, got "${options.clients}"`,
-    );
-  }
+  const shape = shapeOf(options, flags.given);
+  if (typeof shape === "string") return { kind: "invalid", problems: [...problems, shape] };
   if (problems.length > 0 || workload === undefined) return { kind: "invalid", problems };
-  // An explicit --against-connections predates --clients, and describes the connections of a single client.
-  const isPooled = options.against !== "none" && !flags.given.has("against-connections");
-  const clients = options.clients || (isPooled ? Math.min(concurrency, CLIENTS_MAX) : 1);
   const fillsAll = workload.mix.insert === 1 && !flags.given.has("operations");
   const operations = fillsAll ? options.records : options.operations;
   return {
     kind: "run",
-    options: { ...options, workload: name, operations, concurrency, clients },
+    options: { ...options, workload: name, operations, ...shape },
     workload,
   };
 }

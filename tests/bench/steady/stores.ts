@@ -108,7 +108,7 @@ export function kvrocks(isSyncing: boolean): WithStore {
 }
 
 /** Has a client of the table "rows", with its own connections and sessions, for each outstanding operation. */
-export class TablePool {
+class TablePool {
   readonly #clients: Cluster[] = [];
   readonly #idle: Table[] = [];
   constructor(readonly meta: readonly string[]) {}
