@@ -1,4 +1,4 @@
-# Prometheus alerting rules for a pegasus cluster. docs/operate/alerts.md explains each alert and how to respond.
+# Prometheus alerting rules for a pegasus cluster. docs/operate/troubleshooting.md explains each alert and how to respond.
 # One Prometheus may watch several clusters: every rule is evaluated per job, so give each cluster a job of its own.
 # page: an operator must act now. ticket: an operator must act soon.
 

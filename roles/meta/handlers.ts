@@ -1,5 +1,5 @@
 // The RPCs of a meta server: what the core answers is handed to it, the rest is answered here.
-// See docs/internals/meta.md, "Queries".
+// See docs/internals/meta.md, "Writing".
 
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { META_REQUESTS, type MetaRequest, type MetaRequestName } from "../../src/meta/state/io.ts";

@@ -1,6 +1,6 @@
 // Closes the loop between the memory budget and what the process really uses. The budget cannot count garbage, table
 // indexes or the allocator's slack, so each serving thread watches the resident size. Near the limit it shrinks the shares
-// that can shrink, and collects garbage. docs/operate/capacity-planning.md, "Memory budget".
+// that can shrink, and collects garbage. docs/reference/memory.md, "Memory budget".
 
 import type { MemoryBudget } from "../../src/base/memory_budget.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";

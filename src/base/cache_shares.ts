@@ -1,5 +1,5 @@
 // Divides the memory for the small caches of a thread. Each kind has a part of its own, because the entries of some are visible to
-// clients: a flood of scripts must not evict the cursor of a scan. docs/operate/capacity-planning.md, "Memory budget".
+// clients: a flood of scripts must not evict the cursor of a scan. docs/reference/memory.md, "Memory budget".
 
 import { renewedSet } from "./renewed.ts";
 

@@ -1,5 +1,5 @@
 // Answers about the cluster: routes, tables, servers. Pure reads of confirmed state; nothing here
-// decides anything. See docs/internals/meta.md, "Queries".
+// decides anything. See docs/internals/meta.md, "Writing".
 
 import { Err } from "../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, partitionId } from "../base/ids.ts";

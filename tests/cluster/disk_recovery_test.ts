@@ -1,5 +1,5 @@
 // A full disk is recovered through the product alone, and a disk that turns read-only loses nothing. Both run on real
-// small file systems. docs/operate/disk-space.md, "A disk is full".
+// small file systems. docs/operate/disks.md, "A disk is full".
 
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";

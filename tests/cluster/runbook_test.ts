@@ -12,7 +12,7 @@ const HEALTHY = /available +orders +8 +3 .* 8$/m;
 const PAGES: Readonly<Record<string, string>> = {
   "A disk is lost": "docs/operate/disks.md",
   "A table was dropped by mistake": "docs/operate/tables.md",
-  "A disk is full": "docs/operate/disk-space.md",
+  "A disk is full": "docs/operate/disks.md",
   "Upgrading one host by hand": "docs/operate/upgrade.md",
 };
 

@@ -1,4 +1,4 @@
-// A small disk that is filled by ordinary writes, with default settings. docs/operate/disk-space.md, "A disk is full".
+// A small disk that is filled by ordinary writes, with default settings. docs/operate/disks.md, "A disk is full".
 
 import assert from "node:assert/strict";
 import { inParallel } from "../../src/base/async.ts";

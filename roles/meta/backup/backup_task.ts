@@ -281,7 +281,7 @@ const NOTES: Readonly<Record<BackupNote, readonly [LogLevel, string]>> = {
 };
 
 // What meta's leader tells to /metrics about backups. Events are counted when they happen, ages are looked at at each
-// asks. Alarms on them: docs/operate/alerts.md, "Alerts".
+// asks. Alarms on them: docs/operate/troubleshooting.md, "Alerts".
 
 const RESULTS: Partial<Record<BackupNote, string>> = {
   backupDone: "done",

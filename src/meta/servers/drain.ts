@@ -1,6 +1,6 @@
 // Servers that leave for a while, or for good. Invariants: the drained and the forgotten servers are what the
 // store has confirmed; a server is forgotten only when no configuration counts on it. Rules: docs/internals/meta.md,
-// "Drain".
+// "Balancer".
 
 import { Err } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -1,6 +1,6 @@
 // Bounds what a removing write may store while a disk of its group is full. Such writes live on a small reserve, and some of them
 // rewrite a value or log a large reply. Without a bound, a few of those would leave no space for deletes.
-// docs/operate/disk-space.md, "A disk is full".
+// docs/operate/disks.md, "A disk is full".
 
 import type { Evaluate } from "../../../src/redis/evaluator/view/context.ts";
 import { refusal, replyBytesOf } from "../../../src/redis/evaluator/values/reply.ts";

@@ -13,7 +13,7 @@ const RULES = Deno.readTextFileSync(new URL("deploy/alerts.yaml", DOCS));
 Deno.test("Every alarm is explained, and every explanation has its alarm", () => {
   const alarms = [...RULES.matchAll(/- alert: (\w+)[^]*?severity: (\w+)/g)];
   const ruled = alarms.map(([, name, severity]) => `${name} (${severity})`);
-  const manual = Deno.readTextFileSync(new URL("operate/alerts.md", DOCS));
+  const manual = Deno.readTextFileSync(new URL("operate/troubleshooting.md", DOCS));
   const explained = [...manual.matchAll(/^### (Pegasus\w+ \(\w+\))$/gm)].map(([, title]) => title);
   assert.ok(ruled.length > 10);
   assert.deepEqual(ruled, explained);

@@ -1,5 +1,5 @@
 // Live, reclaimable and log bytes of the replicas of a shard, for the shell's `disk_usage` and for metrics.
-// docs/operate/disk-space.md.
+// docs/operate/disks.md.
 
 import { formatPartition } from "../../../../src/base/ids.ts";
 import { chosenReplicas, WHICH } from "../../chosen_replicas.ts";

@@ -1,5 +1,5 @@
 // The part of a manual compaction that removes expired rows. Only the primary can delete them, so it is told to scan at once,
-// and each replica waits until it holds none before it compacts. docs/operate/disk-space.md.
+// and each replica waits until it holds none before it compacts. docs/operate/disks.md.
 
 import { compareBytes } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";

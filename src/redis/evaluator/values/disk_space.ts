@@ -1,5 +1,5 @@
 // What a write command does to disk space, which decides whether a full disk accepts it.
-// docs/operate/disk-space.md, "A disk is full".
+// docs/operate/disks.md, "A disk is full".
 
 import { FULL_DISK_TTL_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 
