@@ -1,5 +1,5 @@
 // What a bulk load takes, beside `import` of the same rows and beside Redis' mass insertion, and what readers notice of
-// each: a cluster of its own, then a Redis of its own. docs/reference/benchmarks.md, "Other benchmarks".
+// each: a cluster of its own, then a Redis of its own. tests/bench/README.md.
 // Run: deno run -A tests/bench/bulk_load.ts [rows] [rows for import] [bytes of a value]
 
 import { openCluster, type Table } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // Measures gets and sets with and without a meta leader, in alternating rounds on one cluster with the default timeouts.
-// docs/reference/benchmarks.md, "Other benchmarks". Run: deno run -A tests/bench/meta_outage.ts [rounds]
+// tests/bench/README.md. Run: deno run -A tests/bench/meta_outage.ts [rounds]
 
 import { sleep } from "../../src/base/async.ts";
 import { openCluster } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // Processor time that a replica server spends on one get of a client of Apache Pegasus and on one of ours: the same rows
-// over one connection each, in turns, so that whatever else the machine does meets both. docs/reference/benchmarks.md, "Other benchmarks".
+// over one connection each, in turns, so that whatever else the machine does meets both. tests/bench/README.md.
 // Run: deno run -A tests/bench/original_gets.ts [gets per turn] [turns]
 
 import { once } from "node:events";

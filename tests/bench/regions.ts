@@ -1,5 +1,5 @@
 // Benchmark: two regions on this machine and a line between them that takes its time; what docs/operate/cross-region-replication.md says
-// of copies and switches, in numbers. docs/reference/benchmarks.md, "Other benchmarks".
+// of copies and switches, in numbers. tests/bench/README.md.
 
 import { EndSignals, Stopped } from "../../roles/tools/bench/end_signals.ts";
 import { describeMachine } from "../../roles/tools/bench/report.ts";

@@ -1,5 +1,5 @@
 // What a split costs those who read and write meanwhile, on a cluster of its own; `suite/main.ts --only splits`
-// measures the same beside its aims. docs/reference/benchmarks.md, "Other benchmarks".
+// measures the same beside its aims. tests/bench/README.md.
 // Run: deno run -A tests/bench/splits.ts [partitions] [rows] [bytes of a value] [seconds before, and from the split on]
 
 import { withCluster } from "../support/harness.ts";

@@ -1,5 +1,5 @@
 // What a server does for clients of Apache Pegasus beyond what it does for ours: requests decoded and answers encoded,
-// by src/thrift and by our own codec. docs/reference/benchmarks.md, "Other benchmarks".
+// by src/thrift and by our own codec. tests/bench/README.md.
 // Run: deno bench --allow-read --allow-env --allow-ffi tests/bench/thrift_bench.ts
 
 import { OutBuffer } from "../../src/base/out_buffer.ts";

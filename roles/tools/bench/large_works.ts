@@ -1,4 +1,4 @@
-// What one user may do that is large, for `bench neighbours`. docs/reference/benchmarks.md, "Other benchmarks".
+// What one user may do that is large, for `bench neighbours`. tests/bench/README.md.
 
 import { sleep } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // A limit of memory for the servers of a benchmark, page cache included: control groups of Linux, version 1 or 2, made by root.
-// docs/reference/benchmarks.md, "Other benchmarks".
+// tests/bench/README.md.
 
 import type { Cluster } from "../../../src/client/mod.ts";
 import { aliveNodes } from "../../cluster/table_compaction.ts";

@@ -1,5 +1,5 @@
 // `bench neighbours`: what a few gets and sets wait for while one user does something large, and whether that work grows as
-// its size does. docs/reference/benchmarks.md, "Other benchmarks".
+// its size does. tests/bench/README.md.
 
 import { existsSync } from "node:fs";
 import type { Cluster } from "../../../src/client/mod.ts";

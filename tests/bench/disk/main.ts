@@ -1,5 +1,5 @@
 // Benchmark: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
-// for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Other benchmarks".
+// for a long time; a server with tens of gigabytes. tests/bench/README.md.
 
 import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";

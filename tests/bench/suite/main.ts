@@ -1,5 +1,5 @@
 // Benchmark: every number of docs/reference/benchmarks.md that has an aim, in one run beside its peers, with the
-// verdict. Page: docs/reference/benchmarks.md, "Other benchmarks".
+// verdict. Page: tests/bench/README.md.
 
 import { EndSignals, type Stopped } from "../../../roles/tools/bench/end_signals.ts";
 import { startRedis } from "../../../roles/tools/bench/peers/redis_servers.ts";
