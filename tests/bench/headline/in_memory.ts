@@ -76,6 +76,9 @@ async function measureGroup(group: Group, meta: string, extent: Extent): Promise
   );
   const stores = [own, peer.clients] as const;
   for (const store of stores) await load(store[0], records, 1, () => {}, extent.signal);
+  // A client's first write to a partition also opens its session there.
+  const first = Math.min(records, 8 * PARTITIONS);
+  for (const client of stores.flat()) await load(client, first, 1, () => {}, extent.signal);
   for (const each of group.loads) {
     printRow(each.name, group.peer, ...await loadCells(each, stores, records, extent));
   }
