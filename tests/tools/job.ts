@@ -4,13 +4,24 @@
 import { pathToFileURL } from "node:url";
 import { type Job, ROOT, usesBundle } from "./tiers.ts";
 import { CACHE_VARIABLE } from "../support/run_cache.ts";
-import { BUNDLE_VARIABLE } from "../support/program.ts";
+import { BUNDLE_VARIABLE, CHILD_FLAGS_VARIABLE, CODE_CACHE_FLAGS } from "../support/program.ts";
 
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
   .map((name) => `--allow-${name}`);
 
 /** Jobs run in parallel, so helper threads of the garbage collector only add work. */
 const V8_FLAGS = "--v8-flags=--min-semi-space-size=16,--no-parallel-scavenge";
+
+/** Runs a command at the lowest priority. Linux may divide the CPU among sessions first, so it gets a session of its own. */
+const LOWEST_PRIORITY = Deno.build.os === "linux"
+  ? ["setsid", "sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@"', "sh"]
+  : ["nice", "-n", "19"];
+
+/** Other programs on the machine could otherwise starve the job. If the system refuses, the job only takes longer. */
+async function restorePriority(pid: number): Promise<void> {
+  const args = ["-c", "echo 0 >/proc/$0/autogroup; renice 0 -g $0", `${pid}`];
+  await new Deno.Command("sh", { args }).output();
+}
 
 export interface Counts {
   passed: number;
@@ -40,11 +51,15 @@ export interface JobOptions {
   readonly signal: AbortSignal;
 }
 
-/** Makes processes start faster: Deno reads only the modules of their role. Packages are tested as users run them. */
+/**
+ * Makes processes start faster: Deno reads only the modules of their role, and reuses their compiled code.
+ * Packages are tested as users run them.
+ */
 function fastStart(job: Job, bundle: string | undefined): Record<string, string> {
   if (job.name.includes("/packaging/")) return {};
   const bundled = bundle !== undefined && usesBundle(job) ? { [BUNDLE_VARIABLE]: bundle } : {};
-  return { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1", ...bundled };
+  const flags = usesBundle(job) ? { [CHILD_FLAGS_VARIABLE]: CODE_CACHE_FLAGS } : {};
+  return { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1", ...flags, ...bundled };
 }
 
 function readOrEmpty(path: string): string {
@@ -100,12 +115,19 @@ function entryOf({ files }: Job, dir: string): string {
   return entry;
 }
 
-export async function runJob(job: Job, options: JobOptions): Promise<JobResult> {
+/** @param yieldsTo Other work. The job then runs at the lowest priority, and its timeout starts when that work has ended. */
+export async function runJob(
+  job: Job,
+  options: JobOptions,
+  yieldsTo?: Promise<unknown>,
+): Promise<JobResult> {
   const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
   const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
   const flags = ["--no-check", "--no-prompt", V8_FLAGS, `--junit-path=${report}`, ...PERMISSIONS];
-  const child = new Deno.Command(Deno.execPath(), {
+  const [program, ...prefix] = [...yieldsTo === undefined ? [] : LOWEST_PRIORITY, Deno.execPath()];
+  const child = new Deno.Command(program!, {
     args: [
+      ...prefix,
       "test",
       "--config=deno.json",
       ...flags,
@@ -128,11 +150,14 @@ export async function runJob(job: Job, options: JobOptions): Promise<JobResult> 
     }
   }));
   const kill = () => child.kill("SIGKILL");
+  options.signal.addEventListener("abort", kill);
+  const isStillRunning = yieldsTo !== undefined &&
+    await Promise.race([yieldsTo.then(() => true), child.status.then(() => false)]);
+  if (isStillRunning) await restorePriority(child.pid);
   const timer = setTimeout(() => {
     output += `\nTimed out after ${options.timeoutMs / 1000} s\n`;
     kill();
   }, options.timeoutMs);
-  options.signal.addEventListener("abort", kill);
   const { success } = await child.status;
   options.signal.removeEventListener("abort", kill);
   clearTimeout(timer);

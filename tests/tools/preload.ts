@@ -5,9 +5,13 @@ import fc from "fast-check";
 import { isMainThread } from "node:worker_threads";
 import "../support/global_time.ts";
 import { toHex } from "../../src/base/bytes.ts";
+import { CHILD_FLAGS_VARIABLE } from "../support/program.ts";
 import { randomBytes, SEED, seeded } from "../support/seed.ts";
 
 if (isMainThread) {
+  // This process has already read its own flags.
+  const childFlags = Deno.env.get(CHILD_FLAGS_VARIABLE);
+  if (childFlags && !Deno.env.has("DENO_V8_FLAGS")) Deno.env.set("DENO_V8_FLAGS", childFlags);
   const random = seeded("runtime");
   const hex = (bytes: number) => toHex(randomBytes(random, bytes));
   const getRandomValues = crypto.getRandomValues.bind(crypto);

@@ -9,7 +9,16 @@ import { OTHER_ADDON } from "../support/other_addon.ts";
 import { bundle } from "./bundle.ts";
 import { loadsEngine } from "./imports.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, ROOT, runsAlone, takeJob, TIERS, usesBundle } from "./tiers.ts";
+import {
+  type Job,
+  jobsIn,
+  ROOT,
+  runsAlone,
+  simulatedJobs,
+  takeJob,
+  TIERS,
+  usesBundle,
+} from "./tiers.ts";
 import { SEED, SEED_MAX, SEED_VARIABLE } from "../support/seed.ts";
 
 const USAGE: Usage = {
@@ -105,10 +114,10 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
   const summary = new Summary();
   const total = jobs.length;
   let done = 0;
-  const work = async (queue: Job[], worker: number) => {
-    for (let job; (job = takeJob(queue, worker)) !== undefined;) {
+  const work = async (next: () => Job | undefined, yieldsTo?: Promise<unknown>) => {
+    for (let job; (job = next()) !== undefined;) {
       const startedAt = performance.now();
-      const result = await runJob(job, options);
+      const result = await runJob(job, options, yieldsTo);
       if (options.signal.aborted) return;
       summary.add(job, result);
       if (result.failed > 0 && !options.live) console.log(result.output);
@@ -118,9 +127,17 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
       console.log(`[${++done}/${total}] ${state} ${job.name} (${seconds} s)`);
     }
   };
-  const shared = jobs.filter((job) => !runsAlone(job));
-  await Promise.all(Array.from({ length: parallel }, (_, worker) => work(shared, worker)));
-  if (!options.signal.aborted) await work(jobs.filter(runsAlone), 0);
+  const simulated = simulatedJobs(jobs);
+  const shared = jobs.filter((job) => !runsAlone(job) && !simulated.includes(job));
+  const workers = Promise.all(Array.from(
+    { length: parallel },
+    (_, worker) => work(() => takeJob(shared, worker) ?? simulated.shift()),
+  ));
+  // One more worker uses the CPU time in which clusters wait, without delaying them.
+  if (parallel > 1) await work(() => shared.length > 0 ? simulated.shift() : undefined, workers);
+  await workers;
+  const alone = jobs.filter(runsAlone);
+  if (!options.signal.aborted) await work(() => alone.shift());
   return summary;
 }
 

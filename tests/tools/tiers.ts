@@ -19,6 +19,22 @@ const BATCH_FILES_MAX = 16;
 /** These mostly compute, whereas the other tests of their tiers mostly wait for servers. */
 const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 
+/** The slow tests that run in virtual time, and so have no deadlines, longest first. */
+const SIMULATED = [
+  "redis_large_writes",
+  "sim_regions",
+  "redis_reorganization",
+  "sim_together",
+  "redis_single_server",
+  "sim_mixed_sessions",
+  "sim_long_copies",
+  "redis_random_members",
+  "sim_fault_pairs",
+  "sim_recovery",
+  "redis_large_reads",
+  "sim_degraded",
+].map((name) => `tests/integration/${name}_test.ts`);
+
 /** These check how long a failover takes, which other jobs on the same cores would distort. */
 const TIMED = [
   "tests/cluster/chaos_test.ts",
@@ -43,6 +59,11 @@ export function usesBundle({ name }: Job): boolean {
 /** Whether a job runs while no other job does. */
 export function runsAlone({ name }: Job): boolean {
   return TIMED.includes(name);
+}
+
+/** The jobs that can run on whatever CPU time the others leave unused, longest first. */
+export function simulatedJobs(jobs: readonly Job[]): Job[] {
+  return SIMULATED.flatMap((file) => jobs.filter(({ name }) => name === file));
 }
 
 /**

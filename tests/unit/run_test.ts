@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
+import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
+import { CODE_CACHE_FLAGS } from "../support/program.ts";
 import { waitFor } from "../support/wait.ts";
 import { jobsIn, TIERS } from "../tools/tiers.ts";
 
@@ -67,6 +69,17 @@ Deno.test("SIGINT to the runner kills the servers that tests started", async () 
 Deno.test("A test that never ends fails after the timeout", async () => {
   const { code, last } = await run(ENDLESS, ["--timeout", "1"]);
   assert.deepEqual([code, last], [1, "0 passed, 1 failed"]);
+});
+
+Deno.test("Tools and servers that tests start can share compiled code", async () => {
+  const tagWith = async (env: Record<string, string>) => {
+    const args = ["eval", 'console.log((await import("node:v8")).cachedDataVersionTag())'];
+    const { stdout } = await new Deno.Command(Deno.execPath(), { args, env }).output();
+    return Number.parseInt(new TextDecoder().decode(stdout));
+  };
+  const ofServer = await tagWith({ ...runtimeEnvironment("replica", {}), NO_COLOR: "1" });
+  assert.ok(ofServer > 0);
+  assert.equal(await tagWith({ DENO_V8_FLAGS: CODE_CACHE_FLAGS, NO_COLOR: "1" }), ofServer);
 });
 
 Deno.test("Every test file belongs to a tier", () => {
