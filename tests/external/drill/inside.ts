@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { setUpMachines, SLOW, step } from "../../support/installed/machines.ts";
+import { CODE_CACHE_FLAGS } from "../../support/program.ts";
 import { blocksOf, ROOT } from "../../support/terminal.ts";
 import { waitFor } from "../../support/wait.ts";
 import { type Acknowledged, Application, USER } from "./application.ts";
@@ -34,11 +35,16 @@ const isFullyReplicated = () =>
 async function writeExecutable(name: string, root: string): Promise<void> {
   const app = `/run/${name}`;
   const parts = PARTS.map((part) => `'${root}/${part}'`).join(" ");
-  await sh(`mkdir ${app}; cp -a ${parts} ${app}; chown -R 10001 ${app}
-    [ -f /run/deno ] || install -m 755 '${Deno.execPath()}' /run/deno`);
   const run = `/run/deno run --quiet --no-prompt --cached-only -A ${app}/roles/main.ts`;
   const env = `DENO_DIR=${app}/cache DENO_NO_UPDATE_CHECK=1`;
-  Deno.writeTextFileSync(`${dir}/${name}`, `#!/bin/sh\n${env} exec ${run} "$@"\n`);
+  const fast =
+    `DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS=1 DENO_V8_FLAGS=\${DENO_V8_FLAGS:-${CODE_CACHE_FLAGS}}`;
+  // The servers would otherwise all compile the sources at their first start.
+  await sh(`mkdir ${app}; cp -a ${parts} ${app}
+    [ -f /run/deno ] || install -m 755 '${Deno.execPath()}' /run/deno
+    for role in meta replica; do env -i ${env} ${fast} ${run} $role --help; done
+    chown -R 10001 ${app}`);
+  Deno.writeTextFileSync(`${dir}/${name}`, `#!/bin/sh\n${env} ${fast} exec ${run} "$@"\n`);
 }
 
 /** Installs three new hosts. Returns the output of `init`. */

@@ -37,7 +37,7 @@ export async function setUpMachines(dir: string, names: readonly string[]) {
     await waitFor(
       () => `${lines}\n${output}`,
       async () => expected.test(output = await sh(`${lines} || true`)),
-      { ...SLOW, intervalMs: 500 },
+      { ...SLOW, intervalMs: 1000 },
     );
   }
 
