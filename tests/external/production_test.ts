@@ -13,7 +13,7 @@ Deno.test(
     const faults = ["backup-failover", "volume-outage", "balance-failover"];
     const { results, violations, dir } = await runChaos({
       ...{ suite: "production", seed: `${SEED}`, faults, print: console.log },
-      ...{ metas: 2, replicas: 3, partitions: 16, pauseMs: 600, patience: 2 },
+      ...{ metas: 2, replicas: 3, partitions: 16, pauseMs: 1000, patience: 2 },
     });
     assert.deepEqual(
       violations,
