@@ -57,6 +57,17 @@ function assertOwnReadme(project: string): void {
   );
 }
 
+/** Returns a PATH whose `c++` does not optimize. That takes most of an engine's build time, and this engine serves no request. */
+async function pathWithQuickCompiler(dir: string): Promise<string> {
+  const compiler = (await run(dir, "sh", "-c", "command -v c++ || true")).trim();
+  Deno.mkdirSync(`${dir}/bin`);
+  if (compiler !== "") {
+    const script = `#!/bin/sh\nexec '${compiler}' "$@" -O0\n`;
+    Deno.writeTextFileSync(`${dir}/bin/c++`, script, { mode: 0o755 });
+  }
+  return `${dir}/bin:${Deno.env.get("PATH")}`;
+}
+
 /** An empty project of ES modules with the program in it. */
 function project(dir: string, source: string): string {
   Deno.mkdirSync(dir);
@@ -127,7 +138,8 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   assertOwnReadme(node);
   // The runtime comes with the first run of the command, not with the library.
   assert.doesNotMatch(await run(node, "find", ".", "-type", "d"), /\/@?deno$/m);
-  const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${dir}/global/bin/pegasus`];
+  const variables = [`PEGASUS_HOME=${dir}/a home`, `PATH=${await pathWithQuickCompiler(dir)}`];
+  const command = ["env", ...variables, `${dir}/global/bin/pegasus`];
   assert.match(await run(node, ...command, "version"), /commit [0-9a-f]{8}/);
   const [{ name }] = Deno.readDirSync(`${dir}/a home`);
   const app = `${dir}/a home/${name}/app`;
