@@ -271,7 +271,12 @@ async function build(table: Table, prefix: string, counters: Counters) {
 }
 
 /** Events of a stream until there are so many, without those that only tell how far it is. */
-async function eventsOf(url: string, count: number, headers: HeadersInit = {}): Promise<string[]> {
+async function eventsOf(
+  url: string,
+  count: number,
+  headers: HeadersInit = {},
+  last?: string,
+): Promise<string[]> {
   const response = await fetch(url, { headers });
   assert.equal(response.status, 200);
   const events: string[] = [];
@@ -280,7 +285,7 @@ async function eventsOf(url: string, count: number, headers: HeadersInit = {}): 
     const parts = (rest + text).split("\n\n");
     rest = parts.pop()!;
     events.push(...parts.filter((event) => !event.includes("event: progress")));
-    if (events.length >= count) break;
+    if (events.length >= count || events.at(-1)?.includes(`event: ${last}`)) break;
   }
   return events;
 }
@@ -313,6 +318,53 @@ Deno.test("A proxy tells changes as events, and goes on behind the last one that
     } finally {
       await client.close();
     }
+  }));
+
+/** Copies a table with an EventSource whose first connection breaks after three rows, which `between` then gets. */
+async function copyWithBreak(url: string, between: (keys: string[]) => Promise<unknown>) {
+  const [copy, errors] = [new Set<string>(), [] as string[]];
+  const relay = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
+    const id = request.headers.get("last-event-id");
+    if (id !== null) await between([...copy]);
+    const events = await eventsOf(
+      url,
+      id === null ? 3 : Infinity,
+      id === null ? {} : { "last-event-id": id },
+      "ready",
+    );
+    const text = (id === null ? events.slice(0, 3) : events).join("\n\n");
+    return new Response(`retry: 10\n${text}\n\n`, {
+      headers: { "content-type": "text/event-stream" },
+    });
+  });
+  const source = new EventSource(`http://127.0.0.1:${relay.addr.port}`);
+  source.addEventListener("row", ({ data }) => copy.add(JSON.parse(data).hash_key));
+  source.addEventListener("delete", ({ data }) => copy.delete(JSON.parse(data).hash_key));
+  source.addEventListener("error", ({ data }) => {
+    if (data === undefined) return;
+    errors.push(JSON.parse(data).error);
+    copy.clear();
+  });
+  await new Promise((resolve) => source.addEventListener("ready", () => resolve(source.close())));
+  await relay.shutdown();
+  return { keys: [...copy].sort(), errors };
+}
+
+Deno.test("An EventSource that reconnects in its initial scan gets an exact copy, or is told to start over", () =>
+  withShared(async (cluster) => {
+    await cluster.createTable("scanned", 2, 1);
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
+    const table = client.table("scanned");
+    const keys = new Set(Array.from({ length: 12 }, (_, i) => `k${i}`));
+    for (const key of keys) await table.set(key, "n", "x");
+    const remove = (received: string[]) =>
+      Promise.all(received.map((key) => keys.delete(key) && table.del(key, "n")));
+    await withProxy({ one: cluster.metas }, [], async ({ http }) => {
+      for (const [from, errors, left] of [["scan", [], 9], ["rows", ["POSITION_LOST"], 6]]) {
+        const copy = await copyWithBreak(`${http}/tables/scanned/changes?from=${from}`, remove);
+        assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors }, left]);
+      }
+    });
   }));
 
 Deno.test("Servers remember where a subscription is, also when all of them are killed at once", () =>

@@ -272,7 +272,7 @@ virtualTest(
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
     logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
-    const first = heard(logs, "rows");
+    const first = heard(logs, "scan");
     const { position } = (await first.next()).value!;
     logs.write(ZERO);
     logs.write(ONE);
@@ -283,5 +283,38 @@ virtualTest(
     }
     assert.deepEqual(kinds, ["row", "put", "put", "ready"]);
     await first.return(undefined);
+  },
+);
+
+virtualTest(
+  'changes() from "rows" has the position "rows" until ready, and "scan" starts with a position to save',
+  async () => {
+    const logs = new Logs();
+    const key = encodeKey(utf8(ZERO), utf8("s"));
+    logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
+    await using cluster = new Cluster(logs, { meta: ["m1:1"] });
+    const eventsOf = async (options) => {
+      const events: string[] = [];
+      for await (const { kind, position } of cluster.table("t").changes(options)) {
+        if (kind === "row") logs.write(ZERO);
+        const isRoutine = kind === "progress" && events.length > 0;
+        if (!isRoutine) events.push(`${kind} ${position.replace(/\..+/, ".")}`);
+        if (kind === "ready") break;
+      }
+      return events;
+    };
+    for (const options of [{ from: "rows" }, { from: "rows", name: "index" }]) {
+      assert.deepEqual(await eventsOf(options), [
+        "row rows",
+        "put rows",
+        "ready c1.",
+      ]);
+    }
+    assert.deepEqual(await eventsOf({ from: "scan" }), [
+      "progress rows.",
+      "row rows.",
+      "put rows.",
+      "ready c1.",
+    ]);
   },
 );
