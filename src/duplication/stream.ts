@@ -115,8 +115,10 @@ export interface StreamOptions {
   readonly failMode: "slow" | "skip";
   /** When the table came to live in several clusters, microseconds. */
   readonly sinceUs: number;
-  /** When the link was created, Unix ms. The rows of a first copy are at least that old. @default `sinceUs` */
+  /** When the link was created, or the partition by a later split, Unix ms. The rows of a first copy are at least that old. @default `sinceUs` */
   readonly createdAt?: number;
+  /** The {@link StreamView.incompleteSince} that an earlier stream or primary has left, if its comparison is unfinished. */
+  readonly incompleteSince?: number | undefined;
   /** Comparisons go on until nothing is found: the target gets rows from others, too, and a delete may meet one too late. */
   readonly isRepeating: boolean;
   /**
@@ -443,9 +445,8 @@ export class DupStream {
     if (!isWhereItWas) this.#next = new Batch(target.position);
     this.#sent = undefined;
     this.#walk.resume(target);
-    // If an earlier primary began the comparison, it is unknown when the target was last complete.
     this.#incompleteSince = this.#walk.isRunning
-      ? this.#incompleteSince ?? this.#createdAt
+      ? this.#incompleteSince ?? this.#options.incompleteSince ?? this.#createdAt
       : undefined;
   }
 
@@ -490,7 +491,8 @@ export class DupStream {
 
   #compare(reason: string, out: StreamEffect[]): void {
     const confirmedMs = (this.#confirmed?.timestampUs ?? 0) / 1000;
-    this.#incompleteSince ??= Math.max(confirmedMs, this.#createdAt);
+    this.#incompleteSince ??= this.#options.incompleteSince ??
+      Math.max(confirmedMs, this.#createdAt);
     this.#beginAnew();
     this.#detail = reason;
     this.#beginning = "unknown";

@@ -53,6 +53,7 @@ import {
 import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { TakerHost } from "./write_taker.ts";
 import { despiteReadErrors } from "../../unreadable_rows.ts";
+import type { LogHold } from "../../../../src/schema/log_hold.ts";
 import { WriteTimes } from "../../copies/write_time.ts";
 
 /** What a shipper needs of its shard. */
@@ -95,8 +96,8 @@ interface Shipment {
   /** Who took writes then, as the partition's log had it. */
   masters: string;
   links: StreamLink[];
-  /** Since when the target may lack rows that are in no log, Unix ms; `undefined` = it lacks none. It outlasts a pause. */
-  incompleteSince: number | undefined;
+  /** When it began, Unix ms. */
+  readonly since: number;
   /** Everything up to this mutation is there, at a target that does not tell; absent: it does, or that is not known yet. */
   startsAt?: DupPosition;
   isPlacing?: boolean;
@@ -130,6 +131,11 @@ const NOWHERE: DupPosition = { decree: 0, timestampUs: 0 };
 /** Of a write that has hardly anything in it. */
 const WRITE_BYTES = 256;
 const HOLD = "dup/";
+/**
+ * The `id` of a log hold is the time since which the target may lack rows that are in no log, in Unix ms, or this value if it lacks none.
+ * Members store a hold whenever its `id` changes, so the lag outlasts a pause, a restart and a failover. Earlier builds set no `id`.
+ */
+const COMPLETE = 1;
 const WAITS_FOR_HOLD = "Waiting until all replicas retain the log for this duplication";
 /** Partition counts there, and sources that were heard, are looked at so often, ms. */
 const LOOK_MS = 1000;
@@ -139,6 +145,19 @@ const ASK_MS = 10_000;
 function bornAt({ store }: Replica, { createdAt }: DupRecord): number | undefined {
   const { decree, timestampUs, isFirst = false } = store.base;
   return isFirst && decree > 0 && timestampUs > createdAt * 1000 ? decree : undefined;
+}
+
+function isChild(driver: Replica, dup: DupRecord): boolean {
+  return driver.core.committed >= CHILD_DECREE_GAP && bornAt(driver, dup) !== undefined;
+}
+
+/** See {@link COMPLETE}. */
+function incompleteSinceOf(hold: LogHold | undefined): number | undefined {
+  return hold?.id === COMPLETE ? undefined : hold?.id;
+}
+
+function holdIdOf(incompleteSince: number): number {
+  return Math.max(COMPLETE + 1, Math.floor(incompleteSince));
 }
 
 /** See the file comment. One per shard. */
@@ -443,8 +462,8 @@ export class Shipper {
       ? 1
       : committed + 1;
     const held = heldAs(driver, HOLD + id);
-    const from = held?.from ?? first;
-    holdLog(driver, { name: HOLD + id, from, bytesMax: this.#options.logBytesMax });
+    const hold = held ?? { name: HOLD + id, from: first, id: this.#firstHoldId(driver, id, dup) };
+    holdLog(driver, { ...hold, bytesMax: this.#options.logBytesMax });
     const key = `${cluster.id} ${dup.table}`;
     let peer = this.#peers.get(key);
     if (peer === undefined) {
@@ -460,7 +479,17 @@ export class Shipper {
     // An inherited hold may exist only in memory. Our own clusters detect its loss and compare rows, but Apache Pegasus
     // stores no position, so it would miss writes.
     const isHoldPending = held === undefined || dup.thrift !== undefined;
-    return { driver, dup, peer, ...nothing, incompleteSince: wall, isHoldPending };
+    return { driver, dup, peer, ...nothing, since: wall, isHoldPending };
+  }
+
+  /** The child of a split compares its rows, but the target can lack only what it lacked of the parent, and later writes. */
+  #firstHoldId(driver: Replica, id: number, dup: DupRecord): number {
+    const { partition, guard, store } = driver;
+    if (!isChild(driver, dup)) return dup.begin === "log" ? COMPLETE : holdIdOf(dup.createdAt);
+    const { wall } = this.#options.clock.now();
+    const parent = this.#partitions.get(partition - guard.count / 2)?.shipments.get(id);
+    const lagMs = parent === undefined ? 0 : lagOf(id, parent, wall, this.#writeTimes);
+    return holdIdOf(Math.min(store.base.timestampUs / 1000, wall - lagMs));
   }
 
   #goOn(id: number, shipment: Shipment, shipping: Shipping): void {
@@ -485,24 +514,32 @@ export class Shipper {
     }
     if (now.places !== places || isOther) {
       Object.assign(shipment, now);
-      shipment.links = this.#connect(shipment, shipping, isOther ? [] : links);
+      shipment.links = this.#connect(id, shipment, shipping, isOther ? [] : links);
       for (const link of links) if (!shipment.links.includes(link)) link.close();
     }
     for (const link of shipment.links) link.tick();
-    const views = shipment.links.map((link) => link.view);
-    if (views.length > 0 && views.every(({ confirmed }) => confirmed !== undefined)) {
-      const times = views.flatMap(({ incompleteSince }) => incompleteSince ?? []);
-      shipment.incompleteSince = times.length === 0 ? undefined : Math.min(...times);
-    }
-    const confirmed = views.map((view) => view.confirmed?.decree);
-    if (confirmed.length === 0 || confirmed.includes(undefined)) return;
-    const isKept = shipment.dup.thrift === undefined;
+    this.#moveHold(id, shipment);
+  }
+
+  /** Records in the log hold what the target has confirmed, and since when it is incomplete. */
+  #moveHold(id: number, { driver, dup, links }: Shipment): void {
+    const views = links.map((link) => link.view);
+    const held = heldAs(driver, HOLD + id);
+    const confirmed = views.flatMap((view) => view.confirmed ?? []);
+    const isKnown = views.length > 0 && confirmed.length === views.length;
+    const times = views.flatMap(({ incompleteSince }) => incompleteSince ?? []);
+    const since = Math.min(...times, incompleteSinceOf(held) ?? Infinity);
+    const holdId = times.length > 0 ? holdIdOf(since) : isKnown ? COMPLETE : held?.id;
+    const isKept = dup.thrift === undefined;
     // The next primary has to begin anew with rows that are being sent.
-    if (!isKept && views.some(({ state }) => state === "comparing")) return;
-    const behind = isKept ? 1 : 0;
-    const from = Math.min(...confirmed as number[]) + behind;
-    if (from > (heldAs(driver, HOLD + id)?.from ?? 0)) {
-      holdLog(driver, { name: HOLD + id, from, bytesMax: this.#options.logBytesMax });
+    const mayMove = isKnown && (isKept || !views.some(({ state }) => state === "comparing"));
+    const { decree, timestampUs } = confirmed.sort((a, b) => a.decree - b.decree)[0] ?? NOWHERE;
+    const from = decree + (isKept ? 1 : 0);
+    const hold = mayMove && from > (held?.from ?? 0)
+      ? { name: HOLD + id, from, timestampUs, bytesMax: this.#options.logBytesMax }
+      : held;
+    if (hold !== undefined && (hold !== held || holdId !== held.id)) {
+      holdLog(driver, { ...hold, id: holdId });
     }
   }
 
@@ -539,6 +576,7 @@ export class Shipper {
 
   /** @param known Streams that go on if their targets are as before. */
   #connect(
+    id: number,
     { driver, dup, peer, places, startsAt }: Shipment,
     shipping: Shipping,
     known: readonly StreamLink[],
@@ -568,7 +606,10 @@ export class Shipper {
         ...startsAt && { startsAt },
         failMode,
         sinceUs,
-        createdAt: dup.createdAt,
+        createdAt: isChild(driver, dup) ? driver.store.base.timestampUs / 1000 : dup.createdAt,
+        get incompleteSince() {
+          return incompleteSinceOf(heldAs(driver, HOLD + id));
+        },
         kept,
         get isRepeating() {
           return isPeer || hasThird();
@@ -649,6 +690,24 @@ function shippedUs(id: number, { driver, links }: Shipment): number {
   return links.length === 0 ? 0 : Math.min(...links.map(({ view }) => view.reachedUs));
 }
 
+/** The age of the oldest write that the target may lack, in ms. */
+function lagOf(id: number, shipment: Shipment, wall: number, writeTimes: WriteTimes): number {
+  const { driver, links } = shipment;
+  const views = links.map((link) => link.view);
+  const lagMs = Math.max(0, ...views.map((view) => view.lagMs));
+  if (views.length > 0 && views.every((view) => view.confirmed !== undefined)) return lagMs;
+  // Until the target responds, the log hold shows what it has confirmed.
+  const hold = heldAs(driver, HOLD + id);
+  const { from = 1, timestampUs = 0 } = hold ?? {};
+  const incompleteSince = hold?.id === undefined ? shipment.since : incompleteSinceOf(hold) ?? wall;
+  const oldest = from > driver.core.committed
+    ? wall
+    : timestampUs > 0 && !reachesBack(driver, from)
+    ? timestampUs / 1000
+    : writeTimes.of(driver, from, shipment) ?? wall - 1;
+  return Math.max(lagMs, wall - Math.min(oldest, incompleteSince));
+}
+
 /** All streams of a shipment as one: the worst of each. */
 function statusOf(
   partition: PartitionId,
@@ -666,10 +725,6 @@ function statusOf(
   const worst = ORDER.find((state) => views.some((view) => view.state === state)) ?? "asking";
   const problem = isHoldPending ? WAITS_FOR_HOLD : peer.problem;
   const confirmed = views.length === 0 ? held - 1 : Math.min(...views.map((one) => one.reached));
-  // Until the target responds, the log hold shows what it has confirmed.
-  const isUnasked = views.length === 0 || views.some((view) => view.confirmed === undefined);
-  const oldest = isUnasked && held <= core.committed ? writeTimes.of(driver, held, shipment) : wall;
-  const since = Math.min(oldest ?? wall - 1, isUnasked ? shipment.incompleteSince ?? wall : wall);
   return {
     partition,
     dup,
@@ -677,7 +732,7 @@ function statusOf(
     detail: views.find(({ detail }) => detail !== "")?.detail ?? problem,
     confirmed,
     committed: core.committed,
-    lagMs: Math.round(most([wall - since, ...views.map((one) => one.lagMs)])),
+    lagMs: Math.round(lagOf(dup, shipment, wall, writeTimes)),
     lagBytes: sum(views.map((one) => one.lagBytes)),
     keptBytes: held > core.committed ? 0 : store.logBytes,
     roundTripMs: most(links.map((link) => link.roundTripMs)),

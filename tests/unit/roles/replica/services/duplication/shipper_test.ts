@@ -26,6 +26,7 @@ import {
   ROLE_KEY,
 } from "../../../../../../storage/rows/dup_rows.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import { withHold } from "../../../../../../src/schema/log_hold.ts";
 import { tableInfo } from "../../../../../support/table_info.ts";
 
 const P = partitionId(1, 0);
@@ -74,6 +75,7 @@ function shipperOf(
     core: { status: "primary", readable: true, committed: 2, holds: [], others: [] },
     store: {
       engine,
+      base: { decree: 0, timestampUs: 0 },
       firstDecree: 5,
       logBytes: 0,
       checkpoints: [],
@@ -427,4 +429,64 @@ Deno.test("Deletes wait while rows are compared: the other cluster may have none
   assert.equal(shipper.linksOf(P, 1)[0]!.view.state, "comparing");
   assert.equal(heardUntil(encodeKey(utf8("h"), utf8("s")), shipper.heard(driver)!), 0);
   shipper.close();
+});
+
+/** A new primary at the time `wall`, which inherits `holds` and stores its own. */
+async function primaryAt(wall: number, dup: DupRecord, holds, target?: object, more = {}) {
+  const stands = {
+    isKnown: true,
+    position: { decree: 2, timestampUs: 5e6 },
+    compared: EMPTY,
+    walk: 1,
+    walks: 0,
+    sinceUs: 1,
+  };
+  const answer = target && { target: { ...stands, ...target } };
+  const { shipper, driver } = shipperOf(() => told(dup), {
+    clock: { mono: 1, wall },
+    answer,
+    onCall() {},
+  });
+  Object.assign(driver.core, { holds }, more.core);
+  Object.assign(driver.store, more.store);
+  driver.deliver = ({ hold }) => driver.core.holds = withHold(driver.core.holds, hold);
+  for (let i = 0; i < 3; i++) {
+    shipper.tick();
+    await new Promise((resolve) => setTimeout(resolve, 0));
+  }
+  const [{ lagMs, state }] = shipper.status();
+  shipper.close();
+  return { lagMs, state, holds: driver.core.holds };
+}
+
+Deno.test("The lag of a paused or unreachable first copy outlasts a restart, and ends with the copy", async () => {
+  const dup = { ...DUP, createdAt: 1000 };
+  const { holds } = await primaryAt(2000, dup, []);
+  for (const state of ["running", "paused"]) {
+    assert.equal((await primaryAt(61_000, { ...dup, state }, holds)).lagMs, 60_000);
+  }
+  const done = await primaryAt(62_000, dup, holds, { isComparing: false });
+  assert.deepEqual([done.state, done.lagMs], ["following", 0]);
+  assert.equal((await primaryAt(99_000, { ...dup, state: "paused" }, done.holds)).lagMs, 0);
+});
+
+Deno.test("The lag of a later comparison outlasts a failover, and a hold of an earlier build is adopted", async () => {
+  const dup = { ...DUP, createdAt: 1000 };
+  const hold = { name: "dup/1", from: 3, bytesMax: 1e9 };
+  const next = await primaryAt(90_000, dup, [{ ...hold, id: 80_000 }], { isComparing: true });
+  assert.deepEqual([next.state, next.lagMs], ["comparing", 10_000]);
+  const upgraded = await primaryAt(90_000, dup, [hold], { isComparing: true });
+  assert.equal(
+    (await primaryAt(91_000, { ...dup, state: "paused" }, upgraded.holds)).lagMs,
+    90_000,
+  );
+});
+
+Deno.test("The lag of a split's child counts from the split, and that of a lost log from the last confirmed write", async () => {
+  const dup = { ...DUP, createdAt: 1000, state: "paused" };
+  const base = { decree: CHILD_DECREE_GAP, timestampUs: 80e6, isFirst: true };
+  const child = { core: { committed: CHILD_DECREE_GAP }, store: { base } };
+  assert.equal((await primaryAt(90_000, dup, [], undefined, child)).lagMs, 10_000);
+  const hold = { name: "dup/1", from: 2, bytesMax: 1e9, id: 1, timestampUs: 70e6 };
+  assert.equal((await primaryAt(90_000, dup, [hold])).lagMs, 20_000);
 });
