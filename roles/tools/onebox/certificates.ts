@@ -1,6 +1,7 @@
 // Certificates for a cluster on one machine, for trying out TLS and for tests: a CA, one certificate for all servers, and
 // one for each user. `pegasus init` and `pegasus cert` issue the certificates of real clusters.
 
+import { readText } from "../../process/saved_text.ts";
 import type { KeyPair, Subject } from "../../process/x509.ts";
 import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
@@ -46,7 +47,7 @@ export function makeCertificate(
   isServer: boolean,
   days: number = VALID_DAYS,
 ): Promise<CertificateFiles> {
-  const read = (suffix: string) => Deno.readTextFileSync(`${dir}/ca.${suffix}`);
+  const read = (suffix: string) => readText(`${dir}/ca.${suffix}`);
   const subject: Subject = isServer
     ? { commonName: name, kind: "server", hosts: LOOPBACK_HOSTS, days }
     : { commonName: name, kind: "user", days };

@@ -2,6 +2,7 @@
 // directory, and what is there decides how its servers run. The same steps for a real cluster are in
 // docs/SECURITY.md.
 
+import { readText } from "../../process/saved_text.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { CLUSTER_USER } from "../../../src/schema/access.ts";
 import { clientDialSecurity, type DialSecurity } from "../../../src/rpc/identity/security.ts";
@@ -104,9 +105,9 @@ export function loginHint(dir: string): string {
 export function ownDial(dir: string): DialSecurity {
   const { auth, tls } = securedAs(dir);
   const paths = pathsIn(dir);
-  const ca = tls ? Deno.readTextFileSync(paths.ca) : "";
+  const ca = tls ? readText(paths.ca) : "";
   return clientDialSecurity(
-    auth ? { user: CLUSTER_USER, password: Deno.readTextFileSync(paths.secret).trim() } : undefined,
+    auth ? { user: CLUSTER_USER, password: readText(paths.secret).trim() } : undefined,
     tls ? { ca, cert: "", key: "" } : undefined,
   );
 }
@@ -119,10 +120,10 @@ export async function ensureAdmin(dir: string, metas: readonly string[]): Promis
   await using cluster = openCluster({
     meta: metas,
     role: "onebox",
-    auth: { user: CLUSTER_USER, password: Deno.readTextFileSync(paths.secret).trim() },
-    ...(tls ? { tls: { ca: Deno.readTextFileSync(paths.ca) } } : {}),
+    auth: { user: CLUSTER_USER, password: readText(paths.secret).trim() },
+    ...(tls ? { tls: { ca: readText(paths.ca) } } : {}),
   });
-  const password = Deno.readTextFileSync(paths.password).trim();
+  const password = readText(paths.password).trim();
   try {
     await cluster.admin.users.create(ADMIN, { password, admin: true });
   } catch (error) {

@@ -2,6 +2,7 @@
 // addresses and processes. Written beside and renamed over, so that a reader never sees half of it. The
 // process id alone proves nothing, the system may have given it to another program: see isRunning() in processes.ts.
 
+import { readText } from "../../process/saved_text.ts";
 import { createDirectory, replaceFile } from "../../../storage/fs/durable_file.ts";
 
 /** One server of a onebox. */
@@ -38,7 +39,7 @@ export function readState(dir: string): OneboxState | undefined {
   const path = `${dir}/${FILE}`;
   let text: string;
   try {
-    text = Deno.readTextFileSync(path);
+    text = readText(path);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;

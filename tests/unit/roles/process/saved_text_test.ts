@@ -7,6 +7,8 @@ import { readPassword } from "../../../../roles/process/client_security.ts";
 import { readText } from "../../../../roles/process/saved_text.ts";
 import { readSecret } from "../../../../roles/process/security.ts";
 import { readClusters } from "../../../../roles/shell/connections.ts";
+import { History } from "../../../../roles/shell/history.ts";
+import { readState } from "../../../../roles/tools/onebox/state.ts";
 import { latin1, utf16 } from "../rows/row_files.ts";
 
 /** Reads a file that holds these bytes. */
@@ -67,4 +69,24 @@ Deno.test("a character of a settings file that only looks right is named", () =>
   );
   assert.match(problemsOf(utf8('listen =\u00a0"a:1"')), /\(U\+00A0\) only looks like a blank$/);
   assert.doesNotMatch(problemsOf(utf8("listen = a:1")), /looks like/);
+});
+
+Deno.test("the shell's history and the state of a onebox are read after an editor has saved them", () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-text-" });
+  const before = Deno.env.get("PEGASUS_HISTORY");
+  Deno.env.set("PEGASUS_HISTORY", `${dir}/history`);
+  try {
+    for (const bytes of forms("use t\nls\n")) {
+      Deno.writeFileSync(`${dir}/history`, bytes);
+      assert.deepEqual(new History().options.history, ["ls", "use t"]);
+    }
+    for (const bytes of forms('{"version": 1,\n"servers": []}\n')) {
+      Deno.writeFileSync(`${dir}/onebox.json`, bytes);
+      assert.deepEqual(readState(dir).servers, []);
+    }
+  } finally {
+    if (before === undefined) Deno.env.delete("PEGASUS_HISTORY");
+    else Deno.env.set("PEGASUS_HISTORY", before);
+    Deno.removeSync(dir, { recursive: true });
+  }
 });
