@@ -40,6 +40,8 @@ const MARKS_KEPT = 8;
 interface OwnMarks {
   readonly marks: readonly string[];
   readonly at: number;
+  /** The addresses of the cluster's servers at that time. */
+  readonly servers?: readonly string[];
 }
 
 interface Repository {
@@ -202,7 +204,7 @@ export class OwnerTask implements LeaderTask {
       if (newest.name !== inherited.name && this.#own[newest.id] === undefined) {
         await this.#save(inherited, inherited.modifiedAt);
       }
-      if (this.#isForked(newest)) this.#refuse(name, state);
+      if (this.#isForked(newest) || this.#hasMoved(newest)) this.#refuse(name, state);
     }
     await this.#replace(store, newest);
     const last = await newestMark(store);
@@ -216,11 +218,26 @@ export class OwnerTask implements LeaderTask {
     return marks.length > 0 && !marks.includes(name) && sequence >= markOf(marks[0]!)!.sequence;
   }
 
+  /** Whether none of the servers that wrote the marks is running here. This is then a clone whose original is down, or a moved cluster. */
+  #hasMoved({ id }: Mark): boolean {
+    const { servers = [] } = this.#own[id] ?? {};
+    const { metaServers, reign } = this.#host.core;
+    const heard = [...reign?.detector.nodes ?? []].filter(({ incarnation }) => incarnation !== 0);
+    const running = new Set([...metaServers, ...heard.map(({ node }) => node)]);
+    return servers.length > 0 && !servers.some((server) => running.has(server));
+  }
+
+  get #servers(): string[] {
+    const { metaServers, deadMetaServers, reign } = this.#host.core;
+    const nodes = Array.from(reign?.detector.nodes ?? [], ({ node }) => node);
+    return [...metaServers, ...deadMetaServers, ...nodes];
+  }
+
   #refuse(name: string, state: Repository): never {
     const text = `Another cluster named "${this.#host.core.cluster}" writes its backups to ` +
       `repository "${name}", so this cluster has read-only access. If the other cluster is ` +
-      `permanently gone or is a clone of this one, run "claim_backup_store -b ${name}"; ` +
-      "otherwise use another repository";
+      "permanently gone or is a clone of this one, or if all servers of this one have new addresses, " +
+      `run "claim_backup_store -b ${name}"; otherwise use another repository`;
     if (state.status !== "foreign") this.#host.logger.warn(text);
     state.status = "foreign";
     throw new StoreProblem("denied", text);
@@ -245,7 +262,7 @@ export class OwnerTask implements LeaderTask {
       if (reign === undefined || reign !== this.#reign) throw notReady();
       const marks = (this.#own[id]?.marks ?? [])
         .filter((mark, i, all) => mark === current || i > all.length - MARKS_KEPT);
-      const own = { ...this.#own, [id]: { marks: [...marks, name], at } };
+      const own = { ...this.#own, [id]: { marks: [...marks, name], at, servers: this.#servers } };
       const [version] = await reign.write([putChange(this.root, toJson(own), this.#version)]);
       this.#own = own;
       this.#version = version!;

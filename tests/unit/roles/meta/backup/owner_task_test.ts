@@ -8,9 +8,14 @@ import { claimStore, OWNER } from "../../../../../storage/objects/store_owner.ts
 const DENIED = { kind: "denied", message: /claim_backup_store -b r/ };
 
 /** A meta leader that starts from `node`, its copy of the metadata. `meanwhile` runs while it waits for a running owner. */
-function leader(store, node?, { meanwhile = async () => {}, identity = ["one"] } = {}) {
+function leader(
+  store,
+  node?,
+  { meanwhile = async () => {}, identity = ["one"], meta = "m:1", nodes = [] } = {},
+) {
   const [own, ...former] = identity;
-  const core = { cluster: "c", reign: { identity: { store: own, former } } };
+  const reign = { identity: { store: own, former }, detector: { nodes } };
+  const core = { cluster: "c", reign, metaServers: [meta], deadMetaServers: [] };
   const clock = { now: () => ({ mono: 0, wall: Date.now() }) };
   const host = { core, clock, pause: meanwhile, logger: { warn() {} } };
   const task = new OwnerTask(host, { open: () => Promise.resolve(store) }, () => ["r"]);
@@ -105,4 +110,19 @@ test("another cluster of the same name needs a claim, or the removal of store.js
   await third.claim();
   for (const former of [lost, second]) await assert.rejects(former.confirm(), DENIED);
   assert.deepEqual(await third.task.foreignPeriods("r", "c"), []);
+});
+
+test("a clone at other addresses stays out while its original is down, and a moved meta server does not", async (store) => {
+  const [heard, silent] = [1, 0].map((incarnation) => [{ node: "r:1", incarnation }]);
+  const stopped = leader(store, undefined, { nodes: heard });
+  await stopped.confirm();
+  const clone = leader(store, stopped.node, { meta: "m:2", nodes: silent });
+  await assert.rejects(clone.confirm(), DENIED);
+  const original = leader(store, stopped.node, { meta: "m:3", nodes: heard });
+  await original.confirm();
+  const moved = leader(store, original.node, { meta: "m:4", nodes: silent });
+  await assert.rejects(moved.confirm(), DENIED);
+  await moved.claim();
+  await moved.confirm();
+  assert.deepEqual(await moved.task.foreignPeriods("r", "c"), []);
 });
