@@ -2,6 +2,7 @@
 // maintenance. For faults, a second copy has shorter delays and lag thresholds, because the real ones take up to an hour.
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
@@ -18,7 +19,11 @@ import { waitFor } from "../support/wait.ts";
 const RULES = Deno.readTextFileSync(new URL("../../docs/deploy/alerts.yaml", import.meta.url));
 const QUICK_RULES = RULES.replaceAll("alert: Pegasus", "alert: Quick")
   .replace(/for: \w+/g, "for: 2s").replace(/_lag_seconds\) > \d+ \* 60$/gm, "_lag_seconds) > 10");
+const NIGHTLY = 'policy="nightly"';
 const WAIT = { timeoutMs: 180_000 };
+/** The rules for promises that can lapse without an error in any client. */
+const PROMISES =
+  "Partitions.*|ServerDead|Backup.*|ArchiveLags|RepositoryForeign|Dup.*|SubscriberAway";
 const PATIENT = { lease: "8s", grace: "10s" };
 
 async function run(program, args, env = {}) {
@@ -61,13 +66,15 @@ function startPrometheus(dir, cluster, more = {}) {
     return (await response.json()).data.result;
   };
   const has = async (text) => (await query(text).catch(() => [])).length > 0;
-  const firing = (name) => `ALERTS{alertname="${name}",alertstate="firing"}`;
+  const firing = (name, labels = "") => `ALERTS{alertname="${name}",alertstate="firing",${labels}}`;
   return {
     query,
     discover,
     until: (text) => waitFor(text, () => has(text), WAIT),
-    fires: (name) => waitFor(`${name} fires`, () => has(firing(name)), WAIT),
-    resolves: (name) => waitFor(`${name} resolves`, () => has(`absent(${firing(name)})`), WAIT),
+    fires: (name, labels, wait = WAIT) =>
+      waitFor(`${name} fires`, () => has(firing(name, labels)), wait),
+    resolves: (name, labels) =>
+      waitFor(`${name} resolves`, () => has(`absent(${firing(name, labels)})`), WAIT),
     async [Symbol.asyncDispose]() {
       process.kill("SIGTERM");
       await process.status;
@@ -76,6 +83,8 @@ function startPrometheus(dir, cluster, more = {}) {
 }
 
 async function maintain(west, prometheus) {
+  await prometheus.until("max(pegasus_dup_lag_seconds) == 0");
+  await prometheus.until("pegasus_feed_lag_seconds");
   await west.start("r4");
   await west.waitForNodes(4);
   prometheus.discover();
@@ -97,6 +106,8 @@ async function maintain(west, prometheus) {
     await west.waitForTable("orders", 3);
   }
   await prometheus.until("pegasus_backup_policy_healthy == 1");
+  // A rule with a long delay has not had the time to fire, so its condition must have ended too.
+  await prometheus.until(`absent(ALERTS{alertname=~"Pegasus(${PROMISES})"})`);
   const fired = await prometheus.query('ALERTS{alertname=~"Pegasus.*",alertstate="firing"}[1h]');
   assert.deepEqual(fired.map(({ metric }) => metric), []);
 }
@@ -104,12 +115,49 @@ async function maintain(west, prometheus) {
 async function failArchive(west, prometheus, dir, write) {
   Deno.renameSync(`${dir}/objects`, `${dir}/away`);
   await write();
+  const writtenAt = Date.now() / 1000;
   await prometheus.fires("QuickArchiveLags");
-  await prometheus.fires("QuickBackupPolicyFailing");
+  await prometheus.fires("QuickBackupPolicyFailing", NIGHTLY);
   assert.match(await shell(west, "ls_backup_policy; cluster_info"), /false.*"nightly" is failing/s);
+  await lagOutlastsRestart(west, prometheus, "pegasus_archive_lag_seconds", writtenAt);
   Deno.renameSync(`${dir}/away`, `${dir}/objects`);
   await prometheus.resolves("QuickArchiveLags");
-  await prometheus.resolves("QuickBackupPolicyFailing");
+  await prometheus.resolves("QuickBackupPolicyFailing", NIGHTLY);
+}
+
+async function corruptBackup(west, prometheus, dir) {
+  const paths = readdirSync(`${dir}/objects`, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && /\/(tables|tails)\b/.test(entry.parentPath))
+    .map(({ parentPath, name }) => `${parentPath}/${name}`);
+  assert.ok(paths.length > 0);
+  const flip = () => {
+    for (const path of paths) {
+      const bytes = Deno.readFileSync(path);
+      bytes[bytes.length >> 1] ^= 1;
+      Deno.writeFileSync(path, bytes);
+    }
+  };
+  flip();
+  // A policy verifies its newest backup again when its level changes.
+  await shell(west, "modify_backup_policy -p nightly --verify bytes");
+  await prometheus.fires("QuickBackupPolicyFailing", NIGHTLY);
+  assert.match(await shell(west, "query_backup_policy -p nightly", 1), /CANNOT BE RESTORED/);
+  flip();
+  await shell(west, "modify_backup_policy -p nightly --verify rows");
+  await prometheus.resolves("QuickBackupPolicyFailing", NIGHTLY);
+}
+
+/** Kills and starts all servers, and waits for a new sample of a lag that still counts from `writtenAt`, in Unix seconds. */
+async function lagOutlastsRestart(west, prometheus, metric, writtenAt) {
+  await west.killAll();
+  const killedAt = Date.now() / 1000;
+  await west.startAll();
+  await west.waitForNodes(4);
+  prometheus.discover();
+  await prometheus.until(
+    `${metric} > time() - ${writtenAt} - 5 and timestamp(${metric}) > ${killedAt}`,
+  );
+  await west.waitForTable("orders", 3);
 }
 
 async function loseRepository(west, prometheus, dir, write) {
@@ -122,40 +170,101 @@ async function loseRepository(west, prometheus, dir, write) {
     await write();
     return (await prometheus.query("pegasus_archive_lag_seconds > 10")).length > 0;
   }, WAIT);
-  const restore = "restore_app orders -n copy --time now --exact";
+  const restore = "restore_app orders -b here -n copy --time now --exact";
   assert.match(await shell(west, restore, 1), /A copy of this cluster wrote/);
   await shell(west, "claim_backup_store -b here");
   assert.match(await shell(west, restore, 1), /A copy of this cluster wrote/);
-  await shell(west, `backup_app orders; ${restore}`);
+  await shell(west, `backup_app orders -b here; ${restore}`);
   await prometheus.resolves("QuickRepositoryForeign");
 }
 
-async function loseFollower(west, east, prometheus, write) {
-  await shell(west, `add_cluster west 1 --self; add_cluster east 2 -m ${east.metas[0]}`);
-  await shell(west, "add_dup orders east --wait");
+async function pauseFollower(west, prometheus, write) {
   await prometheus.until("max(pegasus_dup_lag_seconds) == 0");
+  await prometheus.resolves("QuickDupLags");
   await shell(west, "pause_dup orders east");
   await write();
   const writtenAt = Date.now() / 1000;
   await prometheus.fires("QuickDupLags");
-  await west.killAll();
-  await west.startAll();
-  await west.waitForNodes(4);
-  prometheus.discover();
-  const restartedAt = Date.now() / 1000;
-  await prometheus.until(
-    `pegasus_dup_lag_seconds > time() - ${writtenAt} - 5 and timestamp(pegasus_dup_lag_seconds) > ${restartedAt}`,
-  );
-  await west.waitForTable("orders", 3);
+  await lagOutlastsRestart(west, prometheus, "pegasus_dup_lag_seconds", writtenAt);
   await shell(west, "start_dup orders east");
   await prometheus.until("max(pegasus_dup_lag_seconds) == 0");
+}
+
+async function abandonSubscriptions(orders, prometheus, write) {
+  for (const from of ["rows", "now"]) {
+    for await (const _ of orders.changes({ name: from, from })) break;
+    await write();
+    await prometheus.fires("QuickSubscriberAway", `name="${from}"`);
+    await orders.changes({ name: from }).forget();
+    await prometheus.resolves("QuickSubscriberAway", `name="${from}"`);
+  }
+}
+
+/** Runs `story` while a subscription is consumed. */
+async function whileSubscribed(orders, story) {
+  const stop = new AbortController();
+  const feed = orders.changes({ name: "live", signal: stop.signal });
+  const consume = async () => {
+    for await (const _ of feed);
+  };
+  await Promise.all([consume(), story().finally(() => stop.abort())]);
+  await feed.forget();
+}
+
+async function loseServers(west, prometheus) {
+  await west.kill("r1");
+  await prometheus.fires("QuickServerDead");
+  await prometheus.fires("QuickPartitionsDegraded");
+  await west.kill("r2");
+  await prometheus.fires("QuickPartitionsUnwritable");
+  await Promise.all(["r3", "r4"].map((name) => west.kill(name)));
+  await prometheus.fires("QuickPartitionsUnreadable");
+}
+
+async function runFaults(t, west, east, dir, spare) {
+  await using client = openCluster({ meta: west.metas, timeoutMs: 60_000 });
+  const orders = client.table("orders");
+  const write = () =>
+    Promise.all(Array.from({ length: 40 }, (_, i) => orders.set(`k${i}`, "s", "v")));
+  await west.createTable("orders", 4, 3);
+  await write();
+  await shell(
+    west,
+    `add_cluster west 1 --self; add_cluster east 2 -m ${
+      east.metas[0]
+    }; add_dup orders east --wait; ` +
+      "add_backup_policy -p nightly -b here -a orders --archive 7d",
+  );
+  await using prometheus = startPrometheus(dir, west);
+  await prometheus.until('pegasus_backups_total{result="done"} > 0');
+  await t.step(
+    "balance, split and rolling restart",
+    () => whileSubscribed(orders, () => maintain(west, prometheus)),
+  );
+  // The shortest interval is five minutes, so this policy becomes overdue during the next steps.
+  await west.createTable("other", 1, 3);
+  await shell(west, "add_backup_policy -p frequent -b spare -a other -i 300");
+  Deno.renameSync(`${spare}/objects`, `${spare}/away`);
+  await t.step("a corrupt backup", () => corruptBackup(west, prometheus, dir));
+  await t.step("abandoned subscriptions", () => abandonSubscriptions(orders, prometheus, write));
+  await t.step("an unreachable repository", () => failArchive(west, prometheus, dir, write));
+  await t.step("another writer", () => loseRepository(west, prometheus, dir, write));
+  await t.step("a paused follower", () => pauseFollower(west, prometheus, write));
+  await t.step("overdue backups", async () => {
+    await prometheus.fires("QuickBackupOld", 'policy="frequent"', { timeoutMs: 1_000_000 });
+    await prometheus.fires("QuickBackupPolicyFailing", 'policy="frequent"');
+  });
+  await t.step("dead servers", () => loseServers(west, prometheus));
 }
 
 Deno.test(
   "Alerts are silent during maintenance, and fire for faults",
   needs("prometheus"),
   async (t) => {
-    const { dir, settings } = makeStore();
+    const [{ dir, settings }, { dir: spare }] = [makeStore(), makeStore()];
+    Deno.writeTextFileSync(`${dir}/stores.toml`, `[spare]\nurl = "file://${spare}/objects"\n`, {
+      append: true,
+    });
     const options = {
       replicas: 4,
       later: 1,
@@ -169,40 +278,11 @@ Deno.test(
         "replica-assign-delay": "5m",
       },
     };
-    await withCluster(options, async (west) => {
-      await using client = openCluster({ meta: west.metas, timeoutMs: 60_000 });
-      const orders = client.table("orders");
-      const write = () =>
-        Promise.all(Array.from({ length: 40 }, (_, i) => orders.set(`k${i}`, "s", "v")));
-      await west.createTable("orders", 4, 3);
-      await write();
-      await shell(west, "add_backup_policy -p nightly -a orders --archive 7d");
-      await using prometheus = startPrometheus(dir, west);
-      await prometheus.until('pegasus_backups_total{result="done"} > 0');
-      await t.step("balance, split and rolling restart", () => maintain(west, prometheus));
-      await t.step("a subscription that stops in its initial scan", async () => {
-        for await (const _ of orders.changes({ name: "index", from: "rows" })) break;
-        await prometheus.fires("QuickSubscriberAway");
-        await orders.changes({ name: "index" }).forget();
-        await prometheus.resolves("QuickSubscriberAway");
-      });
-      await t.step("an unreachable repository", () => failArchive(west, prometheus, dir, write));
-      await t.step("another writer", () => loseRepository(west, prometheus, dir, write));
-      await t.step(
-        "a paused follower",
-        () =>
-          withCluster(
-            { settings: PATIENT },
-            (east) => loseFollower(west, east, prometheus, write),
-          ),
-      );
-      await t.step("dead servers", async () => {
-        await Promise.all(["r1", "r2"].map((name) => west.kill(name)));
-        await prometheus.fires("QuickServerDead");
-        await prometheus.until('ALERTS{alertname=~"QuickPartitions.*",alertstate="firing"}');
-      });
-    });
-    Deno.removeSync(dir, { recursive: true });
+    await withCluster(
+      options,
+      (west) => withCluster({ settings: PATIENT }, (east) => runFaults(t, west, east, dir, spare)),
+    );
+    for (const one of [dir, spare]) Deno.removeSync(one, { recursive: true });
   },
 );
 
