@@ -19,7 +19,10 @@ export interface LogHold {
   readonly bytesMax: number;
   /** Of the mutation `from`, microseconds, where that is a position; for the archive of the one before it. */
   readonly timestampUs?: number | undefined;
-  /** Generation: a name that was released and begins again has another one. Absent: it has none, or an older server made it. The shipper of a duplication keeps a time here. */
+  /**
+   * Generation: a name that was released and begins again has another one. Absent: it has none, or an older server made it.
+   * The shipper of a duplication keeps a time here.
+   */
   readonly id?: number | undefined;
   /** User who began it; absent or "" = no particular one. */
   readonly owner?: string | undefined;

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { MAIN } from "../support/program.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitFor } from "../support/wait.ts";
 import { sharedCluster } from "../support/shared_cluster.ts";
@@ -365,6 +366,19 @@ Deno.test("An EventSource that reconnects in its initial scan gets an exact copy
         assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors }, left]);
       }
     });
+  }));
+
+Deno.test('The shell prints the position "rows" during a scan, and a command that can resume it', () =>
+  withShared(async (cluster) => {
+    await cluster.createTable("printed", 1, 1);
+    const commands = "use printed; set a s v; set b s v; changes --from rows -n 1";
+    const shell = async (...flags) => {
+      const args = ["run", "-A", MAIN, "shell", "--meta", cluster.metas[0], ...flags];
+      const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+      return fromUtf8(stdout) + fromUtf8(stderr);
+    };
+    assert.match(await shell("-e", commands), /to resume: changes --from rows\.\S+/);
+    assert.match(await shell("--json", "-e", commands), /"position": ?"rows"/);
   }));
 
 Deno.test("Servers remember where a subscription is, also when all of them are killed at once", () =>

@@ -587,24 +587,21 @@ export class Shipper {
     const isPeer = masters.length > 1 && masters.includes(dup.cluster);
     // One may be added later.
     const hasThird = () => this.#clustersOf(partition).size > 1;
-    const own = indexOf(partition);
-    const source = { cluster: self, table: tableOf(partition), index: own, count: guard.count };
-    const kept = { index: own, count: guard.count, decree: driver.core.splitDecree ?? 0 };
+    const own = { index: indexOf(partition), count: guard.count };
+    const source = { cluster: self, table: tableOf(partition), ...own };
+    const kept = { ...own, decree: driver.core.splitDecree ?? 0 };
     return places.filter((place) => haveCommon(place, source)).map(({ index, count }) => {
       const same = known.find(({ target }) => target.index === index && target.count === count);
       if (same !== undefined) return same;
-      const { begin, failMode } = dup;
-      const back = (): DupSource | undefined => {
-        const [heard] = sourcesIn(shipping.sources, dup.cluster);
-        return heard && { ...heard, index, count };
-      };
+      const back = (): DupSource | undefined =>
+        sourcesIn(shipping.sources, dup.cluster).map((heard) => ({ ...heard, index, count }))[0];
       const stream = {
         self,
         index,
         count,
-        begin,
+        begin: dup.begin,
         ...startsAt && { startsAt },
-        failMode,
+        failMode: dup.failMode,
         sinceUs,
         createdAt: isChild(driver, dup) ? driver.store.base.timestampUs / 1000 : dup.createdAt,
         get incompleteSince() {
