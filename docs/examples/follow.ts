@@ -11,7 +11,7 @@ type Status = "open" | "paid";
 /** Open orders by customer. A real index would store its position in the same database as its rows. */
 class OpenOrders {
   readonly customers = new Map<string, Set<string>>();
-  position = "scan";
+  position = "rows";
   isReady = false;
 
   /** Follows the table until `isDone` returns true. */

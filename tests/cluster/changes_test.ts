@@ -351,7 +351,7 @@ async function copyWithBreak(url: string, between: (keys: string[]) => Promise<u
   return { keys: [...copy].sort(), errors };
 }
 
-Deno.test("An EventSource that reconnects in its initial scan gets an exact copy, or is told to start over", () =>
+Deno.test("An EventSource that reconnects in its initial scan gets an exact copy", () =>
   withShared(async (cluster) => {
     await cluster.createTable("scanned", 2, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
@@ -361,14 +361,12 @@ Deno.test("An EventSource that reconnects in its initial scan gets an exact copy
     const remove = (received: string[]) =>
       Promise.all(received.map((key) => keys.delete(key) && table.del(key, "n")));
     await withProxy({ one: cluster.metas }, [], async ({ http }) => {
-      for (const [from, errors, left] of [["scan", [], 9], ["rows", ["POSITION_LOST"], 6]]) {
-        const copy = await copyWithBreak(`${http}/tables/scanned/changes?from=${from}`, remove);
-        assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors }, left]);
-      }
+      const copy = await copyWithBreak(`${http}/tables/scanned/changes?from=rows`, remove);
+      assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors: [] }, 9]);
     });
   }));
 
-Deno.test('The shell prints the position "rows" during a scan, and a command that can resume it', () =>
+Deno.test("The shell prints a position and a command that can resume a scan", () =>
   withShared(async (cluster) => {
     await cluster.createTable("printed", 1, 1);
     const commands = "use printed; set a s v; set b s v; changes --from rows -n 1";
@@ -378,7 +376,7 @@ Deno.test('The shell prints the position "rows" during a scan, and a command tha
       return fromUtf8(stdout) + fromUtf8(stderr);
     };
     assert.match(await shell("-e", commands), /to resume: changes --from rows\.\S+/);
-    assert.match(await shell("--json", "-e", commands), /"position": ?"rows"/);
+    assert.match(await shell("--json", "-e", commands), /"position": ?"rows\./);
   }));
 
 Deno.test("Servers remember where a subscription is, also when all of them are killed at once", () =>

@@ -39,13 +39,13 @@ export const CHANGES_COMMAND: Command = {
   ],
   examples: [
     "changes -x user:",
-    "changes --from scan -n 100  # all rows first",
+    "changes --from rows -n 100  # all rows first",
   ],
   flags: [
     option(
       "--from",
       "text",
-      "Starting point: now, scan or rows (existing rows, then changes), or a position",
+      "Starting point: now, rows (existing rows, then changes), or a position",
       { default: "now" },
     ),
     option("-x, --prefix", "bytes", "Only hash keys with this prefix"),
@@ -81,8 +81,7 @@ export const CHANGES_COMMAND: Command = {
     const feed = context.table.changes({
       progressMs: PROGRESS_MS,
       old: args.has("old"),
-      // The command that is printed on exit needs a position that can resume the scan.
-      ...(from === undefined ? {} : { from: from === "rows" ? "scan" : from }),
+      ...(from === undefined ? {} : { from }),
       ...(name === undefined ? {} : { name }),
       ...(prefix === undefined ? {} : { prefix }),
       ...(hashKey === undefined ? {} : { hashKey }),
@@ -95,10 +94,7 @@ export const CHANGES_COMMAND: Command = {
         if (context.signal.aborted || writer.count >= max) break;
         if (change.kind === "progress") continue;
         if (change.kind === "ready") context.note("The initial scan is complete; changes follow");
-        else {
-          const isHidden = from === "rows" && isScanPosition(position);
-          await writer.item(...shown(context, isHidden ? { ...change, position: from } : change));
-        }
+        else await writer.item(...shown(context, change));
         if (writer.count >= max) break;
       }
     } finally {
@@ -107,10 +103,6 @@ export const CHANGES_COMMAND: Command = {
     }
   },
 };
-
-function isScanPosition(position: string): boolean {
-  return position === "scan" || position.startsWith("rows");
-}
 
 interface Follower {
   readonly name: string | undefined;
@@ -126,7 +118,7 @@ function againText(
 ): string {
   const words = ["changes"];
   if (name !== undefined) words.push("--name", context.show(utf8(name)));
-  if (name === undefined || isScanPosition(position)) words.push("--from", position);
+  if (name === undefined || position.startsWith("rows")) words.push("--from", position);
   if (prefix !== undefined) words.push("-x", context.show(prefix));
   if (hashKey !== undefined) words.push("-k", context.show(hashKey));
   return words.join(" ");

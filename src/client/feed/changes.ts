@@ -54,9 +54,8 @@ import {
 /** Options of {@link Table.changes}. */
 export interface ChangesOptions {
   /**
-   * Where to start: "now" after the committed writes, "scan" with all existing rows, or the
-   * `position` of a change to continue after it. "rows" is like "scan", but the position stays "rows"
-   * until `ready`, so only a consumer with a `name` can resume the scan. @default "now"
+   * Where to start: "now" after the committed writes, "rows" with all existing rows, or the
+   * `position` of a change to continue after it. @default "now"
    */
   readonly from?: string;
   /** Selects the rows of this hash key. */
@@ -71,7 +70,7 @@ export interface ChangesOptions {
   readonly progressMs?: number;
   /**
    * Name of a subscription, whose position and log the servers retain, so `from` applies only the
-   * first time. It applies again if the table was re-created, where only a scan misses nothing. A
+   * first time. It applies again if the table was re-created, where only "rows" misses nothing. A
    * name must have one consumer at a time.
    */
   readonly name?: string;
@@ -116,12 +115,9 @@ export function openFeed(
   const { from = "now", old = false, progressMs = PROGRESS_MS, name = "" } = options ?? {};
   if (options?.name !== undefined) checkSubscriptionName(name);
   if (typeof from !== "string") {
-    throw invalidArgument(
-      "from",
-      `is a ${typeof from}, expected "now", "scan", "rows" or a position`,
-    );
+    throw invalidArgument("from", `is a ${typeof from}, expected "now", "rows" or a position`);
   }
-  positionIn(from);
+  if (from !== "now" && from !== "rows") decodePosition(from);
   const filter = toFeedFilter(options ?? {});
   const { kind, key } = filter;
   // The changes that follow are those of stored rows.
@@ -133,11 +129,6 @@ export function openFeed(
   };
   const how = { from, filter, name, wantsOld: old === true, progressMs: toTimeoutMs(progressMs) };
   return new ChangeFeed({ executor, state, zstd, rows, ...how, signal: toSignal(options?.signal) });
-}
-
-/** @returns `undefined` for a named starting point @throws {StoreError} INVALID_ARGUMENT */
-function positionIn(from: string): FeedPosition | undefined {
-  return ["now", "scan", "rows"].includes(from) ? undefined : decodePosition(from);
 }
 
 function toFeedFilter({ hashKey, prefix }: ChangesOptions): FeedFilter {
@@ -284,16 +275,14 @@ export class ChangeFeed implements AsyncIterable<Change> {
 
   async *#all(run: FeedRun): AsyncGenerator<Change, void> {
     const { from } = this.#source;
-    const position = positionIn(from);
-    const isResumable = from === "scan" || position?.isScanning === true;
+    const position = from === "now" || from === "rows" ? undefined : decodePosition(from);
     // `from` applies only if the servers have no position under the name.
     if (!await run.comesBack()) {
       if (position !== undefined) run.goOn(position);
       const isResumed = position === undefined ? await run.resumesScan() : position.isScanning;
       if (position === undefined && !isResumed) await run.begin();
-      if (isResumed || isResumable || from === "rows") {
-        yield* run.rows(isResumed === true, isResumable);
-      } else await run.keep();
+      if (isResumed || from === "rows") yield* run.rows(isResumed === true);
+      else await run.keep();
     }
     yield* run.follow();
   }
@@ -404,21 +393,17 @@ class FeedRun {
   /**
    * Delivers all rows, and prepares to follow from the current places. A resumed scan keeps the places of its first attempt, because
    * only the log since then has the deletions of the rows that the consumer has already received.
-   *
-   * @param isResumable Events carry these places. Otherwise their position is "rows", by which programs recognize the scan.
    */
-  async *rows(isResumed: boolean, isResumable: boolean): AsyncGenerator<Change, void> {
+  async *rows(isResumed: boolean): AsyncGenerator<Change, void> {
     const { places } = this.#lines;
     const { name, signal } = this.#source;
     const [store, tableId] = [this.#store, this.#tableId];
-    const position = isResumable
-      ? encodePosition({ store, tableId, places, isScanning: true })
-      : "rows";
+    const position = encodePosition({ store, tableId, places, isScanning: true });
+    // A consumer that saves its position only on `progress` must have it before it stores a row.
+    yield this.#progress("progress", () => position);
     this.#scanPosition = position;
     await this.#named?.keep(places, false);
     if (isResumed) await this.#probe(places);
-    // A consumer that saves its position only on `progress` must have it before it stores a row.
-    if (isResumable) yield this.#progress("progress", () => position);
     for await (const stored of this.#source.rows()) {
       signal?.throwIfAborted();
       const { hashKey, sortKey, value, expireTs = 0, version = 0n, cluster = 0 } = stored;

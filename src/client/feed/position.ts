@@ -60,8 +60,8 @@ export function decodePosition(text: string): FeedPosition {
     const shown = JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}...` : text);
     throw new StoreError(
       Err.INVALID_ARGUMENT,
-      `${shown} is not a change feed position: expected the complete position of a change, "now", ` +
-        '"scan" or "rows"',
+      `${shown} is not a change feed position: expected the complete position of a change, "now" ` +
+        'or "rows"',
     );
   }
   const places = Array.from({ length }, (_, i) => {

@@ -63,7 +63,7 @@ export class Mirrors {
         ...this.#draw.chance(0.2) && { hashKey: "h0" },
       };
       const isLazy = this.#draw.chance(0.5);
-      const copy: Copy = { rows: new Set(), options, isLazy, position: "scan", attempts: 0 };
+      const copy: Copy = { rows: new Set(), options, isLazy, position: "rows", attempts: 0 };
       do await this.#change(copy); while (!signal.aborted && !await this.#consume(copy));
       await this.#attempt(() => this.#cluster.table(MIRROR_TABLE).changes(options).forget());
     }

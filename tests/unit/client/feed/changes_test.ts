@@ -272,7 +272,7 @@ virtualTest(
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
     logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
-    const first = heard(logs, "scan");
+    const first = heard(logs, "rows");
     const { position } = (await first.next()).value!;
     logs.write(ZERO);
     logs.write(ONE);
@@ -287,7 +287,7 @@ virtualTest(
 );
 
 virtualTest(
-  'changes() from "rows" has the position "rows" until ready, and "scan" starts with a position to save',
+  'changes() from "rows" delivers a resumable position before the first row',
   async () => {
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
@@ -304,17 +304,8 @@ virtualTest(
       return events;
     };
     for (const options of [{ from: "rows" }, { from: "rows", name: "index" }]) {
-      assert.deepEqual(await eventsOf(options), [
-        "row rows",
-        "put rows",
-        "ready c1.",
-      ]);
+      const expected = ["progress rows.", "row rows.", "put rows.", "ready c1."];
+      assert.deepEqual(await eventsOf(options), expected);
     }
-    assert.deepEqual(await eventsOf({ from: "scan" }), [
-      "progress rows.",
-      "row rows.",
-      "put rows.",
-      "ready c1.",
-    ]);
   },
 );
