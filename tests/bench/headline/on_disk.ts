@@ -10,15 +10,7 @@ import { withCluster } from "../../support/harness.ts";
 import { settingsOf, withKvrocks } from "../disk/beside_kvrocks.ts";
 import { READS, WRITES } from "../disk/loads.ts";
 import { DISK_PLAN, limitBytesOf, recordsOf } from "../disk/plan.ts";
-import {
-  CLIENTS,
-  type Extent,
-  LOAD_COLUMNS,
-  loadCells,
-  PARTITIONS,
-  printHeader,
-  printRow,
-} from "./rounds.ts";
+import { CLIENTS, type Extent, LOAD_COLUMNS, loadCells, printHeader, printRow } from "./rounds.ts";
 
 export async function measureOnDisk(extent: Extent): Promise<void> {
   const plan = { ...DISK_PLAN, times: 10 * extent.scale };
@@ -27,7 +19,7 @@ export async function measureOnDisk(extent: Extent): Promise<void> {
   try {
     await withCluster({ replicas: 1, settings: settingsOf(plan) }, async (cluster) => {
       limits.take(cluster.pidOf("r1"));
-      await cluster.createTable("temp", PARTITIONS, 1);
+      await cluster.createTable("temp", 8, 1);
       const layout = { ...plan, rowsPerHashKey: 1 };
       const open = () => openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
       await withKvrocks(plan, limits, async (_, addresses) => {

@@ -21,13 +21,12 @@ export function withRecordStores(mebibytes, values, use) {
     using pool = new RespPool(gateway.address);
     const count = async (...query) =>
       (await tables.run((table) => table.multiGet(...query))).rows.length;
+    const rowsOf = (fields) => fields.map((sortKey) => ({ sortKey, value: values.next() }));
     const pegasus = {
       pids: () => [...pids(), gateway.pid],
       send: pool.send,
-      write: (key, fields) =>
-        tables.run((table) =>
-          table.multiSet(key, fields.map((sortKey) => ({ sortKey, value: values.next() })))
-        ),
+      load: (key, fields) => tables.loader.multiSet(key, rowsOf(fields)),
+      write: (key, fields) => tables.run((table) => table.multiSet(key, rowsOf(fields))),
       one: async (key) => Number(await tables.run((table) => table.get(key, "f3")) !== undefined),
       all: (key) => count(key),
       last: (key) => count(key, { reverse: true, countMax: 3 }),

@@ -48,12 +48,13 @@ const concurrently = (count, run) => Promise.all(Array.from({ length: count }, r
 /** Each tenth of the load adds one row to every timeline, so their rows are in different files. */
 async function fill(store, records, signal) {
   const sparse = records / SPARSE;
+  const write = store.load ?? store.write;
   let next = 0;
   await concurrently(64, async () => {
     for (let i; (i = next++) < records; signal.throwIfAborted()) {
       if (i % sparse === 0) console.error(`Loaded ${i} of ${records} records`);
-      await store.write(keyOf("r", i), FIELDS);
-      await store.write(keyOf("t", i % sparse), [FIELDS[Math.floor(i / sparse)]]);
+      await write(keyOf("r", i), FIELDS);
+      await write(keyOf("t", i % sparse), [FIELDS[Math.floor(i / sparse)]]);
       if (i % SPARSE > 0) continue;
       const add = (command, kind, words) =>
         store.send(command, keyOf(kind, i / SPARSE), ...FIELDS.flatMap(words));

@@ -7,11 +7,12 @@ import { Values } from "../../../roles/tools/bench/row_layout.ts";
 import { inParallel } from "../../../src/base/async.ts";
 import { type Cluster, openCluster, type Table } from "../../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
-import { PARTITIONS } from "../headline/rounds.ts";
 
 export const VALUE_BYTES = 1000;
 const MIB = 1024 * 1024;
 const LOAD_BATCH_ROWS = 500;
+/** The manual's recommendation for a few gigabytes on one server, with room for a second. */
+const PARTITIONS = 8;
 
 /** A running store. */
 export interface Store {
@@ -111,11 +112,17 @@ export function kvrocks(isSyncing: boolean): WithStore {
 class TablePool {
   readonly #clients: Cluster[] = [];
   readonly #idle: Table[] = [];
+  #loader: Table | undefined;
   constructor(readonly meta: readonly string[]) {}
 
   async run<T>(operation: (table: Table) => Promise<T>): Promise<T> {
     const table = this.#idle.pop() ?? this.#open();
     return await operation(table).finally(() => this.#idle.push(table));
+  }
+
+  /** A client for concurrent loads, which are faster if they share frames. */
+  get loader(): Table {
+    return this.#loader ??= this.#open();
   }
 
   #open(): Table {
