@@ -399,8 +399,6 @@ class FeedRun {
     const { name, signal } = this.#source;
     const [store, tableId] = [this.#store, this.#tableId];
     const position = encodePosition({ store, tableId, places, isScanning: true });
-    // A consumer that saves its position only on `progress` must have it before it stores a row.
-    yield this.#progress("progress", () => position);
     this.#scanPosition = position;
     await this.#named?.keep(places, false);
     if (isResumed) await this.#probe(places);

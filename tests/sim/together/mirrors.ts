@@ -1,4 +1,4 @@
-// Consumers that copy a table with an initial scan, and stop at random events of their initial scan while rows are deleted and the
+// Consumers that copy a table with `from: "rows"`, and stop at random events of their initial scan while rows are deleted and the
 // table is split. At `ready`, the copy must have every row that exists and none that was deleted.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
@@ -18,8 +18,6 @@ const PARTITIONS_MAX = 8;
 interface Copy {
   readonly rows: Set<string>;
   readonly options: { readonly name?: string; readonly hashKey?: string };
-  /** Saves its position only on `progress`, as the manual's example does. */
-  readonly isLazy: boolean;
   position: string;
   attempts: number;
 }
@@ -59,11 +57,10 @@ export class Mirrors {
     const { signal } = this.#abort;
     while (!signal.aborted) {
       const options = {
-        ...this.#draw.chance(0.5) && { name: `copy${++this.#count}` },
+        ...this.#draw.chance(0.6) && { name: `copy${++this.#count}` },
         ...this.#draw.chance(0.2) && { hashKey: "h0" },
       };
-      const isLazy = this.#draw.chance(0.5);
-      const copy: Copy = { rows: new Set(), options, isLazy, position: "rows", attempts: 0 };
+      const copy: Copy = { rows: new Set(), options, position: "rows", attempts: 0 };
       do await this.#change(copy); while (!signal.aborted && !await this.#consume(copy));
       await this.#attempt(() => this.#cluster.table(MIRROR_TABLE).changes(options).forget());
     }
@@ -106,7 +103,7 @@ export class Mirrors {
     let left = copy.attempts++ === 0 || this.#draw.chance(0.3) ? this.#draw.below(ROWS + 4) : 1e9;
     try {
       for await (const change of feed) {
-        if (!copy.isLazy || change.kind === "progress") copy.position = change.position;
+        copy.position = change.position;
         if (change.kind === "ready") this.#judge(copy);
         if (!change.position.startsWith("rows")) return true;
         if ("hashKey" in change) {

@@ -287,7 +287,7 @@ virtualTest(
 );
 
 virtualTest(
-  'changes() from "rows" delivers a resumable position before the first row',
+  'changes() from "rows" starts with a row, whose position is resumable',
   async () => {
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
@@ -304,7 +304,7 @@ virtualTest(
       return events;
     };
     for (const options of [{ from: "rows" }, { from: "rows", name: "index" }]) {
-      const expected = ["progress rows.", "row rows.", "put rows.", "ready c1."];
+      const expected = ["row rows.", "put rows.", "ready c1."];
       assert.deepEqual(await eventsOf(options), expected);
     }
   },
