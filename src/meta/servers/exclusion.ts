@@ -69,6 +69,7 @@ export function tickExclusions(s: MetaState, reign: Reign): void {
     hasBulkWork: (node) =>
       (isLoading || cluster.incoming(node).size > 0) && !isExcluded(reign, node),
     isExcluded: (node) => isExcluded(reign, node),
+    replicasOf: (node) => cluster.held(node).replicas,
   });
   for (const node of reign.degraded.nodes) trackRecovery(s, reign, node);
   const mayAct = reign.doubt === undefined && allows(levelNow(s, reign), "steady");

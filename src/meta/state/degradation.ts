@@ -27,6 +27,8 @@ const LAG_FACTOR = 3;
 const BUSY_DISK_FACTOR = 10;
 /** A server with this much CPU time per shard lags because of its load. */
 const SATURATED_PERCENT = 60;
+/** A peer has a comparable load if it has at least this share of a server's replicas. */
+const COMPARABLE_SHARE = 2 / 3;
 /** A disk whose sync takes this long is stalled: no write that waits for it meets the default deadline. */
 const STALLED_SYNC_MS = 5000;
 /** A comparison needs a majority that is not the suspect. */
@@ -69,6 +71,7 @@ export interface RoundInput {
   /** Whether the meta leader has given the server bulk work, such as a rebuild. */
   readonly hasBulkWork: (node: NodeId) => boolean;
   readonly isExcluded: (node: NodeId) => boolean;
+  readonly replicasOf: (node: NodeId) => number;
 }
 
 /** One direction of a link. The newest round is the lowest bit. */
@@ -269,7 +272,15 @@ function medianOfOthers(values: readonly number[]): (own: number) => number {
   return (own) => sorted[own > sorted[middle]! ? middle : middle + 1]!;
 }
 
-function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: RoundInput): void {
+function markSlowServers(servers: readonly Server[], input: RoundInput): void {
+  const { floorMs, hasBulkWork, replicasOf } = input;
+  // New and drained servers are nearly idle, so every server of an overloaded cluster looks slow beside them.
+  const standsOut = (server: Server, ownMs: number, signal: "syncMs" | "lagMs"): boolean => {
+    const least = COMPARABLE_SHARE * replicasOf(server.node);
+    const loaded = servers.filter((peer) => peer !== server && replicasOf(peer.node) >= least)
+      .map(({ report }) => report[signal]).sort((a, b) => a - b);
+    return ownMs >= PEER_FACTOR * (loaded[Math.floor(loaded.length / 2)] ?? 0);
+  };
   const peersSync = medianOfOthers(servers.map(({ report }) => report.syncMs));
   const peersLag = medianOfOthers(servers.map(({ report }) => report.lagMs));
   const peersCpu = medianOfOthers(servers.map(({ report }) => report.cpuPercent));
@@ -289,10 +300,16 @@ function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: R
     const diskFloorMs = isBusy ? BUSY_DISK_FACTOR * floorMs : floorMs;
     const diskMs = syncMs - LAG_FACTOR * server.lagMs;
     const isLagExplained = isBusy || cpuPercent >= SATURATED_PERCENT;
-    if (diskMs >= Math.max(diskFloorMs, PEER_FACTOR * peersSync(syncMs))) {
+    if (
+      diskMs >= Math.max(diskFloorMs, PEER_FACTOR * peersSync(syncMs)) &&
+      (diskMs >= STALLED_SYNC_MS || standsOut(server, diskMs, "syncMs"))
+    ) {
       markSlow(server, "disk", syncMs, peersSync(syncMs));
       if (diskMs >= STALLED_SYNC_MS) server.stalled |= 1;
-    } else if (!isLagExplained && lagMs >= Math.max(floorMs, PEER_FACTOR * peersLag(lagMs))) {
+    } else if (
+      !isLagExplained && lagMs >= Math.max(floorMs, PEER_FACTOR * peersLag(lagMs)) &&
+      standsOut(server, lagMs, "lagMs")
+    ) {
       markSlow(server, "cpu", lagMs, peersLag(lagMs));
     }
   }

@@ -14,22 +14,23 @@ class Cluster extends World {
 
   constructor(servers, settings = {}, replicas = 3, labelsOf = () => new Map()) {
     super(0, settings);
-    for (let i = 1; i <= servers; i++) {
-      const name = `n${i}:1`;
-      this.addNode(name, labelsOf(i));
-      this.node(name).health = (peers) => ({
-        ...WELL,
-        ...this.own["*"],
-        ...this.own[name],
-        links: peers.map((node) => {
-          const delayMs = this.link(name, node);
-          return { node, delayMs, worstMs: delayMs, isDown: delayMs >= 1000 };
-        }),
-      });
-    }
+    for (let i = 1; i <= servers; i++) this.add(`n${i}:1`, labelsOf(i));
     this.run(1000);
     this.id = this.table("t", PARTITIONS, replicas);
     this.run(5000);
+  }
+
+  add(name, labels = new Map()) {
+    this.addNode(name, labels);
+    this.node(name).health = (peers) => ({
+      ...WELL,
+      ...this.own["*"],
+      ...this.own[name],
+      links: peers.map((node) => {
+        const delayMs = this.link(name, node);
+        return { node, delayMs, worstMs: delayMs, isDown: delayMs >= 1000 };
+      }),
+    });
   }
 
   get configs() {
@@ -108,6 +109,19 @@ for (const [name, own] of Object.entries(LOOKALIKES)) {
     w.own = own;
     w.run(60_000);
     assert.equal(w.count("nodeExcluded"), 0);
+  });
+}
+
+for (const signal of ["lagMs", "syncMs"]) {
+  Deno.test(`empty servers that join an overloaded cluster do not get the others excluded for ${signal}`, () => {
+    const w = new Cluster(3);
+    for (const i of [1, 2, 3]) w.own[`n${i}:1`] = { [signal]: 100 };
+    for (const i of [4, 5, 6]) w.add(`n${i}:1`);
+    w.run(60_000);
+    assert.equal(w.count("nodeExcluded"), 0);
+    w.own["n2:1"] = { [signal]: 1000 };
+    w.run(10_000);
+    assert.deepEqual(w.excluded, ["n2:1"]);
   });
 }
 

@@ -34,7 +34,13 @@ Deno.test("A hung disk makes its server degraded in one round, unless most serve
     for (const node of servers) {
       detector.hear(node, 1, { ...report, hungDisk: hung.includes(node) ? "hangs" : undefined });
     }
-    detector.endRound({ servers, floorMs: 20, hasBulkWork: () => true, isExcluded: () => false });
+    detector.endRound({
+      servers,
+      floorMs: 20,
+      hasBulkWork: () => true,
+      isExcluded: () => false,
+      replicasOf: () => 1,
+    });
     return servers.filter((node) => detector.findingOf(node).level === "degraded");
   };
   assert.deepEqual([degraded(["b"]), degraded(["a", "b"])], [["b"], []]);
