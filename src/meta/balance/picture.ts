@@ -81,14 +81,15 @@ function seenIn(
   { names, withDisks }: Pick<Sight, "names" | "withDisks">,
   known: PartitionState,
 ): BalancePartition | undefined {
-  const { partition, config: { primary, secondaries } } = known;
+  const { partition, config: { primary, secondaries, lastDrops } } = known;
   if (!names.has(primary) || !secondaries.every((node) => names.has(node))) return undefined;
   let disks: Map<NodeId, string> | undefined;
   for (const node of withDisks.size === 0 ? [] : [primary, ...secondaries]) {
     const disk = withDisks.has(node) ? known.reports.diskOf(node) : undefined;
     if (disk !== undefined) (disks ??= new Map()).set(node, disk);
   }
-  return { partition, table: tableOf(partition), primary, secondaries, disks: disks ?? NO_DISKS };
+  const table = tableOf(partition);
+  return { partition, table, primary, secondaries, disks: disks ?? NO_DISKS, lastDrops };
 }
 
 /** A plan on the picture as it is now. */

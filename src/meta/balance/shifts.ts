@@ -163,8 +163,8 @@ export class Shifts {
   }
 
   /**
-   * What makes one partition a better choice than another: it does not move yet, so more fits into a round; it goes
-   * from a full shard to an empty one; it leaves a full disk.
+   * What makes one partition a better choice than another: it does not move yet, so more fits into a round; it returns
+   * to a former member, which may need no copy; it goes from a full shard to an empty one; it leaves a full disk.
    */
   #taste(p: BalancePartition, { from, to }: Shift): readonly number[] {
     const shares = this.#shares;
@@ -173,6 +173,7 @@ export class Shifts {
     const [here, there] = [shard(from), shard(to)];
     return [
       Number(this.#taken.has(p.partition)),
+      Number(p.secondaries.includes(to) || p.lastDrops?.includes(to) !== true),
       isLed ? there.primaries - here.primaries : there.replicas - here.replicas,
       isLed && p.secondaries.includes(to)
         ? shares.ofDisk(to, p).primaries - shares.ofDisk(from, p).primaries

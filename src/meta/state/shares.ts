@@ -28,6 +28,8 @@ export interface BalancePartition {
   readonly secondaries: readonly NodeId[];
   /** Data directory of the replica, by server, as far as known. */
   readonly disks: ReadonlyMap<NodeId, string>;
+  /** The last members that left. They may still have a replica that only needs to catch up. */
+  readonly lastDrops?: readonly NodeId[];
 }
 
 /** What a plan is made from. Every member is one of the nodes. */

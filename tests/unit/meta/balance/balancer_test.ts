@@ -378,3 +378,23 @@ Deno.test("A balanced cluster whose primaries have left one server is rebalanced
     assert.deepEqual(back.filter(({ kind }) => kind !== "movePrimary"), [], `Round ${round}`);
   }
 });
+
+Deno.test("The balancer returns a replica to the server that has just lost it", () => {
+  const nodes = Array.from({ length: 4 }, (_, i) => nodeOf(`h${i}:1`, { shards: 2 }));
+  const balanced = Array.from(
+    { length: 32 },
+    (_, index) => partitionOf(1, index, [0, 1, 2].map((i) => nodes[(index + i) % 4].node)),
+  );
+  for (const [index, p] of balanced.entries()) {
+    const [from, to] = [2, 3].map((i) => nodes[(index + i) % 4].node);
+    const replaced = { ...afterMove(p, { kind: "copySecondary", from, to }), lastDrops: [from] };
+    const copies = planAll({ nodes, partitions: balanced.with(index, replaced) }, 1000)
+      .filter(({ kind }) => kind !== "movePrimary");
+    assert.deepEqual(copies, [{
+      partition: p.partition,
+      kind: "copySecondary",
+      from: to,
+      to: from,
+    }]);
+  }
+});
