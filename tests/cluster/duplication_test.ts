@@ -2,6 +2,7 @@
 // long the other one is away. docs/internals/duplication.md.
 
 import assert from "node:assert/strict";
+import { sleep } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
@@ -396,4 +397,11 @@ Deno.test("Two clusters without faults", (t) =>
     await t.step("the largest writes are replicated", () => largestWrites(west, east));
     await t.step("consumer groups are replicated with their pending entries", () =>
       consumerGroups(west, east));
+    await t.step("a decision that the clusters keep repeating is not logged again", async () => {
+      const count = () =>
+        east.cluster.outputOf("m1").split("Master clusters of a table").length;
+      const before = count();
+      await sleep(2500);
+      assert.deepEqual([before > 1, count()], [true, before]);
+    });
   }));

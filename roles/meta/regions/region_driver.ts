@@ -84,6 +84,8 @@ export class RegionDriver {
   readonly #told = new Map<string, Told>();
   /** Tables that are being handed over, and since when, monotonic ms. */
   readonly #handing = new Map<TableId, number>();
+  /** The last decision that this leader logged for each table. Other clusters repeat it with every message. */
+  readonly #logged = new Map<TableId, string>();
   #reign: TaskReign | undefined;
 
   constructor(host: TaskHost, peers: Peers) {
@@ -118,6 +120,7 @@ export class RegionDriver {
   begin(reign: TaskReign): void {
     this.#reign = reign;
     this.#told.clear();
+    this.#logged.clear();
   }
 
   tick(): void {
@@ -296,6 +299,8 @@ export class RegionDriver {
     const spread = await this.servers.spread(id, role, SPREAD_MS);
     if (!this.leads) return false;
     const isWhole = this.servers.isWhole(id, spread);
+    if (this.#logged.get(id) === `${term} ${isWhole}`) return isWhole;
+    this.#logged.set(id, `${term} ${isWhole}`);
     this.host.logger.info("Master clusters of a table changed", {
       table: this.tables.byId(id)?.info.name,
       decision: decisionOf(term),
