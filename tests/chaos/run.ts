@@ -1,6 +1,7 @@
 // The chaos runner: starts the cluster of a suite, loads it, injects one fault after the other with recovery in between,
 // and judges what the clients saw. A run that finds a violation keeps the servers' logs. See tests/chaos/README.md.
 
+import { messageOf } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { formatHeader, formatHistoryEntry } from "../sim/history.ts";
 import { waitFor } from "../support/wait.ts";
@@ -147,25 +148,37 @@ async function runFaults(
   const chance = new Prng(`${seed}/faults`);
   const results: FaultResult[] = [];
   const end = performance.now() + minutes * 60_000;
+  /** A long run continues after a failed recovery check if the servers are healthy, because it also looks for leaks. */
+  const attempt = async (step: () => Promise<void> | undefined) => {
+    try {
+      await step();
+    } catch (error) {
+      if (minutes === 0 || stage.recovery === undefined) throw error;
+      stage.recovery.report(messageOf(error));
+      await stage.cluster.waitForHealth();
+    }
+  };
   do {
     for (const fault of faults) {
       if (stage.fault(fault) === undefined) continue;
-      await stage.recovery?.beforeFault();
-      const result = await runFault(fault, run, chance);
-      results.push(result);
-      print(
-        `${fault}: ${result.what}; no write for ${result.unavailableMs} ms, ` +
-          `p99 ${result.p99Ms} ms, ${result.failed} failed, healthy after ${result.healthyMs} ms, ` +
-          `${result.ballots} configurations, driver stood still for ${result.stalledMs} ms`,
-      );
-      await stage.recovery?.afterFault(fault);
+      await attempt(async () => {
+        await stage.recovery?.beforeFault();
+        const result = await runFault(fault, run, chance);
+        results.push(result);
+        print(
+          `${fault}: ${result.what}; no write for ${result.unavailableMs} ms, ` +
+            `p99 ${result.p99Ms} ms, ${result.failed} failed, healthy after ${result.healthyMs} ms, ` +
+            `${result.ballots} configurations, driver stood still for ${result.stalledMs} ms`,
+        );
+        await stage.recovery?.afterFault(fault);
+      });
       if (workload.violations.length + watch.violations.length > 0) return results;
       if (minutes > 0 && performance.now() >= end && results.length >= faults.length) break;
     }
     const violations: string[] = [];
     await readWritten(workload, violations, []);
     workload.violations.push(...violations);
-    await stage.recovery?.afterRound();
+    await attempt(() => stage.recovery?.afterRound());
   } while (performance.now() < end && workload.violations.length === 0);
   return results;
 }

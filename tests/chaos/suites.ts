@@ -36,13 +36,15 @@ export interface StageOptions {
   readonly print?: (line: string) => void;
 }
 
-/** Checks that a cluster returns to normal. The methods throw if it does not, and add other violations to the workload's. */
+/** Checks that a cluster returns to normal. The methods throw if they cannot continue, and report other violations. */
 export interface Recovery {
   start(workload: Workload): Promise<void>;
   beforeFault(): Promise<void>;
   /** Called when the servers are healthy again. */
   afterFault(fault: string): Promise<void>;
   afterRound(): Promise<void>;
+  /** Prints a violation, and keeps it for the verdict. */
+  report(violation: string): void;
   finish(): Verdict;
   stop(): Promise<void>;
 }

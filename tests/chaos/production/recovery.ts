@@ -34,8 +34,8 @@ export class ProductionRecovery implements Recovery {
   readonly #clients: ProductionClients;
   readonly #startedAt = performance.now();
   readonly #warnings = new Map<string, number>();
-  /** Violations of R6, which do not end the run. */
-  readonly #noise: string[] = [];
+  /** These do not end the run, unlike those of the workload. */
+  readonly #violations: string[] = [];
   #resources: Resources | undefined;
   #workload!: Workload;
   #stored = new Set<string>();
@@ -67,7 +67,7 @@ export class ProductionRecovery implements Recovery {
   async afterFault(fault: string): Promise<void> {
     if (FAULTS[fault]!.isBrief) {
       const copied = [...(await this.#storedReplicas()).difference(this.#stored)];
-      if (copied.length > 0) this.#report(`R5: ${fault} caused copies of ${copied.join(", ")}`);
+      if (copied.length > 0) this.report(`R5: ${fault} caused copies of ${copied.join(", ")}`);
     }
     await this.#backUp();
     await this.#clients.check(this.#cluster.recoveryMs);
@@ -89,7 +89,7 @@ export class ProductionRecovery implements Recovery {
     await this.#expectRestore(`--point ${point}`, [TABLE, ...ACCOUNT_TABLES]);
     const commands = `query_backup_policy -p ${POLICY}; compare_dup ${TABLE} 1`;
     const { code, text } = await west.shell(commands, recoveryMs);
-    if (code !== 0) this.#report(`R3: ${text}`);
+    if (code !== 0) this.report(`R3: ${text}`);
     this.#expectNoWarning("during restores");
     if (this.#options.minutes > 0) {
       this.#options.print?.(this.#resources!.judge().summary.join("\n"));
@@ -109,7 +109,7 @@ export class ProductionRecovery implements Recovery {
     }
     const total = counts.reduce((sum, [, count]) => sum + count, 0);
     return {
-      violations: [...this.#noise, ...violations],
+      violations: [...this.#violations, ...violations],
       summary: [
         `R1 to R5: ${this.#checks} recoveries, ${this.#restores} restored tables`,
         `R3 clients: ${JSON.stringify(this.#clients.counts)}`,
@@ -124,8 +124,9 @@ export class ProductionRecovery implements Recovery {
     await this.#clients.stop();
   }
 
-  #report(violation: string): void {
-    this.#workload.violations.push(violation);
+  report(violation: string): void {
+    this.#violations.push(violation);
+    this.#options.print?.(violation);
   }
 
   /** A readmission starts the balancer. */
@@ -181,10 +182,10 @@ export class ProductionRecovery implements Recovery {
     await using client = west.openClient(10_000);
     const lost: string[] = [];
     await readWritten({ ...this.#saved, table: client.table(TABLE + suffix) }, lost, []);
-    for (const line of lost) this.#report(`R2: after restore_app ${source}: ${line}`);
+    for (const line of lost) this.report(`R2: after restore_app ${source}: ${line}`);
     if (tables.length > 1) {
       const sum = (await balancesIn(client, suffix)).reduce((sum, [balance]) => sum + balance, 0);
-      if (sum !== TOTAL_BALANCE) this.#report(`R2: after restore_app ${source}, the sum is ${sum}`);
+      if (sum !== TOTAL_BALANCE) this.report(`R2: after restore_app ${source}, the sum is ${sum}`);
     }
     await each((table) => `drop ${table}${suffix} -r 1`);
   }
@@ -220,8 +221,7 @@ export class ProductionRecovery implements Recovery {
     const byMessage = Map.groupBy(this.#takeWarnings(), ({ message }) => message);
     for (const [first, ...others] of byMessage.values()) {
       const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
-      this.#noise.push(`R6: ${first.server} warned ${when}: ${first.line}${more}`);
-      this.#options.print?.(this.#noise.at(-1)!);
+      this.report(`R6: ${first.server} warned ${when}: ${first.line}${more}`);
     }
   }
 }

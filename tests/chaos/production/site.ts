@@ -23,7 +23,6 @@ const SETTINGS = {
   "memory-limit": `${MEMORY_LIMIT_MIB}MiB`,
   "shared-log-segment-bytes": "1MiB",
   "private-log-segment-bytes": "64KiB",
-  "garbage-delay": "1m",
   "garbage-keep": "1m",
 };
 
