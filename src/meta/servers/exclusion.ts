@@ -88,6 +88,7 @@ function recordOf({ exclusions: { records } }: Reign, node: NodeId): ExclusionRe
   const record = records.get(node) ?? {
     cause: "unknown",
     evidence: "a previous meta leader excluded it",
+    isForStall: false,
     relapses: 0,
     healthySince: Infinity,
     readmittedAt: -Infinity,
@@ -99,12 +100,17 @@ function recordOf({ exclusions: { records } }: Reign, node: NodeId): ExclusionRe
 
 function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
   const record = recordOf(reign, node);
-  const { level, cause, evidence } = reign.exclusions.detector.findingOf(node);
-  if (level === "degraded") Object.assign(record, { cause, evidence });
+  const { detector } = reign.exclusions;
+  const { level, cause, evidence } = detector.findingOf(node);
+  const isStalled = detector.isStalled(node);
+  if (level === "degraded") Object.assign(record, { cause, evidence, isForStall: isStalled });
   // It can never be compared if the cluster is too small or runs an older version. A peer that is down only delays that.
   const awaitsPeers = liveServers(reign).length < 3 && serverCount(reign) >= 3;
-  const isUnprobed = !awaitsPeers && reign.exclusions.detector.peersOf(node).length === 0;
-  const isHealthy = level === "healthy" || (isUnprobed && reign.detector.isAlive(node));
+  const isUnprobed = detector.peersOf(node).length === 0;
+  const hasResumed = record.isForStall && !isStalled &&
+    detector.reportOf(node)?.hungDisk === undefined;
+  const isHealthy = level === "healthy" ||
+    ((isUnprobed || hasResumed) && !awaitsPeers && reign.detector.isAlive(node));
   record.healthySince = isHealthy ? Math.min(record.healthySince, s.now.mono) : Infinity;
 }
 
@@ -183,7 +189,8 @@ function onExcluded(
   const isRelapse =
     s.now.mono - record.readmittedAt < RELAPSE_PERIODS * s.settings.degradedRecoveryMs;
   const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
-  Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
+  const isForStall = reign.exclusions.detector.isStalled(node);
+  Object.assign(record, { cause, evidence, isForStall, relapses, healthySince: Infinity });
   note(s, "nodeExcluded", { node, cause, evidence, relapses });
   const { primaries } = reign.cluster.held(node);
   reign.exclusions.handOvers.set(node, { since: s.now.mono, primaries, fencedUntil: -Infinity });

@@ -10,6 +10,8 @@ import type { MetaSettings } from "./io.ts";
 export interface ExclusionRecord {
   cause: Degradation["cause"];
   evidence: string;
+  /** The evidence is a stalled disk. Its end is unambiguous, so lesser signs of trouble do not delay the readmission. */
+  isForStall: boolean;
   /** Exclusions that followed soon after a readmission. Each one doubles the recovery period. */
   relapses: number;
   /** Since when the excluded server has been healthy; Infinity if it is not. */

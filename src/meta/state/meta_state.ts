@@ -324,7 +324,8 @@ export function readmissionAt(s: MetaState, reign: Reign, node: NodeId): number 
   const { records, blocking, detector } = reign.exclusions;
   const record = records.get(node);
   const { level } = detector.findingOf(node);
-  const isFaulty = level === "degraded" || level === "suspected" || detector.blocksWrites(node) ||
+  const isSuspected = level === "suspected" && record?.isForStall !== true;
+  const isFaulty = level === "degraded" || isSuspected || detector.blocksWrites(node) ||
     !reign.detector.isAlive(node);
   if (record === undefined || isFaulty || reign.excluded.nodes.has(node)) return Infinity;
   const recoveryMs = recoveryMsOf(s.settings, record.relapses);

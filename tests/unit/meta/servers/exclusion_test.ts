@@ -95,6 +95,25 @@ Deno.test("the recovery period doubles with each relapse", () => {
   assert.deepEqual(periods.map((seconds) => seconds - periods[0]), [0, 30, 90]);
 });
 
+for (const lagRounds of [2, 5, 10]) {
+  const isDegraded = lagRounds === 10;
+  const outcome = isDegraded ? "stays excluded" : "returns without a copy";
+  Deno.test(`after a brief disk stall, a server that lags in ${lagRounds} of 10 rounds ${outcome}`, () => {
+    const w = new Cluster(4, { replicaAssignDelayMs: "auto" });
+    const replicasOfOthers = () => [2, 3, 4].map((i) => w.info(`n${i}:1`).replicas);
+    const before = replicasOfOthers();
+    w.own["n1:1"] = { hungDisk: "a sync hangs on its disk data2" };
+    w.run(5000);
+    assert.deepEqual(w.excluded, ["n1:1"]);
+    for (let round = 0; round < 60; round++) {
+      w.own["n1:1"] = round % 10 < lagRounds ? { lagMs: 50 } : {};
+      w.run(1000);
+      if (!isDegraded) assert.deepEqual(replicasOfOthers(), before);
+    }
+    assert.deepEqual(w.excluded, isDegraded ? ["n1:1"] : []);
+  });
+}
+
 const LOOKALIKES = {
   "overload of all servers": { "*": { lagMs: 100, cpuPercent: 95 }, "n1:1": { lagMs: 900 } },
   "uniformly slow disks": { "*": { syncMs: 200 }, "n1:1": { syncMs: 500 } },
