@@ -69,6 +69,8 @@ function changePolicy(s: BackupState, change: Change, token: Token): void {
   const left = known && unarchive(s, known.record, change.action === "remove" ? undefined : next);
   const answer = () => {
     left?.then();
+    // A script may take the archive's base backup next, so the tables change at the next tick.
+    s.reign!.switches.nextAt = -Infinity;
     note(s, "backupPolicy", { action: change.action, ...shown(s, next) });
     reply<"changeBackupPolicy">(s, token, { policy: shown(s, next) });
   };
