@@ -347,6 +347,8 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   report(): Omit<ReplicaReport, "bytes" | "disk" | "foreignRows"> {
     const s = this.#s;
     const replaces = s.learner?.order?.replaces;
+    // The meta server chooses a learner during a reconfiguration, before the next primary reports again.
+    const mayLead = s.status === "primary" || s.status === "secondary" || s.transient;
     const shortMs = s.config.primary === s.self ? Math.round(s.now - (s.shortSince ?? s.now)) : 0;
     return {
       partition: s.partition,
@@ -361,7 +363,7 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
       restarted: s.restarted,
       count: s.count,
       splitProblem: s.splitProblem,
-      ...(s.status === "primary" ? { logStart: logStart(s) } : undefined),
+      ...(mayLead ? { logStart: logStart(s) } : undefined),
       ...(replaces ? { replaces } : undefined),
       ...(shortMs > 0 ? { shortMs } : undefined),
     };

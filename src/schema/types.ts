@@ -126,7 +126,7 @@ const reportStruct = struct({
    * a version that knows no splits.
    */
   splitProblem: optional(str),
-  /** From a primary: a replica that has applied everything before this decree can catch up without a snapshot. */
+  /** From a member: a replica that has applied everything before this decree can catch up from it without a snapshot. */
   logStart: optional(u53),
   /** From a learner whose transfer has begun. */
   copy: optional(copyReport),

@@ -715,7 +715,7 @@ function isEndangered(c: CureContext, config: PartitionConfig): boolean {
   return writingMembers(c, config) < Math.max(2, writeMinimum(c, config));
 }
 
-/** Whether a server can catch up without a snapshot. That is assumed until a new primary has reported where its log starts. */
+/** Whether a server can catch up without a snapshot. That is assumed until the primary has reported where its log starts. */
 export function needsOnlyLog({ config, reports }: PartitionState, node: NodeId): boolean {
   const { status, copy, maxPrepared = 0 } = reports.get(node) ?? {};
   if (status === "error" || maxPrepared === 0 || (copy !== undefined && copy.phase !== "log")) {
