@@ -197,3 +197,17 @@ Deno.test("ReplicaCore copies no snapshot because a connection broke, and uses t
   group.run();
   assert.deepEqual(sources(), ["log", "log", "image", "log"]);
 });
+
+Deno.test("Secondaries and a reconfiguring primary report where their log starts", () => {
+  const group = formed();
+  for (let i = 0; i < 10; i++) group.put("A", `w${i}`, `k${i}`, "v");
+  group.pass(1000);
+  const { logStart } = group.core("A").report();
+  assert.ok(logStart > 0);
+  assert.equal(group.core("C").report().logStart, logStart);
+  group.metaDown = true;
+  group.propose("A", "DOWNGRADE_TO_INACTIVE", "B");
+  group.run();
+  const report = group.core("A").report();
+  assert.deepEqual([report.status, report.logStart], ["inactive", logStart]);
+});
