@@ -95,6 +95,9 @@ export function onApplied(s: ReplicaState, decree: Decree): void {
       entry.replies = [];
     }
   }
+  if (s.appliedUs !== 0 && !s.list.covers(s.applied, s.applied)) {
+    s.beforeCache = { decree: s.applied, timestampUs: s.appliedUs };
+  }
   s.appliedUs = s.list.get(decree)!.mutation.timestampUs;
   s.applied = decree;
   maybeCheckpoint(s);

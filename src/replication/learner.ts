@@ -277,6 +277,7 @@ export function onImageInstalled(
   s.list = new PrepareList(decree, s.ballot);
   s.applied = decree;
   s.appliedUs = timestampUs;
+  s.beforeCache = undefined;
   s.timestampUs = Math.max(s.timestampUs, timestampUs);
   s.applying = 0;
   s.durable = decree;

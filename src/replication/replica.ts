@@ -671,6 +671,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     diskReserve: { takesDeletes: false, refusesTtls: false },
     timestampUs: recovered.appliedUs ?? 0,
     appliedUs: recovered.appliedUs ?? 0,
+    beforeCache: undefined,
     appends: [],
     appendToken: 0,
     ackEnd: recovered.applied,

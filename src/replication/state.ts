@@ -385,6 +385,11 @@ export interface ReplicaState {
   timestampUs: number;
   /** Timestamp of the mutation `applied`, which names it whatever ballot carries it; 0 = not known. */
   appliedUs: number;
+  /**
+   * The last mutation that was applied but not cached when its successor was applied, as after a restart or a snapshot. A member of
+   * an idle partition returns with this mutation, which the log may no longer have.
+   */
+  beforeCache: { readonly decree: Decree; readonly timestampUs: number } | undefined;
 
   /** Appends that are not durable yet, oldest first: which entry each makes logged (decree 0 = none). */
   readonly appends: { token: number; decree: Decree }[];

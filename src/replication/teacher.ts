@@ -255,7 +255,7 @@ export function onRestartOf(s: ReplicaState, node: NodeId): void {
 /** Timestamp of a committed mutation, microseconds; undefined = only the log knows. */
 export function timestampOf(s: ReplicaState, decree: Decree): number | undefined {
   if (decree === s.applied && s.appliedUs !== 0) return s.appliedUs;
-  return s.list.timestampOf(decree);
+  return decree === s.beforeCache?.decree ? s.beforeCache.timestampUs : s.list.timestampOf(decree);
 }
 
 /**

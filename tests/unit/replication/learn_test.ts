@@ -211,3 +211,31 @@ Deno.test("Secondaries and a reconfiguring primary report where their log starts
   const report = group.core("A").report();
   assert.deepEqual([report.status, report.logStart], ["inactive", logStart]);
 });
+
+Deno.test("A member of an idle partition returns without a snapshot to a primary that was rebuilt from one", () => {
+  const group = formed();
+  const rejoin = (primary, name) => {
+    group.member(name).notes.length = 0;
+    group.restart(name);
+    group.propose(primary, "ADD_SECONDARY", name);
+    group.pass(3000);
+    assert.ok(group.config.secondaries.includes(name));
+    return group.member(name).notes.filter((note) => note.includes('"source"')).join();
+  };
+  group.crash("B");
+  group.propose("A", "DOWNGRADE_TO_INACTIVE", "B");
+  group.run();
+  for (let i = 0; i < 100; i++) {
+    group.put("A", `w${i}`, `k${i}`, "v");
+    group.run();
+  }
+  group.step("A", { kind: "checkpointDue" });
+  group.pass(1000);
+  group.member("A").logFirstDecree = group.member("A").durable + 1;
+  assert.match(rejoin("A", "B"), /image/);
+  group.member("B").logFirstDecree = group.member("B").durable + 1;
+  group.crash("A");
+  group.failOver("A", "B");
+  assert.doesNotMatch(rejoin("B", "A"), /image/);
+  assert.equal(group.row("A", "k99"), "v");
+});
