@@ -9,6 +9,7 @@ import { ACCOUNT_TABLES, MEMBERS, TABLE } from "../cluster.ts";
 import { readWritten } from "../verify.ts";
 import type { Workload } from "../workload.ts";
 import { type ProductionCluster, REPOSITORY, TABLES, VETERANS, WIDE_TABLE } from "./cluster.ts";
+import type { ShellResult } from "./site.ts";
 
 export interface FaultContext {
   readonly cluster: ProductionCluster;
@@ -166,7 +167,10 @@ async function repositoryOutage(context: FaultContext): Promise<string> {
   return "EIO in the backup repository for 15 s, during backup_app";
 }
 
-async function expectVerifiedBackup({ cluster }: FaultContext, { code, json }): Promise<void> {
+/** A backup that a fault has hit may fail, but must not stall. */
+async function expectVerifiedBackup({ cluster }: FaultContext, result: ShellResult): Promise<void> {
+  const { code, isTimedOut, json, text } = result;
+  if (isTimedOut) throw new Error(`R2: ${text}`);
   if (code !== 0) return;
   await cluster.west.must(`verify_backup ${json.backup} -b ${REPOSITORY}`, cluster.recoveryMs)
     .catch((error) => Promise.reject(new Error(`R4: backup_app succeeded, but ${error.message}`)));

@@ -39,6 +39,7 @@ export interface SiteOptions {
 /** The result of a shell process. */
 export interface ShellResult {
   readonly code: number;
+  readonly isTimedOut: boolean;
   /** The JSON result of the last command. */
   // deno-lint-ignore no-explicit-any
   readonly json: any;
@@ -187,7 +188,8 @@ export class Site extends ProxiedServers {
     const ending = signal === null ? `exited with ${code}` : `did not finish within ${limitMs} ms`;
     const text = `"${commands}" ${ending}: ${out.slice(-1000)} ${err.slice(-1000)}`;
     const last = out.split(/(?<![,[])\n(?![,\]])/).at(-1)!;
-    return { code, json: code === 0 && last !== "" ? JSON.parse(last) : undefined, text };
+    const json = code === 0 && last !== "" ? JSON.parse(last) : undefined;
+    return { code, isTimedOut: signal !== null, json, text };
   }
 
   /** Like {@link shell}, but returns the result and throws if a command fails. */
