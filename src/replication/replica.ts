@@ -625,6 +625,12 @@ function initialSessions(
   return { sessions, sessionExpiry: new SessionExpiry(sessions, settings.sessionExpiry?.idleMs) };
 }
 
+function lastApplied(
+  { applied, appliedUs = 0 }: RecoveredState,
+): Pick<ReplicaState, "applied" | "appliedUs" | "beforeCache"> {
+  return { applied, appliedUs, beforeCache: undefined };
+}
+
 function initialState(options: ReplicaOptions, now: Now): ReplicaState {
   const { recovered, settings, partition } = options;
   return {
@@ -657,7 +663,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     list: new PrepareList(recovered.applied, recovered.mutationBallot ?? 0),
     ...initialSessions(options),
     commitTarget: recovered.applied,
-    applied: recovered.applied,
+    ...lastApplied(recovered),
     freshAt: NEVER_FRESH,
     heard: undefined,
     applying: 0,
@@ -670,8 +676,6 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     diskFull: false,
     diskReserve: { takesDeletes: false, refusesTtls: false },
     timestampUs: recovered.appliedUs ?? 0,
-    appliedUs: recovered.appliedUs ?? 0,
-    beforeCache: undefined,
     appends: [],
     appendToken: 0,
     ackEnd: recovered.applied,
