@@ -355,7 +355,7 @@ constexpr std::pair<const char*, napi_callback> kFunctions[] = {
 
 void OnThreadExit(void* argument) {
   auto* context = static_cast<Context*>(argument);
-  context->promises.Stop();
+  context->promises.Exit();
   for (auto& [number, db] : context->databases) db->is_interrupted = true;
   context->readers.clear();
   context->databases.clear();

@@ -159,10 +159,11 @@ class Promises {
     return promise;
   }
 
-  // The thread is exiting, so the outcomes of running jobs are dropped.
-  void Stop() {
-    std::lock_guard lock(wake_mutex_);
-    is_stopped_ = true;
+  // The thread is exiting, so the outcomes of running jobs are dropped. Until its next wakeup, Deno
+  // keeps a reference to the thread's event loop, which would leak two file descriptors.
+  void Exit() {
+    Wake();
+    Stop();
   }
 
  private:
@@ -178,8 +179,17 @@ class Promises {
       outcomes_.push_back(std::move(outcome));
       if (outcomes_.size() > 1) return;
     }
+    Wake();
+  }
+
+  void Wake() {
     std::lock_guard lock(wake_mutex_);
     if (!is_stopped_) napi_call_threadsafe_function(wake_, nullptr, napi_tsfn_nonblocking);
+  }
+
+  void Stop() {
+    std::lock_guard lock(wake_mutex_);
+    is_stopped_ = true;
   }
 
   static void Settle(napi_env env, napi_value, void* context, void*) {

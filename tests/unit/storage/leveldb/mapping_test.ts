@@ -7,11 +7,11 @@ import { needs } from "../../../support/requirements.ts";
 const LINUX = { ignore: Deno.build.os !== "linux" };
 
 /** What each of three threads saw, with TMPDIR set to `tmp` below a new directory. */
-async function run(tmp: string, addon: string): Promise<unknown> {
+async function run(tmp: string, addon: string, program = "mapping_program.ts"): Promise<unknown> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_mapping_" });
   try {
     Deno.mkdirSync(`${dir}/tmp`);
-    const args = ["run", "-A", "--no-check", `${import.meta.dirname}/mapping_program.ts`, dir];
+    const args = ["run", "-A", "--no-check", `${import.meta.dirname}/${program}`, dir];
     const env = { TMPDIR: `${dir}/${tmp}`, PEGASUS_ENGINE_ADDON: addon };
     const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, env })
       .output();
@@ -54,5 +54,13 @@ Deno.test(
   async () => {
     const shared = { isFound: true, isMapped: true, libraries: 1, isReported: true };
     assert.deepEqual(await run("missing", "published"), [shared, shared, shared]);
+  },
+);
+
+Deno.test(
+  "A thread that has used the built addon releases its file descriptors when it exits",
+  needs(builtAddon),
+  async () => {
+    assert.deepEqual(await run("tmp", "built", "thread_exit_program.ts"), [true, true, true]);
   },
 );
