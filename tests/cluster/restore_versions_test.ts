@@ -7,7 +7,15 @@ import { openCluster } from "../../src/client/mod.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { withCluster } from "../support/harness.ts";
-import { ROOT, run } from "../support/previous_version.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  run,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
 const rowsOf = async (table) =>
@@ -17,6 +25,15 @@ const rowsOf = async (table) =>
         { hashKey, value, version },
       ) => [fromUtf8(hashKey), { value: fromUtf8(value), version }]),
   );
+
+/** Replicates the table "copy" in both directions. */
+async function makePeers(here, westMetas, there, eastMetas) {
+  await here.admin.regions.add("west", 1, [], true);
+  await here.admin.regions.add("east", 2, eastMetas);
+  await there.admin.regions.add("east", 2, [], true);
+  await there.admin.regions.add("west", 1, westMetas);
+  await here.admin.regions.share("copy", "east", { peer: true });
+}
 
 Deno.test("Restored rows win against older writes of another cluster, and lose against a later bulk load", async () => {
   const store = makeStore();
@@ -38,11 +55,7 @@ Deno.test("Restored rows win against older writes of another cluster, and lose a
         await there.table("copy").set("later", "s", "new");
         const { undone, kept } = await rowsOf(here.table("copy"));
 
-        await here.admin.regions.add("west", 1, [], true);
-        await here.admin.regions.add("east", 2, east.metas);
-        await there.admin.regions.add("east", 2, [], true);
-        await there.admin.regions.add("west", 1, west.metas);
-        await here.admin.regions.share("copy", "east", { peer: true });
+        await makePeers(here, west.metas, there, east.metas);
         const bothHave = async (values) => {
           let found;
           const isSo = async () => {
@@ -71,3 +84,55 @@ Deno.test("Restored rows win against older writes of another cluster, and lose a
   );
   Deno.removeSync(store.dir, { recursive: true });
 });
+
+Deno.test(
+  "A table that 7c4cab32 has restored receives older rows of a peer, and survives a rollback and a second upgrade",
+  needs("git", releasesMissing),
+  () =>
+    withPrevious((dir, old) =>
+      withCluster({ replicas: 1 }, async (east) => {
+        const store = makeStore();
+        const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
+        const flags = [`--backup-stores=${store.dir}/stores.toml`];
+        const restart = async (program) => {
+          await Promise.all([meta.stop(), replica.stop()]);
+          await meta.start(program, flags);
+          await replica.start(program, [...flags, `--meta=${meta.address}`]);
+        };
+        await using here = openCluster({ meta: [meta.address], timeoutMs: 60_000 });
+        await using there = openCluster({ meta: east.metas, timeoutMs: 60_000 });
+        const rows = () => rowsOf(here.table("copy"));
+        try {
+          await east.createTable("copy", 1, 1);
+          await there.table("copy").set("theirs", "s", "old");
+          const { theirs } = await rowsOf(there.table("copy"));
+          await restart(old);
+          const commands =
+            "create t -p 1 -r 1; use t; set kept s good; backup_app t; restore_app t -n copy";
+          await run(old, "shell", `--meta=${meta.address}`, "--timeout=60000", "-e", commands);
+          const { kept } = await rows();
+
+          await restart(ROOT);
+          await makePeers(here, [meta.address], there, east.metas);
+          await waitFor("the peer's row", async () => "theirs" in await rows(), {
+            timeoutMs: 60_000,
+          });
+          assert.deepEqual(await rows(), { kept, theirs });
+
+          // The checkpoint makes the earlier build read the row from the database instead of replaying the log.
+          await here.admin.remoteCommand(replica.address, "checkpoint", []);
+          await restart(old);
+          // That build reports the stand-in cluster ID, which is the lowest part of a version.
+          const withStandIn = { ...theirs, version: theirs.version + 127n * 2n };
+          assert.deepEqual(await rows(), { kept, theirs: withStandIn });
+          await here.table("copy").set("later", "s", "new");
+          const { later } = await rows();
+
+          await restart(ROOT);
+          assert.deepEqual(await rows(), { kept, theirs, later });
+        } finally {
+          await Promise.all([meta.kill(), replica.kill()]);
+          Deno.removeSync(store.dir, { recursive: true });
+        }
+      }), RELEASES.find((commit) => commit.startsWith("7c4cab32"))),
+);
