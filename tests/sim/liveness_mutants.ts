@@ -50,7 +50,7 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     file: "src/meta/partitions/cure.ts",
     test: "tests/integration/sim_degraded_test.ts",
     filter: "3 servers route around syncs",
-    edits: [["shouldTrail(context, partition, node)", "false"]],
+    edits: [["shouldTrail(context, table, partition, node)", "false"]],
   },
   {
     name: "M647 a trailing learner receives prepares",

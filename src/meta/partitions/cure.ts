@@ -260,7 +260,7 @@ function directExcludedLearners(
         !isNeeded(context, config, node) && dropped.some((one) => one.node === node);
     // A server that is only waiting out a full disk would fill it again before it can discard outdated replicas.
     const trails = (isDismissed || head?.node !== node) && !reign.exclusions.blocking.has(node) &&
-      shouldTrail(context, partition, node);
+      shouldTrail(context, table, partition, node);
     if (!isDismissed && !trails) continue;
     if (trails && head?.node !== node) {
       const proposedAt = watch.trailProposedAt ??= new WeakMap();

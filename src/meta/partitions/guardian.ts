@@ -288,17 +288,31 @@ export function isNeeded(c: CureContext, config: PartitionConfig, node: NodeId):
   return lacksMembers(c, config) && !blocksWrites(c, node);
 }
 
-/** Whether an excluded server should keep its replica current, because the partition would need it after one more failure. */
+/**
+ * Whether an excluded server should keep its replica current, because the partition would need it after one more failure. Like
+ * any other server, it starts no snapshot while another member is expected back.
+ */
 export function shouldTrail(
   c: CureContext,
-  { config, dropped }: PartitionState,
+  table: TableState,
+  p: PartitionState,
   node: NodeId,
 ): boolean {
+  const { config, dropped } = p;
   const isCandidate = dropped.some((one) => one.node === node) ||
     c.detector.aliveCount <= config.maxReplicaCount;
   return config.secondaries.length + 1 < config.maxReplicaCount && isCandidate &&
     !lacksMembers(c, config) && !blocksWrites(c, node) && isAvailable(c, node) &&
-    mayJoin(c, config, node);
+    mayJoin(c, config, node) &&
+    (needsOnlyLog(p, node) || p.reports.get(node)?.status === "learner" ||
+      !awaitsOther(c, table, p, node));
+}
+
+/** Whether a partition is waiting for the return of a lost member other than `node`. */
+function awaitsOther(c: CureContext, table: TableState, p: PartitionState, node: NodeId): boolean {
+  const newest = p.dropped.at(-1);
+  return newest !== undefined && newest.node !== node &&
+    !isUrgent(c, p.config, newest, c.bytesOf(table, p));
 }
 
 /** The number of members below which an exclusion never takes a partition. It never leaves a single copy of several. */

@@ -296,6 +296,24 @@ Deno.test("primaries are told to let an excluded server trail, for as long as it
   assert.equal(last(), dismissal);
 });
 
+Deno.test("an excluded server copies no replica while a restarting server is expected back", () => {
+  const w = new Cluster(4, { replicaAssignDelayMs: "auto" });
+  const others = w.configs.filter((config) => !membersOf(config).includes("n1:1"))
+    .map(({ partition }) => partition);
+  const trailed = () =>
+    new Set(
+      w.proposals.filter(({ message }) => message.trails && message.node === "n1:1")
+        .map(({ message }) => message.config.partition),
+    ).intersection(new Set(others));
+  assert.ok(others.length > 0);
+  w.node("n2:1").up = false;
+  w.own["n1:1"] = { syncMs: 400 };
+  w.run(25_000);
+  assert.deepEqual([w.excluded, w.info("n2:1").alive, trailed().size], [["n1:1"], false, 0]);
+  w.run(30_000);
+  assert.equal(trailed().size, others.length);
+});
+
 Deno.test("exclusions survive a change of the meta leader", () => {
   const w = new Cluster(5);
   w.own["n1:1"] = { syncMs: 400 };
