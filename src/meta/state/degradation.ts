@@ -37,6 +37,8 @@ const SERVERS_MIN = 3;
 const RING_REACH = 2;
 /** A link outside the ring is probed for this many rounds after its last sign of trouble. */
 const WATCH_ROUNDS = 60;
+/** After a restart, a server catches up and compiles its code for this many rounds, so its shards respond to probes late. */
+const WARM_UP_ROUNDS = 30;
 /** A report is used for this many rounds, in case the next heartbeats are late. */
 const REPORT_ROUNDS = 3;
 /** A single probe that is delayed by this multiple of the floor has waited for a retransmission, unless an end stalled. */
@@ -93,6 +95,8 @@ interface Server {
   lagMs: number;
   worstLagMs: number;
   reportedIn: number;
+  /** The last round of its warm-up; 0 unless this leader has seen it restart. */
+  readonly warmsUpUntil: number;
   /** Rounds in which its disk or its event loop was slow. */
   slow: number;
   /** Those of them in which its disk was stalled. */
@@ -123,6 +127,7 @@ export class DegradationDetector {
         lagMs: 0,
         worstLagMs: 0,
         reportedIn: 0,
+        warmsUpUntil: server === undefined ? 0 : this.#round + WARM_UP_ROUNDS,
         slow: 0,
         stalled: 0,
         ownMs: 0,
@@ -214,7 +219,12 @@ export class DegradationDetector {
       }
     }
     markSlowServers([...compared.values()], input);
-    for (const server of compared.values()) markSlowLinks(server, compared, input.floorMs);
+    // An excluded server must not be able to prove its recovery by a restart.
+    const isWarmingUp = ({ node, warmsUpUntil }: Server): boolean =>
+      this.#round <= warmsUpUntil && !input.isExcluded(node);
+    for (const server of compared.values()) {
+      markSlowLinks(server, compared, input.floorMs, isWarmingUp);
+    }
     const links = new LinkCensus(compared, input.isExcluded, (node) => this.reachesPeer(node));
     for (const server of compared.values()) {
       server.finding = worseOf(localFinding(server), links.findingOf(server));
@@ -323,10 +333,16 @@ function markSlow(server: Server, cause: Server["cause"], ownMs: number, peersMs
   server.peersMs = peersMs;
 }
 
-function markSlowLinks(from: Server, compared: ReadonlyMap<NodeId, Server>, floorMs: number): void {
+function markSlowLinks(
+  from: Server,
+  compared: ReadonlyMap<NodeId, Server>,
+  floorMs: number,
+  isWarmingUp: (server: Server) => boolean,
+): void {
   for (const { node, delayMs, worstMs, isDown } of from.report.links) {
     const [to, link] = [compared.get(node), from.links.get(node)];
     if (to === undefined || link === undefined) continue;
+    if (!isDown && (isWarmingUp(from) || isWarmingUp(to))) continue;
     const stallMs = PEER_FACTOR * Math.max(from.worstLagMs, to.worstLagMs);
     const hasLoss = worstMs >= Math.max(RETRANSMISSION_FACTOR * floorMs, stallMs);
     if (!hasLoss && delayMs - LAG_FACTOR * (from.lagMs + to.lagMs) < floorMs) continue;

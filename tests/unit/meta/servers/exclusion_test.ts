@@ -314,6 +314,27 @@ Deno.test("an excluded server copies no replica while a restarting server is exp
   assert.equal(trailed().size, others.length);
 });
 
+for (const [what, delayMs, least, most] of [["a delayed", 200, 30, 45], ["a cut", 1000, 0, 15]]) {
+  Deno.test(`after a restart, ${what} link leads to an exclusion within ${least} to ${most} s`, () => {
+    const w = new Cluster(3);
+    w.node("n1:1").incarnation++;
+    w.link = (from, to) => between("n1:1", "n2:1")(from, to) && delayMs;
+    const seconds = w.secondsUntil(() => w.excluded.length === 1);
+    assert.ok(seconds >= least && seconds <= most, `${seconds} s`);
+  });
+}
+
+Deno.test("a restart does not readmit a server whose links are still delayed", () => {
+  const w = new Cluster(3);
+  w.link = (from, to) => [from, to].includes("n1:1") ? 200 : 0;
+  w.secondsUntil(() => w.excluded.length === 1);
+  for (let i = 0; i < 4; i++) {
+    w.node("n1:1").incarnation++;
+    w.run(20_000);
+  }
+  assert.deepEqual([w.excluded, w.count("nodeReadmitted")], [["n1:1"], 0]);
+});
+
 Deno.test("exclusions survive a change of the meta leader", () => {
   const w = new Cluster(5);
   w.own["n1:1"] = { syncMs: 400 };
