@@ -4,9 +4,12 @@
 import assert from "node:assert/strict";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";
 import { atFullSpeed, pace } from "../support/pace.ts";
+
+const withSharedCluster = sharedCluster({ replicas: 1 });
 
 const TYPES = new Map([["redis.types", "all"]]);
 const WAIT_MS = 60_000;
@@ -80,7 +83,7 @@ const TOO_MUCH: Lines = [
 ];
 
 Deno.test("Redis commands on keys of several partitions do what they do on one", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     await cluster.probe.createTable("t", 16, 1, TYPES);
     await cluster.waitForTable("t", 1);
     await using front = await new Front(cluster, ["--redis-tables=t", "--memory-limit=1GiB"])
@@ -118,7 +121,7 @@ const MOVES: Lines = [
 ];
 
 Deno.test("a Redis key moves to another table whole, once, and every front knows a new user", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     for (const name of ["t", "u"]) await cluster.probe.createTable(name, 4, 1, TYPES);
     await cluster.probe.createTable("strings", 4, 1);
     for (const name of ["t", "u", "strings"]) await cluster.waitForTable(name, 1);
@@ -253,7 +256,7 @@ Deno.test("Redis transactions over partitions are whole and counted once while s
 });
 
 Deno.test("A Redis transaction gets through although others write its keys all the time", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     await cluster.probe.createTable("t", 8, 1, TYPES);
     await cluster.waitForTable("t", 1);
     await using front = await new Front(cluster, ["--redis-tables=t", "--redis-timeout=60s"])

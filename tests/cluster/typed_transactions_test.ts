@@ -4,10 +4,12 @@ import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
 import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
 import { runShell } from "../../roles/shell/main_shell.ts";
-import { withCluster } from "../support/harness.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
+
+const withSharedCluster = sharedCluster({ replicas: 1 });
 
 Deno.test("What is typed between begin and commit happens at one moment, or not at all", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withSharedCluster(async (cluster) => {
     for (const table of ["accounts", "journal"]) await cluster.createTable(table, 4, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
     const accounts = client.table("accounts");
@@ -65,7 +67,7 @@ Deno.test("What is typed between begin and commit happens at one moment, or not 
   }));
 
 Deno.test("A transaction refuses what it cannot take, and a script does not commit the rest", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withSharedCluster(async (cluster) => {
     await cluster.createTable("t", 1, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
     const refused = {

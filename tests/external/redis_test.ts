@@ -5,8 +5,11 @@ import assert from "node:assert/strict";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 import { outputOf } from "../support/npm_program.ts";
 import { Front } from "../support/redis_front.ts";
+
+const withSharedCluster = sharedCluster({ replicas: 1 });
 
 /** Keys of one command. */
 const MANY = 20_000;
@@ -118,7 +121,7 @@ const SAID = [
 ];
 
 Deno.test("ioredis and node-redis connect, and work as with a Redis", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     await cluster.probe.createTable("t", 4, 1, TYPES);
     await cluster.waitForTable("t", 1);
     await using front = await new Front(cluster, ["--redis-tables=t"]).start();
@@ -159,7 +162,7 @@ Deno.test("messages reach who listens at any front, also when their server is ki
 });
 
 Deno.test("who listens and does not read loses his connection, and others hear everything", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withSharedCluster(async (cluster) => {
     await cluster.probe.createTable("t", 1, 1, TYPES);
     await cluster.waitForTable("t", 1);
     await using front = await new Front(cluster, ["--redis-tables=t"]).start();

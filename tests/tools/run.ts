@@ -10,11 +10,11 @@ import { bundle } from "./bundle.ts";
 import { loadsEngine } from "./imports.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
 import {
+  backgroundJobs,
   type Job,
   jobsIn,
   ROOT,
   runsAlone,
-  simulatedJobs,
   takeJob,
   TIERS,
   usesBundle,
@@ -47,6 +47,8 @@ const USAGE: Usage = {
 
 /** More clusters than this at a time need too much memory. */
 const JOBS_MAX = 8;
+/** One job cannot fill two idle cores. */
+const BACKGROUND_WORKERS = 2;
 const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
 
 /** The first error messages and test locations of a failed job, so that the end of a long log explains the failure. */
@@ -127,14 +129,17 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
       console.log(`[${++done}/${total}] ${state} ${job.name} (${seconds} s)`);
     }
   };
-  const simulated = simulatedJobs(jobs);
-  const shared = jobs.filter((job) => !runsAlone(job) && !simulated.includes(job));
+  const background = backgroundJobs(jobs);
+  const shared = jobs.filter((job) => !runsAlone(job) && !background.includes(job));
   const workers = Promise.all(Array.from(
     { length: parallel },
-    (_, worker) => work(() => takeJob(shared, worker) ?? simulated.shift()),
+    (_, worker) => work(() => takeJob(shared, worker) ?? background.shift()),
   ));
-  // One more worker uses the CPU time in which clusters wait, without delaying them.
-  if (parallel > 1) await work(() => shared.length > 0 ? simulated.shift() : undefined, workers);
+  // These workers use the CPU time in which clusters wait, without delaying them.
+  await Promise.all(Array.from(
+    { length: Math.min(BACKGROUND_WORKERS, parallel - 1) },
+    () => work(() => shared.length > 0 ? background.shift() : undefined, workers),
+  ));
   await workers;
   const alone = jobs.filter(runsAlone);
   if (!options.signal.aborted) await work(() => alone.shift());

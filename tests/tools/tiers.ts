@@ -19,21 +19,34 @@ const BATCH_FILES_MAX = 16;
 /** These mostly compute, whereas the other tests of their tiers mostly wait for servers. */
 const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 
-/** The slow tests that run in virtual time, and so have no deadlines, longest first. */
-const SIMULATED = [
-  "redis_large_writes",
-  "sim_regions",
-  "redis_reorganization",
-  "sim_together",
-  "redis_single_server",
-  "sim_mixed_sessions",
-  "sim_long_copies",
-  "redis_random_members",
-  "sim_fault_pairs",
-  "sim_recovery",
-  "redis_large_reads",
-  "sim_degraded",
-].map((name) => `tests/integration/${name}_test.ts`);
+/** The slow tests that start no server and have no deadlines, longest first. */
+export const WITHOUT_DEADLINES: readonly string[] = [
+  "integration/redis_large_writes",
+  "integration/sim_regions",
+  "external/packaging/install",
+  "integration/redis_reorganization",
+  "integration/sim_together",
+  "external/packaging/released_api",
+  "integration/redis_backlog",
+  "integration/redis_single_server",
+  "integration/sim_mixed_sessions",
+  "integration/sim_long_copies",
+  "integration/redis_random_members",
+  "integration/sim_fault_pairs",
+  "integration/sim_recovery",
+  "integration/redis_large_reads",
+  "integration/sim_degraded",
+  "integration/redis_encodings",
+  "integration/sim_backups",
+  "integration/sim_unequal_disks",
+  "integration/engine_model",
+  "integration/every_file",
+  "integration/big_row",
+  "integration/make_set",
+  "integration/largest_row_files",
+  "integration/engine_power_loss",
+  "integration/geo_table",
+].map((name) => `tests/${name}_test.ts`);
 
 /** These check how long a failover takes, which other jobs on the same cores would distort. */
 const TIMED = [
@@ -62,8 +75,8 @@ export function runsAlone({ name }: Job): boolean {
 }
 
 /** The jobs that can run on whatever CPU time the others leave unused, longest first. */
-export function simulatedJobs(jobs: readonly Job[]): Job[] {
-  return SIMULATED.flatMap((file) => jobs.filter(({ name }) => name === file));
+export function backgroundJobs(jobs: readonly Job[]): Job[] {
+  return WITHOUT_DEADLINES.flatMap((file) => jobs.filter(({ name }) => name === file));
 }
 
 /**

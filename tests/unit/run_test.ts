@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
 import { CODE_CACHE_FLAGS } from "../support/program.ts";
 import { waitFor } from "../support/wait.ts";
-import { jobsIn, TIERS } from "../tools/tiers.ts";
+import { backgroundJobs, jobsIn, TIERS, WITHOUT_DEADLINES } from "../tools/tiers.ts";
 
 const RUNNER = fileURLToPath(new URL("../tools/run.ts", import.meta.url));
 const REQUIREMENTS = import.meta.resolve("../support/requirements.ts");
@@ -89,4 +89,9 @@ Deno.test("Every test file belongs to a tier", () => {
   const outside = jobsIn("tests").flatMap(({ files }) => files)
     .filter((file) => !inTiers.includes(file));
   assert.deepEqual(outside, []);
+});
+
+Deno.test("Every test that is listed to run in the background is a job of its own", () => {
+  const jobs = [...TIERS.cluster, ...TIERS.external].flatMap((folder) => jobsIn(folder));
+  assert.deepEqual(backgroundJobs(jobs).map(({ name }) => name), WITHOUT_DEADLINES);
 });
