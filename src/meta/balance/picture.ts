@@ -3,6 +3,7 @@
 // plan, it equals one that is made anew.
 
 import { type NodeId, type PartitionId, tableOf } from "../../base/ids.ts";
+import { needsOnlyLog } from "../partitions/guardian.ts";
 import { isDrained } from "../servers/drain.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import { placeOf } from "../state/domains.ts";
@@ -81,7 +82,7 @@ function seenIn(
   { names, withDisks }: Pick<Sight, "names" | "withDisks">,
   known: PartitionState,
 ): BalancePartition | undefined {
-  const { partition, config: { primary, secondaries, lastDrops } } = known;
+  const { partition, config, config: { primary, secondaries } } = known;
   if (!names.has(primary) || !secondaries.every((node) => names.has(node))) return undefined;
   let disks: Map<NodeId, string> | undefined;
   for (const node of withDisks.size === 0 ? [] : [primary, ...secondaries]) {
@@ -89,6 +90,9 @@ function seenIn(
     if (disk !== undefined) (disks ??= new Map()).set(node, disk);
   }
   const table = tableOf(partition);
+  const lastDrops = config.lastDrops.filter((node) =>
+    needsOnlyLog(known, node) || known.reports.get(node)?.maxPrepared === 0
+  );
   return { partition, table, primary, secondaries, disks: disks ?? NO_DISKS, lastDrops };
 }
 

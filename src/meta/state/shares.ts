@@ -28,7 +28,7 @@ export interface BalancePartition {
   readonly secondaries: readonly NodeId[];
   /** Data directory of the replica, by server, as far as known. */
   readonly disks: ReadonlyMap<NodeId, string>;
-  /** The last members that left. They may still have a replica that only needs to catch up. */
+  /** The former members that still have a replica, and can catch up without a snapshot. */
   readonly lastDrops?: readonly NodeId[];
 }
 

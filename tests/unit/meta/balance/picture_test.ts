@@ -151,3 +151,26 @@ Deno.test("The kept picture of the balancer equals a new one, whatever happens",
   }
   assert.ok(compared > 100, String(compared));
 });
+
+Deno.test("The planner prefers a former member only while it can catch up from the log", () => {
+  const w = new World(4, { replicaAssignDelayMs: 0 });
+  const id = w.table("t");
+  const { partition, primary, secondaries: [former] } = w.stored(id);
+  w.node(former).up = false;
+  w.run(20_000);
+  w.node(former).up = true;
+  w.run(3000);
+  const preferred = (maxPrepared) => {
+    const { ballot } = w.stored(id);
+    const leading = { status: "primary", maxPrepared: 900, logStart: 500 };
+    w.node(primary).reports.set(partition, w.report(partition, ballot, leading));
+    const { reports } = w.node(former);
+    if (maxPrepared === undefined) reports.delete(partition);
+    else reports.set(partition, w.report(partition, ballot, { maxPrepared }));
+    for (const name of [primary, former]) w.sync(w.node(name));
+    const now = { mono: w.mono, wall: w.wall };
+    const state = { now, settings: META_DEFAULTS, reservations: w.core.reservations };
+    return [...sightOf(state, w.core.reign).partitions][0].lastDrops;
+  };
+  assert.deepEqual([600, 100, undefined].map(preferred), [[former], [], []]);
+});
