@@ -96,7 +96,8 @@ export class FileSource {
     }
     const length = Math.min(request.length, rate.chunkBytes);
     const data = await served.dir.read(file.name, request.offset, length).catch((error) => {
-      if (error?.code === "EIO") {
+      // These files are later verified as SST files, which any other file would fail.
+      if (error?.code === "EIO" && file.isTable) {
         driver.engine?.unreadableFiles?.add(`${driver.store.enginePath}/${file.name}`);
       }
       throw error;
