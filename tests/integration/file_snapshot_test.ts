@@ -211,3 +211,22 @@ Deno.test("A file snapshot lasts for as long as it is read, and is then deleted"
   await source.forget(1);
   assert.deepEqual(diskFiles.list(`${pair.root}/links`), []);
 });
+
+Deno.test("After read errors in a file snapshot, only its SST files are verified", async () => {
+  await using pair = await Pair.start();
+  const { engine, store } = pair.driver;
+  const unreadableFiles = new Set();
+  const newSnapshotDir = () =>
+    Object.assign(store.newSnapshotDir(), { read: () => Promise.reject({ code: "EIO" }) });
+  const driver = { ...pair.driver, store: { ...store, newSnapshotDir } };
+  Object.defineProperty(engine, "unreadableFiles", { value: unreadableFiles });
+  const head = { partition: 1, from: "learner", signature: 7, attempt: 1 };
+  const { snapshot: { files } } = await pair.source.open(driver, head);
+  assert.ok(files.some(({ name }) => name === "CURRENT"));
+  for (const file of files.keys()) {
+    const request = { ...head, file, received: 0, offset: 0, length: 1 };
+    await assert.rejects(pair.source.read(driver, request), { code: "EIO" });
+  }
+  assert.deepEqual(unreadableFiles, new Set(engine.tableFiles()));
+  await pair.source.forget(1);
+});
