@@ -42,6 +42,8 @@ const LARGE_REPLICA_BYTES = 64 * 1024 * 1024;
 const SHORT_DELAY_MS = 30_000;
 /** Covers an absence of five minutes, and the recovery of the server's logs. */
 const REBOOT_DELAY_MS = 7 * 60_000;
+/** How long it waits for several members whose running servers have lost their replicas at the same time. */
+const SHARED_OUTAGE_MS = 10_000;
 
 /** What to do next. */
 export type Cure =
@@ -618,12 +620,26 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   for (const { node } of [...dropped].reverse()) {
     if (usable(node) && isTrusted(node)) return propose(node);
   }
+  const until = sharedOutageEnd(c, p);
+  if (until > c.now) return { kind: "wait", reason: "the lost members are expected back", until };
   const node = chooseNewMember(c, table, p, config) ??
     c.detector.nodes.find((state) =>
       mayReturn(state.node) && (!isFull(state) || p.reports.get(state.node) !== undefined)
     )?.node;
   if (node !== undefined) return propose(node);
   return noServer(c, "no other server can accept a replica", bytes, qualifies);
+}
+
+/**
+ * Until when a partition waits for members that it has lost together although their servers are running, in monotonic ms.
+ * Their storage is probably shared, and they return within seconds of each other.
+ */
+function sharedOutageEnd(c: CureContext, { config, dropped }: PartitionState): number {
+  const recent = dropped.filter(({ node, at }) =>
+    c.now - at < SHARED_OUTAGE_MS && c.detector.isAlive(node) && !c.isExcluded(node) &&
+    !c.drained.has(node) && !c.blackList.has(node) && !c.health.isLinkDown(config.primary, node)
+  );
+  return recent.length < 2 ? -Infinity : recent[0]!.at + SHARED_OUTAGE_MS;
 }
 
 /** Whether the blacklist, the placement rules and its link to the primary let a server join these members. */

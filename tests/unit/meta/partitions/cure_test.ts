@@ -778,6 +778,21 @@ function absent(count: number, settings = {}) {
   return { w, id, primary, lost: secondaries[0]!, spare, report };
 }
 
+Deno.test("MetaCore waits 10 s for two members whose disks have failed together", () => {
+  const { w, id, primary, spare } = absent(0);
+  for (const name of w.stored(id).secondaries) {
+    const disk = { tag: "data", path: "/data", totalBytes: 1e12, freeBytes: 1e12, replicas: 0 };
+    w.node(name).disks = [{ ...disk, primaries: 0, state: "bad" }];
+    w.node(name).reports.clear();
+    w.sync(w.node(name));
+    w.ok("updateConfig", w.request(w.stored(id), "DOWNGRADE_TO_INACTIVE", name, primary));
+  }
+  w.run(8000);
+  assert.deepEqual(w.stored(id).secondaries, []);
+  w.run(4000);
+  assert.deepEqual(w.stored(id).secondaries, [spare]);
+});
+
 Deno.test("MetaCore waits out a reboot for a large replica, unless writes have stopped", () => {
   const one = absent(1);
   one.w.run(6 * 60_000);
