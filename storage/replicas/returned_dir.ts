@@ -16,8 +16,9 @@ import {
 export type Finding =
   /** It was abandoned in this state. */
   | FailedLog
-  /** Another replica of its partition is stored on this server now. */
-  | "replaced"
+  /** It was empty, or another replica of its partition is stored on this server now. */
+  | "obsolete"
+  /** The shard has no record of it, for example because the disk was absent for too long. */
   | "unknown"
   /** It belongs to another shard. */
   | "foreign";
@@ -52,8 +53,10 @@ export async function reviewDir(options: ReviewOptions): Promise<PartitionId[]> 
   for (const partition of listReplicas(files, dataDir)) {
     const finding = findingOf(partition);
     if (finding === "foreign") continue;
-    if (finding === "replaced") await moveAside(partition, "gar");
-    else if (finding !== "unknown" && finding.generation === generationOf(options, partition)) {
+    if (finding === "obsolete") await moveAside(partition, "gar");
+    else if (finding === "unknown") {
+      await quarantine(partition, "The server no longer has the log records that complete it");
+    } else if (finding.generation === generationOf(options, partition)) {
       candidates.push({ ...finding, dataDir });
     } else await quarantine(partition, "It is not the replica that was lost with its disk");
   }

@@ -38,6 +38,8 @@ export interface GivenUpOptions {
 export class GivenUpReplicas {
   readonly #options: GivenUpOptions;
   readonly #entries = new Map<PartitionId, Entry>();
+  /** The partitions whose replicas had logged nothing when their disk failed. */
+  readonly #empty = new Set<PartitionId>();
   /** Logs that are not needed any more, and are still there. */
   readonly #done: KeptLog[] = [];
   /** One look after the other. */
@@ -49,10 +51,13 @@ export class GivenUpReplicas {
 
   /** Takes a replica to which nothing is written any more. */
   add(lost: GivenUp, isOnFailedDisk = false): void {
-    // Nothing was ever logged there.
-    if (lost.report.maxPrepared === 0) return;
+    const { partition, maxPrepared } = lost.report;
+    if (maxPrepared === 0) {
+      if (isOnFailedDisk) this.#empty.add(partition);
+      return;
+    }
+    this.#empty.delete(partition);
     const report: ReplicaReport = { ...lost.report, status: "error", bytes: 0, disk: "" };
-    const { partition } = report;
     this.forget(partition);
     this.#entries.set(partition, {
       lost: { ...lost, report },
@@ -89,6 +94,11 @@ export class GivenUpReplicas {
   /** What a replica held, and its log unless that is still in the shared log. */
   find(partition: PartitionId): Pick<Entry, "lost" | "kept"> | undefined {
     return this.#entries.get(partition);
+  }
+
+  /** Whether the last replica that was lost with its disk had logged nothing. */
+  wasEmpty(partition: PartitionId): boolean {
+    return this.#empty.has(partition);
   }
 
   /**

@@ -70,11 +70,11 @@ export class ReturningDisks {
     const findingOf = (partition: PartitionId): Finding => {
       if (!isOwn(partition)) return "foreign";
       const entry = replicas.givenUp.find(partition);
-      if (places.locate(partition) !== undefined) return "replaced";
+      if (places.locate(partition) !== undefined) return "obsolete";
       if (replicas.holds(partition)) {
         throw new Error(`Replica ${formatPartition(partition)} is still being closed`);
       }
-      if (entry === undefined) return "unknown";
+      if (entry === undefined) return replicas.givenUp.wasEmpty(partition) ? "obsolete" : "unknown";
       const { lost, lost: { generation, sequence }, kept } = entry;
       found.set(partition, lost);
       return { partition, generation, sequence, kept };

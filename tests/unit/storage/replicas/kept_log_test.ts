@@ -9,6 +9,9 @@ import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { dropKept, keepLogs, listKept } from "../../../../storage/replicas/kept_log.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
+import { GivenUpReplicas } from "../../../../roles/replica/shard/given_up.ts";
+import { ReturningDisks } from "../../../../roles/replica/shard/returning_disks.ts";
+import { SILENT } from "../../../../src/observe/logger.ts";
 import { reviewDir } from "../../../../storage/replicas/returned_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
@@ -220,7 +223,7 @@ Deno.test("A disk that returns with older, damaged or unknown data has its repli
     { logged: 2, finding: FOUND, reason: /continues at sequence 4/ },
     { logged: 5, finding: { ...FOUND, sequence: 11 }, reason: /logs end at sequence 9/ },
     { logged: 5, finding: { ...FOUND, generation: 2 }, reason: /not the replica that was lost/ },
-    { logged: 5, finding: "unknown", reason: /not the replica that was lost/ },
+    { logged: 5, finding: "unknown", reason: /no longer has the log records/ },
     { logged: 5, finding: FOUND, reason: /corrupt|continues at sequence/, change: damage },
   ];
   for (const { logged, finding, reason, change } of cases) {
@@ -230,5 +233,26 @@ Deno.test("A disk that returns with older, damaged or unknown data has its repli
     change?.(files);
     assert.match((await takeBack(files, running, finding)).join(), reason);
     assert.deepEqual([listReplicas(files, "/b"), listAside(files, "/b")[0].reason], [[], "err"]);
+  }
+});
+
+Deno.test("A replica that was empty when its disk failed is garbage when the disk returns", async () => {
+  for (const [maxPrepared, expected] of [[0, "gar"], [9, "err"]]) {
+    const files = new MemoryFiles();
+    await loseDisk(files);
+    files.rename("/away", "/b");
+    const givenUp = new GivenUpReplicas({});
+    givenUp.add({ ...LOST, report: { ...LOST.report, maxPrepared: 0 } }, true);
+    givenUp.add({ ...LOST, report: { ...LOST.report, maxPrepared } }, true);
+    givenUp.forget(PARTITION);
+    const disks = new ReturningDisks({
+      ...{ files, logger: SILENT, sharedLog: "/log/shared.0", nowSeconds: () => 18 },
+      places: { paths: [], locate: () => undefined },
+      replicas: { givenUp, holds: () => false },
+      isLogWorking: () => true,
+      isOwn: () => true,
+    });
+    await Promise.all([disks.review("/b"), disks.run()]);
+    assert.deepEqual(listAside(files, "/b").map(({ reason }) => reason), [expected]);
   }
 });
