@@ -188,7 +188,8 @@ async function backupFailover(context: FaultContext): Promise<string> {
     await attempt;
   }
   await waitForSuccess("R2: a restore point", point);
-  const backup = west.shell(`backup_app ${WIDE_TABLE} -b ${REPOSITORY}`, recoveryMs);
+  // A third of the usual limit is ample for a failover, but not for retries with stale snapshot numbers.
+  const backup = west.shell(`backup_app ${WIDE_TABLE} -b ${REPOSITORY}`, recoveryMs / 3);
   await sleep(1000);
   const leader = await replaceLeader(context);
   await expectVerifiedBackup(context, await backup);
