@@ -187,6 +187,7 @@ export function onBalance(
     if (!allows(level, "steady")) return fail(s, token, Err.STATE_FREEZED, levelText(s, reign));
     if (!balance.running) balance.started = 0;
     balance.running = true;
+    balance.avoidsCopies = false;
     balance.nextAt = -Infinity;
   } else if (action === "stop") stopBalance(s, reign);
   const hindrance = obstacle(reign);
@@ -331,6 +332,7 @@ function stopBalance(s: MetaState, reign: Reign): void {
 export function newBalance(): Reign["balance"] {
   return {
     running: false,
+    avoidsCopies: false,
     stored: { running: false, version: -1, busy: false, waiting: [] },
     started: 0,
     nextAt: -Infinity,

@@ -34,14 +34,16 @@ export class Plan implements KeptPlan {
   readonly #toSpread = new Set<PartitionId>();
   /** Tables whose primaries cannot be made more equal, as long as none of their partitions changes. */
   readonly #evenTables = new Set<TableId>();
+  readonly #avoidsCopies: boolean;
 
-  private constructor(shares: Shares, space: SpaceView | undefined) {
+  private constructor(shares: Shares, space: SpaceView | undefined, avoidsCopies: boolean) {
     this.shares = shares;
+    this.#avoidsCopies = avoidsCopies;
     this.#useSpace(space);
   }
 
-  static *of({ nodes, partitions, space }: BalanceView): Work<Plan> {
-    const plan = new Plan(new Shares(nodes), space);
+  static *of({ nodes, partitions, space, avoidsCopies = false }: BalanceView): Work<Plan> {
+    const plan = new Plan(new Shares(nodes), space, avoidsCopies);
     for (const p of partitions) {
       plan.shares.add(p);
       plan.#watch(p);
@@ -72,7 +74,7 @@ export class Plan implements KeptPlan {
 
   #useSpace(space: SpaceView | undefined): void {
     this.#space = new SpacePlan(space, this.shares.targets);
-    this.#shifts = new Shifts(this.shares, this.#taken, this.#space);
+    this.#shifts = new Shifts(this.shares, this.#taken, this.#space, this.#avoidsCopies);
   }
 
   /** Why servers end up with fewer replicas than the others, or leave some on a drained server. */
@@ -210,7 +212,7 @@ export class Plan implements KeptPlan {
       // A secondary rather than the primary: that is one step less, and clients do not notice.
       for (const from of isSpread ? [] : [...p.secondaries, p.primary]) {
         for (const to of shares.targets) {
-          if (!this.#shifts.canTake(p, to)) continue;
+          if (!this.#shifts.mayTake(p, to)) continue;
           const after = shares.crowding(members.map((node) => node === from ? to : node));
           if (compareCrowding(after, before) >= 0) continue;
           const cost = [...after, Number(from === p.primary), ...this.#load(to, p)];

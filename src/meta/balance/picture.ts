@@ -100,10 +100,12 @@ function seenIn(
 export function* currentPlan(s: MetaState, reign: Reign): Work<KeptPlan> {
   const { balance, cluster } = reign;
   const sight = sightOf(s, reign);
-  if (balance.kept?.basis !== sight.basis) {
+  const avoidsCopies = balance.running && balance.avoidsCopies;
+  if (balance.kept?.basis !== sight.basis || balance.kept.avoidsCopies !== avoidsCopies) {
     forgetPicture(reign);
     cluster.changed = new Set();
-    balance.kept = { basis: sight.basis, plan: yield* Plan.of(sight) };
+    const plan = yield* Plan.of({ ...sight, avoidsCopies });
+    balance.kept = { basis: sight.basis, avoidsCopies, plan };
   }
   const { plan } = balance.kept;
   const changed = cluster.changed!;

@@ -26,8 +26,15 @@ export class Shifts {
   /** Partitions that move already. */
   readonly #taken: ReadonlySet<PartitionId>;
   readonly #space: SpacePlan;
+  readonly #avoidsCopies: boolean;
 
-  constructor(shares: Shares, taken: ReadonlySet<PartitionId>, space: SpacePlan) {
+  constructor(
+    shares: Shares,
+    taken: ReadonlySet<PartitionId>,
+    space: SpacePlan,
+    avoidsCopies: boolean,
+  ) {
+    this.#avoidsCopies = avoidsCopies;
     this.#space = space;
     this.#shares = shares;
     this.#taken = taken;
@@ -36,10 +43,15 @@ export class Shifts {
   /** Whether the partition may have `to` instead of `from`. */
   canCopy(p: BalancePartition, { from, to }: Shift): boolean {
     const members = membersIn(p);
-    if (!members.includes(from) || !this.canTake(p, to)) return false;
+    if (!members.includes(from) || !this.mayTake(p, to)) return false;
     const after = members.map((node) => node === from ? to : node);
     return compareCrowding(this.#shares.crowding(after), this.#shares.crowding(members)) <= 0 &&
       this.#space.permits(p.partition, to);
+  }
+
+  /** Whether a move that is not part of a drain may make the server a member. */
+  mayTake(p: BalancePartition, to: NodeId): boolean {
+    return (!this.#avoidsCopies || p.lastDrops?.includes(to) === true) && this.canTake(p, to);
   }
 
   /** Whether a server could be a new member. */

@@ -740,6 +740,16 @@ function assignDelayMs(
   return mayWait && bytes >= LARGE_REPLICA_BYTES ? REBOOT_DELAY_MS : SHORT_DELAY_MS;
 }
 
+/** Whether the partitions of an excluded server have waited for it, given the durations of its fault and of its exclusion. */
+export function hasWaited(
+  { replicaAssignDelayMs }: Pick<CureContext["settings"], "replicaAssignDelayMs">,
+  faultMs: number,
+  exclusionMs: number,
+): boolean {
+  if (replicaAssignDelayMs !== "auto") return exclusionMs <= replicaAssignDelayMs;
+  return faultMs <= SHORT_DELAY_MS && exclusionMs <= REBOOT_DELAY_MS;
+}
+
 /** Whether a partition accepts no writes, or has a single copy left. */
 function isEndangered(c: CureContext, config: PartitionConfig): boolean {
   return writingMembers(c, config) < Math.max(2, writeMinimum(c, config));

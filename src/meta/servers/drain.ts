@@ -68,6 +68,7 @@ export function onDrain(
   storeLists(s, reign, { drained: next }, () => {
     const { balance } = reign;
     // What it had is spread evenly over the others, without another command.
+    if (drained) balance.avoidsCopies = false;
     if (drained && !balance.running) Object.assign(balance, { running: true, started: 0 });
     balance.nextAt = -Infinity;
     note(s, "drain", { node, drained });

@@ -23,6 +23,7 @@ import {
   reply,
   serverCount,
 } from "../state/meta_state.ts";
+import { hasWaited } from "../partitions/guardian.ts";
 import { storeLists } from "./drain.ts";
 import { findFullServers, findStalledServers } from "./blocking_servers.ts";
 
@@ -91,6 +92,7 @@ function recordOf({ exclusions: { records } }: Reign, node: NodeId): ExclusionRe
     isForStall: false,
     relapses: 0,
     healthySince: Infinity,
+    excludedAt: -Infinity,
     readmittedAt: -Infinity,
     trustedUntil: -Infinity,
   };
@@ -131,8 +133,9 @@ function decideBlocking(s: MetaState, reign: Reign, servers: readonly NodeId[]):
     const recoveryMs = BLOCKING_RECOVERY_SHARE *
       recoveryMsOf(s.settings, recordOf(reign, node).relapses);
     if (isAutomatic(s.settings) && now - blocking.get(node)! <= recoveryMs) continue;
+    const blockedAt = blocking.get(node)!;
     blocking.delete(node);
-    onReadmitted(s, reign, node);
+    onReadmitted(s, reign, node, blockedAt);
   }
 }
 
@@ -191,20 +194,32 @@ function onExcluded(
   const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
   const isForStall = reign.exclusions.detector.isStalled(node);
   Object.assign(record, { cause, evidence, isForStall, relapses, healthySince: Infinity });
+  if (record.excludedAt === -Infinity) record.excludedAt = s.now.mono;
   note(s, "nodeExcluded", { node, cause, evidence, relapses });
   const { primaries } = reign.cluster.held(node);
   reign.exclusions.handOvers.set(node, { since: s.now.mono, primaries, fencedUntil: -Infinity });
   reign.nextCureAt = s.now.mono;
 }
 
-function onReadmitted(s: MetaState, reign: Reign, node: NodeId): void {
-  recordOf(reign, node).readmittedAt = s.now.mono;
+/** @param healthySince When the server's fault ended, in monotonic ms. */
+function onReadmitted(
+  s: MetaState,
+  reign: Reign,
+  node: NodeId,
+  healthySince: number = recordOf(reign, node).healthySince,
+): void {
+  const record = recordOf(reign, node);
+  record.readmittedAt = s.now.mono;
   if (isExcluded(reign, node)) return;
+  const { excludedAt } = record;
+  record.excludedAt = -Infinity;
   note(s, "nodeReadmitted", { node });
   reign.exclusions.handOvers.delete(node);
   reign.nextCureAt = s.now.mono;
   // Only the balancer returns primaries to it, and replicas that were rebuilt elsewhere.
   const { balance } = reign;
+  const isBrief = hasWaited(s.settings, healthySince - excludedAt, s.now.mono - excludedAt);
+  balance.avoidsCopies = isBrief && (balance.avoidsCopies || !balance.running);
   if (!balance.running) Object.assign(balance, { running: true, started: 0 });
 }
 

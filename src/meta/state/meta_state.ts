@@ -232,6 +232,8 @@ export interface Reign {
   /** The balancer: an operator's run, the moves it began, when the next round may begin, what it would do. */
   readonly balance: {
     running: boolean;
+    /** The run follows a brief exclusion, so replicas move only to servers that can catch up from the log. */
+    avoidsCopies: boolean;
     /** `running` as the store has it (version -1 = no node), and the responses that wait for the two to agree. */
     readonly stored: {
       running: boolean;
@@ -243,7 +245,9 @@ export interface Reign {
     nextAt: number;
     forecast: Forecast | undefined;
     /** What it plans on, and the servers and tables for which that was made. */
-    kept: { readonly basis: string; readonly plan: KeptPlan } | undefined;
+    kept:
+      | { readonly basis: string; readonly avoidsCopies: boolean; readonly plan: KeptPlan }
+      | undefined;
     /** Who wants to hear of the next forecast. */
     readonly waiting: ((forecast: Forecast) => void)[];
   };

@@ -38,6 +38,8 @@ export interface BalanceView {
   readonly partitions: Iterable<BalancePartition>;
   /** @default every replica fits everywhere */
   readonly space?: SpaceView;
+  /** Except for drains, a replica moves only to one of its `lastDrops`. @default false */
+  readonly avoidsCopies?: boolean;
 }
 
 /** The disk space of the servers that have reported it, and the size of a new replica of each partition. */

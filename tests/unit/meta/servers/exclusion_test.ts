@@ -84,6 +84,26 @@ Deno.test("a slow server is suspected, excluded, and readmitted with its share",
   assert.ok(w.info("n1:1").primaries >= 2);
 });
 
+for (const [faultMs, isAsked] of [[0, false], [0, true], [60_000, false]]) {
+  const copies = faultMs > 0 || isAsked;
+  const title = `after an exclusion with ${faultMs} ms of fault${isAsked ? " and a balance" : ""}`;
+  Deno.test(`${title}, an empty server gets ${copies ? "its share" : "no copy"}`, () => {
+    const w = new Cluster(4, { replicaAssignDelayMs: "auto" });
+    w.add("n5:1");
+    w.run(40_000);
+    w.own["n1:1"] = { lagMs: 200 };
+    w.secondsUntil(() => w.excluded.length === 1);
+    w.run(faultMs);
+    w.own = {};
+    w.secondsUntil(() => w.excluded.length === 0);
+    if (isAsked) w.ok("balance", { action: "start" });
+    w.run(60_000);
+    assert.equal(w.info("n5:1").replicas > 0, copies);
+    assert.ok(w.info("n1:1").primaries >= 1 && w.info("n1:1").replicas >= 4);
+    assert.equal(w.ok("balance", { action: "status" }).running, false);
+  });
+}
+
 Deno.test("the recovery period doubles with each relapse", () => {
   const w = new Cluster(3);
   const periods = [0, 1, 2].map(() => {
