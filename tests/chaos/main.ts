@@ -1,8 +1,9 @@
 // deno task chaos: injects faults into real servers under load, and prints what each fault cost. See tests/chaos/README.md.
 
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
+import { killMarked, newMark } from "../support/marked_processes.ts";
 import { unmet } from "../support/requirements.ts";
-import { smallDiskMissing } from "../support/small_disk.ts";
+import { smallDiskMissing, unmountSmallDisks } from "../support/small_disk.ts";
 import { runInside } from "../support/faults/sandbox.ts";
 import { type ChaosOptions, PAUSE_MS, resultTable, runChaos } from "./run.ts";
 import { type SuiteName, SUITES } from "./suites.ts";
@@ -42,6 +43,19 @@ const USAGE: Usage = {
     "2 wrong flags, or this machine cannot run the suite; 130 interrupted.",
 };
 
+/** Makes an interruption end every process that is started from now on. */
+function killServersOnSignal(): void {
+  const mark = newMark();
+  Deno.env.set(mark, "1");
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    Deno.addSignalListener(signal, () => {
+      killMarked(mark);
+      unmountSmallDisks();
+      Deno.exit(130);
+    });
+  }
+}
+
 async function main(): Promise<number> {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
@@ -78,6 +92,7 @@ async function main(): Promise<number> {
   for (const missing of suite === "servers" ? [smallDiskMissing(), unmet("faketime")] : []) {
     if (missing !== undefined) console.warn(`Some faults are skipped: ${missing}`);
   }
+  killServersOnSignal();
   console.log(`Seed ${options.seed}, faults ${options.faults.join(", ")}`);
   const { results, violations, summary, dir } = await runChaos(options);
   console.log(`\n${resultTable(results)}\n\n${summary.join("\n")}\n`);

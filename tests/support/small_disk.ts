@@ -5,6 +5,13 @@ import { statfsSync } from "node:fs";
 
 const MOUNT = "/usr/bin/mount";
 
+const mounted = new Set<SmallDisk>();
+
+/** Unmounts the disks that this process has mounted, for a program that is interrupted. */
+export function unmountSmallDisks(): void {
+  for (const disk of mounted) disk.unmount();
+}
+
 /** Why no disk can be mounted here; `undefined` if one can. */
 export function smallDiskMissing(): string | undefined {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-disk-" });
@@ -36,6 +43,7 @@ export class SmallDisk {
     Deno.mkdirSync(path, { recursive: true });
     const inodes = filesMax === undefined ? "" : `,nr_inodes=${filesMax}`;
     run(MOUNT, ["-t", "tmpfs", "-o", `size=${mebibytes}m${inodes}`, "pegasus-test", path]);
+    mounted.add(this);
   }
 
   get #filler(): string {
@@ -66,6 +74,7 @@ export class SmallDisk {
 
   /** Unmounts it; what was on it is gone. */
   unmount(): void {
+    mounted.delete(this);
     run("/usr/bin/umount", ["-l", this.path]);
   }
 }

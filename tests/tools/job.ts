@@ -3,6 +3,7 @@
 
 import { pathToFileURL } from "node:url";
 import { type Job, ROOT, usesBundle } from "./tiers.ts";
+import { killMarked, newMark, readOrEmpty } from "../support/marked_processes.ts";
 import { CACHE_VARIABLE } from "../support/run_cache.ts";
 import { BUNDLE_VARIABLE, CHILD_FLAGS_VARIABLE, CODE_CACHE_FLAGS } from "../support/program.ts";
 
@@ -62,33 +63,6 @@ function fastStart(job: Job, bundle: string | undefined): Record<string, string>
   return { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1", ...flags, ...bundled };
 }
 
-function readOrEmpty(path: string): string {
-  try {
-    return Deno.readTextFileSync(path);
-  } catch {
-    // The process has exited or belongs to another user, or `deno test` wrote no report.
-    return "";
-  }
-}
-
-/** Kills the processes that have the variable `mark`, and returns their command lines. Only Linux lists them. */
-function killMarked(mark: string): string[] {
-  if (Deno.build.os !== "linux") return [];
-  const killed: string[] = [];
-  for (const { name } of Deno.readDirSync("/proc")) {
-    if (!/^\d+$/.test(name) || !readOrEmpty(`/proc/${name}/environ`).includes(`${mark}=`)) continue;
-    const command = readOrEmpty(`/proc/${name}/cmdline`).replaceAll("\0", " ").trim();
-    try {
-      Deno.kill(Number(name), "SIGKILL");
-      killed.push(command);
-    } catch (error) {
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
-  // A process can start another one until it is killed.
-  return killed.length === 0 ? [] : [...new Set([...killed, ...killMarked(mark)])];
-}
-
 /** Adds up the time of each file from a JUnit report. A step's time is part of its test's time. */
 function secondsByFile(report: string): Map<string, number> {
   const seconds = new Map<string, number>();
@@ -121,7 +95,7 @@ export async function runJob(
   options: JobOptions,
   yieldsTo?: Promise<unknown>,
 ): Promise<JobResult> {
-  const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
+  const mark = newMark();
   const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
   const flags = ["--no-check", "--no-prompt", V8_FLAGS, `--junit-path=${report}`, ...PERMISSIONS];
   const [program, ...prefix] = [...yieldsTo === undefined ? [] : LOWEST_PRIORITY, Deno.execPath()];

@@ -186,7 +186,7 @@ export class Site extends ProxiedServers {
     }).output();
     const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes).trim());
     const ending = signal === null ? `exited with ${code}` : `did not finish within ${limitMs} ms`;
-    const text = `"${commands}" ${ending}: ${out.slice(-1000)} ${err.slice(-1000)}`;
+    const text = `"${commands}" ${ending}: ${excerptOf(out)} ${excerptOf(err)}`;
     const last = out.split(/(?<![,[])\n(?![,\]])/).at(-1)!;
     const json = code === 0 && last !== "" ? JSON.parse(last) : undefined;
     return { code, isTimedOut: signal !== null, json, text };
@@ -230,4 +230,9 @@ export class Site extends ProxiedServers {
     await this.#client.close();
     await super.destroy();
   }
+}
+
+/** Shortens a command's output. A JSON result may name its problem at either end. */
+function excerptOf(output: string): string {
+  return output.length <= 2000 ? output : `${output.slice(0, 1000)} ... ${output.slice(-1000)}`;
 }
