@@ -1,3 +1,5 @@
+// `deno task chaos` starts detached servers and mounts small disks, so it has to remove them itself when it is interrupted.
+
 import assert from "node:assert/strict";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
