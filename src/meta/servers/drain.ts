@@ -67,8 +67,8 @@ export function onDrain(
   reign.waiting.add(token);
   storeLists(s, reign, { drained: next }, () => {
     const { balance } = reign;
-    // What it had is spread evenly over the others, without another command.
     if (drained) balance.avoidsCopies = false;
+    // What it had is spread evenly over the others, without another command.
     if (drained && !balance.running) Object.assign(balance, { running: true, started: 0 });
     balance.nextAt = -Infinity;
     note(s, "drain", { node, drained });

@@ -16,7 +16,7 @@ export interface ExclusionRecord {
   relapses: number;
   /** Since when the excluded server has been healthy; Infinity if it is not. */
   healthySince: number;
-  /** The start of the current exclusion; -Infinity if an operator or an earlier leader began it. */
+  /** The start of the current exclusion; -Infinity if there is none, or an operator or an earlier leader began it. */
   excludedAt: number;
   readmittedAt: number;
   /** An operator readmitted the server, which overrides the evidence until then. */
