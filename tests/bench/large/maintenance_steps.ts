@@ -45,8 +45,11 @@ function restore(name: string, ...flags: string[]): Step {
     },
     async cleanUp(rig) {
       await rig.client.admin.dropTable("restored");
-      if (flags.length > 0) await restartAll(rig, []);
-      else await diskFiles.discard(`${rig.options.dir}/backup/large`);
+      if (flags.length > 0) return await restartAll(rig, []);
+      // The cluster may write to the repository while it is being removed.
+      const { dir } = rig.options;
+      diskFiles.rename(`${dir}/backup/large`, `${dir}/old-backup`);
+      await diskFiles.discard(`${dir}/old-backup`);
     },
   };
 }
