@@ -134,7 +134,11 @@ export class Archiver {
     if (driver === undefined || this.#missing(driver) === 0) return 0;
     const { mono, wall } = this.#options.clock.now();
     const oldest = this.#writeTimes.of(driver, beginOf(driver) + 1);
-    return oldest === undefined ? mono - this.#wholeAt.get(partition)! : Math.max(0, wall - oldest);
+    if (oldest !== undefined) return Math.max(0, wall - oldest);
+    // Until the log has been read, there are two upper bounds. A busy partition is never complete, so it needs the second.
+    const sinceComplete = mono - this.#wholeAt.get(partition)!;
+    const archivedAt = (heldAs(driver, ARCHIVE)?.timestampUs ?? 0) / 1000;
+    return Math.min(sinceComplete, Math.max(0, wall - archivedAt));
   }
 
   /** Time passes. */

@@ -6,7 +6,7 @@ import { partitionId } from "../../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../../src/observe/logger.ts";
 import type { ArchiveIndex } from "../../../../../../src/schema/backup_records.ts";
 import { encodeIngest } from "../../../../../../src/schema/ingest_body.ts";
-import { archivedIn, type LogHold } from "../../../../../../src/schema/log_hold.ts";
+import { archivedIn, type LogHold, withHold } from "../../../../../../src/schema/log_hold.ts";
 import { LOG_BEGIN } from "../../../../../../src/schema/log_position.ts";
 import { encodeMutation, type Mutation } from "../../../../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../../../../src/schema/mutation_body.ts";
@@ -33,7 +33,8 @@ function leader(index: number, log: readonly Mutation[], status = "primary") {
     readMutations: (first: number, last: number) =>
       Promise.resolve(log.slice(first - 1, last).map(encodeMutation)),
   };
-  const deliver = ({ hold }: { hold: LogHold }) => void (core.holds = [hold]);
+  const deliver = ({ hold }: { hold: LogHold }) =>
+    void (core.holds = [...withHold(core.holds, hold)]);
   return { partition: partitionId(1, index), core, store, deliver };
 }
 
@@ -47,16 +48,13 @@ function mutation(
   return { ballot: 3, decree, lastCommitted: decree - 1, timestampUs: decree, body };
 }
 
-/** Collects once, for as long as there is something. @returns Indexes of the bundles, in order */
-async function collect(leaders: ReturnType<typeof leader>[]): Promise<ArchiveIndex[]> {
-  const into = new MapStore();
-  const now = { mono: 0, wall: Date.UTC(2026, 11, 22) };
+function archiverOf(leaders: ReturnType<typeof leader>[], into: MapStore, now): Archiver {
   const run: UploadThread["program"]["run"] = async (job) => {
     assert(job.kind === "bytes" && job.store === "here");
     await into.put(job.object, job.body, sha256Hex(job.body));
     return undefined;
   };
-  const archiver = new Archiver({
+  return new Archiver({
     clock: { now: () => now },
     logger: SILENT,
     node: "n1:1",
@@ -68,6 +66,13 @@ async function collect(leaders: ReturnType<typeof leader>[]): Promise<ArchiveInd
     uploads: { program: { run }, close: () => Promise.resolve() },
     isLeased: () => true,
   });
+}
+
+/** Collects once, for as long as there is something. @returns Indexes of the bundles, in order */
+async function collect(leaders: ReturnType<typeof leader>[]): Promise<ArchiveIndex[]> {
+  const into = new MapStore();
+  const now = { mono: 0, wall: Date.UTC(2026, 11, 22) };
+  const archiver = archiverOf(leaders, into, now);
   archiver.tick();
   now.mono = 2000;
   archiver.tick();
@@ -122,4 +127,30 @@ Deno.test("A bundle tells what its mutations follow, and where everything is arc
   // Who has just begun to lead may not know yet what was committed.
   assert.deepEqual(bundle!.whole, [{ table: 1, ends: [[0, 4, 2]] }]);
   assert.equal(bundle!.at, Date.UTC(2026, 11, 22));
+});
+
+Deno.test("The lag of a partition that is never idle is the age of its oldest missing write", async () => {
+  const now = { mono: 0, wall: Date.UTC(2026, 11, 22) };
+  const log: Mutation[] = [];
+  // Like a busy replica, it no longer has the oldest missing write in its cache.
+  const busy = leader(0, log);
+  const into = new MapStore();
+  const archiver = archiverOf([busy], into, now);
+  const lagAfter = async (seconds: number) => {
+    for (let i = 0; i < seconds; i++) {
+      now.mono += 1000;
+      now.wall += 1000;
+      for (const step of [() => archiver.tick(), () => {}]) {
+        log.push({ ...mutation(log.length + 1, encodeBody([], [])), timestampUs: now.wall * 1000 });
+        busy.core.committed = log.length;
+        step();
+        for (let turns = 0; turns < 200; turns++) await null;
+      }
+    }
+    return [...archiver.view.lagSeconds.values()];
+  };
+  assert.deepEqual(await lagAfter(120), [0]);
+  into.put = () => Promise.reject(new Error("The repository is down"));
+  assert.deepEqual(await lagAfter(90), [90]);
+  await archiver.close();
 });
