@@ -23,9 +23,19 @@ const URGENT_PART = 0.85;
 /** V8 starts an incremental collection when buffers have grown by 64 MiB. */
 const TRIGGER_BYTES = 128 * 1024 * 1024;
 
+/** Heaps are compacted when less memory than this is free, which is about what one more thread needs. */
+const COMPACTION_FREE_BYTES = 32 * 1024 * 1024;
+/** A heap with less unused space is not worth the pause. */
+const COMPACTION_GAIN_BYTES = 8 * 1024 * 1024;
+const COMPACTION_INTERVAL_MS = 60_000;
+
 /** What the watcher needs of the runtime. */
 export interface Runtime {
-  memoryUsage(): Pick<Deno.MemoryUsage, "rss" | "heapUsed" | "external">;
+  /** Monotonic ms. */
+  now(): number;
+  memoryUsage(): Deno.MemoryUsage;
+  /** Compacts the heap and releases its empty pages, which other collections keep. It stops the thread for about 300 ms. */
+  compact(): void;
   /** Completes a full collection, which stops the thread for 20 to 100 ms. */
   collectGarbage(): void;
   /** Starts a full collection that marks in the background, and stops the thread for a few ms at its end. */
@@ -40,12 +50,20 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
   let liveBytes = Infinity;
   /** Their size when the last collection started, if it was incremental. */
   let startedAtBytes = Infinity;
+  let compactedAt = -Infinity;
   return () => {
-    const { rss, heapUsed, external } = runtime.memoryUsage();
+    const { rss, heapTotal, heapUsed, external } = runtime.memoryUsage();
     const { limitBytes, threads } = budget.plan;
     budget.rescale(LEVELS.find(({ part }) => rss >= part * limitBytes)?.scale ?? 1);
     liveBytes = Math.min(liveBytes, heapUsed + external);
     if (rss < PRESSURE_PART * limitBytes) return;
+    if (
+      limitBytes - rss < COMPACTION_FREE_BYTES && heapTotal - heapUsed >= COMPACTION_GAIN_BYTES &&
+      runtime.now() - compactedAt >= COMPACTION_INTERVAL_MS
+    ) {
+      compactedAt = runtime.now();
+      return runtime.compact();
+    }
     const garbageMax = GARBAGE_PART * limitBytes / threads;
     if (heapUsed + external - liveBytes < garbageMax) return;
     // Under ordinary requests most of the garbage is young, and full collections would dominate the tail latency.
@@ -68,7 +86,9 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
 /** Starts the watch of this thread, which lasts as long as the thread. */
 export function watchMemoryPressure(): void {
   // The function exists with the flags of roles/process/runtime_flags.ts.
-  const { gc } = globalThis as { gc?(options?: { type: "minor" }): void };
+  const { gc } = globalThis as {
+    gc?(options?: { type: "minor" | "major"; flavor?: "last-resort" }): void;
+  };
   const collectGarbage = (): void => {
     gc?.();
     // V8 frees buffers in the background, and finishes that only at the start of the next collection.
@@ -80,7 +100,13 @@ export function watchMemoryPressure(): void {
   };
   // `gc` is never incremental. The buffer is freed at once, and none of its pages becomes resident.
   const startCollection = (): void => void new ArrayBuffer(TRIGGER_BYTES).transfer(0);
-  const runtime = { memoryUsage: Deno.memoryUsage, collectGarbage, startCollection, collectYoung };
-  threadMemory.checkPressure = pressureCheck(threadMemory, runtime);
+  threadMemory.checkPressure = pressureCheck(threadMemory, {
+    now: () => performance.now(),
+    memoryUsage: Deno.memoryUsage,
+    compact: () => gc?.({ type: "major", flavor: "last-resort" }),
+    collectGarbage,
+    startCollection,
+    collectYoung,
+  });
   everyBeat(CHECK_MS, threadMemory.checkPressure);
 }

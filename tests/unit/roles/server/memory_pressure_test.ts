@@ -1,6 +1,7 @@
 // The budget follows the resident size of the process.
 
 import assert from "node:assert/strict";
+import { V8_FLAGS } from "../../../../roles/process/runtime_flags.ts";
 import { pressureCheck } from "../../../../roles/server/memory_pressure.ts";
 import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
 
@@ -9,9 +10,12 @@ const MIB = 2 ** 20;
 /** A process with a limit of 512 MiB, all of whose buffers are garbage. */
 function processAt(mebibytes, { areBuffersYoung = false, keepsUp = false } = {}) {
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
-  const usage = { rss: mebibytes * MIB, heapUsed: 50 * MIB, external: 0 };
-  const counts = { readings: 0, collections: 0, incremental: 0 };
+  const usage = { rss: mebibytes * MIB, heapTotal: 70 * MIB, heapUsed: 50 * MIB, external: 0 };
+  const counts = { readings: 0, collections: 0, incremental: 0, compactions: 0 };
+  const clock = { ms: 0 };
   budget.checkPressure = pressureCheck(budget, {
+    now: () => clock.ms,
+    compact: () => counts.compactions++,
     memoryUsage: () => (counts.readings++, usage),
     collectGarbage: () => (counts.collections++, usage.external = 0),
     startCollection: () => (counts.incremental++, keepsUp && (usage.external = 0)),
@@ -25,7 +29,7 @@ function processAt(mebibytes, { areBuffersYoung = false, keepsUp = false } = {})
     }
     return counts;
   };
-  return { budget, usage, allocate };
+  return { budget, usage, allocate, counts, clock };
 }
 
 const collectionsOf = ({ incremental, collections }) => [incremental, collections];
@@ -72,4 +76,42 @@ Deno.test("memory pressure: objects that survive a collection cause no further o
 
 Deno.test("memory pressure: small allocations rarely read the resident size", () => {
   assert.equal(processAt(400).allocate(5000, 1000).readings, 3);
+});
+
+Deno.test("memory pressure: a heap with unused space is compacted just below the limit, once a minute", () => {
+  const { budget, usage, counts, clock } = processAt(479);
+  const compactionsAt = (seconds) => {
+    clock.ms = seconds * 1000;
+    budget.checkPressure();
+    return counts.compactions;
+  };
+  assert.equal(compactionsAt(0), 0);
+  usage.rss = 481 * MIB;
+  assert.deepEqual([1, 60, 61].map(compactionsAt), [1, 1, 2]);
+  usage.heapTotal = usage.heapUsed + 7 * MIB;
+  assert.equal(compactionsAt(200), 2);
+});
+
+Deno.test("memory pressure: with a server's flags, a compaction lowers the resident size", async () => {
+  const urlOf = (path) => JSON.stringify(import.meta.resolve(`../../../../${path}`));
+  const program = `
+    import { watchMemoryPressure } from ${urlOf("roles/server/memory_pressure.ts")};
+    import { threadMemory } from ${urlOf("src/runtime/thread_memory.ts")};
+    // Every fourth object survives, so that few pages become empty.
+    let objects = Array.from({ length: 2e6 }, (_, i) => ({ i, j: i, k: i }));
+    gc();
+    objects = objects.filter(({ i }) => i % 4 === 0);
+    gc();
+    const before = Deno.memoryUsage().rss;
+    threadMemory.configure({ limitBytes: before + 2 ** 24, threads: 1, kind: "storage" });
+    watchMemoryPressure();
+    threadMemory.checkPressure();
+    console.log(JSON.stringify([before, Deno.memoryUsage().rss, objects.length]));`;
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", program],
+    env: { DENO_V8_FLAGS: V8_FLAGS },
+    stderr: "inherit",
+  }).output();
+  const [before, after] = JSON.parse(new TextDecoder().decode(stdout));
+  assert.ok(after < before - 16 * MIB, `${before / MIB} MiB before, and ${after / MIB} MiB after`);
 });
