@@ -12,6 +12,8 @@ const JUDGED_MINUTES = 60;
 const GROWTH_MAX = 1.1;
 const SLACK = { "resident, MiB": 8, "descriptors": 16, "threads": 2, "disk, MiB": 8 };
 const QUARTERS = 4;
+/** The kernel's record of the highest resident size, which includes peaks between two samples. */
+const PEAK = "peak resident, MiB";
 
 /** One sample of one server, by the title of each figure. */
 export type Sample = Readonly<Record<string, number>>;
@@ -52,6 +54,7 @@ export class Resources {
     const field = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)![1]);
     return {
       "resident, MiB": field("VmRSS") / 1024,
+      [PEAK]: field("VmHWM") / 1024,
       "mapped files": field("RssFile") / 1024,
       "heap": metric("pegasus_heap_allocated_bytes"),
       "heap in use": metric("pegasus_heap_used_bytes"),
@@ -82,7 +85,7 @@ export function judgeSamples(name: string, samples: readonly Sample[], isLong: b
   }
   const size = samples.length / QUARTERS;
   const violations: string[] = [];
-  const summary = Object.keys(samples[0]).map((title) => {
+  const summary = Object.keys(samples[0]).filter((title) => title !== PEAK).map((title) => {
     const means = Array.from({ length: QUARTERS }, (_, i) => {
       const quarter = samples.slice(Math.floor(i * size), Math.floor((i + 1) * size));
       return quarter.reduce((sum, sample) => sum + sample[title], 0) / quarter.length;
@@ -93,9 +96,9 @@ export function judgeSamples(name: string, samples: readonly Sample[], isLong: b
     }
     return `R7 ${line}`;
   });
-  const peak = Math.round(Math.max(...samples.map((sample) => sample["resident, MiB"])));
+  const peak = Math.round(Math.max(...samples.map((sample) => sample[PEAK])));
   if (peak > MEMORY_LIMIT_MIB) violations.push(`R7: ${name} exceeded its limit, with ${peak} MiB`);
-  return { violations, summary: [...summary, `R7 ${name}, peak resident, MiB: ${peak}`] };
+  return { violations, summary: [...summary, `R7 ${name}, ${PEAK}: ${peak}`] };
 }
 
 /** The size of a server's data and logs, without its own output. */

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { judgeSamples } from "../../chaos/production/resources.ts";
 
 const samplesOf = (title: string, valueAt: (i: number) => number) =>
-  Array.from({ length: 100 }, (_, i) => ({ "resident, MiB": 100, [title]: valueAt(i) }));
+  Array.from({ length: 100 }, (_, i) => ({ "peak resident, MiB": 100, [title]: valueAt(i) }));
 
 Deno.test("Figures that level off pass, and those that keep growing or exceed the limit do not", () => {
   for (const title of ["resident, MiB", "descriptors", "threads", "disk, MiB"]) {
@@ -14,6 +14,6 @@ Deno.test("Figures that level off pass, and those that keep growing or exceed th
     assert.match(judgeSamples("r1", growing, true).violations.join(), /do not level off/);
     assert.deepEqual(judgeSamples("r1", growing, false).violations, []);
   }
-  const large = samplesOf("resident, MiB", () => 513);
+  const large = samplesOf("peak resident, MiB", (i) => i < 99 ? 100 : 513);
   assert.match(judgeSamples("r1", large, false).violations.join(), /exceeded its limit/);
 });
