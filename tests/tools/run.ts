@@ -15,6 +15,7 @@ import {
   jobsIn,
   ROOT,
   runsAlone,
+  runsFirst,
   takeJob,
   TIERS,
   usesBundle,
@@ -130,11 +131,14 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
     }
   };
   const background = backgroundJobs(jobs);
-  const shared = jobs.filter((job) => !runsAlone(job) && !background.includes(job));
-  const workers = Promise.all(Array.from(
-    { length: parallel },
-    (_, worker) => work(() => takeJob(shared, worker) ?? background.shift()),
-  ));
+  const first = jobs.filter(runsFirst);
+  const shared = jobs.filter((job) => !runsAlone(job) && ![...first, ...background].includes(job));
+  const workers = work(() => first.shift()).then(() =>
+    Promise.all(Array.from(
+      { length: options.signal.aborted ? 0 : parallel },
+      (_, worker) => work(() => takeJob(shared, worker) ?? background.shift()),
+    ))
+  );
   // These workers use the CPU time in which clusters wait, without delaying them.
   await Promise.all(Array.from(
     { length: Math.min(BACKGROUND_WORKERS, parallel - 1) },

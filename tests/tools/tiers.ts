@@ -52,8 +52,10 @@ export const WITHOUT_DEADLINES: readonly string[] = [
 const TIMED = [
   "tests/cluster/chaos_test.ts",
   "tests/external/zookeeper/handover_test.ts",
-  "tests/external/production_test.ts",
 ];
+
+/** This test needs most of two cores, so only jobs of the lowest priority run beside it. */
+const HEAVY = "tests/external/production_test.ts";
 
 /** This test can wait two minutes for retries, so it starts first. */
 const STARTS_FIRST = "tests/unit/roles/replica/services/duplication/strange_peer_test.ts";
@@ -72,6 +74,11 @@ export function usesBundle({ name }: Job): boolean {
 /** Whether a job runs while no other job does. */
 export function runsAlone({ name }: Job): boolean {
   return TIMED.includes(name);
+}
+
+/** Whether a job runs before all others, beside the background jobs only. */
+export function runsFirst({ name }: Job): boolean {
+  return name === HEAVY;
 }
 
 /** The jobs that can run on whatever CPU time the others leave unused, longest first. */
