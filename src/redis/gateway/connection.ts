@@ -39,6 +39,8 @@ const SPOOL_FULL = refusal(
   "ERR command not executed: too many unread replies (redis-spool-bytes-max); send shorter pipelines",
 );
 const REFUSALS_PER_WRITE = 1000;
+/** The end of a refused pipeline may still be in the client's socket, so the connection waits this long for more commands. */
+const REFUSED_LINGER_MS = 1000;
 /** An incomplete command of up to this size may stay incomplete for any time, as in the buffer of a client that has not flushed. */
 const PARTIAL_BYTES = 16 * 1024;
 const EVICTED = "the gateway is short of memory, and this client took too long to send";
@@ -98,6 +100,8 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
   #unreadMs = 0;
   /** Once the spool has overflowed, the number of commands that are owed {@link SPOOL_FULL}. */
   #refusals: number | undefined;
+  /** When no such error was owed for the first time, in monotonic ms. */
+  #refusedAllAt: number | undefined;
   /** The connection ends when the client has no pipeline under way. */
   #isFinishing = false;
   /** The connection ends when its output has been sent. */
@@ -444,7 +448,10 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     if (!this.#isOpen || this.#isEnding || !this.#wire.isDrained) return;
     const count = Math.min(this.#refusals!, REFUSALS_PER_WRITE);
     if (count === 0) {
-      if (!this.#parser.partial || this.#parser.fault !== "" || this.client.hasSaidAll) this.end();
+      const now = this.#listener.context.timers.now();
+      const isOver = now - (this.#refusedAllAt ??= now) >= REFUSED_LINGER_MS &&
+        !this.#parser.partial;
+      if (isOver || this.#parser.fault !== "" || this.client.hasSaidAll) this.end();
       return;
     }
     this.#refusals! -= count;
@@ -548,6 +555,7 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     if (this.#isFinishing && this.client.unblock !== undefined) this.leave();
     this.#checkInput(now);
     this.#checkOutput(now, isOutputShort);
+    if (this.#refusedAllAt !== undefined) this.#endIfOver();
     const lateness = this.#parser.isStranger ? this.#stream.lateness(now) : undefined;
     const late = lateness ?? (this.#isIdle(now) ? "idle" : undefined);
     if (late === undefined || !this.#isOpen) return;

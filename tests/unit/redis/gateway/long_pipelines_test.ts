@@ -1,6 +1,8 @@
 // Clients that send a whole pipeline before they read, and the ways in which a connection ends while it is owed replies.
 
 import assert from "node:assert/strict";
+import { createInterface } from "node:readline";
+import { Readable } from "node:stream";
 import { sleep } from "../../../../src/base/async.ts";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
@@ -97,6 +99,21 @@ for (
     assert.match(gateway.logged.at(-1), /redis-spool-bytes-max/);
   });
 }
+
+Deno.test("The end of a refused pipeline gets its errors even if it arrives late", async () => {
+  await using gateway = await start(new SpoolSpace("", 0), { keepAliveMs: 1500 });
+  await gateway.send(PIPELINE);
+  const replies = [];
+  for await (
+    const line of createInterface({ input: Readable.fromWeb(gateway.connection.readable) })
+  ) {
+    if (line.startsWith("$")) continue;
+    // The gateway has now replied to everything that it has received, and is between two commands.
+    if (replies.push(line) === 2 * PAIRS) await gateway.send("INCR n\r\n");
+  }
+  assert.equal(replies.length, 2 * PAIRS + 1);
+  assert.match(replies.at(-1), REFUSAL);
+});
 
 Deno.test("The commands of a client that has stopped reading do not stay in memory", async () => {
   await using gateway = await start(undefined, { keepAliveMs: 500 });
