@@ -27,7 +27,6 @@ export const WITHOUT_DEADLINES: readonly string[] = [
   "integration/redis_reorganization",
   "integration/sim_together",
   "external/packaging/released_api",
-  "integration/redis_backlog",
   "integration/redis_single_server",
   "integration/sim_mixed_sessions",
   "integration/sim_long_copies",
