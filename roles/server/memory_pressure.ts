@@ -34,7 +34,7 @@ export interface Runtime {
   /** Monotonic ms. */
   now(): number;
   memoryUsage(): Deno.MemoryUsage;
-  /** Compacts the heap and releases its empty pages, which other collections keep. It stops the thread for about 300 ms. */
+  /** Compacts the heap and releases its empty pages, which other collections keep. It can stop the thread for a second. */
   compact(): void;
   /** Completes a full collection, which stops the thread for 20 to 100 ms. */
   collectGarbage(): void;
