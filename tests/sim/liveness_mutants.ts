@@ -123,8 +123,8 @@ export const LIVENESS_MUTANTS: readonly Mutant[] = [
     test: EXCLUSION_TEST,
     filter: "primary cannot reach",
     edits: [["c.health.isLinkDown(target, node)", "false"], [
-      "!c.health.isLinkDown(config.primary, node)",
-      "true",
+      "!c.health.isLinkDown(config.primary, node);",
+      "true;",
     ]],
   },
   {
