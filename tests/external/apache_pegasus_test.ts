@@ -7,13 +7,14 @@ import { connect, createServer } from "node:net";
 import { migrateAndReturn } from "../support/apache_pegasus/story.ts";
 import { withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { UNAVOIDABLE_SKIPS } from "../support/unavoidable_skips.ts";
 
 const VARIABLES = ["APACHE_PEGASUS_META", "APACHE_PEGASUS_TARGET", "APACHE_PEGASUS_CRASH"];
 const [META = "", TARGET = "", CRASH = ""] = VARIABLES.map((name) => Deno.env.get(name));
 
 function realServers(): string | undefined {
   if (META !== "" && TARGET !== "" && CRASH !== "") return undefined;
-  return `No Apache Pegasus cluster is named. Set ${VARIABLES.join(", ")}`;
+  return UNAVOIDABLE_SKIPS.apachePegasus;
 }
 
 function endpoint(address: string): { host: string; port: number } {

@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { SKIPPED } from "../support/requirements.ts";
-import { OTHER_ADDON } from "../support/other_addon.ts";
+import { UNAVOIDABLE_SKIPS } from "../support/unavoidable_skips.ts";
 import { bundle } from "./bundle.ts";
 import { loadsEngine } from "./imports.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
@@ -39,7 +39,7 @@ const USAGE: Usage = {
       help: "start the servers of named files from a bundle, as a tier does",
     },
     "--engine-only": { value: "", help: "run only the files that load the storage engine" },
-    "--no-skips": { value: "", help: "fail if a test is skipped, except for the other addon" },
+    "--no-skips": { value: "", help: "fail if a test is skipped that this machine could run" },
     "--no-check": { value: "", help: "has no effect: tests are never type-checked" },
   },
   rest: "[FILE|FOLDER...]",
@@ -87,7 +87,8 @@ class Summary implements Counts {
 
   /** Whether a test was skipped although the machine could have been set up for it. */
   get hasAvoidableSkip(): boolean {
-    return this.#skipReasons.values().some((reason) => reason !== SKIPPED + OTHER_ADDON);
+    const accepted = Object.values(UNAVOIDABLE_SKIPS).map((reason) => SKIPPED + reason);
+    return this.#skipReasons.values().some((reason) => !accepted.includes(reason));
   }
 
   times(): string {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
 import { CODE_CACHE_FLAGS } from "../support/program.ts";
+import { UNAVOIDABLE_SKIPS } from "../support/unavoidable_skips.ts";
 import { waitFor } from "../support/wait.ts";
 import { backgroundJobs, jobsIn, TIERS, WITHOUT_DEADLINES } from "../tools/tiers.ts";
 
@@ -52,6 +53,17 @@ Deno.test("The runner counts passed, failed and skipped tests separately", async
   assert.deepEqual([code, last], [1, "1 passed, 1 failed, 1 skipped"]);
   assert.match(output.split("Finished in")[1]!, /install the planted program/);
   assert.match(output.split("Finished in")[1]!, /Error: planted\n.*_test\.ts:3/);
+});
+
+Deno.test("With --no-skips, only a skip that no installation avoids is accepted", async () => {
+  const skip = (reason) =>
+    run(
+      `import { needs } from "${REQUIREMENTS}";
+    Deno.test("is skipped", needs(() => ${JSON.stringify(reason)}), () => {});`,
+      ["--no-skips"],
+    );
+  assert.equal((await skip("install the planted program")).code, 1);
+  assert.equal((await skip(UNAVOIDABLE_SKIPS.dramatiq)).code, 0);
 });
 
 Deno.test("A test file that does not load counts as a failure", async () => {

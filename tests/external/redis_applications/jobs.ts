@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from "node:url";
 import { PROGRAMS, type Requirement } from "../../support/requirements.ts";
+import { UNAVOIDABLE_SKIPS } from "../../support/unavoidable_skips.ts";
 
 /** One library's job. */
 export interface Job {
@@ -14,13 +15,12 @@ const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 export const PYTHON = [PROGRAMS["python-applications"].files[0]!, "-B"];
 export const DENO = [Deno.execPath(), "run", "--quiet", "--no-config", "--no-lock", "--allow-all"];
 
-/** Neither Debian nor conda-forge has Dramatiq. */
 function dramatiq(): string | undefined {
   const directories = (Deno.env.get("PYTHONPATH") ?? "").split(":").filter((path) => path !== "");
   const hasIt = directories.some((path) =>
     [...Deno.readDirSync(path)].some(({ name }) => name === "dramatiq")
   );
-  return hasIt ? undefined : "Dramatiq is not installed. Put a checkout of it on PYTHONPATH";
+  return hasIt ? undefined : UNAVOIDABLE_SKIPS.dramatiq;
 }
 
 function jobsOf(names: string[], command: string[], ...requirements: Requirement[]): Job[] {
