@@ -1,156 +1,70 @@
-// From a release to this version without an outage: the program named in previous_release.txt
-// is taken out of git, starts a cluster and fills it; then its servers are replaced one after the other
-// while a client writes. Both orders of a mixed cluster come by: new replica servers under an old meta
-// server, and old replica servers under a new one. Rules: docs/operate/upgrade.md, "Upgrading".
+// One cluster of each release serves two checks. Its directories are copied in the state that a crash of all servers
+// would leave. The running cluster is then upgraded (upgrade/rolling.ts), and this version opens the copies
+// (upgrade/old_data.ts).
 
-import assert from "node:assert/strict";
-import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { encodeChecked } from "../../storage/replicas/replica_dir.ts";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
+import { cpSync } from "node:fs";
+import { RELEASES, releasesMissing, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { IS_SOAK } from "../support/soak.ts";
 import { waitFor } from "../support/wait.ts";
-import { pace } from "../support/pace.ts";
+import { checkOldData, openOldData, writeOldData } from "./upgrade/old_data.ts";
+import { upgrade } from "./upgrade/rolling.ts";
 
-const ROWS = 200;
+/** The releases from which a rolling upgrade starts. */
+const UPGRADED = IS_SOAK ? RELEASES : [RELEASES[0], ...RELEASES.slice(-2)];
 
-/** Counts up while servers come and go; every acknowledged step must be there in the end. */
-class Counter {
-  acknowledged = 0n;
-  unknown = 0n;
-  #isOver = false;
-  readonly #running: Promise<void>;
+async function isStopped({ pid }) {
+  const { stdout } = await new Deno.Command("ps", { args: ["-o", "stat=", "-p", `${pid}`] })
+    .output();
+  return new TextDecoder().decode(stdout).trim().startsWith("T");
+}
 
-  constructor(cluster: Cluster) {
-    this.#running = this.#run(cluster);
+/** Copies the directories of the paused servers, runs `story`, and puts the copies back. */
+async function withCrashedCopies(servers, story) {
+  for (const { pid } of servers) Deno.kill(pid, "SIGSTOP");
+  try {
+    for (const server of servers) await waitFor("the server to pause", () => isStopped(server));
+    for (const { dataDir } of servers) cpSync(dataDir, `${dataDir}.crashed`, { recursive: true });
+  } finally {
+    for (const { pid } of servers) Deno.kill(pid, "SIGCONT");
   }
-
-  async #run(cluster: Cluster): Promise<void> {
-    const table = cluster.table("t");
-    while (!this.#isOver) {
-      try {
-        await table.incr("counter", "n", 1n);
-        this.acknowledged++;
-      } catch {
-        this.unknown++;
-      }
-      await pace();
-    }
-  }
-
-  async stop(): Promise<void> {
-    this.#isOver = true;
-    await this.#running;
+  await story();
+  await Promise.all(servers.map((server) => server.kill()));
+  for (const { dataDir } of servers) {
+    Deno.renameSync(dataDir, `${dataDir}.upgraded`);
+    Deno.renameSync(`${dataDir}.crashed`, dataDir);
   }
 }
 
-/** A split that is asked for in the middle waits for the last old server, says so, and then goes on by itself. */
-async function splitWaits({ admin }: Cluster): Promise<void> {
-  await admin.splitTable("t", "start");
-  const isClear = async () => {
-    const { done, waitsFor } = await admin.splitTable("t", "query");
-    return done === 0 && /whose version does not support splits: upgrade it/.test(waitsFor);
-  };
-  await waitFor("what the split waits for", isClear);
-}
-
-async function isWhole(cluster: Cluster): Promise<boolean> {
-  const { partitions } = await cluster.admin.tableConfig("t");
-  return partitions.every(({ primary, secondaries }) => primary !== "" && secondaries.length === 2);
-}
-
-async function fill(cluster: Cluster, table: string, value: string): Promise<void> {
-  const rows = Array.from({ length: ROWS }, (_, i) => i);
-  await Promise.all(rows.map((i) => cluster.table(table).set(`h${i}`, "s", `${value}${i}`)));
-}
-
-async function check(cluster: Cluster, value: string): Promise<void> {
-  const rows = Array.from({ length: ROWS }, (_, i) => i);
-  const found = await Promise.all(rows.map((i) => cluster.table("t").get(`h${i}`, "s")));
-  found.forEach((bytes, i) => {
-    assert.equal(bytes && new TextDecoder().decode(bytes), `${value}${i}`);
-  });
-}
-
-/** Data of a version after this one is left alone, and the log says what to do. */
-async function refusesNewer(server: Server, flags: readonly string[]): Promise<void> {
-  await server.stop();
-  const path = `${server.dataDir}/node`;
-  const before = Deno.readFileSync(path);
-  Deno.writeFileSync(path, encodeChecked({ layout: 99, incarnation: 1 }));
-  await assert.rejects(server.start(ROOT, flags), /does not start/);
-  await server.stop();
-  assert.match(Deno.readTextFileSync(server.log), /layout version is 99.*; upgrade the server/);
-  Deno.writeFileSync(path, before);
-  await server.start(ROOT, flags);
-}
-
-/** @param knowsSplits Whether servers of that release do */
-async function upgrade(dir: string, old: string, knowsSplits: boolean): Promise<void> {
+async function checkRelease(release, dir, old) {
+  const isOldest = release === RELEASES[0];
   const meta = new Server("meta", "m1", dir);
   const replicas = [1, 2, 3].map((n) => new Server("replica", `r${n}`, dir));
-  const flags = () => [`--meta=${meta.address}`];
+  const servers = [...replicas, meta];
   try {
     await meta.start(old, []);
-    for (const replica of replicas) await replica.start(old, flags());
-    await using cluster = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
-    const alive = async () => (await cluster.admin.listNodes()).filter((n) => n.alive).length === 3;
-    await waitFor("the old servers find each other", alive);
-    await cluster.admin.createTable("t", { partitionCount: 4, replicaCount: 3 });
-    await fill(cluster, "t", "old");
-    const counter = new Counter(cluster);
-    const [first, ...others] = replicas;
-    // A new replica server under the old meta server, beside old ones; then the meta server; then the rest.
-    for (
-      const [server, own] of [
-        [first!, flags()],
-        [meta, []],
-        ...others.map((other) => [other, flags()] as const),
-      ] as const
-    ) {
-      await server.stop();
-      await server.start(ROOT, own);
-      const whole = () => isWhole(cluster).catch(() => false);
-      await waitFor("every partition has its members again", whole);
-      await check(cluster, "old");
-      if (server !== meta) continue;
-      if (knowsSplits) await cluster.admin.splitTable("t", "start");
-      else await splitWaits(cluster);
+    const flags = [`--meta=${meta.address}`, "--sweep-rows-per-second=0"];
+    await Promise.all(replicas.map((replica) => replica.start(old, flags)));
+    await writeOldData(meta, replicas);
+    if (UPGRADED.includes(release)) {
+      await withCrashedCopies(servers, async () => {
+        await upgrade(meta, replicas, !isOldest);
+        await checkOldData(meta);
+      });
+    } else {
+      await Promise.all(servers.map((server) => server.kill()));
     }
-    const isSplit = async () => (await cluster.admin.splitTable("t", "query")).partitionCount === 8;
-    await waitFor("the split is over", isSplit);
-    await check(cluster, "old");
-    await counter.stop();
-    const total = await cluster.table("t").incr("counter", "n", 0n);
-    const { acknowledged, unknown } = counter;
-    assert.ok(acknowledged > 0n, "the client was served");
-    assert.ok(
-      total >= acknowledged && total <= acknowledged + unknown,
-      `${total} steps, ` +
-        `${acknowledged} acknowledged, ${unknown} of unknown outcome`,
-    );
-    await fill(cluster, "t", "new");
-    await check(cluster, "new");
-    await refusesNewer(first!, flags());
+    await openOldData(meta, replicas, old, isOldest);
   } finally {
-    for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
+    await Promise.all(servers.map((server) => server.kill()));
   }
 }
 
-// The nightly run starts from every release.
-for (const release of IS_SOAK ? RELEASES : [RELEASES[0]!, ...RELEASES.slice(-2)]) {
+for (const release of RELEASES) {
+  const rolling = UPGRADED.includes(release) ? ", and its cluster is upgraded under load" : "";
   Deno.test(
-    `a cluster of release ${release.slice(0, 8)} is upgraded server by server under load`,
-    needs("git", releasesMissing),
-    async () => {
-      const knowsSplits = release !== RELEASES[0];
-      await withPrevious((dir, old) => upgrade(dir, old, knowsSplits), release);
-    },
+    `The data of release ${release.slice(0, 8)} opens whole after a crash${rolling}`,
+    needs("git", "ps", releasesMissing),
+    () => withPrevious((dir, old) => checkRelease(release, dir, old), release),
   );
 }
