@@ -13,6 +13,7 @@ import {
   backgroundJobs,
   type Job,
   jobsIn,
+  longestFirst,
   ROOT,
   runsAlone,
   runsFirst,
@@ -133,7 +134,9 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
   };
   const background = backgroundJobs(jobs);
   const first = jobs.filter(runsFirst);
-  const shared = jobs.filter((job) => !runsAlone(job) && ![...first, ...background].includes(job));
+  const shared = longestFirst(jobs).filter((job) =>
+    !runsAlone(job) && ![...first, ...background].includes(job)
+  );
   const workers = work(() => first.shift()).then(() =>
     Promise.all(Array.from(
       { length: options.signal.aborted ? 0 : parallel },

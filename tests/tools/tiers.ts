@@ -56,8 +56,24 @@ const TIMED = [
 /** This test needs most of two cores, so only jobs of the lowest priority run beside it. */
 const HEAVY = "tests/external/production_test.ts";
 
-/** This test can wait two minutes for retries, so it starts first. */
-const STARTS_FIRST = "tests/unit/roles/replica/services/duplication/strange_peer_test.ts";
+/** The other tests that take over 80 s, longest first (see `--times`). One that started last would leave a core idle. */
+export const LONGEST: readonly string[] = [
+  "external/drill",
+  "external/spark/spark",
+  "external/packaging/compiled",
+  "cluster/upgrade",
+  "cluster/redis_formats_upgrade",
+  "external/released_tests",
+  "unit/roles/replica/services/duplication/strange_peer",
+  "cluster/duplication",
+  "cluster/onebox",
+  "cluster/disk_recovery",
+  "integration/region_driver",
+  "cluster/regions_history",
+  "cluster/rebuild",
+  "external/packaging/examples",
+  "external/hdfs",
+].map((name) => `tests/${name}_test.ts`);
 
 /** Test files that one `deno test` process runs. */
 export interface Job {
@@ -85,13 +101,17 @@ export function backgroundJobs(jobs: readonly Job[]): Job[] {
   return WITHOUT_DEADLINES.flatMap((file) => jobs.filter(({ name }) => name === file));
 }
 
+/** Orders the jobs of all tiers in one queue: the longest ones, and then the rest. */
+export function longestFirst(jobs: readonly Job[]): Job[] {
+  const longest = LONGEST.flatMap((file) => jobs.filter(({ files }) => files.includes(file)));
+  return [...new Set([...longest, ...jobs])];
+}
+
 /**
  * Removes the next job for a worker from the queue. The first worker prefers CPU-bound jobs and the others avoid them, so that
  * those jobs fill the time in which clusters wait.
  */
 export function takeJob(queue: Job[], worker: number): Job | undefined {
-  const first = queue.findIndex(({ files }) => files.includes(STARTS_FIRST));
-  if (first >= 0) return queue.splice(first, 1)[0];
   const preferred = queue.findIndex(({ name }) => CPU_BOUND.test(name) === (worker === 0));
   return queue.splice(Math.max(0, preferred), 1)[0];
 }

@@ -6,7 +6,14 @@ import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
 import { CODE_CACHE_FLAGS } from "../support/program.ts";
 import { UNAVOIDABLE_SKIPS } from "../support/unavoidable_skips.ts";
 import { waitFor } from "../support/wait.ts";
-import { backgroundJobs, jobsIn, TIERS, WITHOUT_DEADLINES } from "../tools/tiers.ts";
+import {
+  backgroundJobs,
+  jobsIn,
+  LONGEST,
+  longestFirst,
+  TIERS,
+  WITHOUT_DEADLINES,
+} from "../tools/tiers.ts";
 
 const RUNNER = fileURLToPath(new URL("../tools/run.ts", import.meta.url));
 const REQUIREMENTS = import.meta.resolve("../support/requirements.ts");
@@ -106,4 +113,11 @@ Deno.test("Every test file belongs to a tier", () => {
 Deno.test("Every test that is listed to run in the background is a job of its own", () => {
   const jobs = [...TIERS.cluster, ...TIERS.external].flatMap((folder) => jobsIn(folder));
   assert.deepEqual(backgroundJobs(jobs).map(({ name }) => name), WITHOUT_DEADLINES);
+});
+
+Deno.test("The queue has every job once, and starts with the longest of all tiers", () => {
+  const jobs = Object.values(TIERS).flat().flatMap((folder) => jobsIn(folder));
+  const queue = longestFirst(jobs);
+  assert.equal(queue.length, jobs.length);
+  assert.deepEqual(LONGEST.filter((file, i) => !queue[i].files.includes(file)), []);
 });
