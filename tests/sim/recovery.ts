@@ -47,23 +47,34 @@ function untilNormal(operator: Operator): Promise<void> {
   });
 }
 
-/** A fault that lasts just long enough to exclude its server moves no replica to another one. */
+/**
+ * A fault that lasts just long enough to exclude its server copies no replica. A server that the balancer has just relieved of
+ * a replica still has it, and may stand in after it has caught up from the log.
+ */
 export function checkBriefFault(fault: string, seed: string): Promise<void> {
   return run(seed, 4, async (operator) => {
     const { env, machines } = operator;
     const before = groupsOf(operator);
+    const holders = [...env.watch.ghosts.values()]
+      .map(({ configs }) => [...configs.values()].flatMap(membersOf));
+    const snapshots = env.coverage.get("learn.image");
     const end = FAULTS[fault]!(env, machines);
     await operator.until("a server is excluded", () => env.coverage.get("meta.nodeExcluded") > 0);
     await operator.run(2);
     end();
     await operator.until("it is readmitted", () => {
       for (const [i, members] of groupsOf(operator).entries()) {
-        assert.deepEqual(members.filter((node) => !before[i]!.includes(node)), [], "A new replica");
+        assert.deepEqual(
+          members.filter((node) => !holders[i]!.includes(node)),
+          [],
+          "A new replica",
+        );
       }
       return env.coverage.get("meta.nodeReadmitted") > 0;
     });
     await untilNormal(operator);
     assert.deepEqual(groupsOf(operator), before);
+    assert.equal(env.coverage.get("learn.image"), snapshots, "A snapshot was copied");
   });
 }
 
