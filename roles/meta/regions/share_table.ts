@@ -51,6 +51,9 @@ export interface Sharing {
 type Request = RequestOf<typeof AddDup>;
 type Response = ResponseOf<typeof AddDup>;
 
+/** Creation takes time, and a new cluster reports a table as missing only after its grace period. */
+const TABLE_TIMEOUT_MS = 20_000;
+
 /** A copy in a cluster of an earlier build does without them. */
 const RECENT_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV, ENCODINGS_ENV];
 
@@ -327,8 +330,8 @@ async function makeTable(
 ): Promise<boolean> {
   const { tables: { self }, peers } = around;
   const { remotePartitions, remoteReplicas } = request;
-  const known = await peers
-    .call(peer, self.name, QueryConfig, { table: name, indices: [0], known: undefined })
+  const query = { table: name, indices: [0], known: undefined };
+  const known = await peers.call(peer, self.name, QueryConfig, query, TABLE_TIMEOUT_MS)
     .catch((error) => {
       if (error instanceof StoreError && error.code === Err.APP_NOT_EXIST) return undefined;
       throw error;
@@ -358,7 +361,7 @@ async function makeTable(
       maxReplicaCount,
       envs,
       successIfExists: true,
-    }, 20_000);
+    }, TABLE_TIMEOUT_MS);
   await byAdministrator(peer, command, () =>
     create().catch((error) => {
       // A cluster of an earlier build knows none of these settings, and names the one that it refuses.
