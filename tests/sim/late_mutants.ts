@@ -24,7 +24,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
     name: "M152 a primary that was cut off leads before a drained server",
     file: "src/meta/partitions/guardian.ts",
     test: "tests/unit/meta/partitions/cut_off_test.ts",
-    edits: [["isCutOff(c, name) ? 1 : 0,", ""]],
+    edits: [["c.complaints.convictionLeftMs(name, c.now, c.settings.graceMs),", ""]],
   },
   {
     name: "M153 a new leader splits a table before it knows the loads",

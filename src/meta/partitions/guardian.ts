@@ -420,7 +420,8 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     blocksWrites(c, name) ? 1 : 0,
     c.isExcluded(name) ? 1 : 0,
     // A drained server that leads serves the partition; one that is cut off commits nothing.
-    isCutOff(c, name) ? 1 : 0,
+    // After a network outage, all candidates may count as cut off. They are then tried in turn.
+    c.complaints.convictionLeftMs(name, c.now, c.settings.graceMs),
     canTake(c, name) ? 0 : 1,
     unstable(c, name),
     ...primaryCost(c, table, name),
@@ -797,12 +798,8 @@ function addLearner(
  * the others, which is worse, because as a primary it commits nothing.
  */
 function unstable(c: CureContext, node: NodeId): number {
-  if (isCutOff(c, node)) return 2;
+  if (c.complaints.isConvicted(node, c.now, c.settings.graceMs)) return 2;
   return c.detector.isUnstable(node, c.now) ? 1 : 0;
-}
-
-function isCutOff(c: CureContext, node: NodeId): boolean {
-  return c.complaints.isConvicted(node, c.now, c.settings.graceMs);
 }
 
 /** Whether a server may get a replica or a primary. */

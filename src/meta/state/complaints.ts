@@ -43,7 +43,12 @@ export class Complaints {
 
   /** Whether that happened lately. */
   isConvicted(node: NodeId, now: number, graceMs: number): boolean {
-    return now - (this.#cutOff.get(node) ?? -Infinity) <= CONVICTED_GRACES * graceMs;
+    return this.convictionLeftMs(node, now, graceMs) > 0;
+  }
+
+  /** How much longer a server counts as cut off; 0 if it does not. */
+  convictionLeftMs(node: NodeId, now: number, graceMs: number): number {
+    return Math.max(0, (this.#cutOff.get(node) ?? -Infinity) + CONVICTED_GRACES * graceMs - now);
   }
 
   /** For how long the partition has been asked to go on with one copy, ms. */

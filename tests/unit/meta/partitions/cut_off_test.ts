@@ -131,3 +131,22 @@ Deno.test("A primary that is cut off takes no member out for having been cut off
   assert.deepEqual(w.stored(id, one!).secondaries, [earlier]);
   assert.equal(remove(one!, earlier, [earlier, third]), Err.INVALID_VERSION);
 });
+
+Deno.test("If all members were isolated as primaries, they lead in turn whatever their load is", () => {
+  const w = new World(3);
+  const id = w.table("temp", 1, 3);
+  const isolated = w.stored(id).primary;
+  // The other two lead more partitions.
+  w.table("other", 2, 3);
+  const leaders = Array.from({ length: 7 }, () => {
+    const config = w.stored(id);
+    const { primary, secondaries } = config;
+    w.run(100);
+    const change = "DOWNGRADE_TO_INACTIVE";
+    w.ask("updateConfig", w.request(config, change, secondaries[0], primary, 0, secondaries));
+    return primary;
+  });
+  const round = leaders.slice(0, 3);
+  assert.equal(new Set(round).size, 3);
+  assert.deepEqual(leaders, [...round, ...round, isolated]);
+});
