@@ -31,9 +31,13 @@ async function run(program, args, env = {}) {
   return { code, output: fromUtf8(stdout) + fromUtf8(stderr) };
 }
 
-async function shell({ metas }, commands, expected = 0) {
+function runShell({ metas }, commands) {
   const args = ["run", "-A", MAIN, "shell", "--timeout", "120000", "--yes", "-e", commands];
-  const { code, output } = await run(Deno.execPath(), args, { PEGASUS_META: metas[0] });
+  return run(Deno.execPath(), args, { PEGASUS_META: metas[0] });
+}
+
+async function shell(cluster, commands, expected = 0) {
+  const { code, output } = await runShell(cluster, commands);
   assert.equal(code, expected, output);
   return output;
 }
@@ -105,6 +109,11 @@ async function maintain(west, prometheus) {
     prometheus.discover();
     await west.waitForTable("orders", 3);
   }
+  // The split leaves a gap in the archive, which the policy closes with a second backup.
+  await waitFor("the gap is closed", async () => {
+    const { code, output } = await runShell(west, "query_backup_policy -p nightly");
+    return code === 0 && output.match(/ nightly +done /g).length > 1;
+  }, WAIT);
   await prometheus.until("pegasus_backup_policy_healthy == 1");
   // A rule with a long delay has not had the time to fire, so its condition must have ended too.
   await prometheus.until(`absent(ALERTS{alertname=~"Pegasus(${PROMISES})"})`);
@@ -215,9 +224,10 @@ async function loseServers(west, prometheus) {
   await west.kill("r1");
   await prometheus.fires("QuickServerDead");
   await prometheus.fires("QuickPartitionsDegraded");
-  await west.kill("r2");
+  // With two servers left, a partition would get a new secondary at once.
+  await Promise.all(["r2", "r3"].map((name) => west.kill(name)));
   await prometheus.fires("QuickPartitionsUnwritable");
-  await Promise.all(["r3", "r4"].map((name) => west.kill(name)));
+  await west.kill("r4");
   await prometheus.fires("QuickPartitionsUnreadable");
 }
 
