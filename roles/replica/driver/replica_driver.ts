@@ -487,7 +487,11 @@ export class ReplicaDriver implements Replica {
       case "close":
         return this.#end(effect.reason, effect.ahead ? "ahead" : "damaged");
       case "note":
-        if (effect.event === "learned") this.progress.end();
+        if (effect.event === "learned") {
+          this.progress.end();
+          // A replica that was built from the log has no size yet, and placement would treat the partition as empty.
+          if (this.bytes === 0) this.measure();
+        }
         this.#host.noted(effect.event);
         return logNote(this.#host.logger, this.partition, effect);
     }
