@@ -27,7 +27,9 @@ export class SpaceReserve {
     try {
       const file = this.#file ??= this.#files.open(this.#path, "create");
       const size = file.size();
-      if (size < RESERVE_BYTES) file.write(incompressible(GROWTH_BYTES), size);
+      // A surplus would hide a full disk until the store had used it up.
+      const bytes = Math.min(GROWTH_BYTES, RESERVE_BYTES - size);
+      if (bytes > 0) file.write(incompressible(bytes), size);
       return true;
     } catch (error) {
       if (!isNoSpace(error)) throw error;
@@ -57,5 +59,5 @@ export class SpaceReserve {
 /** A compressing file system would store zeros in no space. */
 function incompressible(length: number): Uint8Array {
   const prng = new Prng(length);
-  return new Uint8Array(new Uint32Array(length / 4).map(() => prng.uint32()).buffer);
+  return new Uint8Array(new Uint32Array(Math.ceil(length / 4)).map(() => prng.uint32()).buffer);
 }

@@ -152,7 +152,7 @@ export class StoreFiles {
 
   /** Replenishes the reserve. @throws {FilesError} */
   checkSpace(): StoreSpace {
-    if (!this.#isRetrying) this.#space = this.#reserve.grow() ? "enough" : "reserve";
+    if (!this.#isRetrying) this.#setSpace(this.#reserve.grow() ? "enough" : "reserve");
     return this.#space;
   }
 
@@ -170,15 +170,20 @@ export class StoreFiles {
   async #whenThereIsRoom(write: () => void | Promise<void>): Promise<void> {
     await retry(write, (error, attempts) => {
       if (!isNoSpace(error) || this.#isWaitingOver) return undefined;
-      const { dir, log } = this.#options;
       this.#isRetrying = true;
       const space = !isNoFile(error) && this.#reserve.release(attempts) ? "reserve" : "none";
-      if (space !== this.#space) {
-        log("error", space === "none" ? DISK_FULL : USES_RESERVE, { dir, error });
-      }
-      this.#space = space;
+      this.#setSpace(space, { error });
       return space === "none" ? FULL_RETRY_MS : 0;
     }).finally(() => this.#isRetrying = false);
+  }
+
+  /** Logs each change to a full disk, whether a write or the periodic check has found it. */
+  #setSpace(space: StoreSpace, details: LogDetails = {}): void {
+    const { dir, log } = this.#options;
+    if (space !== this.#space && space !== "enough") {
+      log("error", space === "none" ? DISK_FULL : USES_RESERVE, { dir, ...details });
+    }
+    this.#space = space;
   }
 
   /** @returns Whether both copies are whole and equal. */

@@ -210,6 +210,48 @@ Deno.test("EmbeddedCoordinator stores changes on a full disk until its reserve i
   await store.close();
 });
 
+/** Leaves a little free space whenever the reserve shrinks. Another program takes the rest of what was released. */
+function freeOnRelease(files) {
+  const reserve = files.open(`${DIR}/reserve`, "write");
+  let size = reserve.size();
+  files.fault = () => {
+    if (reserve.size() < size) files.bytesFree = 1000;
+    size = reserve.size();
+  };
+}
+
+Deno.test("EmbeddedCoordinator logs a full disk once if the periodic check finds it first", async () => {
+  const files = new MemoryFiles();
+  const messages = [];
+  const log = (_level, message) => messages.push(message);
+  const store = await EmbeddedCoordinator.open({ files, dir: DIR, log });
+  const epoch = await elected(store);
+  assert.equal(store.checkSpace(), "enough");
+  files.bytesFree = 0;
+  assert.equal(store.checkSpace(), "reserve");
+  freeOnRelease(files);
+  await store.multi([create("/a", "0")], epoch);
+  assert.equal(store.checkSpace(), "reserve");
+  assert.deepEqual(messages, ["The metadata store's disk is full: changes use its reserve"]);
+  await store.close();
+});
+
+Deno.test("EmbeddedCoordinator reports a disk that fills again after the reserve was replenished", async () => {
+  const files = new MemoryFiles();
+  const store = await open(files);
+  const epoch = await elected(store);
+  assert.equal(store.checkSpace(), "enough");
+  freeOnRelease(files);
+  for (const path of ["/a", "/b"]) {
+    files.bytesFree = Infinity;
+    for (let i = 0; i < 10; i++) assert.equal(store.checkSpace(), "enough");
+    files.bytesFree = 0;
+    await store.multi([create(path, "0")], epoch);
+    assert.equal(store.checkSpace(), "reserve", path);
+  }
+  await store.close();
+});
+
 Deno.test("EmbeddedCoordinator makes durable what it reads after a failed sync", async () => {
   const files = new MemoryFiles();
   const first = await open(files);

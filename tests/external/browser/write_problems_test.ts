@@ -72,6 +72,7 @@ async function fullMetaDisk(stage) {
   disk.fill();
   // Each change takes some of the last page of the logs.
   for (let i = 0; !cluster.outputOf("m1").includes("use its reserve"); i++) {
+    assert.ok(i < 30, "The meta server does not log that it uses its reserve");
     await cluster.kill(SERVERS[i % 3]);
     await incrementAll(stage);
     await cluster.start(SERVERS[i % 3]);
