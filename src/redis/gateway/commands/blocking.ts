@@ -1,6 +1,7 @@
 // Pops that wait until there is something: BLPOP and its like. Each looks whether a key has something, and takes it by the
 // command that does not wait; so an element is given to one client, once. docs/develop/redis-compatibility.md, "Blocking commands".
 
+import { withTimeout } from "../../../base/async.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { Err, StoreError } from "../../../base/errors.ts";
 import type { Args } from "../../evaluator/values/arguments.ts";
@@ -186,14 +187,34 @@ async function takeFrom(
   return isNothing(reply) ? undefined : shape?.(reply) ?? reply;
 }
 
-/** A user who waits for something that only others may take would wait for ever. Settles only then. @throws {StoreError} */
-async function checkRight({ keyspace, whileConnected }: Client, key: Uint8Array): Promise<never> {
-  if (performance.now() - (mayTakeAt.get(keyspace) ?? -Infinity) >= SURE_MS) {
-    // It takes nothing.
-    await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }], [], whileConnected);
-    mayTakeAt.set(keyspace, performance.now());
+/** Checks that a waiting client may pop. Waiting only reads, so a user without that permission would wait forever. */
+class PermissionCheck {
+  /** The error for the client. The waiter is woken when it is set. */
+  failure: unknown;
+  readonly #until = performance.now() + LOOK_MS;
+  readonly #done: Promise<void>;
+
+  constructor(client: Client, key: Uint8Array, waiter: Waiter) {
+    this.#done = popNothing(client, key).catch((error) => {
+      // Any other late error is usually a failover, during which the client keeps waiting.
+      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+      if (!isDenied && performance.now() > this.#until) return;
+      this.failure = error;
+      waiter.wake();
+    });
   }
-  return await new Promise<never>(() => {});
+
+  /** Waits for the result, but not for a stalled write. @throws {StoreError} */
+  async finish(): Promise<void> {
+    await withTimeout(this.#done, this.#until - performance.now());
+    if (this.failure !== undefined) throw this.failure;
+  }
+}
+
+async function popNothing({ keyspace, whileConnected }: Client, key: Uint8Array): Promise<void> {
+  if (performance.now() - (mayTakeAt.get(keyspace) ?? -Infinity) < SURE_MS) return;
+  await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }], [], whileConnected);
+  mayTakeAt.set(keyspace, performance.now());
 }
 
 /** Runs `wait` while a client waits for keys, and can be unblocked. @param queue Clients take turns within it */
@@ -223,12 +244,19 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
   const until = timeoutMs === 0 ? Infinity : performance.now() + timeoutMs;
   return await whileBlocked(client, table, wanted.keys, async (waiter) => {
     let isTold = false;
+    let check: PermissionCheck | undefined;
     for (let hasWaited = false;; hasWaited = true) {
       if (waiter.end !== undefined) return waiter.end;
+      if (check?.failure !== undefined) throw check.failure;
       const found = await takeFirst(client, wanted, waiter, hasWaited, isTold);
       if (found !== undefined) return found;
+      if (client.isLeaving) return NIL_ARRAY;
+      check ??= new PermissionCheck(client, wanted.keys[0]!, waiter);
       const leftMs = until - performance.now();
-      if (leftMs <= 0 || client.isLeaving || client.hasSaidAll) return NIL_ARRAY;
+      if (leftMs <= 0 || client.hasSaidAll) {
+        await check.finish();
+        return NIL_ARRAY;
+      }
       const ms = Math.min(LOOK_MS, leftMs);
       // Who is not the first for a key is woken by the one before him.
       const own = wanted.keys.filter((_, i) => host.arrivals.isFirst(waiter, i));
@@ -238,8 +266,7 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
         await client.keyspace.waitFor([key], ms);
         isTold = performance.now() - startedAt < ms;
       });
-      const refused = hasWaited ? [] : [checkRight(client, wanted.keys[0]!)];
-      const sign = Promise.race([waiter.woken(ms), ...told, ...refused]);
+      const sign = Promise.race([waiter.woken(ms), ...told]);
       const written = await takeBehindWrites(client, wanted, waiter, sign);
       if (written !== undefined) return written;
       // A key of another type is there all the time.

@@ -1,6 +1,7 @@
 // What clients say, and what they hear, over a host whose tables are maps.
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { sleep } from "../../../../src/base/async.ts";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
@@ -51,6 +52,52 @@ virtualTest("conversation: who may take nothing does not wait for something", as
   talk.host.tables[0]!.forbidden = ["lpop"];
   assertEquals(await talk.say("BLPOP a 0"), "-NOPERM ada may not write");
   assertEquals(await talk.say("BZPOPMIN a 0"), "-NOPERM ada may not write");
+});
+
+/** Returns a connection whose table responds to each command after its latency in `latenciesMs`. */
+function slowTalk(latenciesMs) {
+  const talk = new Talk();
+  const table = talk.host.tables[0];
+  const run = table.run.bind(table);
+  table.run = async (key, calls, watched) => {
+    await sleep(latenciesMs[calls[0].name] ?? 0);
+    return await run(key, calls, watched);
+  };
+  return talk;
+}
+
+virtualTest(
+  "conversation: a blocking pop reports a missing permission on a slow server",
+  async () => {
+    for (
+      const [line, latenciesMs] of [
+        ["BLPOP a 0.3", { llen: 400 }],
+        ["BLPOP a 0.3", { lpop: 400 }],
+        ["BLPOP a 10", { lpop: 2000 }],
+      ]
+    ) {
+      const talk = slowTalk(latenciesMs);
+      talk.host.tables[0].forbidden = ["lpop"];
+      assertEquals(await talk.say(line), "-NOPERM ada may not write", JSON.stringify(latenciesMs));
+    }
+  },
+);
+
+virtualTest("conversation: a blocking pop times out while writes are stalled", async () => {
+  for (const [line, dueMs] of [["BLPOP a 0.3", 1500], ["BLPOP a 10", 10_000]]) {
+    const talk = slowTalk({ lpop: 5000 });
+    const table = talk.host.tables[0];
+    const run = table.run;
+    table.run = async (key, calls, watched) => {
+      const replies = await run(key, calls, watched);
+      if (calls[0].name === "lpop") throw new StoreError(Err.TIMEOUT, "The write timed out");
+      return replies;
+    };
+    const startedAt = performance.now();
+    assertEquals(await talk.say(line), "*-1");
+    const tookMs = performance.now() - startedAt;
+    assertEquals(tookMs < dueMs + 100, true, `${line} took ${tookMs} ms`);
+  }
 });
 
 virtualTest("conversation: commands on several keys are one answer", async () => {
