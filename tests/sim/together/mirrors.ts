@@ -40,9 +40,12 @@ export class Mirrors {
     this.#cluster = openProgram(env, "mirrors:1", 3000);
   }
 
+  /** Creates the table. It retries, because the network also resets connections before the other faults begin. */
   async open(): Promise<void> {
     const options = { partitionCount: this.#partitions, timeoutMs: 60_000 };
-    await this.#cluster.admin.createTable(MIRROR_TABLE, options);
+    while (!await this.#attempt(() => this.#cluster.admin.createTable(MIRROR_TABLE, options))) {
+      await this.#pause(300);
+    }
   }
 
   start(): void {
@@ -132,12 +135,14 @@ export class Mirrors {
     if (attempts > 1) this.#env.coverage.hit(options.name ? "mirror.named" : "mirror.position");
   }
 
-  /** Runs an operation that faults may make fail. */
-  async #attempt(operation: () => Promise<unknown>): Promise<void> {
+  /** Runs an operation that faults may make fail. @returns Whether it is known to have succeeded. */
+  async #attempt(operation: () => Promise<unknown>): Promise<boolean> {
     try {
       await operation();
+      return true;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
+      return false;
     }
   }
 
