@@ -24,10 +24,12 @@ export const Version = {
   TAIL_PIECES: 5,
   /** Sessions that are closed by their clients, or expire. */
   SESSION_EXPIRY: 5,
+  /** Locks and commit records that are described by their own rows instead of a list. */
+  TRANSACTION_ROWS: 6,
 } as const;
 
 /** The version of this build. */
-export const OWN_VERSION: number = Version.TAIL_PIECES;
+export const OWN_VERSION: number = Version.TRANSACTION_ROWS;
 
 /** The version of a replica group's member, by its response to a group check. */
 export function memberVersion(
