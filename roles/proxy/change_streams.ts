@@ -60,6 +60,12 @@ function reasonOf(error: unknown): { readonly error: string; readonly reason: st
   return { error: errorName(code), reason: detail };
 }
 
+const SCAN_RESTARTS = new StoreError(
+  Err.POSITION_LOST,
+  "The initial scan was interrupted and starts over. Discard the rows that you have received, or " +
+    "use resumable=true",
+);
+
 /** An error that came before anything else. */
 const STATUS: Readonly<Record<number, number>> = {
   [Err.INVALID_ARGUMENT]: 400,
@@ -107,13 +113,15 @@ export class ChangeStreams {
     if (typeof options === "string") return problem(400, options);
     if (this.#streams >= STREAMS_MAX) return problem(503, "Too many streams are open");
     const form = formOf(request.headers.get("accept") ?? "");
-    return await this.#open(name, options, form, shown, visit.caller?.gone);
+    const preface = form === EVENTS && isRestartedScan(request, url) ? form.end(SCAN_RESTARTS) : "";
+    return await this.#open(name, options, form, preface, shown, visit.caller?.gone);
   }
 
   async #open(
     table: string,
     options: ChangesOptions,
     form: Form,
+    preface: string,
     shown: Shown | undefined,
     left: AbortSignal | undefined,
   ): Promise<Answer> {
@@ -135,7 +143,7 @@ export class ChangeStreams {
       // What is wrong with the request shows before the first word.
       const first = await changes.next();
       if (first.done === true) return problem(503, "The request has ended");
-      const body = streamOf(first.value, changes, form, end);
+      const body = streamOf(preface + form.text(first.value), changes, form, end);
       return { body, contentType: `${form.contentType}; charset=utf-8` };
     } catch (error) {
       end();
@@ -195,9 +203,9 @@ function nameIn(written: string): string | undefined {
   }
 }
 
-/** What `from`, `prefix`, `hash_key` and `old` say; the header counts more than `from`. @returns Or what is wrong */
+/** What the query parameters say; the header counts more than `from`. @returns Or what is wrong */
 function optionsOf({ headers }: Request, { searchParams }: URL): ChangesOptions | string {
-  const names = ["from", "prefix", "hash_key", "old"];
+  const names = ["from", "prefix", "hash_key", "old", "resumable"];
   const unknown = [...searchParams.keys()].find((name) => !names.includes(name));
   if (unknown !== undefined) return `Unknown argument "${unknown}", only ${names.join(", ")}`;
   const [from, prefix, hashKey, old] = names.map((name) => searchParams.get(name) ?? undefined);
@@ -205,10 +213,16 @@ function optionsOf({ headers }: Request, { searchParams }: URL): ChangesOptions 
   return {
     progressMs: PROGRESS_MS,
     old: old === "true",
+    resumable: searchParams.get("resumable") === "true",
     ...(position === undefined ? {} : { from: position }),
     ...(prefix === undefined ? {} : { prefix }),
     ...(hashKey === undefined ? {} : { hashKey }),
   };
+}
+
+/** Whether an EventSource has reconnected during a scan whose events had no position to resume from. */
+function isRestartedScan({ headers }: Request, { searchParams }: URL): boolean {
+  return headers.get("last-event-id") === "rows" && searchParams.get("from") === "rows";
 }
 
 function formOf(accept: string): Form {
@@ -216,13 +230,13 @@ function formOf(accept: string): Form {
 }
 
 function streamOf(
-  first: Change,
+  first: string,
   changes: AsyncGenerator<Change, void>,
   form: Form,
   end: () => void,
 ): ReadableStream<Uint8Array> {
   return new ReadableStream({
-    start: (controller) => controller.enqueue(utf8(form.text(first))),
+    start: (controller) => controller.enqueue(utf8(first)),
     async pull(controller) {
       try {
         const { value, done } = await changes.next();

@@ -351,7 +351,7 @@ async function copyWithBreak(url: string, between: (keys: string[]) => Promise<u
   return { keys: [...copy].sort(), errors };
 }
 
-Deno.test("An EventSource that reconnects in its initial scan gets an exact copy", () =>
+Deno.test("An EventSource that reconnects in its initial scan gets an exact copy, or is told to start over", () =>
   withShared(async (cluster) => {
     await cluster.createTable("scanned", 2, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
@@ -361,8 +361,15 @@ Deno.test("An EventSource that reconnects in its initial scan gets an exact copy
     const remove = (received: string[]) =>
       Promise.all(received.map((key) => keys.delete(key) && table.del(key, "n")));
     await withProxy({ one: cluster.metas }, [], async ({ http }) => {
-      const copy = await copyWithBreak(`${http}/tables/scanned/changes?from=rows`, remove);
-      assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors: [] }, 9]);
+      for (
+        const [query, errors, left] of [["&resumable=true", [], 9], ["", ["POSITION_LOST"], 6]]
+      ) {
+        const copy = await copyWithBreak(
+          `${http}/tables/scanned/changes?from=rows${query}`,
+          remove,
+        );
+        assert.deepEqual([copy, keys.size], [{ keys: [...keys].sort(), errors }, left]);
+      }
     });
   }));
 
@@ -376,7 +383,8 @@ Deno.test("The shell prints a position and a command that can resume a scan", ()
       return fromUtf8(stdout) + fromUtf8(stderr);
     };
     assert.match(await shell("-e", commands), /to resume: changes --from rows\.\S+/);
-    assert.match(await shell("--json", "-e", commands), /"position": ?"rows\./);
+    const json = await shell("--json", "-e", `${commands}; changes --from rows --resumable -n 1`);
+    assert.match(json, /"position": ?"rows".*"position": ?"rows\./s);
   }));
 
 Deno.test("Servers remember where a subscription is, also when all of them are killed at once", () =>

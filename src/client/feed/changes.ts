@@ -58,6 +58,11 @@ export interface ChangesOptions {
    * `position` of a change to continue after it. @default "now"
    */
   readonly from?: string;
+  /**
+   * With `from: "rows"`, gives the events before `ready` a position from which an interrupted scan
+   * resumes without missing a deletion. Otherwise their position is "rows". @default false
+   */
+  readonly resumable?: boolean;
   /** Selects the rows of this hash key. */
   readonly hashKey?: Data;
   /** Selects the hash keys that begin with this prefix. */
@@ -80,6 +85,7 @@ export interface ChangesOptions {
 
 const CHANGES_OPTIONS: NamesOf<ChangesOptions> = {
   from: true,
+  resumable: true,
   hashKey: true,
   prefix: true,
   old: true,
@@ -117,7 +123,9 @@ export function openFeed(
   if (typeof from !== "string") {
     throw invalidArgument("from", `is a ${typeof from}, expected "now", "rows" or a position`);
   }
-  if (from !== "now" && from !== "rows") decodePosition(from);
+  const position = from === "now" || from === "rows" ? undefined : decodePosition(from);
+  // A consumer that has saved a resumable position must not replace it with "rows".
+  const isResumable = options?.resumable === true || position?.isScanning === true;
   const filter = toFeedFilter(options ?? {});
   const { kind, key } = filter;
   // The changes that follow are those of stored rows.
@@ -128,7 +136,8 @@ export function openFeed(
     return table.fullScan({ ...asked, hashKeyFilter: { type: "prefix", pattern: key } });
   };
   const how = { from, filter, name, wantsOld: old === true, progressMs: toTimeoutMs(progressMs) };
-  return new ChangeFeed({ executor, state, zstd, rows, ...how, signal: toSignal(options?.signal) });
+  const signal = toSignal(options?.signal);
+  return new ChangeFeed({ executor, state, zstd, rows, ...how, isResumable, signal });
 }
 
 function toFeedFilter({ hashKey, prefix }: ChangesOptions): FeedFilter {
@@ -229,6 +238,8 @@ export interface FeedSource {
   readonly zstd: ZstdValues | undefined;
   readonly filter: FeedFilter;
   readonly from: string;
+  /** Otherwise the position is "rows" until `ready`, by which programs recognize the initial scan. */
+  readonly isResumable: boolean;
   /** "" = it has none. */
   readonly name: string;
   readonly wantsOld: boolean;
@@ -396,9 +407,11 @@ class FeedRun {
    */
   async *rows(isResumed: boolean): AsyncGenerator<Change, void> {
     const { places } = this.#lines;
-    const { name, signal } = this.#source;
+    const { name, signal, isResumable } = this.#source;
     const [store, tableId] = [this.#store, this.#tableId];
-    const position = encodePosition({ store, tableId, places, isScanning: true });
+    const position = isResumable
+      ? encodePosition({ store, tableId, places, isScanning: true })
+      : "rows";
     this.#scanPosition = position;
     await this.#named?.keep(places, false);
     if (isResumed) await this.#probe(places);

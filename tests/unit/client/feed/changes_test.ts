@@ -272,14 +272,17 @@ virtualTest(
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
     logs.table("t")!.partitions[0]!.rows.set(toHex(key), { key, value: utf8("v"), expireTs: 0 });
-    const first = heard(logs, "rows");
+    await using cluster = new Cluster(logs, { meta: ["m1:1"] });
+    const first = cluster.table("t").changes({ from: "rows", resumable: true })
+      [Symbol.asyncIterator]();
     const { position } = (await first.next()).value!;
     logs.write(ZERO);
     logs.write(ONE);
     const kinds: string[] = [];
-    for await (const { kind } of heard(logs, position)) {
-      kinds.push(kind);
-      if (kind === "ready") break;
+    for await (const change of heard(logs, position)) {
+      kinds.push(change.kind);
+      if (change.kind === "ready") break;
+      assert.equal(change.position, position);
     }
     assert.deepEqual(kinds, ["row", "put", "put", "ready"]);
     await first.return(undefined);
@@ -287,7 +290,7 @@ virtualTest(
 );
 
 virtualTest(
-  'changes() from "rows" starts with a row, whose position is resumable',
+  'changes() from "rows" starts with a row, and has the position "rows" until ready unless it is resumable',
   async () => {
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
@@ -304,8 +307,9 @@ virtualTest(
       return events;
     };
     for (const options of [{ from: "rows" }, { from: "rows", name: "index" }]) {
-      const expected = ["row rows.", "put rows.", "ready c1."];
-      assert.deepEqual(await eventsOf(options), expected);
+      assert.deepEqual(await eventsOf(options), ["row rows", "put rows", "ready c1."]);
     }
+    const resumable = await eventsOf({ from: "rows", resumable: true });
+    assert.deepEqual(resumable, ["row rows.", "put rows.", "ready c1."]);
   },
 );
