@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import net from "node:net";
 import { nextTick } from "node:process";
-import tls from "node:tls";
+import { startTls, type TlsOptions } from "../runtime/tls_connect.ts";
 import { backoffMs } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import { CoordinatorError } from "./coordinator.ts";
@@ -230,12 +230,21 @@ export class ZkConnection {
   /** @param name The configured host, which the server's certificate must name. */
   #connect(attempt: Attempt, name: string, address: ZkServer): void {
     const files = this.#options.security?.tls?.();
-    const socket = files === undefined ? net.connect(address) : connectTls(name, address, files);
-    attempt.socket = socket.setNoDelay();
-    socket.once(
-      files === undefined ? "connect" : "secureConnect",
-      () => socket.write(handshakePacket(this.#ticket, this.#zxid)),
-    );
+    const tcp = attempt.socket = net.connect(address).setNoDelay();
+    tcp.on("error", (error) => this.#drop(attempt, messageOf(error)));
+    tcp.once("connect", () => {
+      if (files === undefined) return this.#greet(attempt, tcp);
+      const encrypted = startTls(tcp, tlsOptions(name, address, files));
+      if (encrypted === undefined) return;
+      attempt.socket = encrypted.on("error", (error) => this.#drop(attempt, messageOf(error)));
+      encrypted.once("close", () => this.#drop(attempt, CLOSED));
+      encrypted.once("secureConnect", () => this.#greet(attempt, encrypted));
+    });
+  }
+
+  /** Sends the session handshake on an established connection, and reads what follows. */
+  #greet(attempt: Attempt, socket: net.Socket): void {
+    socket.write(handshakePacket(this.#ticket, this.#zxid));
     let rest: Buffer = NO_BYTES;
     socket.on("data", (chunk: Buffer) => {
       try {
@@ -246,7 +255,6 @@ export class ZkConnection {
         this.#drop(attempt, reason);
       }
     });
-    socket.on("error", (error) => this.#drop(attempt, messageOf(error)));
     socket.once("end", () => this.#drop(attempt, CLOSED));
     socket.once("close", () => this.#drop(attempt, CLOSED));
   }
@@ -335,7 +343,7 @@ export class ZkConnection {
   }
 }
 
-function connectTls(name: string, address: ZkServer, { ca, cert, key }: ZkTls): net.Socket {
+function tlsOptions(name: string, { host }: ZkServer, { ca, cert, key }: ZkTls): TlsOptions {
   const expected = net.isIP(name) === 0 ? { servername: name } : {};
-  return tls.connect({ ...address, ...expected, ca, ...cert === "" ? {} : { cert, key } });
+  return { host, ...expected, ca, ...cert === "" ? {} : { cert, key } };
 }

@@ -14,7 +14,7 @@ import { ClientConnection, type ConnectionUser } from "./client_connection.ts";
 import { ExactWire } from "./exact_wire.ts";
 import { FrameKind, type FrameParser } from "./frame.ts";
 import { type RpcContext, rpcContext, type RpcOptions, TICK_MS, tickRounds } from "./options.ts";
-import { probe } from "./tcp_transport.ts";
+import { canDial, probe } from "./tcp_transport.ts";
 
 /** What is known of a process that has ended. */
 export interface EndedProcess {
@@ -89,6 +89,7 @@ class LifeLine implements ConnectionUser {
   #connection: ClientConnection | undefined;
   #told: Told | undefined;
   #isBusy = false;
+  #hasDialFailed = false;
   #notBefore = -Infinity;
   #isClosed = false;
 
@@ -115,9 +116,14 @@ class LifeLine implements ConnectionUser {
 
   async #dial(): Promise<void> {
     const { dial, settings, timers } = this.#context;
-    const wire = await ExactWire.dial(this.#address, dial?.tls, settings.connectTimeoutMs).catch(
-      () => undefined,
-    );
+    const [book, timeoutMs] = [dial?.tls, settings.connectTimeoutMs];
+    // Deno keeps the descriptor of an abandoned handshake until the peer responds, which a frozen process never does. After a
+    // failure, the retries therefore use a socket that can be closed, until one succeeds.
+    if (this.#hasDialFailed && book !== undefined) {
+      if (!await canDial(this.#address, book, timeoutMs) || this.#isClosed) return;
+    }
+    const wire = await ExactWire.dial(this.#address, book, timeoutMs).catch(() => undefined);
+    this.#hasDialFailed = wire === undefined;
     if (wire === undefined) return;
     if (this.#isClosed) return wire.destroy();
     this.#wire = wire;

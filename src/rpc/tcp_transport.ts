@@ -16,6 +16,7 @@ import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts
 import type { TlsBook } from "./identity/tls_book.ts";
 import { HandshakeQueue } from "./serving/handshake_queue.ts";
 import { resumeReading, stopReading, tcpHandleOf } from "../runtime/socket_pause.ts";
+import { startTls } from "../runtime/tls_connect.ts";
 
 /** What a wire reports. */
 export interface WireEvents {
@@ -276,22 +277,25 @@ const BAD_CERTIFICATE = /CERT|VERIFY|SIGNATURE/;
 
 /** Looks at the certificate that was refused: runtimes do not say when it ended. @returns Cancels that */
 function tellEnd(address: string, error: Error, failed: (error: Error) => void): () => void {
-  const socket = tls.connect({ ...parseAddress(address), rejectUnauthorized: false });
+  const target = parseAddress(address);
+  const tcp = net.connect(target);
+  let encrypted: tls.TLSSocket | undefined;
   let reason = error;
-  socket.once("secureConnect", () => {
-    const { valid_to: end, subject } = socket.getPeerCertificate();
-    if (Date.parse(end) < realTime.wall()) {
-      reason = new Error(`The server's certificate, "${subject.CN}", expired ${end}: renew it`);
-    }
-    socket.destroy();
+  tcp.once("connect", () => {
+    encrypted = startTls(tcp, { host: target.host, rejectUnauthorized: false });
+    encrypted?.on("error", () => {}).once("secureConnect", () => {
+      const { valid_to: end, subject } = encrypted!.getPeerCertificate();
+      if (Date.parse(end) < realTime.wall()) {
+        reason = new Error(`The server's certificate, "${subject.CN}", expired ${end}: renew it`);
+      }
+      encrypted!.destroy();
+    });
+    if (encrypted !== undefined) tcp.off("close", tell);
+    encrypted?.once("close", tell);
   });
-  socket.on("error", () => {});
-  const tell = () => failed(reason);
-  socket.once("close", tell);
-  return () => {
-    socket.off("close", tell);
-    socket.destroy();
-  };
+  const tell = (): void => failed(reason);
+  tcp.on("error", () => {}).once("close", tell);
+  return () => void (encrypted ?? tcp).off("close", tell).destroy();
 }
 
 function connect(
@@ -308,47 +312,66 @@ function connect(
     inMicrotask(() => failed(error as Error));
     return () => {};
   }
-  const socket = book === undefined ? net.connect({ ...target, noDelay: true }) : tls.connect({
-    ...target,
-    ...pemOf(book.material),
-    ...(isServer === true ? { ALPNProtocols: [SERVER_PROTOCOL] } : {}),
-  });
-  socket.once("connect", () => {
-    if (isSelfConnected(socket)) {
-      socket.destroy(new Error("No server is listening at this address"));
-    } else if (book !== undefined) onConnected?.();
-  });
-  const ready = book === undefined ? "connect" : "secureConnect";
+  let socket = net.connect({ ...target, noDelay: true });
   let over = false;
-  const onError = (error: Error) => {
+  const onError = (error: Error): void => {
     if (over) return;
     over = true;
     failed(error);
   };
-  socket.on("error", onError);
   // A server that speaks TCP only, or dislikes our certificate, just goes away.
-  socket.once("close", () => {
+  const onClose = (): void => {
     const error = new Error("The server closed the connection immediately");
     onError(Object.assign(error, { code: "ECONNRESET" }));
-  });
-  socket.once(ready, () => {
-    if (over || socket.destroyed) return;
-    if (book !== undefined) {
-      const encrypted = socket as tls.TLSSocket;
-      const { material } = book;
-      if (new Shown(encrypted, material).isRevokedBy(material)) {
-        return void socket.destroy(new Error(REVOKED));
-      }
-      endWhenRevoked(encrypted, book);
-    }
+  };
+  const onReady = (): void => {
     over = true;
     opened(new TcpWire(socket));
+  };
+  socket.on("error", onError).once("close", onClose).once("connect", () => {
+    if (over || socket.destroyed) return;
+    if (isSelfConnected(socket)) {
+      return void socket.destroy(new Error("No server is listening at this address"));
+    }
+    if (book === undefined) return onReady();
+    const encrypted = startTls(socket, {
+      host: target.host,
+      ...pemOf(book.material),
+      ...(isServer === true ? { ALPNProtocols: [SERVER_PROTOCOL] } : {}),
+    });
+    if (encrypted === undefined) return;
+    // The TCP socket may close before the TLS socket reports why.
+    socket.off("close", onClose);
+    socket = encrypted.on("error", onError).once("close", onClose).once("secureConnect", () => {
+      if (over || encrypted.destroyed) return;
+      const { material } = book;
+      if (new Shown(encrypted, material).isRevokedBy(material)) {
+        return void encrypted.destroy(new Error(REVOKED));
+      }
+      endWhenRevoked(encrypted, book);
+      onReady();
+    });
+    onConnected?.();
   });
   return () => {
     if (over) return;
     over = true;
     socket.destroy();
   };
+}
+
+/** Whether a server can connect to "host:port" in time. The connection is closed again. */
+export function canDial(address: string, book: TlsBook, timeoutMs: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const finish = (wire?: Wire): void => {
+      realTime.clearTimeout(timer);
+      cancel();
+      wire?.destroy();
+      resolve(wire !== undefined);
+    };
+    const timer = realTime.setTimeout(() => finish(), timeoutMs);
+    const cancel = dial(address, finish, () => finish(), book, { isServer: true });
+  });
 }
 
 /**

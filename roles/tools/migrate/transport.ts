@@ -1,8 +1,8 @@
 // A TCP or TLS byte stream.
 
 import { once } from "node:events";
-import { isIP } from "node:net";
-import tls from "node:tls";
+import net from "node:net";
+import { startTls } from "../../../src/runtime/tls_connect.ts";
 import { unlessAborted } from "../../../src/base/async.ts";
 
 const READ_BYTES = 64 * 1024;
@@ -74,15 +74,15 @@ async function openNodeTls(
   { ca, cert, key }: TlsOptions,
   signal: AbortSignal,
 ): Promise<Transport> {
-  const socket = tls.connect({
-    host,
-    port,
-    cert,
-    key,
-    ...isIP(host) === 0 && { servername: host },
-    ca,
-  });
   // The next read or write reports the error.
+  const tcp = net.connect({ host, port }).on("error", () => {});
+  await once(tcp, "connect", { signal }).catch((error) => {
+    tcp.destroy();
+    throw error;
+  });
+  const name = net.isIP(host) === 0 && { servername: host };
+  const socket = startTls(tcp, { host, cert, key, ...name, ca });
+  if (socket === undefined) throw tcp.errored;
   socket.on("error", () => {});
   await once(socket, "secureConnect", { signal }).catch((error) => {
     socket.destroy();
