@@ -563,6 +563,8 @@ export interface WriteTranslator<Op extends Operation = Operation> {
     batch: WriteBatch,
     group?: GroupView,
   ): Translation;
+  /** Appends the rows that are written once per mutation, after its last operation. */
+  complete?(batch: WriteBatch, timestampUs: number): void;
 }
 
 /** A replica as the driver and other parts of the server see it. */

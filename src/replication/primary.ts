@@ -334,6 +334,7 @@ function formOne(s: ReplicaState): boolean {
     }
   }
   if (replies.length > 0) {
+    s.translator.complete?.(batch, timestampUs);
     s.primary!.results.complete(decree, sessions, batch);
     assign(s, encodeBatch(sessions, batch, MUTATION_HEAD_BYTES, slab), replies);
   }

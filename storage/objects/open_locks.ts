@@ -2,12 +2,11 @@
 // docs/internals/transactions.md, "Point-in-time restores".
 
 import { EMPTY, latin } from "../../src/base/bytes.ts";
-import { decode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
-import { openTransactions } from "../../src/schema/messages/transaction_records.ts";
+import type { BodyOp } from "../../src/schema/mutation_body.ts";
 import { encodeValue, EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import type { Engine } from "../engine/engine.ts";
-import { changesOfLock, lockedKey, OPEN_KEY } from "../rows/locks.ts";
+import { changesOfLock, lockedKey, readTransactions } from "../rows/transaction_rows.ts";
 import { transactionId } from "./transaction_history.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
@@ -40,7 +39,7 @@ export class OpenLocks {
   /** A parent and its child may both list a lock. */
   readonly #undecided = new Set<string>();
   /** The lock rows that each child inherited, by its index. */
-  readonly #inherited = new Map<number, WriteBatch>();
+  readonly #inherited = new Map<number, BodyOp[]>();
 
   constructor(engine: Engine, outcomes: LockOutcomes) {
     this.#engine = engine;
@@ -54,26 +53,23 @@ export class OpenLocks {
 
   /** Saves the locks at the split point of a child, because the parent's later mutations discard them. */
   save(child: number): void {
-    const open = this.#engine.get(OPEN_KEY);
-    const locks = open === undefined ? [] : decode(openTransactions, open, "locks").locks;
-    const keys = [OPEN_KEY, ...locks.map(({ hashKey }) => lockedKey(hashKey))];
-    const rows = WriteBatch.from(keys.map((key) => ({ key, value: this.#engine.get(key) })));
-    this.#inherited.set(child, rows);
+    const { keys, locks } = readTransactions(this.#engine);
+    const all = [...keys, ...locks.map(({ hashKey }) => lockedKey(hashKey))];
+    const copyOf = (value?: Uint8Array) => value && new Uint8Array(value);
+    this.#inherited.set(child, all.map((key) => ({ key, value: copyOf(this.#engine.get(key)) })));
   }
 
-  /** Restores the saved locks before the child's log is applied. @throws {EngineError} */
+  /** Replaces the locks of the previous log with the saved ones, before the child's log is applied. @throws {EngineError} */
   async inherit(child: number): Promise<void> {
-    const rows = this.#inherited.get(child);
-    if (rows !== undefined) await this.#engine.write(rows);
+    const removals = readTransactions(this.#engine).keys.map((key) => ({ key, value: undefined }));
+    await this.#engine.write(WriteBatch.from([...removals, ...this.#inherited.get(child) ?? []]));
   }
 
   /** @param timestampUs Becomes the version of the rows. @param child Whose log was applied last, if not the part's own. @throws {EngineError} */
   async settle(timestampUs: number, child?: Child): Promise<void> {
     const { committed, aborted, defaultExpireTs } = this.#outcomes;
-    const open = this.#engine.get(OPEN_KEY);
-    if (open === undefined) return;
     const ops = new WriteBatch();
-    for (const { hashKey, name } of decode(openTransactions, open, "locks").locks) {
+    for (const { hashKey, name } of readTransactions(this.#engine).locks) {
       const id = transactionId(name);
       // A child also lists the locks that it inherited for other keys. Their lock rows may belong to later transactions by now.
       if (aborted.includes(id) || (child !== undefined && !isOf(child, hashKey))) continue;

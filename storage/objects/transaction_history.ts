@@ -1,20 +1,25 @@
 // Reconstructs transactions from archived mutations: when each hash key was locked and settled, and when the coordinator
-// committed. Mutations hold only physical operations, so all of it is derived from the rows of storage/rows/locks.ts.
+// committed. Mutations hold only physical operations, so all of it is derived from the rows of storage/rows/transaction_rows.ts.
 // docs/internals/transactions.md, "Point-in-time restores".
 
 import { equalBytes, latin } from "../../src/base/bytes.ts";
 import { type PartitionId, type TableId, tableOf } from "../../src/base/ids.ts";
-import { decode } from "../../src/schema/codec/codec.ts";
 import { hashKeyOf } from "../../src/schema/key_format.ts";
-import {
-  openTransactions,
-  type TransactionName,
-  type TransactionParty,
+import type {
+  OpenEntries,
+  TransactionName,
+  TransactionParty,
 } from "../../src/schema/messages/transaction_records.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { isRowDeleted } from "../../src/schema/result_rows.ts";
 import { readBody, type SessionRecord } from "../../src/schema/mutation_body.ts";
-import { APPLIED_KEY, changesOfLock, hashKeyOfLockRow, OPEN_KEY } from "../rows/locks.ts";
+import {
+  APPLIED_KEY,
+  changesOfLock,
+  entriesIn,
+  hashKeyOfLockRow,
+  isLockRow,
+} from "../rows/transaction_rows.ts";
 
 /** One lock of a transaction, named by its first hash key. All times are mutation timestamps in microseconds. */
 export interface Participant {
@@ -63,15 +68,15 @@ export function partyId({ table, hashKey }: TransactionParty): string {
 /** Whether a mutation is a step of a transaction over several partitions. */
 export function hasTransactionStep({ body }: Mutation): boolean {
   let found = false;
-  const visit = (key: Uint8Array) => void (found ||= equalBytes(key, OPEN_KEY));
+  const visit = (key: Uint8Array) => void (found ||= isLockRow(key));
   readBody(body, { put: visit, remove: visit });
   return found;
 }
 
 /** What one mutation did. Hash keys are named by {@link partyId}. */
 interface Steps {
-  /** The new content of the row of open transactions; `null` = removed, `undefined` = untouched. */
-  open: Uint8Array | null | undefined;
+  /** The entries that it has written. All of them are open after it. */
+  readonly open: OpenEntries[];
   /** Whether each written lock holds changes. */
   readonly prepared: Map<string, boolean>;
   /** Whether each removed lock changed rows. */
@@ -82,7 +87,7 @@ interface Steps {
 
 function stepsOf(table: TableId, body: Uint8Array): Steps {
   const steps: Steps = {
-    open: undefined,
+    open: [],
     prepared: new Map(),
     ended: new Map(),
     writes: new Set(),
@@ -90,7 +95,8 @@ function stepsOf(table: TableId, body: Uint8Array): Steps {
   const written = new Set<string>();
   let isMarked = false;
   const visit = (key: Uint8Array, value?: Uint8Array) => {
-    if (equalBytes(key, OPEN_KEY)) return void (steps.open = value ?? null);
+    const entries = value && entriesIn(key, value);
+    if (entries !== undefined) return void steps.open.push(entries);
     if (equalBytes(key, APPLIED_KEY)) return void (isMarked = true);
     const locked = hashKeyOfLockRow(key);
     const hashKey = locked ?? hashKeyOf(key);
@@ -134,14 +140,18 @@ export class TransactionHistory {
       const times = { lockedUs: 0, preparedUs: 0, endedUs: Infinity };
       return { partition, party, ...times, hasChanges: undefined, isApplied: false };
     };
+    const unnamed = new Set<string>();
     for (const [party, isApplied] of ended) {
       const lock = held.get(party) ?? begin(party);
       Object.assign(lock, { endedUs: timestampUs, isApplied });
-      if (!held.delete(party) && isFirst) this.unnamed.set(party, lock);
+      if (held.delete(party)) continue;
+      // A slot is repeated only every few seconds, so a later mutation may also end a lock from before the history.
+      if (isFirst || !(this.unnamed.has(party) || prepared.has(party))) {
+        this.unnamed.set(party, lock);
+        unnamed.add(party);
+      }
     }
-    if (open === null || open === undefined) return;
-    const { locks, records } = decode(openTransactions, open, "locks");
-    for (const { hashKey, name, voters } of locks) {
+    for (const { hashKey, name, voters } of open.flatMap(({ locks }) => locks)) {
       const party = partyId({ table, hashKey });
       let lock = held.get(party);
       if (lock === undefined) {
@@ -157,7 +167,7 @@ export class TransactionHistory {
       if (!prepared.has(party)) continue;
       Object.assign(lock, { preparedUs: timestampUs, hasChanges: prepared.get(party) });
     }
-    for (const { name, parties } of records) {
+    for (const { name, parties } of open.flatMap(({ records }) => records)) {
       const transaction = this.#find(name);
       if (transaction.hasRecord) continue;
       transaction.hasRecord = true;
@@ -168,7 +178,7 @@ export class TransactionHistory {
         // A commit in two rounds prepares and applies the coordinator's own changes in one mutation.
         const done = { lockedUs: timestampUs, preparedUs: timestampUs, endedUs: timestampUs };
         transaction.participants.push({ ...begin(home), ...done, isApplied: true });
-      } else if (isFirst && ended.has(home)) transaction.participants.push(this.unnamed.get(home)!);
+      } else if (unnamed.has(home)) transaction.participants.push(this.unnamed.get(home)!);
     }
   }
 

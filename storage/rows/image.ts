@@ -26,7 +26,7 @@ import {
   META_KEY_PREFIX,
 } from "../engine/engine.ts";
 import { DUP_ROWS_END, isDupRow } from "./dup_rows.ts";
-import { isLockRow } from "./locks.ts";
+import { isLockRow } from "./transaction_rows.ts";
 import { RESTORED_KEY } from "../engine/restore_time.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 

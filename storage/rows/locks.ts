@@ -2,66 +2,26 @@
 // mutations write, and are read anew when a replica begins to lead. Invariant: a lock hides its rows from linearizable reads from
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
-import { compareBytes, concatBytes, equalBytes, latin, toHex } from "../../src/base/bytes.ts";
-import { decode, encode, joinLists } from "../../src/schema/codec/codec.ts";
+import { compareBytes, latin } from "../../src/base/bytes.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
-import {
-  type LockedRow,
-  lockedRows,
-  openLock,
-  openRecord,
-  openTransactions,
-  type TransactionName,
-  type TransactionParty,
-  type TransactionVoter,
+import type {
+  TransactionName,
+  TransactionParty,
+  TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
-import { metaKey, type RowSource } from "./apply.ts";
+import type { RowSource } from "./apply.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import {
+  changesOfLock,
+  type KeyChanges,
+  lockedKey,
+  readTransactions,
+  type Slot,
+  TransactionSlots,
+} from "./transaction_rows.ts";
 
-/** Row of what is open: `openTransactions`. */
-export const OPEN_KEY: Uint8Array = metaKey("locks");
-/** In front of a hash key: the row of what its rows become. */
-const LOCKED = metaKey("lock ");
-
-/** Every step writes the row of what is open: more would make steps slow. */
-const OPEN_MAX = 1000;
-const OPEN_BYTES_MAX = 256 * 1024;
 /** Locked hash keys are held in memory. */
 const LOCKED_KEYS_MAX = 200_000;
-
-/**
- * No row has this key. A mutation removes it just before a lock on several hash keys whose changes it has applied, so that a
- * reader of the log can tell a commit from an abort without knowing those hash keys.
- */
-export const APPLIED_KEY: Uint8Array = LOCKED;
-
-/** What the rows of one hash key become. */
-export interface KeyChanges {
-  readonly hashKey: Uint8Array;
-  readonly rows: LockedRow[];
-}
-
-/** Decodes the row of the lock that `hashKey` names. */
-export function changesOfLock(hashKey: Uint8Array, stored: Uint8Array): KeyChanges[] {
-  const { rows, others } = decode(lockedRows, stored, "locked rows");
-  return [{ hashKey, rows }, ...others];
-}
-
-/** The row that has the changes of a locked hash key. */
-export function lockedKey(hashKey: Uint8Array): Uint8Array {
-  return concatBytes([LOCKED, hashKey]);
-}
-
-/** Whether a row of a replica's own is of a transaction: such rows belong to the partition, and are in its images. */
-export function isLockRow(key: Uint8Array): boolean {
-  return compareBytes(key, OPEN_KEY) === 0 || hashKeyOfLockRow(key) !== undefined;
-}
-
-/** The reverse of {@link lockedKey}; `undefined` for any other row. */
-export function hashKeyOfLockRow(key: Uint8Array): Uint8Array | undefined {
-  const isLock = key.length > LOCKED.length && equalBytes(key.subarray(0, LOCKED.length), LOCKED);
-  return isLock ? key.subarray(LOCKED.length) : undefined;
-}
 
 /** Hash keys as text, by `latin`, and as bytes. */
 export type KeySet = ReadonlyMap<string, Uint8Array>;
@@ -91,12 +51,14 @@ export interface Lock extends Blocker {
   /** Who prepared it. */
   readonly user: string;
   /** Of the home's own lock: the transaction is committed if all of these have theirs. Otherwise empty. */
-  readonly voters: readonly TransactionVoter[];
+  readonly voters: TransactionVoter[];
   /** Timestamp of its mutation, microseconds; 0 = it is of an earlier reign. */
   readonly sinceUs: number;
-  /** Its entry in the row of open transactions. Encoding all entries in every step took a seventh of a server's CPU time. */
-  encoded?: Uint8Array;
+  readonly slot: Slot;
 }
+
+/** What a step or a stored entry says about a lock. */
+type LockDetails = Omit<Lock, "endedUs" | "slot">;
 
 /** A committed transaction whose parties have not all settled. */
 export interface OpenRecord {
@@ -107,9 +69,8 @@ export interface OpenRecord {
   /** All parties have settled: it goes with the next step that is written. */
   isOver: boolean;
   /** It is kept only for parties in a dropped table, which may be recalled. Nothing waits for it. */
-  isParked?: boolean;
-  /** Its entry in the row of open transactions. */
-  encoded?: Uint8Array;
+  isParked: boolean;
+  readonly slot: Slot;
 }
 
 /** Raw keys between two bounds, both inclusive. An empty upper bound means that there is none. */
@@ -127,20 +88,33 @@ export class Locks {
   /** The table is about to be dropped, so no transaction over several partitions may start here. */
   isDraining = false;
   readonly #source: RowSource;
+  readonly #usesSlots: () => boolean;
   #isKnown = false;
+  #slots = new TransactionSlots(0);
   readonly #held = new Set<Lock>();
   readonly #byKey = new Map<string, Lock>();
-  readonly #claims = new Set<Claim>();
-  /** Settled by mutations that may not be applied yet. */
-  #ending: Lock[] = [];
+  readonly #claimsByKey = new Map<string, Claim[]>();
+  /** Locks that were settled by mutations that may not be applied yet, oldest first. */
+  readonly #ending = new Set<Lock>();
+  /** The newest of those on each hash key. */
+  readonly #endingByKey = new Map<string, Lock>();
+  /** The end of the oldest of those; Infinity = there is none. */
+  #firstEndUs = Infinity;
   readonly #records = new Map<string, OpenRecord>();
+  /** The records that are neither over nor parked. */
+  readonly #unfinished = new Set<OpenRecord>();
+  /** The records that the next step removes. */
+  #over: OpenRecord[] = [];
   /** Ranges in which a scan waits for the last lock to be settled. */
   readonly #reserved = new Set<KeyRange>();
-  #bytes = 0;
   #staged: (() => void) | undefined;
+  /** A write of the current mutation has changed a lock or a record. */
+  #isChanged = false;
 
-  constructor(source: RowSource) {
+  /** @param usesSlots Whether every server can read the layout of `Version.TRANSACTION_ROWS`. */
+  constructor(source: RowSource, usesSlots: () => boolean) {
     this.#source = source;
+    this.#usesSlots = usesSlots;
   }
 
   /** A reign begins: what is remembered may be another's. */
@@ -155,21 +129,18 @@ export class Locks {
     this.#held.clear();
     this.#byKey.clear();
     this.#records.clear();
-    this.#ending = [];
+    this.#unfinished.clear();
+    this.trim(Infinity);
+    this.#over = [];
     this.#staged = undefined;
-    const stored = this.#source.get(OPEN_KEY);
-    this.#bytes = stored?.length ?? 0;
-    if (stored !== undefined) {
-      const { locks, records } = decode(openTransactions, new Uint8Array(stored), "locks");
-      for (const { hasOthers, ...lock } of locks) {
-        const keys = keySetOf(hasOthers ? this.#storedKeys(lock.hashKey) : [lock]);
-        this.#add({ ...lock, keys, since: undefined, sinceUs: 0, endedUs: Infinity });
-      }
-      for (const record of records) {
-        this.#records.set(textOf(record.name), { ...record, sinceUs: 0, isOver: false });
-      }
-      this.wasUsed = true;
+    const { keys, locks, records } = readTransactions(this.#source);
+    this.#slots = new TransactionSlots(keys.length - 1);
+    for (const { hasOthers, ...lock } of locks) {
+      const keys = keySetOf(hasOthers ? this.#storedKeys(lock.hashKey) : [lock]);
+      this.#add({ ...lock, keys, since: undefined, sinceUs: 0 });
     }
+    for (const { name, parties } of records) this.#addRecord(name, parties, 0);
+    this.wasUsed = locks.length + records.length > 0;
     this.#isKnown = true;
     this.#rest();
   }
@@ -180,15 +151,37 @@ export class Locks {
     return changesOfLock(hashKey, stored);
   }
 
-  #add(lock: Lock): void {
+  #add({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }: LockDetails): void {
+    const entry = { hashKey, name, user, voters, hasOthers: keys.size > 1, extraMs };
+    const slot = this.#slots.add({ locks: [entry], records: [] }, sinceUs);
+    const endedUs = Infinity;
+    const lock = { hashKey, keys, name, user, voters, since, extraMs, sinceUs, endedUs, slot };
     this.#held.add(lock);
-    for (const key of lock.keys.keys()) this.#byKey.set(key, lock);
+    for (const key of keys.keys()) this.#byKey.set(key, lock);
   }
 
   #remove(lock: Lock, atUs: number): void {
-    this.#held.delete(lock);
+    if (!this.#held.delete(lock)) return;
     for (const key of lock.keys.keys()) this.#byKey.delete(key);
     lock.endedUs = atUs;
+    this.#slots.remove(lock.slot);
+  }
+
+  #addRecord(name: TransactionName, parties: TransactionParty[], sinceUs: number): void {
+    const id = textOf(name);
+    this.#removeRecord(id);
+    const slot = this.#slots.add({ locks: [], records: [{ name, parties }] }, sinceUs);
+    const record = { name, parties, sinceUs, isOver: false, isParked: false, slot };
+    this.#records.set(id, record);
+    this.#unfinished.add(record);
+  }
+
+  #removeRecord(id: string): void {
+    const record = this.#records.get(id);
+    if (record === undefined) return;
+    this.#records.delete(id);
+    this.#unfinished.delete(record);
+    this.#slots.remove(record.slot);
   }
 
   /**
@@ -230,16 +223,20 @@ export class Locks {
   }
 
   get isFull(): boolean {
-    return this.#held.size + this.#records.size >= OPEN_MAX || this.#bytes > OPEN_BYTES_MAX ||
-      this.#byKey.size >= LOCKED_KEYS_MAX;
+    return this.#slots.isFull(this.#usesSlots()) || this.#byKey.size >= LOCKED_KEYS_MAX;
+  }
+
+  /** Whether a rollback has begun, and the rows still have a layout that the earlier build cannot read. Any write converts them. */
+  get needsConversion(): boolean {
+    return this.#slots.hasSlots && !this.#usesSlots();
   }
 
   of(hashKey: Uint8Array): Lock | undefined {
     return this.#held.size === 0 ? undefined : this.#byKey.get(latin(hashKey));
   }
 
-  hasRecord(name: TransactionName): boolean {
-    return this.#records.has(textOf(name));
+  recordOf(name: TransactionName): OpenRecord | undefined {
+    return this.#records.get(textOf(name));
   }
 
   /** Whether the rows of a raw key's hash key are locked for writes. */
@@ -263,27 +260,34 @@ export class Locks {
 
   /** Registers a claim. @returns A function that withdraws it. */
   claim(claim: Claim): () => void {
-    this.#claims.add(claim);
+    const byKey = this.#claimsByKey;
+    for (const key of claim.keys.keys()) byKey.set(key, [...byKey.get(key) ?? [], claim]);
     return () => {
-      this.#claims.delete(claim);
+      if (claim.endedUs === 0) return;
       claim.endedUs = 0;
+      for (const key of claim.keys.keys()) {
+        const others = byKey.get(key)!.filter((one) => one !== claim);
+        if (others.length > 0) byKey.set(key, others);
+        else byKey.delete(key);
+      }
     };
   }
 
   /** The claims of older transactions on some of these hash keys. */
   claimsBefore(keys: KeySet, mark: number, since = Infinity): Claim[] {
-    return [...this.#claims].filter((one) =>
-      (one.since < since || (one.since === since && one.mark < mark)) && one.mark !== mark &&
-      intersect(one.keys, keys)
+    if (this.#claimsByKey.size === 0) return [];
+    const claims = new Set(keys.keys().flatMap((key) => this.#claimsByKey.get(key) ?? []));
+    return [...claims].filter((one) =>
+      (one.since < since || (one.since === since && one.mark < mark)) && one.mark !== mark
     );
   }
 
   /** The locks of other transactions on some of these hash keys, including those whose removal is not applied yet. */
   locksOn(keys: KeySet, mark: number, appliedUs: number): Lock[] {
     this.trim(appliedUs);
-    return [...this.#held, ...this.#ending].filter((one) =>
-      one.name.mark !== mark && intersect(one.keys, keys)
-    );
+    const found = new Set<Lock | undefined>();
+    for (const key of keys.keys()) found.add(this.#byKey.get(key)).add(this.#endingByKey.get(key));
+    return [...found].filter((one) => one !== undefined).filter(({ name }) => name.mark !== mark);
   }
 
   /** Keeps new transactions from locking keys in a range. @returns A function that ends the reservation. */
@@ -309,31 +313,37 @@ export class Locks {
     if (hashKey === undefined) return false;
     const id = latin(hashKey);
     const lock = this.#byKey.get(id);
-    return (lock !== undefined && lock.sinceUs <= appliedUs) ||
-      this.#ending.some((one) => one.keys.has(id));
+    return (lock !== undefined && lock.sinceUs <= appliedUs) || this.#endingByKey.has(id);
   }
 
   /** Forgets locks whose rows can be read. */
   trim(appliedUs: number): void {
-    if (this.#ending.length === 0) return;
-    this.#ending = this.#ending.filter(({ endedUs }) => endedUs > appliedUs);
+    if (this.#firstEndUs > appliedUs) return;
+    this.#firstEndUs = Infinity;
+    for (const lock of this.#ending) {
+      if (lock.endedUs > appliedUs) {
+        this.#firstEndUs = lock.endedUs;
+        break;
+      }
+      this.#ending.delete(lock);
+      for (const key of lock.keys.keys()) {
+        if (this.#endingByKey.get(key) === lock) this.#endingByKey.delete(key);
+      }
+    }
     this.#rest();
   }
 
   #rest(): void {
-    this.isIdle = this.#held.size === 0 && this.#ending.length === 0;
+    this.isIdle = this.#isKnown && this.#held.size === 0 && this.#ending.size === 0;
   }
 
   // ---- changes, which count when nothing of their write can fail any more --------------------------------------------
 
   /** @param replaced The transaction's earlier lock of the same name, whose hash keys the new one includes. */
-  lock(lock: Omit<Lock, "endedUs" | "encoded">, replaced: Lock | undefined): void {
-    const hashKey = new Uint8Array(lock.hashKey);
-    const voters = lock.voters.map((one) => ({ ...one, hashKey: new Uint8Array(one.hashKey) }));
-    const own = { ...lock, hashKey, voters, name: kept(lock.name), endedUs: Infinity };
+  lock(lock: LockDetails, replaced: Lock | undefined): void {
     this.#stage(() => {
       if (replaced !== undefined) this.#remove(replaced, 0);
-      this.#add(own);
+      this.#add(lock);
     });
   }
 
@@ -341,19 +351,16 @@ export class Locks {
   unlock(lock: Lock, atUs: number): void {
     this.#stage(() => {
       this.#remove(lock, atUs);
-      this.#ending.push(lock);
+      this.#ending.add(lock);
+      for (const key of lock.keys.keys()) this.#endingByKey.set(key, lock);
+      this.#firstEndUs = Math.min(this.#firstEndUs, atUs);
     });
   }
 
   /** @param sinceUs Timestamp of the mutation. */
   open(name: TransactionName, parties: readonly TransactionParty[], sinceUs: number): void {
-    const record: OpenRecord = {
-      sinceUs,
-      isOver: false,
-      name: kept(name),
-      parties: parties.map(({ table, hashKey }) => ({ table, hashKey: new Uint8Array(hashKey) })),
-    };
-    this.#stage(() => this.#records.set(textOf(name), record));
+    const own = parties.map(({ table, hashKey }) => ({ table, hashKey: new Uint8Array(hashKey) }));
+    this.#stage(() => this.#addRecord(copyOfName(name), own, sinceUs));
   }
 
   /**
@@ -362,15 +369,22 @@ export class Locks {
    * @returns Whether nothing else is open, so that the record needs a step of its own
    */
   over(name: TransactionName): boolean {
-    const record = this.#records.get(textOf(name));
+    const record = this.recordOf(name);
     if (record === undefined) return false;
+    if (!record.isOver) this.#over.push(record);
     record.isOver = true;
-    return this.#held.size === 0 &&
-      this.#records.values().every((one) => one.isOver || one.isParked);
+    this.#unfinished.delete(record);
+    return this.#held.size === 0 && this.#unfinished.size === 0;
+  }
+
+  /** Notes whether a record waits only for participants in a dropped table. A record that no longer does is over. */
+  park(record: OpenRecord, isParked: boolean): void {
+    record.isParked = isParked;
+    this.#unfinished.delete(record);
   }
 
   close(name: TransactionName): void {
-    this.#stage(() => this.#records.delete(textOf(name)));
+    this.#stage(() => this.#removeRecord(textOf(name)));
   }
 
   #stage(change: () => void): void {
@@ -386,36 +400,22 @@ export class Locks {
     this.#staged = undefined;
   }
 
-  /** Its effects are all there: the changes count, and the row of what is open is written with them. */
-  keep(batch: WriteBatch): void {
+  /** The write has succeeded, so its changes take effect. */
+  keep(): void {
     if (this.#staged === undefined) return;
     this.#staged();
     this.#staged = undefined;
-    for (const [name, { isOver }] of this.#records) if (isOver) this.#records.delete(name);
-    this.wasUsed = true;
+    for (const { name } of this.#over.splice(0)) this.#removeRecord(textOf(name));
+    this.wasUsed = this.#isChanged = true;
     this.#rest();
-    const isEmpty = this.#held.size === 0 && this.#records.size === 0;
-    const value = isEmpty ? undefined : joinLists([
-      Array.from(this.#held, encodedLock),
-      Array.from(this.#records.values(), encodedRecord),
-    ]);
-    this.#bytes = value?.length ?? 0;
-    // Of several steps in one mutation the last one has it all.
-    batch.overwrite(OPEN_KEY, value);
   }
-}
 
-/** The result is a copy, because a view would keep the codec's buffer in memory. */
-function encodedLock(lock: Lock): Uint8Array {
-  if (lock.encoded !== undefined) return lock.encoded;
-  const { hashKey, name, user, voters, keys, extraMs } = lock;
-  const entry = { hashKey, name, user, voters: [...voters], hasOthers: keys.size > 1, extraMs };
-  return lock.encoded = encode(openLock, entry).slice();
-}
-
-function encodedRecord(record: OpenRecord): Uint8Array {
-  const { name, parties } = record;
-  return record.encoded ??= encode(openRecord, { name, parties: [...parties] }).slice();
+  /** Appends the entries that the writes of a mutation have changed. */
+  complete(batch: WriteBatch, timestampUs: number): void {
+    if (!this.#isKnown || !(this.#isChanged || this.needsConversion)) return;
+    this.#isChanged = false;
+    this.#slots.write(batch, timestampUs, this.#usesSlots());
+  }
 }
 
 const NOTHING = new Uint8Array(0);
@@ -427,11 +427,6 @@ export function keySetOf(parts: readonly { readonly hashKey: Uint8Array }[]): Ke
   return keys;
 }
 
-function intersect(one: KeySet, other: KeySet): boolean {
-  if (one.size > other.size) return intersect(other, one);
-  return one.keys().some((key) => other.has(key));
-}
-
 function overlapsAny(keys: KeySet, { from, to }: KeyRange): boolean {
   return keys.values().some((hashKey) =>
     compareBytes(nextHashKey(hashKey), from) > 0 &&
@@ -440,10 +435,11 @@ function overlapsAny(keys: KeySet, { from, to }: KeyRange): boolean {
 }
 
 function textOf({ table, hashKey, session, sequence }: TransactionName): string {
-  return `${table} ${session} ${sequence} ${toHex(hashKey)}`;
+  return `${table} ${session} ${sequence} ${latin(hashKey)}`;
 }
 
 /** A copy: what came with a request is a view into a frame. */
-function kept(name: TransactionName): TransactionName {
-  return { ...name, hashKey: new Uint8Array(name.hashKey) };
+export function copyOfName(name: TransactionName): TransactionName {
+  const { table, hashKey, session, sequence, mark } = name;
+  return { table, hashKey: new Uint8Array(hashKey), session, sequence, mark };
 }

@@ -28,15 +28,8 @@ import {
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, comparesValue, isInt64, parseInt64 } from "./conditions.ts";
-import {
-  APPLIED_KEY,
-  changesOfLock,
-  type KeyChanges,
-  keySetOf,
-  type Lock,
-  lockedKey,
-  type Locks,
-} from "./locks.ts";
+import { copyOfName, keySetOf, type Lock, type Locks } from "./locks.ts";
+import { APPLIED_KEY, changesOfLock, type KeyChanges, lockedKey } from "./transaction_rows.ts";
 import type { WriteContext } from "./write_context.ts";
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 
@@ -100,12 +93,12 @@ export function takeStep(step: TransactionStep, locks: Locks, rows: WriteContext
     case "vote":
       return answer(lockOf(step.hashKey, step.name, locks) ? "done" : "givenUp");
     case "find":
-      if (locks.hasRecord(step.name)) return answer("done");
+      if (locks.recordOf(step.name) !== undefined) return answer("done");
       return answer(lockOf(step.name.hashKey, step.name, locks) ? "open" : "givenUp");
     case "giveUp":
       return answer("givenUp");
     case "close":
-      if (locks.hasRecord(step.name)) locks.close(step.name);
+      if (locks.recordOf(step.name) !== undefined) locks.close(step.name);
       return answer("done");
     case "shed":
       return shed(step, locks, rows);
@@ -156,7 +149,17 @@ function lock(
   if (bytes > rows.state.effectBytesMax) return TOO_LARGE;
   rows.batch.put(lockedKey(hashKey), value);
   const sinceUs = held?.sinceUs ?? rows.timestampUs;
-  locks.lock({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }, held);
+  // The lock keeps copies, because a view would keep a whole request in memory.
+  locks.lock({
+    hashKey: keys.values().next().value!,
+    keys,
+    name: copyOfName(name),
+    user,
+    voters: voters.map((one) => ({ ...one, hashKey: new Uint8Array(one.hashKey) })),
+    since,
+    extraMs,
+    sinceUs,
+  }, held);
   return answer("done", 0, 0, values);
 }
 

@@ -15,6 +15,7 @@ import {
   type WriteTranslator,
 } from "../../src/replication/io.ts";
 import type { WriteOp } from "./write_op.ts";
+import { OWN_VERSION, Version } from "../../src/schema/cluster_version.ts";
 import { takesWrites } from "../../src/schema/dup_records.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
 import { NO_ENVS, type TableEnvs } from "../../src/schema/table_envs.ts";
@@ -68,9 +69,12 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     readonly engine: RowSource,
     options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole" | "formats">> & {
       readonly frameBytesMax?: number | undefined;
+      /** The lowest version of all servers. @default That of this build */
+      readonly version?: () => number;
     } = {},
   ) {
-    this.locks = new Locks(engine);
+    const { version = () => OWN_VERSION } = options;
+    this.locks = new Locks(engine, () => version() >= Version.TRANSACTION_ROWS);
     this.effectBytesMax = effectBytesMaxFor(options.frameBytesMax ?? Infinity);
     this.formats = options.formats ?? (() => BASIC_FORMATS);
     this.isWhole = options.isWhole ?? (() => false);
@@ -145,7 +149,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
       this.versions.forgetState();
       throw new StoreError(refusal ?? Err.BUSY);
     }
-    locks.keep(batch);
+    locks.keep();
     if (batch.count > first) this.expiringRows.commit();
     this.absentKeys.written(batch, first);
     this.reorganizedKeys.written(batch, first, timestampUs);
@@ -153,6 +157,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     this.engine.watchers?.evaluated(batch, first);
     // Old values fill the mutation too.
     return this.keepsOld ? { ...translation, bytes } : translation;
+  }
+
+  complete(batch: WriteBatch, timestampUs: number): void {
+    this.locks.complete(batch, timestampUs);
   }
 
   #evaluate(op: WriteOp, context: WriteContext): Translation {

@@ -7,6 +7,7 @@ import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { OWN_VERSION } from "../../src/schema/cluster_version.ts";
 import {
+  PREVIOUS,
   RELEASES,
   releasesMissing,
   ROOT,
@@ -140,5 +141,87 @@ Deno.test(
         for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
       }
     }, RELEASES[3]);
+  },
+);
+
+Deno.test(
+  "A committed transaction that is still open is settled after an upgrade and after a rollback",
+  needs("git", releasesMissing),
+  async () => {
+    await withPrevious(async (dir, old) => {
+      const meta = new Server("meta", "m1", dir);
+      // A new meta leader waits for a majority of the servers, which the third one completes.
+      const tables = [...TABLES, "spare"];
+      const [home, party, spare] = tables.map((table) => new Server("replica", table, dir));
+      const start = (server: Server, program: string) =>
+        server.start(program, [
+          server === meta ? "--alive-percent-min=0" : `--meta=${meta.address}`,
+        ]);
+      const rpc = new TcpRpcClient({ identity: { cluster: "upgrade", node: "", role: "client" } });
+      try {
+        await start(meta, old);
+        await using client = openCluster({ meta: [meta.address], timeoutMs: 20_000 });
+        for (const [i, server] of [home, party, spare].entries()) {
+          await start(server, old);
+          await waitFor(async () => (await client.admin.listNodes()).length > i);
+          await client.admin.createTable(tables[i], { partitionCount: 1, replicaCount: 1 });
+          const { partitions } = await client.admin.tableConfig(tables[i]);
+          assert.equal(partitions[0].primary, server.address);
+        }
+        const table = client.table("party");
+        /** Stops both servers with the lock in one and the commit record in the other. */
+        const leaveOpen = async (hashKey: string) => {
+          const transaction = await SlowTransaction.begin(client, rpc);
+          await transaction.lock(client, "party", [partOf(hashKey, [put("s", "committed")])]);
+          await party.kill();
+          const isCommitted = await transaction.commit();
+          await home.kill();
+          return isCommitted ? "committed" : undefined;
+        };
+        const read = async (hashKey: string) => {
+          const value = await table.get(hashKey, "s");
+          return value ? fromUtf8(value) : undefined;
+        };
+        const replaceMeta = async (program: string) => {
+          await meta.stop();
+          await start(meta, program);
+        };
+
+        const first = await leaveOpen("upgrade");
+        await replaceMeta(ROOT);
+        await spare.stop();
+        await Promise.all([home, party, spare].map((server) => start(server, ROOT)));
+        assert.equal(await read("upgrade"), first);
+        await client.table("home").set("a", "s", "");
+        await waitFor("the new version", async () => {
+          const { clusterVersion } = await client.admin.tableConfig("party");
+          return clusterVersion === OWN_VERSION;
+        });
+        // A server that starts now gets that version before it serves.
+        await party.stop();
+        await start(party, ROOT);
+        await table.set("a", "s", "");
+
+        const second = await leaveOpen("rollback");
+        await replaceMeta(old);
+        // A server that is rolled back too early refuses writes, because it would overlook the lock.
+        await start(party, old);
+        await waitFor("a primary", () => read("upgrade").then(() => true, () => false));
+        await assert.rejects(table.set("rollback", "s", "lost", { timeoutMs: 500 }));
+        await party.kill();
+        for (const [i, server] of [home, party].entries()) {
+          await start(server, ROOT);
+          await client.table(TABLES[i]).set("a", "s", "converts the entries");
+          await server.kill();
+        }
+        await Promise.all([home, party].map((server) => start(server, old)));
+        assert.equal(await read("rollback"), second);
+      } finally {
+        await rpc.close();
+        for (const server of [home, party, spare, meta]) {
+          await server.stop().catch(() => server.kill());
+        }
+      }
+    }, PREVIOUS);
   },
 );

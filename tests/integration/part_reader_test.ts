@@ -13,7 +13,7 @@ import { StoreProblem } from "../../storage/objects/object_store.ts";
 import { type PartOrder, rebuildPart } from "../../storage/objects/part_reader.ts";
 import { sha256Hex } from "../../storage/objects/record_text.ts";
 import { transactionId } from "../../storage/objects/transaction_history.ts";
-import { lockedKey, OPEN_KEY } from "../../storage/rows/locks.ts";
+import { lockedKey, OPEN_KEY } from "../../storage/rows/transaction_rows.ts";
 import { StorageTranslator } from "../../storage/rows/translate.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import {

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { ReplicaCore } from "../../src/replication/replica.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
+import { OWN_VERSION } from "../../src/schema/cluster_version.ts";
 import { CopyPriority } from "../../src/schema/copy_priority.ts";
 import type { Env } from "./env.ts";
 
@@ -61,4 +62,12 @@ export function chooseBuild(
   client.start = (to, rpc, body, ...rest) =>
     start(to, rpc, rpc.name === "beacon" ? { ...body, version: build.version } : body, ...rest);
   return build.Core;
+}
+
+/** Lowers the cluster version in a command to a shard during the periods of `Swarm.rollbackMs`. */
+export function withRollbacks({ swarm: { rollbackMs }, scheduler, coverage }: Env, command) {
+  if (command.kind !== "clusterVersion" || rollbackMs === undefined) return command;
+  if (Math.floor(scheduler.now / rollbackMs) % 3 !== 0) return command;
+  coverage.hit("version.lowered");
+  return { ...command, version: Math.min(command.version, OWN_VERSION - 1) };
 }

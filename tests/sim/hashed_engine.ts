@@ -2,7 +2,7 @@
 // every apply. It stands in front of everything else.
 
 import { isDupRow } from "../../storage/rows/dup_rows.ts";
-import { isLockRow } from "../../storage/rows/locks.ts";
+import { isLockRow } from "../../storage/rows/transaction_rows.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import {
   type Engine,

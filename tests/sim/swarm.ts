@@ -111,6 +111,8 @@ export interface Swarm {
   readonly snapshotPadding?: number;
   /** In a scenario with upgrades and rollbacks: the build that some processes run (earlier_build.ts). */
   readonly earlierBuild?: { readonly Core: unknown; readonly version: number };
+  /** In every third period of this length, servers are told the previous cluster version, as during a rollback. */
+  readonly rollbackMs?: number;
   readonly servers: number;
   /**
    * Metas hear of ended processes (docs/internals/meta.md, "Proof of process exit"), and cuts of a tcp network refuse connections in the

@@ -14,7 +14,7 @@ import { type BodyOp, readBody } from "../../src/schema/mutation_body.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
 import { expireTsOf, isTombstone, userDataOf } from "../../src/schema/value_format.ts";
-import { isLockRow } from "../../storage/rows/locks.ts";
+import { isLockRow } from "../../storage/rows/transaction_rows.ts";
 import { Violation } from "./env.ts";
 import { isOfPartition } from "./hashed_engine.ts";
 import { keyBytes, keyText, ModelRows, rowHash } from "./model_rows.ts";

@@ -15,7 +15,7 @@ import {
   userDataOf,
 } from "../../src/schema/value_format.ts";
 import { ROLE_KEY } from "../../storage/rows/dup_rows.ts";
-import { lockedKey } from "../../storage/rows/locks.ts";
+import { lockedKey } from "../../storage/rows/transaction_rows.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { Violation } from "./env.ts";
 import { keyText } from "./model_rows.ts";

@@ -64,6 +64,10 @@ export class WatchedTranslator implements WriteTranslator {
     this.#onTranslated(timestampUs, { op, translation, ops: opsIn(batch, first) });
     return translation;
   }
+
+  complete(batch: WriteBatch, timestampUs: number): void {
+    this.#inner.complete?.(batch, timestampUs);
+  }
 }
 
 /** The physical operations of a mutation's body. */

@@ -16,7 +16,7 @@ import type { ReplicaCore } from "../../src/replication/replica.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { LogRecord, SharedLog } from "../../storage/wal/log.ts";
 import type { GivenUp, KeptLog } from "../../storage/replicas/kept_log.ts";
-import { isLockRow } from "../../storage/rows/locks.ts";
+import { isLockRow } from "../../storage/rows/transaction_rows.ts";
 import type { StoredReplicas } from "../../storage/replicas/stored_replicas.ts";
 import type {
   OpenedReplica,

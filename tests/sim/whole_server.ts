@@ -62,7 +62,7 @@ import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, SECOND_DIR, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
-import { chooseBuild } from "./earlier_build.ts";
+import { chooseBuild, withRollbacks } from "./earlier_build.ts";
 import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
@@ -564,7 +564,8 @@ export class WholeProcess implements SimProcess, WholeHome {
       disks: (reports) => this.#describeDisks(reports),
       probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#outlived(incarnation),
-      command: (_shard, command) => {
+      command: (_shard, ordered) => {
+        const command = withRollbacks(env, ordered);
         if (command.kind === "clusters") this.#more?.learn(command.clusters);
         const isContact = command.kind === "contact";
         if (isContact) env.coverage.hit(command.connected ? "lease.gained" : "lease.lost");

@@ -16,6 +16,7 @@ export function translateInto(translator, op, timestampUs: number, ops: BodyOp[]
   const batch = WriteBatch.from(ops);
   for (const { old } of ops) batch.oldValues.push(old);
   const translation = translator.translate(op, timestampUs, { batches: [] }, batch);
+  translator.complete(batch, timestampUs);
   Object.assign(ops, opsIn(batch));
   return translation;
 }

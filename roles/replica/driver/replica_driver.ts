@@ -226,10 +226,14 @@ export class ReplicaDriver implements Replica {
     return this.#readable ? this.store.engine : undefined;
   }
 
-  get formats(): KeyFormats {
+  /** The lowest version of all servers, and of the members of this primary. */
+  get version(): number {
     const { clusterVersion = Version.UNKNOWN } = this.#host;
-    const version = Math.min(clusterVersion, this.core.membersVersion ?? clusterVersion);
-    return formatsAt(version, this.guard.envs.allowedFormats);
+    return Math.min(clusterVersion, this.core.membersVersion ?? clusterVersion);
+  }
+
+  get formats(): KeyFormats {
+    return formatsAt(this.version, this.guard.envs.allowedFormats);
   }
 
   get closed(): boolean {

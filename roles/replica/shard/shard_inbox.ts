@@ -302,6 +302,7 @@ export class ShardInbox implements ReplicaDriverHost {
       },
     }, {
       formats: () => driver.formats,
+      version: (): number => driver.version,
       isWhole: (): boolean => driver.guard.isWhole,
       frameBytesMax: this.#options.frameBytesMax,
     });

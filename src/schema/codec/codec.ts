@@ -4,7 +4,7 @@
 
 import { Buffer } from "node:buffer";
 import { Packr } from "npm:msgpackr@2.1.3/pack";
-import { concatBytes, plainBytes } from "../../base/bytes.ts";
+import { plainBytes } from "../../base/bytes.ts";
 import { type Field, SchemaError } from "./field.ts";
 import { Packer, Unpacker } from "./pack.ts";
 import { flawOf } from "./well_formed.ts";
@@ -44,18 +44,6 @@ export function encodeShared<T>(field: Field<T>, value: T): Uint8Array {
   packer.begin();
   direct.write(packer, value);
   return packer.end();
-}
-
-/** Encodes a struct whose fields are lists, from the encodings of their elements. */
-export function joinLists(lists: readonly (readonly Uint8Array[])[]): Uint8Array {
-  const parts = [arrayHeader(lists.length)];
-  for (const elements of lists) parts.push(arrayHeader(elements.length), ...elements);
-  return concatBytes(parts);
-}
-
-/** The MessagePack header of an array with fewer than 65,536 elements. */
-function arrayHeader(length: number): Uint8Array {
-  return length < 16 ? Uint8Array.of(0x90 + length) : Uint8Array.of(0xdc, length >> 8, length);
 }
 
 function packPlain(plain: unknown): Uint8Array {

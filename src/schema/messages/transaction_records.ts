@@ -6,6 +6,7 @@ import {
   bool,
   bytes,
   choice,
+  type Field,
   i53,
   i64,
   list,
@@ -147,7 +148,7 @@ export const lockedRows = messageField({
 }, "generated");
 
 /** A lock in {@link openTransactions}. */
-export const openLock = struct({
+const openLock = struct({
   hashKey: bytes,
   name: transactionName,
   user: str,
@@ -160,13 +161,17 @@ export const openLock = struct({
 });
 
 /** A committed transaction in {@link openTransactions}. */
-export const openRecord = struct({
+const openRecord = struct({
   name: transactionName,
   parties: list(transactionParty, TRANSACTION_KEYS_MAX),
 });
 
-/** Row of a replica: its locks, and the committed transactions whose parties have not all settled. */
-export const openTransactions = struct({
+/** Locks, and committed transactions whose participants have not all settled: one in a slot, or all of a replica in the list. */
+export const openTransactions = messageField({
   locks: list(openLock, 10_000),
   records: list(openRecord, 10_000),
-});
+}, "generated");
+export type OpenEntries = Of<typeof openTransactions>;
+
+/** The number of slots of a replica, which replaces the list from `Version.TRANSACTION_ROWS` on. */
+export const openSlotCount: Field<number> = u32;

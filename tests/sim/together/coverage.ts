@@ -59,6 +59,7 @@ export const REQUIRED: readonly string[] = [
   "bank.vanished",
   "bank.voted",
   "bank.votedDown",
+  "version.lowered",
   // Expiry, absent keys and scans beside transactions.
   "isolation.expired",
   "isolation.lapsed",

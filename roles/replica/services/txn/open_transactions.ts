@@ -160,7 +160,9 @@ export class OpenTransactions {
       if (!owns(driver, record.name.hashKey)) foreign.push(record.name.hashKey);
       else if (this.#isDue(record)) void this.#notify(driver, record);
     }
-    if (foreign.length > 0 && this.#isDue(locks)) {
+    // The step converts the stored entries even if it discards none.
+    if (locks.needsConversion) this.#schedule.expedite(locks);
+    if ((foreign.length > 0 || locks.needsConversion) && this.#isDue(locks)) {
       void this.#runFor(locks, driver, { state: "discard", hashKeys: foreign });
     }
   }
@@ -186,9 +188,7 @@ export class OpenTransactions {
 
   /** Notifies the participants of a transaction that has just been committed. */
   committed(driver: Replica, name: TransactionName): void {
-    const record = [...driver.locks?.records ?? []].find((one) =>
-      one.name.session === name.session && one.name.sequence === name.sequence
-    );
+    const record = driver.locks?.recordOf(name);
     if (record === undefined) return;
     this.#schedule.expedite(record);
     if (this.#isDue(record)) void this.#notify(driver, record);
@@ -200,7 +200,7 @@ export class OpenTransactions {
       ? { state: "close", name, isLazy: false }
       : { state: "notify", name, participants };
     const { state } = await this.#runFor(record, driver, task);
-    if (state !== "failed") record.isParked = state === "parked";
+    if (state !== "failed") driver.locks?.park(record, state === "parked");
   }
 
   /** Runs the scheduled task of a lock or record. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
+import { Version } from "../../../../src/schema/cluster_version.ts";
 import { encodeKey, partitionIndexOf } from "../../../../src/schema/key_format.ts";
 import { userDataOf } from "../../../../src/schema/value_format.ts";
 import { OpenLocks } from "../../../../storage/objects/open_locks.ts";
@@ -30,9 +31,9 @@ function lock(mark, hashKey, value?) {
 }
 
 /** The row operations of each step. */
-function logOf(steps) {
+function logOf(steps, version) {
   const engine = new MemoryEngine();
-  const translator = new StorageTranslator(engine);
+  const translator = new StorageTranslator(engine, { version: () => version });
   return steps.map((step, i) => {
     const ops = [];
     translateInto(translator, { kind: "transaction", step }, i + 1, ops);
@@ -42,14 +43,27 @@ function logOf(steps) {
   });
 }
 
-async function restore({ before, parent, child, committed, aborted }) {
+/** Restores the logs in both layouts, which must agree. */
+async function restore(logs) {
+  const restored = await restoreAt(Version.TRANSACTION_ROWS, logs);
+  assert.deepEqual(await restoreAt(Version.TRANSACTION_ROWS - 1, logs), restored);
+  return restored;
+}
+
+async function restoreAt(version, { before, parent, child, committed, aborted }) {
   const engine = new MemoryEngine();
   const ids = (marks) => marks.map((mark) => transactionId(nameOf(mark)));
   const outcomes = { committed: ids(committed), aborted: ids(aborted), defaultExpireTs: 0 };
   const locks = new OpenLocks(engine, outcomes);
-  for (const batch of logOf([...before, ...parent])) engine.writeNow(batch);
+  const replay = (steps, from) => {
+    for (const batch of logOf(steps, version).slice(from)) engine.writeNow(batch);
+  };
+  replay(before, 0);
+  locks.save(1);
+  replay([...before, ...parent], before.length);
   await locks.settle(100);
-  for (const batch of logOf([...before, ...child]).slice(before.length)) engine.writeNow(batch);
+  await locks.inherit(1);
+  replay([...before, ...child], before.length);
   await locks.settle(100, { index: 1, partCount: 1 });
   const rows = [OF_PARENT, OF_CHILD].map((key) => engine.get(encodeKey(key, EMPTY)));
   return [...rows.map((row) => row && fromUtf8(userDataOf(row))), locks.undecided];
@@ -77,4 +91,14 @@ Deno.test("Changes that are added to a lock after a split are restored", async (
     undefined,
     1,
   ]);
+});
+
+Deno.test("A child inherits the locks of the split point, whatever its parent has put into their slots", async () => {
+  const logs = {
+    before: [lock(1, OF_CHILD, "inherited")],
+    parent: [{ kind: "shed", hashKeys: [OF_CHILD] }, lock(2, OF_PARENT, "parent")],
+    child: [],
+  };
+  const restored = await restore({ ...logs, committed: [1, 2], aborted: [] });
+  assert.deepEqual(restored, ["parent", "inherited", 0]);
 });

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { formatPartition, partitionId } from "../../../../src/base/ids.ts";
 import { BACKUP_VERSION } from "../../../../src/schema/backup_records.ts";
+import { Version } from "../../../../src/schema/cluster_version.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../src/schema/messages/transaction_records.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
@@ -24,7 +25,8 @@ const START_MS = 1_800_000_000_000;
 /** The only partition of a table. */
 class Partition {
   engine = new MemoryEngine();
-  translator = new StorageTranslator(this.engine);
+  version = Version.TRANSACTION_ROWS;
+  translator = new StorageTranslator(this.engine, { version: () => this.version });
   log = [];
 
   constructor(table, clock, skewMs = 0) {
@@ -138,6 +140,10 @@ Deno.test("Tables that are restored one by one to any time have whole transactio
     );
     const running = [];
     for (let mark = 1; mark <= 100 || running.length > 0; clock.ms += draw.float()) {
+      // Two thirds of the archives have the list of earlier builds, some of them in turns with slots.
+      if (round % 3 > 0 && draw.chance(0.1)) {
+        draw.pick(partitions).version = Version.TRANSACTION_ROWS - draw.pick([1, round % 3 - 1]);
+      }
       if (mark <= 100 && running.length < 4) {
         const names = new Set([0, 1, 2].map(() => draw.below(12)));
         const accounts = [...names].map((n) => ({
@@ -196,6 +202,27 @@ Deno.test("A lock that is older than the examined part of the archive is reporte
   const untilMs = START_MS + 3_600_000;
   const store = await archive(partitions, [untilMs, untilMs]);
   assert.equal((await restore(store, partitions[1], untilMs)).undecided, 1);
+});
+
+Deno.test("A transaction that has been open for an hour is restored if its partitions have other ones", async () => {
+  for (const kind of ["one round", "two rounds"]) {
+    const clock = { ms: START_MS };
+    const partitions = [1, 2].map((table) => new Partition(table, clock));
+    const accounts = (account) => partitions.map((partition) => ({ partition, account }));
+    // It is committed, and its participant is never notified.
+    Array.from(transfer(kind, 1, accounts("stuck")).take(kind === "one round" ? 3 : 2));
+    const untilMs = START_MS + 3_600_000;
+    let mark = 1;
+    for (clock.ms = untilMs - 30_000; clock.ms < untilMs; clock.ms += 500) {
+      Array.from(transfer(kind, ++mark, accounts("busy")));
+    }
+    const store = await archive(partitions, [untilMs, untilMs]);
+    const restored = await restoreAll(store, partitions, untilMs);
+    assert.deepEqual(restored.map(({ sum, undecided }) => [sum, undecided]), [[-mark, 0], [
+      mark,
+      0,
+    ]]);
+  }
 });
 
 Deno.test("A cut is uncertain if one table's archive ends before the backup of the other", async () => {

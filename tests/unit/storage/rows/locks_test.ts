@@ -18,7 +18,7 @@ import { NO_ENVS } from "../../../../src/schema/table_envs.ts";
 import { encodeValue, secondsSince2016, userDataOf } from "../../../../src/schema/value_format.ts";
 import { encodeHead, memberKey } from "../../../../src/redis/evaluator/formats/heads.ts";
 import { metaKey } from "../../../../storage/rows/apply.ts";
-import { isLockRow, lockedKey } from "../../../../storage/rows/locks.ts";
+import { isLockRow, lockedKey } from "../../../../storage/rows/transaction_rows.ts";
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { translateInto } from "../../../support/batch_ops.ts";

@@ -19,7 +19,7 @@ import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.
 import { tableFileName } from "../../../../../../storage/leveldb/level_manifest.ts";
 import { ArchiveReader } from "../../../../../../storage/objects/archive_reader.ts";
 import { sha256Hex } from "../../../../../../storage/objects/record_text.ts";
-import { lockedKey } from "../../../../../../storage/rows/locks.ts";
+import { lockedKey } from "../../../../../../storage/rows/transaction_rows.ts";
 import { MapContext } from "../../../../redis/evaluator/map_context.ts";
 import { MapStore, mutationOf, storePart } from "../../../../storage/objects/part_fixture.ts";
 

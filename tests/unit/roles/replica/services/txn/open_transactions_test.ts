@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../../../src/base/errors.ts";
+import { Version } from "../../../../../../src/schema/cluster_version.ts";
 import { decode, encode } from "../../../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../../../src/schema/messages/transaction_records.ts";
 import { StorageTranslator } from "../../../../../../storage/rows/translate.ts";
@@ -41,8 +42,8 @@ Deno.test("A partition that is split while it asks writes nothing for the other 
 });
 
 /** The primary of partition 1.0, whose steps are applied at once, with a meta server that lists `tables`. */
-function coordinator(tables) {
-  const translator = new StorageTranslator(new MemoryEngine());
+function coordinator(tables, options) {
+  const translator = new StorageTranslator(new MemoryEngine(), options);
   const { locks } = translator;
   const now = { mono: 0, wall: 0 };
   const guard = { ownsKey: () => true };
@@ -99,6 +100,17 @@ Deno.test("A commit record is kept for a dropped participant until its table is 
   tables.shift();
   await pass(60_000);
   assert.equal(step({ kind: "find" }), "givenUp");
+  open.close();
+});
+
+Deno.test("An idle partition converts its entries for an earlier build when the cluster version drops", async () => {
+  let version = Version.TRANSACTION_ROWS;
+  const { open, locks, commit, pass } = coordinator([], { version: () => version });
+  assert.equal(commit(PARTIES), "done");
+  version--;
+  assert.ok(locks.needsConversion);
+  await pass(100);
+  assert.deepEqual([locks.needsConversion, locks.isSettled], [false, false]);
   open.close();
 });
 

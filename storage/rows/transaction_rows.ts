@@ -1,0 +1,218 @@
+// The rows in which a replica stores its locks and commit records. Invariant: after each mutation, they describe exactly the open
+// transactions, in one of two layouts. docs/internals/transactions.md, "Stored state".
+
+import { concatBytes, equalBytes, startsWithBytes } from "../../src/base/bytes.ts";
+import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
+import {
+  type LockedRow,
+  lockedRows,
+  type OpenEntries,
+  openSlotCount,
+  openTransactions,
+} from "../../src/schema/messages/transaction_records.ts";
+import type { WriteBatch } from "../../src/schema/write_batch.ts";
+import { metaKey, type RowSource } from "./apply.ts";
+
+/**
+ * The row with the number of slots, or with the list of all entries. Builds that know only the list cannot decode the number, so
+ * they refuse writes instead of overlooking locks.
+ */
+export const OPEN_KEY: Uint8Array = metaKey("locks");
+/** The prefix of a slot, which holds the entry of one lock or commit record. */
+const SLOT = metaKey("open ");
+/** The prefix of the row with the changes of a lock. */
+const LOCKED = metaKey("lock ");
+
+/**
+ * No row has this key. A mutation removes it just before a lock on several hash keys whose changes it has applied, so that a
+ * reader of the log can tell a commit from an abort without knowing those hash keys.
+ */
+export const APPLIED_KEY: Uint8Array = LOCKED;
+
+/** A new primary reads all slots at once, and a rollback puts them into one list of at most 10,000 entries. */
+const SLOT_LIMITS = { entries: 4096, bytes: 1024 * 1024 } as const;
+/** The list is rewritten by every mutation that changes an entry. */
+const LIST_LIMITS = { entries: 1000, bytes: 256 * 1024 } as const;
+
+/** Entries of this age are logged again at this interval, because a point-in-time restore reads only seconds of the log. */
+const REPEAT_US = 2_000_000;
+
+/** What the rows of one hash key become. */
+export interface KeyChanges {
+  readonly hashKey: Uint8Array;
+  readonly rows: LockedRow[];
+}
+
+/** Decodes the row of the lock that `hashKey` names. */
+export function changesOfLock(hashKey: Uint8Array, stored: Uint8Array): KeyChanges[] {
+  const { rows, others } = decode(lockedRows, stored, "locked rows");
+  return [{ hashKey, rows }, ...others];
+}
+
+/** The row that has the changes of a locked hash key. */
+export function lockedKey(hashKey: Uint8Array): Uint8Array {
+  return concatBytes([LOCKED, hashKey]);
+}
+
+/** The reverse of {@link lockedKey}; `undefined` for any other row. */
+export function hashKeyOfLockRow(key: Uint8Array): Uint8Array | undefined {
+  const isLock = key.length > LOCKED.length && startsWithBytes(key, LOCKED);
+  return isLock ? key.subarray(LOCKED.length) : undefined;
+}
+
+/** Whether an internal row belongs to a transaction. Such rows are part of a replica's snapshots. */
+export function isLockRow(key: Uint8Array): boolean {
+  return equalBytes(key, OPEN_KEY) || startsWithBytes(key, SLOT) ||
+    hashKeyOfLockRow(key) !== undefined;
+}
+
+const slotKeys: Uint8Array[] = [];
+
+function slotKey(slot: number): Uint8Array {
+  return slotKeys[slot] ??= Uint8Array.of(...SLOT, slot >> 8, slot);
+}
+
+/** Whether a value of {@link OPEN_KEY} is the list, which is a MessagePack array. */
+function isList(value: Uint8Array): boolean {
+  return value[0]! >> 4 === 0x9;
+}
+
+/** The entries in a row, or `undefined` if it is neither a slot nor the list. */
+export function entriesIn(key: Uint8Array, value: Uint8Array): OpenEntries | undefined {
+  const hasEntries = startsWithBytes(key, SLOT) || (equalBytes(key, OPEN_KEY) && isList(value));
+  return hasEntries ? decode(openTransactions, new Uint8Array(value), "locks") : undefined;
+}
+
+/** The open transactions of a replica. */
+export interface StoredTransactions extends OpenEntries {
+  /** {@link OPEN_KEY} and the keys of all slots, including empty ones. */
+  readonly keys: readonly Uint8Array[];
+}
+
+/** Reads either layout. @throws {Error} If a row cannot be read */
+export function readTransactions(source: RowSource): StoredTransactions {
+  const open = source.get(OPEN_KEY);
+  const slots = open === undefined || isList(open) ? 0 : decode(openSlotCount, open, "locks");
+  const keys = [OPEN_KEY, ...Array.from({ length: slots }, (_, slot) => slotKey(slot))];
+  const all = keys.flatMap((key) => {
+    const value = source.get(key);
+    return (value && entriesIn(key, value)) ?? [];
+  });
+  return {
+    keys,
+    locks: all.flatMap(({ locks }) => locks),
+    records: all.flatMap(({ records }) => records),
+  };
+}
+
+/** One lock or commit record, and its place among the rows. */
+export interface Slot {
+  readonly index: number;
+  readonly entries: OpenEntries;
+  /** The timestamp of the mutation that created it, in microseconds; 0 = an earlier primary did. */
+  readonly sinceUs: number;
+  /** The size of its row; 0 while it has none. */
+  bytes: number;
+}
+
+/** Collects the changes of the entries during a mutation, and writes them at its end. */
+export class TransactionSlots {
+  /** Slots are reused, so LevelDB sees few distinct keys, and a new primary finds them without a range read. */
+  #slots: (Slot | undefined)[] = [];
+  #free: number[] = [];
+  readonly #changed = new Set<number>();
+  #bytes = 0;
+  /** The number of slots in the rows; 0 = they have the list, or nothing. */
+  #storedSlots: number;
+  /** False until the first write, which renumbers the slots of an earlier primary. */
+  #isCurrent = false;
+  #repeatAtUs = 0;
+
+  constructor(storedSlots: number) {
+    this.#storedSlots = storedSlots;
+  }
+
+  /** Whether the rows have the layout that earlier builds cannot read. */
+  get hasSlots(): boolean {
+    return this.#storedSlots > 0;
+  }
+
+  isFull(usesSlots: boolean): boolean {
+    const { entries, bytes } = usesSlots ? SLOT_LIMITS : LIST_LIMITS;
+    return this.#slots.length - this.#free.length >= entries || this.#bytes > bytes;
+  }
+
+  add(entries: OpenEntries, sinceUs: number): Slot {
+    const index = this.#free.pop() ?? this.#slots.length;
+    this.#changed.add(index);
+    return this.#slots[index] = { index, entries, sinceUs, bytes: 0 };
+  }
+
+  remove({ index, bytes }: Slot): void {
+    this.#slots[index] = undefined;
+    this.#free.push(index);
+    this.#changed.add(index);
+    this.#bytes -= bytes;
+  }
+
+  /** Appends the changes since the last call to a mutation, and converts the layout if necessary. */
+  write(batch: WriteBatch, timestampUs: number, usesSlots: boolean): void {
+    if (this.#free.length === this.#slots.length) {
+      [this.#slots, this.#free, this.#bytes] = [[], [], 0];
+      this.#removeSlots(batch, 0);
+      batch.delete(OPEN_KEY);
+    } else if (usesSlots) this.#writeSlots(batch, timestampUs);
+    else this.#writeList(batch);
+    this.#changed.clear();
+  }
+
+  #writeSlots(batch: WriteBatch, timestampUs: number): void {
+    const slots = this.#slots;
+    const isWhole = !this.#isCurrent || !this.hasSlots;
+    const repeats = isWhole || timestampUs >= this.#repeatAtUs;
+    if (isWhole) {
+      this.#bytes = 0;
+      for (const slot of slots) if (slot !== undefined) slot.bytes = 0;
+    }
+    if (repeats) {
+      this.#repeatAtUs = timestampUs + REPEAT_US;
+      for (const [index, slot] of slots.entries()) {
+        const isOld = slot !== undefined && slot.sinceUs <= timestampUs - REPEAT_US;
+        if (isWhole || isOld) this.#changed.add(index);
+      }
+    }
+    for (const index of this.#changed) {
+      const slot = slots[index];
+      if (slot === undefined) {
+        batch.delete(slotKey(index));
+        continue;
+      }
+      const value = encodeShared(openTransactions, slot.entries);
+      this.#bytes += value.length - slot.bytes;
+      slot.bytes = value.length;
+      batch.put(slotKey(index), value);
+    }
+    if (repeats || slots.length !== this.#storedSlots) {
+      this.#removeSlots(batch, slots.length);
+      batch.put(OPEN_KEY, encodeShared(openSlotCount, slots.length));
+    }
+    this.#isCurrent = true;
+  }
+
+  #writeList(batch: WriteBatch): void {
+    const all = this.#slots.filter((slot) => slot !== undefined);
+    const value = encodeShared(openTransactions, {
+      locks: all.flatMap(({ entries }) => entries.locks),
+      records: all.flatMap(({ entries }) => entries.records),
+    });
+    this.#bytes = value.length;
+    batch.put(OPEN_KEY, value);
+    this.#removeSlots(batch, 0);
+  }
+
+  /** Deletes the stored slots from `count` on, which becomes their number. */
+  #removeSlots(batch: WriteBatch, count: number): void {
+    for (let index = count; index < this.#storedSlots; index++) batch.delete(slotKey(index));
+    this.#storedSlots = count;
+  }
+}
