@@ -27,6 +27,8 @@ export interface ReplicaDisk {
   readonly isScarce: boolean;
   /** What can be written before it is scarce; negative beyond that. */
   readonly spareBytes: number;
+  /** What can be written from when it is scarce until it refuses writes. */
+  readonly headroomBytes: number;
 }
 
 /** What a checkpoint makes durable. */
@@ -63,8 +65,13 @@ export interface ReplicaStore {
   readonly disk: ReplicaDisk | undefined;
   /** The log beyond what recovery needs. */
   readonly retained: RetainedLog;
-  /** Deletes the log that a checkpoint would delete, without taking one. @throws {FilesError} */
-  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void>;
+  /**
+   * Deletes the log that a checkpoint would delete, without taking one.
+   *
+   * @param tailBytes The newest segment can be deleted too if it has this size. @default It stays
+   * @throws {FilesError}
+   */
+  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[], tailBytes?: number): Promise<void>;
   /** Where the log began, with the older log if that is whole. Of a log that was given back in part only its end is there. */
   readonly base: LogBase;
   /**

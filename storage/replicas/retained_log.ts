@@ -33,6 +33,8 @@ export const RESERVE = "reserve";
 export class RetainedLog {
   /** Set from the server's budget. Like claims, they apply from the next checkpoint or trim. */
   limits: LogBytes = { consumer: Infinity, learner: Infinity, absent: Infinity, reserve: Infinity };
+  /** This replica's even share of the space for log on its disk. */
+  shareBytes = Infinity;
   readonly #claims = new Map<string, LogClaim>();
   readonly #logs: () => Logs;
   readonly #reserveBytesMax: number;
@@ -68,9 +70,10 @@ export class RetainedLog {
     this.claim("learners", "learner", core.learnersNeedFrom ?? Infinity, learnerLogBytes(bytes));
   }
 
-  /** The reserve consists of whole segments, so a small one needs segments of at most this size. */
+  /** Log is deleted in whole segments, so a small reserve or share needs segments of at most this size. */
   get segmentBytes(): number {
-    return Math.min(this.#claims.get(RESERVE)!.bytesMax, this.limits.reserve) / 2;
+    const reserve = Math.min(this.#claims.get(RESERVE)!.bytesMax, this.limits.reserve);
+    return Math.min(reserve / 2, this.shareBytes / 4);
   }
 
   /** How much of the existing log is claimed. */
@@ -138,21 +141,23 @@ export class RetainedLog {
     );
   }
 
-  /** Whole segments are kept. A claim gets at least its own limit, but the budget is not exceeded for the sake of a copy. */
-  #limitOf({ purpose, bytesMax }: LogClaim): number {
-    const limit = this.limits[purpose];
-    if (limit >= bytesMax) return bytesMax;
-    return purpose === "consumer" || purpose === "learner"
-      ? limit
-      : this.#logs().log.recentBytes(0, limit);
+  /** Whole segments are kept. A claim's own limit is rounded up to them, and the budget is rounded down. */
+  #limitOf(claim: LogClaim): number {
+    const limit = this.limits[claim.purpose];
+    if (this.#bytesOf(claim) <= limit) return claim.bytesMax;
+    const { log, older } = this.#logs();
+    return limit < log.bytes
+      ? log.recentBytes(0, limit)
+      : log.bytes + older.recentBytes(0, limit - log.bytes);
   }
 
+  /** The size of the segments that a claim retains if the budget does not limit it. */
   #bytesOf({ purpose, from, bytesMax }: LogClaim): number {
     const { log, older } = this.#logs();
     if (purpose === "reserve") {
       return Math.min(this.#reserveBytesMax, log.recentBytes(from, bytesMax));
     }
-    const olderBytes = from <= older.until.decree ? older.bytes : 0;
-    return Math.min(bytesMax, log.recentBytes(from - 1, Infinity) + olderBytes);
+    const own = log.coveringBytes(from - 1, bytesMax);
+    return own < bytesMax && from <= older.until.decree ? own + older.bytes : own;
   }
 }

@@ -241,9 +241,10 @@ export class StoredReplica implements ReplicaStore {
     return this.#options.reserveSpace?.(this.#dir.path, bytes) === true;
   }
 
-  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void> {
+  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[], tailBytes = Infinity): Promise<void> {
     const log = this.#log;
     const trimmed = this.#cleanup.then(async () => {
+      if (this.#log === log) await log.roll(tailBytes);
       // The segments that go may have the newest ballot and the saved positions of holds, so the manifest is updated first.
       await this.#manifest.run(async () => {
         const { ballot: before, holds: held = [] } = this.#dir.manifest;

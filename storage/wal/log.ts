@@ -109,6 +109,10 @@ export interface PrivateLog {
   readonly firstDecree: Decree;
   /** Bytes of the newest segments that fit into `bytesMax` and hold a decree from `from` on. */
   recentBytes(from: Decree, bytesMax: number): number;
+  /** Bytes of the newest segments that hold a decree from `from` on, up to the one that reaches `bytesMin`. */
+  coveringBytes(from: Decree, bytesMin: number): number;
+  /** Starts an empty segment if the newest one has at least `bytesMin`, so that `collect` can delete that one too. */
+  roll(bytesMin: number): Promise<void>;
   /** Deletes segments that end at or below `durable`, keeping at least `reserveBytes`. @returns segments deleted. */
   collect(durable: Decree, reserveBytes: number): Promise<number>;
   /**

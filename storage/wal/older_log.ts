@@ -72,6 +72,11 @@ export class OlderLog {
     return this.#piece?.log.bytes ?? 0;
   }
 
+  /** As {@link PrivateLog.recentBytes}. */
+  recentBytes(from: Decree, bytesMax: number): number {
+    return this.#piece?.log.recentBytes(from, bytesMax) ?? 0;
+  }
+
   has(decree: Decree): boolean {
     return decree >= this.firstDecree && decree <= (this.end?.decree ?? 0);
   }

@@ -417,6 +417,28 @@ class ReplicaLog implements PrivateLog {
     return total;
   }
 
+  coveringBytes(from: Decree, bytesMin: number): number {
+    let total = this.#queue.size;
+    for (const { index, bytes } of this.#kept.toReversed()) {
+      if (total >= bytesMin || (index.maxDecree > 0 && index.maxDecree < from)) break;
+      total += bytes;
+    }
+    return total;
+  }
+
+  async roll(bytesMin: number): Promise<void> {
+    if (this.#closed || (this.#segments.at(-1)?.bytes ?? 0) < bytesMin) return;
+    await this.sync(bytesMin);
+    if (this.#closed || this.#failure !== undefined || this.#current !== undefined) return;
+    const segment = this.#current = this.#startSegment();
+    try {
+      // A header has no position, so no later sync would see that it is unsynced.
+      segment.file.syncNow();
+    } catch (error) {
+      throw this.#poison(error);
+    }
+  }
+
   async collect(durable: Decree, reserveBytes: number): Promise<number> {
     this.#giveBack(durable, reserveBytes);
     if (this.#givenBack === 0) return 0;

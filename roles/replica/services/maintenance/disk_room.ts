@@ -90,6 +90,8 @@ interface Place {
   isScarce: boolean;
   /** What can be written before it is scarce. */
   spareBytes: number;
+  /** What can be written from when it is scarce until it is full. */
+  headroomBytes: number;
   /** It has almost no free space, whatever `stopBytes` is and whether or not a write was refused. */
   isAlmostOut: boolean;
   /** Only deletes may use the remaining space. */
@@ -133,6 +135,7 @@ export class DiskRoom {
       full: false,
       isScarce: false,
       spareBytes: Infinity,
+      headroomBytes: 0,
       isAlmostOut: false,
       isLow: false,
       isExhausted: false,
@@ -204,6 +207,9 @@ export class DiskRoom {
         // A disk that refuses writes despite its free space, as under a quota, does not show how much it lacks.
         return place.full && place.spareBytes >= 0 ? -Infinity : place.spareBytes;
       },
+      get headroomBytes() {
+        return place.headroomBytes;
+      },
       reserve(bytes) {
         if (bytes > place.freeBytes) return false;
         place.freeBytes -= bytes;
@@ -270,6 +276,7 @@ export class DiskRoom {
       : boundOf(stopBytes, totalBytes, largestReplicaBytes?.()) - bound;
     place.reason = "the disk is nearly full";
     place.spareBytes = spareBytes - forCompaction - SCARCE * bound;
+    place.headroomBytes = (SCARCE - 1) * bound;
     place.isScarce = place.spareBytes < 0;
     const full = spareBytes - forCompaction < (place.full ? resume : bound);
     this.#set(place, full, freeBytes / resume);

@@ -17,9 +17,14 @@ import {
   divideLogBudget,
   type LogDemand,
   type LogPurpose,
+  type LogSpace,
+  marginOf,
+  tailBytesOf,
 } from "../../../../src/space/log_budget.ts";
 
 const CHECK_MS = 2000;
+/** The distance of checks while a disk is nearly full, because writes can use up the rest within seconds. */
+const SCARCE_CHECK_MS = 500;
 /** Replicas that one check trims at most; each takes some syncs. */
 const TRIMS_MAX = 16;
 /** A smaller excess is not worth trimming. */
@@ -27,13 +32,17 @@ const EXCESS_BYTES_MIN = 1024 * 1024;
 /** The excess may be part of a segment that stays, so a trim is not repeated sooner. */
 const TRIM_PAUSE_MS = 60_000;
 /** Checkpoints that one check starts at most on a nearly full disk. */
-const CHECKPOINTS_MAX = 4;
+const CHECKPOINTS_MAX = 2;
 /** The log for a member that has left is kept for so long, and up to this multiple of `private-log-reserve-bytes`. */
 const ABSENCE_MS = 30 * 60_000;
 const ABSENCE_RESERVES = 16;
-/** Consumers lose log only after a disk has been nearly full for so long, in which every shard has made a check. */
-const CONSUMER_GRACE_MS = CHECK_MS;
+/** Consumers lose log only after a disk has been nearly full for so long, in which every shard has made several checks. */
+const CONSUMER_GRACE_MS = 2000;
+/** Once this part of the headroom is used, one check of every shard is enough. */
+const URGENT_PART = 1 / 4;
 const WARNING_PAUSE_MS = 60_000;
+/** The half-life of the peak write rate. */
+const RATE_HALF_LIFE_MS = 5000;
 
 interface Tracked {
   /** For `retention`. */
@@ -46,16 +55,31 @@ interface Tracked {
   trimmedAt: number;
   /** The decree of the last empty write. */
   emptyWrite: Decree;
-  /** Since when its disk has been nearly full, monotonic ms. */
-  scarceSince?: number | undefined;
-  warnedAt?: number;
+  /** The size of its log at the last check. */
+  logBytes: number;
   /** Since when the partition has lacked a member, monotonic ms. */
   shortSince?: number | undefined;
+}
+
+/** One disk, as the replicas of this shard use it. */
+interface Disk {
+  /** The recent peak of the growth of the logs, in bytes per second. */
+  rate: number;
+  /** It is treated as nearly full this many bytes early. */
+  marginBytes: number;
+  /** Since when it has been treated so, monotonic ms. */
+  scarceSince: number | undefined;
+  /** The size from which the newest segment of a log is deleted too; Infinity unless it is nearly full. */
+  tailBytes: number;
+  /** Monotonic ms. */
+  checkedAt: number;
+  warnedAt: number;
 }
 
 interface Entry {
   readonly driver: Replica;
   readonly one: Tracked;
+  readonly disk: Disk;
   readonly demand: LogDemand;
 }
 
@@ -67,58 +91,110 @@ type Host = Pick<
 /** Starts the service of a shard. */
 export function startLogRetention(host: Host): ShardService {
   const tracked = new WeakMap<Replica, Tracked>();
-  let checkAt = 0;
+  const disks = new Map<unknown, Disk>();
+  const diskOf = ({ store }: Replica): Disk => {
+    if (!disks.has(store.disk?.device)) disks.set(store.disk?.device, newDisk());
+    return disks.get(store.disk?.device)!;
+  };
+  let [lookAt, checkAt] = [0, 0];
   return {
     tick() {
       const now = host.clock.now().mono;
-      if (now < checkAt) return;
-      checkAt = now + CHECK_MS;
+      if (now < lookAt) return;
+      lookAt = now + SCARCE_CHECK_MS;
+      const isAmple = !host.drivers.values().some((driver) => isScarce(driver, diskOf(driver)));
+      if (now < checkAt && isAmple) return;
+      // The check after a shortage lifts the limits.
+      checkAt = isAmple ? now + CHECK_MS : now;
       const drivers = [...host.drivers.values()].filter(({ closed }) => !closed);
       const bytesMax = shareOfBudget(host, drivers);
       const entries = drivers.map((driver): Entry => {
         const { core: { committed, holds = [] }, store } = driver;
-        const one = tracked.get(driver) ?? track(committed, now);
+        const one = tracked.get(driver) ?? track(driver, now);
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
-        one.scarceSince = store.isScarce ? one.scarceSince ?? now : undefined;
         store.retained.claimForLearners(driver);
         claimForAbsent(host, driver, one, now);
         claimReserve(host, driver, one, bytesMax, now);
-        return { driver, one, demand: store.retained.demand(holds) };
+        return { driver, one, disk: diskOf(driver), demand: store.retained.demand(holds) };
       });
-      for (const same of Map.groupBy(entries, ({ driver }) => driver.store.disk?.device).values()) {
-        limitDisk(host, same, now);
+      for (const [disk, same] of Map.groupBy(entries, ({ disk }) => disk)) {
+        limitDisk(host, disk, same, measure(host, disk, same, now));
+        warnOfLosses(host, disk, same, now);
       }
       deleteExcess(host, entries, now);
     },
   };
 }
 
-/** Divides the budget of one disk among its replicas. */
-function limitDisk(host: Host, entries: readonly Entry[], now: number): void {
-  const limits = divideLogBudget(entries.map(({ demand }) => demand), {
-    spareBytes: Math.min(...entries.map(({ driver }) => driver.store.disk?.spareBytes ?? Infinity)),
-    shards: host.shardCount,
-    isStillScarce: entries.some(({ one }) => now - (one.scarceSince ?? now) >= CONSUMER_GRACE_MS),
-  });
-  for (const [i, { driver: { store, core, partition }, one, demand }] of entries.entries()) {
-    const limit = limits[i]!;
-    // The replicas of a nearly full disk must still be able to move away.
-    const learner = Math.max(
-      limit.learner,
-      core.hasLearners ? host.settings.logs.privateLogReserveBytes : 0,
-    );
-    store.retained.limits = { ...limit, learner };
-    if (demand.consumer <= limit.consumer || now - (one.warnedAt ?? -Infinity) < WARNING_PAUSE_MS) {
-      continue;
-    }
-    one.warnedAt = now;
-    host.logger.warn("The disk is nearly full, so log that consumers still need is deleted", {
-      partition: formatPartition(partition),
-      consumers: store.retained.consumersOverLimit(core.holds ?? []).join(", "),
-      keptBytes: limit.consumer,
-    });
+function newDisk(): Disk {
+  const times = { scarceSince: undefined, checkedAt: -Infinity, warnedAt: -Infinity };
+  return { rate: 0, marginBytes: 0, tailBytes: Infinity, ...times };
+}
+
+function isScarce({ store }: Replica, { marginBytes }: Disk): boolean {
+  return store.isScarce || (store.disk?.spareBytes ?? Infinity) < marginBytes;
+}
+
+/** Updates what is known of a disk. @returns Its space, with the margin counted as headroom. */
+function measure(host: Host, disk: Disk, entries: readonly Entry[], now: number): LogSpace {
+  let grown = 0;
+  for (const { one, demand } of entries) {
+    grown += Math.max(0, demand.total - one.logBytes);
+    one.logBytes = demand.total;
   }
+  const elapsedMs = now - disk.checkedAt;
+  disk.checkedAt = now;
+  disk.rate = Math.max(1000 * grown / elapsedMs, disk.rate / 2 ** (elapsedMs / RATE_HALF_LIFE_MS));
+  const places = entries.map(({ driver }) => driver.store.disk);
+  const headroom = places[0]?.headroomBytes ?? 0;
+  disk.marginBytes = marginOf(disk.rate * host.shardCount, headroom);
+  const isShort = entries.some(({ driver }) => isScarce(driver, disk));
+  disk.scarceSince = isShort ? disk.scarceSince ?? now : undefined;
+  const spareBytes = Math.min(...places.map((place) => place?.spareBytes ?? Infinity)) -
+    disk.marginBytes;
+  const headroomBytes = headroom + disk.marginBytes;
+  // A single refused write makes the shortage infinite for a second, which must not cost a consumer its position.
+  const isUrgent = disk.marginBytes > 0 || -spareBytes > URGENT_PART * headroomBytes;
+  const graceMs = isUrgent && spareBytes > -Infinity ? SCARCE_CHECK_MS : CONSUMER_GRACE_MS;
+  const isStillScarce = now - (disk.scarceSince ?? now) >= graceMs;
+  return { spareBytes, headroomBytes, shards: host.shardCount, isStillScarce };
+}
+
+/** Divides the budget of one disk among its replicas. */
+function limitDisk(host: Host, disk: Disk, entries: readonly Entry[], space: LogSpace): void {
+  disk.tailBytes = disk.scarceSince === undefined ? Infinity : tailBytesOf(space, entries.length);
+  const limits = divideLogBudget(entries.map(({ demand }) => demand), space);
+  const total = entries.reduce((sum, { demand }) => sum + demand.total, 0);
+  // The replicas of a nearly full disk must still be able to move away, so learners may use half of its headroom.
+  const teachers = entries.filter(({ driver }) => driver.core.hasLearners).length;
+  const learnerMin = Math.min(
+    host.settings.logs.privateLogReserveBytes,
+    space.headroomBytes / 2 / space.shards / Math.max(1, teachers),
+  );
+  for (const [i, { driver: { store, core } }] of entries.entries()) {
+    const learner = Math.max(limits[i]!.learner, core.hasLearners ? learnerMin : 0);
+    store.retained.limits = { ...limits[i]!, learner };
+    store.retained.shareBytes = (total + space.spareBytes / space.shards) / entries.length;
+  }
+}
+
+/** Logs one warning for the replicas of a disk whose consumers exceed the budget. */
+function warnOfLosses(host: Host, disk: Disk, entries: readonly Entry[], now: number): void {
+  const over = entries.filter(({ demand, driver }) =>
+    demand.consumer > driver.store.retained.limits.consumer
+  ).map(({ driver }) => driver);
+  if (over.length === 0 || now - disk.warnedAt < WARNING_PAUSE_MS) return;
+  disk.warnedAt = now;
+  const names = over.flatMap(({ store, core }) =>
+    store.retained.consumersOverLimit(core.holds ?? [])
+  );
+  host.logger.warn("The disk is nearly full, so log that consumers still need is deleted", {
+    partition: formatPartition(over[0]!.partition),
+    partitions: over.length,
+    consumers: [...new Set(names)].join(", "),
+    keptBytes: over[0]!.store.retained.limits.consumer,
+  });
 }
 
 function deleteExcess(host: Host, entries: readonly Entry[], now: number): void {
@@ -136,23 +212,25 @@ function deleteExcess(host: Host, entries: readonly Entry[], now: number): void 
       kept,
       excess: demand.total - Math.min(demand.reserve, limits.reserve),
     };
-  }).filter(({ excess }) => excess >= excessMin).sort((a, b) =>
+  }).filter(({ excess, disk }) => excess >= Math.min(excessMin, disk.tailBytes)).sort((a, b) =>
     (b.demand.total - b.kept) - (a.demand.total - a.kept)
   );
   let [trims, checkpoints] = [0, 0];
-  for (const { driver, one, isOverBudget } of excesses) {
-    const { core: { durable, committed }, store: { isScarce } } = driver;
+  for (const { driver, one, disk, isOverBudget } of excesses) {
+    const { core: { durable, committed } } = driver;
+    const isScarce = disk.scarceSince !== undefined;
     const isIdle = durable === committed && one.changedAt < now;
     const isDue = isOverBudget || (isIdle && (isScarce || now - one.trimmedAt >= pauseMs));
     if (isScarce && durable < committed && checkpoints++ < CHECKPOINTS_MAX) {
       driver.deliver({ kind: "checkpointDue" });
-    } else if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, now);
+    } else if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, disk.tailBytes, now);
   }
 }
 
-function track(committed: Decree, now: number): Tracked {
+function track({ core: { committed }, store: { logBytes } }: Replica, now: number): Tracked {
   const [ages, recentAges] = [new DecreeAges(), new DecreeAges()];
-  return { ages, recentAges, committed, changedAt: now, trimmedAt: -Infinity, emptyWrite: -1 };
+  const untrimmed = { trimmedAt: -Infinity, emptyWrite: -1 };
+  return { ages, recentAges, committed, logBytes, changedAt: now, ...untrimmed };
 }
 
 /** Every member keeps the log for one that is away, because any of them may be the primary when it returns. */
@@ -203,15 +281,15 @@ function claimReserve(
   store.retained.claim("older reserve", "reserve", olderFrom, Math.min(bytesMax, bytes));
 }
 
-function trim(host: Host, driver: Replica, one: Tracked, now: number): void {
+function trim(host: Host, driver: Replica, one: Tracked, tailBytes: number, now: number): void {
   const { core, store, partition } = driver;
   one.trimmedAt = now;
-  store.trimLog(core.ballot, () => core.holds ?? []).catch((error) => {
+  store.trimLog(core.ballot, () => core.holds ?? [], tailBytes).catch((error) => {
     const details = { partition: formatPartition(partition), error: String(error) };
     host.logger.warn("Cannot delete old log segments", details);
   });
-  // The newest segment always stays. Once every member has taken a checkpoint, which ends its segment, one empty write
-  // starts a small new one on all of them.
+  // A consumer that has caught up still holds the newest segment. Once every member has taken a checkpoint, which ends its
+  // segment, one empty write starts a small new one on all of them.
   const checkpointMs = store.isScarce ? CHECK_MS : host.settings.replication.checkpointIntervalMs;
   const areSealed = now - one.changedAt >= 2 * checkpointMs;
   if (!areSealed || !driver.isPrimary || one.emptyWrite === one.committed) return;

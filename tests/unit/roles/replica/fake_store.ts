@@ -42,7 +42,11 @@ export class FakeStore implements ReplicaStore {
   readonly older = NO_OLDER_LOG;
   readonly logBytes = 0;
   readonly retained = new RetainedLog(
-    () => ({ log: { bytes: 0, recentBytes: () => 0 }, older: this.older, saved: [] }),
+    () => ({
+      log: { bytes: 0, recentBytes: () => 0, coveringBytes: () => 0 },
+      older: this.older,
+      saved: [],
+    }),
     0,
   );
   trimLog = () => Promise.resolve();

@@ -453,3 +453,28 @@ for (const followers of [0, 1]) {
     assert.equal((await reopened.readMutations(2, 3, 1e9))?.length, 2);
   });
 }
+
+Deno.test("PrivateLog deletes its newest segment after a roll, and continues after a power loss", async () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const files = new MemoryFiles();
+    const { log } = await open(files);
+    for (const i of range(1, 5)) log.append(mutationRecord(i));
+    await log.sync();
+    await log.roll(log.bytes + 1);
+    assert.equal(await log.collect(5, 0), 0);
+    await log.roll(log.bytes);
+    assert.equal(await log.collect(4, 0), 0);
+    assert.equal(await log.collect(5, 0), 1);
+    files.powerLoss(seeded(seed));
+    const again = await open(files);
+    assert.deepEqual([again.log.lastSequence, again.previousDecree, again.torn], [5, 5, false]);
+    again.log.append(mutationRecord(6));
+    await again.log.close();
+    const last = await open(files);
+    assert.deepEqual([last.records, last.damage, last.log.firstDecree], [
+      [mutationRecord(6)],
+      [],
+      6,
+    ]);
+  }
+});

@@ -1,15 +1,23 @@
-// The limits that a shard gives to the log reserves of its replicas, with default settings.
+// The limits that a shard gives to the retained logs of its replicas, with default settings.
 
 import assert from "node:assert/strict";
 import { startLogRetention } from "../../../../../../roles/replica/services/space/log_retention.ts";
 import { defaultSettings } from "../../../../../support/default_settings.ts";
 import { RetainedLog } from "../../../../../../storage/replicas/retained_log.ts";
+import { readChanges } from "../../../../../../roles/replica/copies/changes.ts";
+import { partitionId } from "../../../../../../src/base/ids.ts";
+import { encodeMutation } from "../../../../../../src/schema/mutation.ts";
+import { GenerationSource } from "../../../../../../storage/replicas/replica_dir.ts";
+import { ReplicaPlaces } from "../../../../../../storage/replicas/replica_places.ts";
+import { StoredReplicas } from "../../../../../../storage/replicas/stored_replicas.ts";
+import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import { MemoryFiles } from "../../../../../sim/memory_files.ts";
 
 const MIB = 1024 * 1024;
 
 /** A shard of 16 idle secondaries, each with a log that ends at decree 100. */
 function shard(dataMib: number, logMib = 64) {
-  const disk = { device: 1, spareBytes: Infinity };
+  const disk = { device: 1, spareBytes: Infinity, headroomBytes: 8 * MIB };
   const warnings = [];
   let mono = 0;
   const calls: string[] = [];
@@ -17,7 +25,7 @@ function shard(dataMib: number, logMib = 64) {
     const bytes = logMib * MIB;
     const recentBytes = (from, bytesMax) => from > 100 ? 0 : Math.min(bytes, bytesMax);
     const logs = {
-      log: { bytes, recentBytes },
+      log: { bytes, recentBytes, coveringBytes: recentBytes },
       older: { bytes: 0, until: { decree: 0 } },
       saved: [],
     };
@@ -126,5 +134,114 @@ Deno.test("As a disk fills, log that saves a copy goes first, and that of consum
   assert.deepEqual(warnings, []);
   assert.deepEqual(keptAt(-1557), [0, 0, 40, 3]);
   assert.deepEqual(warnings, ["dup/large"]);
-  assert.deepEqual(keptAt(-Infinity), [0, 0, 0, 0]);
+  assert.deepEqual(keptAt(-Infinity), [0, 0, 0.5, 0.5]);
+});
+
+Deno.test("Consumers with less log than their part of the headroom do not pay for other shards", () => {
+  const { drivers, after, disk, warnings } = shard(8000, 10);
+  for (const { core } of drivers) core.holds = [{ name: "dup/1", from: 5, bytesMax: 1e9 }];
+  Object.assign(disk, { spareBytes: -100 * MIB, headroomBytes: 512 * MIB });
+  for (let i = 0; i < 5; i++) after(2);
+  assert.deepEqual([drivers[0].store.kept("consumer"), warnings], [10, []]);
+});
+
+/** A shard with real logs on a disk that is nearly full from `capacity` bytes of log on. */
+async function realShard(replicas: number, capacity: number, headroomBytes: number) {
+  const files = new MemoryFiles();
+  files.makeDir("/data/replicas");
+  const drivers = [];
+  const logBytes = () => drivers.reduce((sum, { store }) => sum + store.logBytes, 0);
+  const disk = {
+    ...{ device: 1, headroomBytes, capacity },
+    get spareBytes() {
+      return this.capacity - logBytes();
+    },
+    get isScarce() {
+      return this.spareBytes < 0;
+    },
+  };
+  const space = () => ({ totalBytes: 1e12, freeBytes: 1e12 });
+  const stores = new StoredReplicas({
+    ...{ files, privateSegmentBytes: 32 * MIB, privateReserveBytes: 64 * MIB },
+    disks: new ReplicaPlaces({
+      files,
+      dirs: [{ tag: "d", path: "/data" }],
+      reserveBytes: 0,
+      space,
+    }),
+    ...{ sharedLog: "/logs/shared.0", generations: new GenerationSource(1), diskOf: () => disk },
+    openEngine: () => Promise.resolve(new MemoryEngine()),
+  }, () => 0);
+  const checkpoint = async ({ core, store }) => {
+    const { committed: decree, holds } = core;
+    const sessions = new Uint8Array(0);
+    await store.checkpoint({ decree, timestampUs: decree, ballot: 1, sessions, holds });
+    core.durable = decree;
+  };
+  for (let i = 0; i < replicas; i++) {
+    const { store } = await stores.create(partitionId(1, i), undefined);
+    const core = { committed: 0, durable: 0, ballot: 1, holds: [] };
+    const driver = { partition: store.partition, core, store, bytes: 0 };
+    drivers.push({ ...driver, deliver: () => void checkpoint(driver) });
+  }
+  let mono = 0;
+  const service = startLogRetention({
+    ...{ logger: { warn() {} }, clock: { now: () => ({ mono, wall: 0 }) }, shardCount: 1 },
+    ...{ drivers: new Map(drivers.entries()), settings: defaultSettings() },
+  });
+  return {
+    ...{ drivers, disk, logBytes },
+    write({ core, store }, bytes: number) {
+      const decree = ++core.committed;
+      const head = { ballot: 1, decree, lastCommitted: 0, timestampUs: decree };
+      const payload = encodeMutation({ ...head, body: new Uint8Array(bytes) });
+      store.append({ kind: "mutation", decree, payload });
+      return store.syncLog();
+    },
+    async pass(seconds: number) {
+      for (const end = mono + 1000 * seconds; mono < end; mono += 500) {
+        service.tick();
+        await new Promise((resolve) => setTimeout(resolve));
+      }
+    },
+  };
+}
+
+const heldFrom = (name, from, bytesMax = 1e9) => ({ name, from, bytesMax });
+
+for (
+  const [consumer, claim] of Object.entries({
+    "an absent subscription": ({ core }) => core.holds.push(heldFrom("feed/absent", 1)),
+    "a small changes.keep": ({ store }) => store.retained.claimForTable({ changes: { bytes: 99 } }),
+    "a backup": ({ store }) => store.retained.claim("backup", "consumer", 1, 1e9),
+    "a learner": ({ core }) => Object.assign(core, { hasLearners: true, learnersNeedFrom: 1 }),
+  })
+) {
+  Deno.test(`The log of ${consumer} shrinks to the budget after writes have stopped`, async () => {
+    const { drivers, disk, logBytes, write, pass } = await realShard(40, Infinity, MIB);
+    for (const driver of drivers) {
+      claim(driver);
+      for (let i = 0; i < 4; i++) await write(driver, 50_000);
+      driver.core.holds.push(heldFrom("feed/current", 4));
+    }
+    await pass(20);
+    assert(drivers.every(({ store }) => store.firstDecree === 1), "There is room");
+    disk.capacity = 2 * MIB;
+    await pass(20);
+    assert(logBytes() <= disk.capacity, `${logBytes()}`);
+    const read = async (driver, decree) =>
+      (await readChanges(driver, { decree, timestampUs: decree }, { mutationsMax: 9 })).kind;
+    const shortened = drivers.find(({ store }) => store.firstDecree > 1);
+    assert.deepEqual([await read(shortened, 1), await read(shortened, 4)], ["gone", "mutations"]);
+  });
+}
+
+Deno.test("Writes that would outrun the headroom start the deletion early", async () => {
+  const { drivers, disk, write, pass } = await realShard(2, 20 * MIB, 2 * MIB);
+  for (const { core } of drivers) core.holds.push(heldFrom("feed/absent", 1));
+  for (let round = 0; round < 40; round++) {
+    for (const driver of drivers) await write(driver, 600_000);
+    assert(disk.spareBytes > -disk.headroomBytes, `The disk is full in round ${round}`);
+    await pass(0.5);
+  }
 });
