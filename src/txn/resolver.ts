@@ -199,24 +199,24 @@ const PAUSE_MS: Readonly<Record<Result["state"], number>> = {
   parked: 10_000,
 };
 
-/** Decides when each lock and record gets a task. At most one runs for each. Times are monotonic ms, and affect no outcome. */
-export class Schedule {
-  /** Infinity while a task runs. An entry disappears with its lock or record. */
-  readonly #dueAt = new WeakMap<object, number>();
+/** A lock or a record, of which at most one task runs at a time. Times are monotonic ms, and affect no outcome. */
+export interface Scheduled {
+  /** When its next task starts; Infinity while one runs, and `undefined` until it is first examined. */
+  dueAt: number | undefined;
+}
 
-  /** Whether a task is to start now. If so, it counts as running until {@link finish}. @param extraMs Delays the first task. */
-  start(item: object, now: number, extraMs = 0): boolean {
-    const dueAt = this.#dueAt.get(item) ?? now + FIRST_MS + extraMs;
-    this.#dueAt.set(item, dueAt <= now ? Infinity : dueAt);
-    return dueAt <= now;
-  }
+/** Whether a task is to start now. If so, it counts as running until {@link finishTask}. @param extraMs Delays the first task. */
+export function startTask(item: Scheduled, now: number, extraMs = 0): boolean {
+  const dueAt = item.dueAt ?? now + FIRST_MS + extraMs;
+  item.dueAt = dueAt <= now ? Infinity : dueAt;
+  return dueAt <= now;
+}
 
-  finish(item: object, { state }: Result, now: number): void {
-    this.#dueAt.set(item, now + PAUSE_MS[state]);
-  }
+export function finishTask(item: Scheduled, { state }: Result, now: number): void {
+  item.dueAt = now + PAUSE_MS[state];
+}
 
-  /** Makes an item due at once, unless its task is running. */
-  expedite(item: object): void {
-    if (this.#dueAt.get(item) !== Infinity) this.#dueAt.set(item, -Infinity);
-  }
+/** Makes an item due at once, unless its task is running. */
+export function expedite(item: Scheduled): void {
+  if (item.dueAt !== Infinity) item.dueAt = -Infinity;
 }

@@ -2,29 +2,33 @@
 // mutations write, and are read anew when a replica begins to lead. Invariant: a lock hides its rows from linearizable reads from
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
-import { compareBytes, latin } from "../../src/base/bytes.ts";
-import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
+import { latin } from "../../src/base/bytes.ts";
+import { hashKeyOf } from "../../src/schema/key_format.ts";
 import type {
   TransactionName,
   TransactionParty,
-  TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
 import type { RowSource } from "./apply.ts";
+import type { Scheduled } from "../../src/txn/resolver.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import {
   changesOfLock,
   type KeyChanges,
   lockedKey,
   readTransactions,
-  type Slot,
+  type Slotted,
+  type StoredLock,
+  type StoredRecord,
   TransactionSlots,
 } from "./transaction_rows.ts";
 
 /** Locked hash keys are held in memory. */
 const LOCKED_KEYS_MAX = 200_000;
+/** The bytes of changes that the locks of a partition keep in memory. Further locks read theirs from their rows. */
+const CACHED_BYTES_MAX = 512 * 1024;
 
-/** Hash keys as text, by `latin`, and as bytes. */
-export type KeySet = ReadonlyMap<string, Uint8Array>;
+/** Hash keys as text, by `latin`. */
+export type KeySet = ReadonlySet<string>;
 
 /** A lock or a claim, which another transaction may have to wait for. */
 export interface Blocker {
@@ -41,36 +45,25 @@ export interface Claim extends Blocker {
   readonly since: number;
 }
 
-/** The hash keys of one partition that a transaction has locked in one step. */
-export interface Lock extends Blocker {
-  /** The first of them, which names the lock. */
-  readonly hashKey: Uint8Array;
-  /** How much longer than usual the client may take before the lock is resolved without it. */
-  readonly extraMs: number;
-  readonly name: TransactionName;
-  /** Who prepared it. */
-  readonly user: string;
-  /** Of the home's own lock: the transaction is committed if all of these have theirs. Otherwise empty. */
-  readonly voters: TransactionVoter[];
-  /** Timestamp of its mutation, microseconds; 0 = it is of an earlier reign. */
-  readonly sinceUs: number;
-  readonly slot: Slot;
+/** The hash keys of one partition that a transaction has locked in one step. The first of them names the lock. */
+export interface Lock extends Blocker, StoredLock, Slotted, Scheduled {
+  /** The value of its row of changes, unless that is not kept in memory. */
+  changes: Uint8Array | undefined;
+  /** It has taken a hash key from a lock whose end was not applied yet, and hides its rows for that one too. */
+  isSuccessor: boolean;
 }
 
 /** What a step or a stored entry says about a lock. */
-type LockDetails = Omit<Lock, "endedUs" | "slot">;
+type LockDetails =
+  & Omit<StoredLock, "hasOthers">
+  & Pick<Lock, "keys" | "since" | "sinceUs" | "changes">;
 
-/** A committed transaction whose parties have not all settled. */
-export interface OpenRecord {
-  readonly name: TransactionName;
-  readonly parties: readonly TransactionParty[];
-  /** As of a lock: before its mutation is applied nothing may follow from the record. */
-  readonly sinceUs: number;
+/** A committed transaction whose parties have not all settled. Nothing may follow from it before its mutation is applied. */
+export interface OpenRecord extends StoredRecord, Slotted, Scheduled {
   /** All parties have settled: it goes with the next step that is written. */
   isOver: boolean;
   /** It is kept only for parties in a dropped table, which may be recalled. Nothing waits for it. */
   isParked: boolean;
-  readonly slot: Slot;
 }
 
 /** Raw keys between two bounds, both inclusive. An empty upper bound means that there is none. */
@@ -79,8 +72,13 @@ export interface KeyRange {
   readonly to: Uint8Array;
 }
 
+/** Of the held locks, and of the records that are neither over nor parked. */
+const NO_COUNTS = { locks: 0, keys: 0, cachedBytes: 0, unfinished: 0 };
+
 /** See the file comment. One per replica. */
-export class Locks {
+export class Locks implements Scheduled {
+  /** Of the task that discards foreign entries or converts the layout. */
+  dueAt: number | undefined = undefined;
   /** Nothing is locked. False until the rows have been read in this reign. */
   isIdle = false;
   /** There was a transaction in this reign. */
@@ -90,19 +88,14 @@ export class Locks {
   readonly #source: RowSource;
   readonly #usesSlots: () => boolean;
   #isKnown = false;
-  #slots = new TransactionSlots(0);
-  readonly #held = new Set<Lock>();
+  #slots = new TransactionSlots<Lock | OpenRecord>(0);
+  /** The newest lock on each hash key, which may be one of `#ending`. */
   readonly #byKey = new Map<string, Lock>();
   readonly #claimsByKey = new Map<string, Claim[]>();
   /** Locks that were settled by mutations that may not be applied yet, oldest first. */
-  readonly #ending = new Set<Lock>();
-  /** The newest of those on each hash key. */
-  readonly #endingByKey = new Map<string, Lock>();
-  /** The end of the oldest of those; Infinity = there is none. */
-  #firstEndUs = Infinity;
+  #ending: Lock[] = [];
   readonly #records = new Map<string, OpenRecord>();
-  /** The records that are neither over nor parked. */
-  readonly #unfinished = new Set<OpenRecord>();
+  #counts = { ...NO_COUNTS };
   /** The records that the next step removes. */
   #over: OpenRecord[] = [];
   /** Ranges in which a scan waits for the last lock to be settled. */
@@ -126,18 +119,17 @@ export class Locks {
   /** What is open; the rows of earlier reigns are applied before this one asks. @throws {Error} If a row cannot be read */
   load(): void {
     if (this.#isKnown) return;
-    this.#held.clear();
     this.#byKey.clear();
     this.#records.clear();
-    this.#unfinished.clear();
-    this.trim(Infinity);
+    this.#counts = { ...NO_COUNTS };
+    this.#ending = [];
     this.#over = [];
     this.#staged = undefined;
     const { keys, locks, records } = readTransactions(this.#source);
     this.#slots = new TransactionSlots(keys.length - 1);
     for (const { hasOthers, ...lock } of locks) {
       const keys = keySetOf(hasOthers ? this.#storedKeys(lock.hashKey) : [lock]);
-      this.#add({ ...lock, keys, since: undefined, sinceUs: 0 });
+      this.#add({ ...lock, keys, since: undefined, sinceUs: 0, changes: undefined });
     }
     for (const { name, parties } of records) this.#addRecord(name, parties, 0);
     this.wasUsed = locks.length + records.length > 0;
@@ -151,37 +143,79 @@ export class Locks {
     return changesOfLock(hashKey, stored);
   }
 
-  #add({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }: LockDetails): void {
-    const entry = { hashKey, name, user, voters, hasOthers: keys.size > 1, extraMs };
-    const slot = this.#slots.add({ locks: [entry], records: [] }, sinceUs);
-    const endedUs = Infinity;
-    const lock = { hashKey, keys, name, user, voters, since, extraMs, sinceUs, endedUs, slot };
-    this.#held.add(lock);
-    for (const key of keys.keys()) this.#byKey.set(key, lock);
+  #add({ hashKey, keys, name, user, voters, since, extraMs, sinceUs, changes }: LockDetails): void {
+    const counts = this.#counts;
+    const isCached = counts.cachedBytes + (changes?.length ?? 0) <= CACHED_BYTES_MAX;
+    const lock: Lock = {
+      hashKey,
+      keys,
+      hasOthers: keys.size > 1,
+      name,
+      user,
+      voters,
+      since,
+      extraMs,
+      sinceUs,
+      endedUs: Infinity,
+      changes: isCached ? changes : undefined,
+      isSuccessor: false,
+      slot: 0,
+      bytes: 0,
+      dueAt: undefined,
+    };
+    this.#slots.add(lock);
+    for (const key of keys) {
+      const before = this.#byKey.get(key);
+      if (before !== undefined) lock.isSuccessor ||= before.endedUs > 0 || before.isSuccessor;
+      this.#byKey.set(key, lock);
+    }
+    counts.locks++;
+    counts.keys += keys.size;
+    counts.cachedBytes += lock.changes?.length ?? 0;
   }
 
+  /** @param atUs 0 if another lock replaces it. */
   #remove(lock: Lock, atUs: number): void {
-    if (!this.#held.delete(lock)) return;
-    for (const key of lock.keys.keys()) this.#byKey.delete(key);
+    // A split may discard a lock by two of its hash keys.
+    if (!this.#slots.has(lock)) return;
+    this.#slots.remove(lock);
+    this.#counts.locks--;
+    this.#counts.keys -= lock.keys.size;
+    this.#counts.cachedBytes -= lock.changes?.length ?? 0;
+    lock.changes = undefined;
     lock.endedUs = atUs;
-    this.#slots.remove(lock.slot);
+    if (atUs > 0) this.#ending.push(lock);
   }
 
   #addRecord(name: TransactionName, parties: TransactionParty[], sinceUs: number): void {
     const id = textOf(name);
     this.#removeRecord(id);
-    const slot = this.#slots.add({ locks: [], records: [{ name, parties }] }, sinceUs);
-    const record = { name, parties, sinceUs, isOver: false, isParked: false, slot };
+    const record: OpenRecord = {
+      name,
+      parties,
+      sinceUs,
+      isOver: false,
+      isParked: false,
+      slot: 0,
+      bytes: 0,
+      dueAt: undefined,
+    };
+    this.#slots.add(record);
     this.#records.set(id, record);
-    this.#unfinished.add(record);
+    this.#counts.unfinished++;
   }
 
   #removeRecord(id: string): void {
     const record = this.#records.get(id);
     if (record === undefined) return;
+    this.#noteFinished(record);
     this.#records.delete(id);
-    this.#unfinished.delete(record);
-    this.#slots.remove(record.slot);
+    this.#slots.remove(record);
+  }
+
+  /** Precedes every change that removes a record, or makes it over or parked. */
+  #noteFinished(record: OpenRecord): void {
+    if (this.#slots.has(record) && !record.isOver && !record.isParked) this.#counts.unfinished--;
   }
 
   /**
@@ -204,7 +238,7 @@ export class Locks {
   }
 
   get held(): IterableIterator<Lock> {
-    return this.#held.values();
+    return this.#slots.all.filter((entry) => "keys" in entry).values();
   }
 
   get records(): IterableIterator<OpenRecord> {
@@ -214,16 +248,16 @@ export class Locks {
   /** Whether no transaction is open here. */
   get isSettled(): boolean {
     if (!this.tryLoad()) return true;
-    return this.#held.size === 0 && this.#records.values().every(({ isParked }) => isParked);
+    return this.#counts.locks === 0 && this.#records.values().every(({ isParked }) => isParked);
   }
 
   /** Whether a lock has several hash keys. A split waits for such locks, because it would divide them. */
   get hasWideLock(): boolean {
-    return this.tryLoad() && this.#byKey.size > this.#held.size;
+    return this.tryLoad() && this.#counts.keys > this.#counts.locks;
   }
 
   get isFull(): boolean {
-    return this.#slots.isFull(this.#usesSlots()) || this.#byKey.size >= LOCKED_KEYS_MAX;
+    return this.#slots.isFull(this.#usesSlots()) || this.#counts.keys >= LOCKED_KEYS_MAX;
   }
 
   /** Whether a rollback has begun, and the rows still have a layout that the earlier build cannot read. Any write converts them. */
@@ -232,7 +266,8 @@ export class Locks {
   }
 
   of(hashKey: Uint8Array): Lock | undefined {
-    return this.#held.size === 0 ? undefined : this.#byKey.get(latin(hashKey));
+    const lock = this.#counts.locks === 0 ? undefined : this.#byKey.get(latin(hashKey));
+    return lock?.endedUs === Infinity ? lock : undefined;
   }
 
   recordOf(name: TransactionName): OpenRecord | undefined {
@@ -253,19 +288,20 @@ export class Locks {
   hiding(from: Uint8Array, to: Uint8Array, appliedUs: number): Lock[] {
     if (!this.tryLoad()) return [];
     this.trim(appliedUs);
-    return [...this.#held.values(), ...this.#ending].filter(({ keys, sinceUs }) =>
-      sinceUs <= appliedUs && overlapsAny(keys, { from, to })
+    const overlaps = overlapTest({ from, to });
+    return [...this.held, ...this.#ending].filter(({ keys, sinceUs }) =>
+      sinceUs <= appliedUs && overlaps(keys)
     );
   }
 
   /** Registers a claim. @returns A function that withdraws it. */
   claim(claim: Claim): () => void {
     const byKey = this.#claimsByKey;
-    for (const key of claim.keys.keys()) byKey.set(key, [...byKey.get(key) ?? [], claim]);
+    for (const key of claim.keys) byKey.set(key, [...byKey.get(key) ?? [], claim]);
     return () => {
       if (claim.endedUs === 0) return;
       claim.endedUs = 0;
-      for (const key of claim.keys.keys()) {
+      for (const key of claim.keys) {
         const others = byKey.get(key)!.filter((one) => one !== claim);
         if (others.length > 0) byKey.set(key, others);
         else byKey.delete(key);
@@ -276,7 +312,7 @@ export class Locks {
   /** The claims of older transactions on some of these hash keys. */
   claimsBefore(keys: KeySet, mark: number, since = Infinity): Claim[] {
     if (this.#claimsByKey.size === 0) return [];
-    const claims = new Set(keys.keys().flatMap((key) => this.#claimsByKey.get(key) ?? []));
+    const claims = new Set(keys.values().flatMap((key) => this.#claimsByKey.get(key) ?? []));
     return [...claims].filter((one) =>
       (one.since < since || (one.since === since && one.mark < mark)) && one.mark !== mark
     );
@@ -285,8 +321,7 @@ export class Locks {
   /** The locks of other transactions on some of these hash keys, including those whose removal is not applied yet. */
   locksOn(keys: KeySet, mark: number, appliedUs: number): Lock[] {
     this.trim(appliedUs);
-    const found = new Set<Lock | undefined>();
-    for (const key of keys.keys()) found.add(this.#byKey.get(key)).add(this.#endingByKey.get(key));
+    const found = new Set(keys.values().map((key) => this.#byKey.get(key)));
     return [...found].filter((one) => one !== undefined).filter(({ name }) => name.mark !== mark);
   }
 
@@ -300,8 +335,9 @@ export class Locks {
   /** Whether a reservation refuses a new lock. A transaction that already has a lock here may finish. */
   isReserved(keys: KeySet, name: TransactionName): boolean {
     if (this.isDraining) return true;
-    if (!this.#reserved.values().some((range) => overlapsAny(keys, range))) return false;
-    return !this.#held.values().some((lock) => lock.name.mark === name.mark);
+    if (this.#reserved.size === 0) return false;
+    if (!this.#reserved.values().some((range) => overlapTest(range)(keys))) return false;
+    return ![...this.held].some((lock) => lock.name.mark === name.mark);
   }
 
   /** Whether the row of a raw key is hidden. */
@@ -311,30 +347,25 @@ export class Locks {
     if (this.isIdle) return false;
     const hashKey = hashKeyOf(key);
     if (hashKey === undefined) return false;
-    const id = latin(hashKey);
-    const lock = this.#byKey.get(id);
-    return (lock !== undefined && lock.sinceUs <= appliedUs) || this.#endingByKey.has(id);
+    const lock = this.#byKey.get(latin(hashKey));
+    if (lock === undefined) return false;
+    return lock.sinceUs <= appliedUs || lock.isSuccessor || lock.endedUs < Infinity;
   }
 
   /** Forgets locks whose rows can be read. */
   trim(appliedUs: number): void {
-    if (this.#firstEndUs > appliedUs) return;
-    this.#firstEndUs = Infinity;
-    for (const lock of this.#ending) {
-      if (lock.endedUs > appliedUs) {
-        this.#firstEndUs = lock.endedUs;
-        break;
-      }
-      this.#ending.delete(lock);
-      for (const key of lock.keys.keys()) {
-        if (this.#endingByKey.get(key) === lock) this.#endingByKey.delete(key);
-      }
+    const ending = this.#ending;
+    let count = 0;
+    while (count < ending.length && ending[count]!.endedUs <= appliedUs) count++;
+    if (count === 0) return;
+    for (const lock of ending.splice(0, count)) {
+      for (const key of lock.keys) if (this.#byKey.get(key) === lock) this.#byKey.delete(key);
     }
     this.#rest();
   }
 
   #rest(): void {
-    this.isIdle = this.#isKnown && this.#held.size === 0 && this.#ending.size === 0;
+    this.isIdle = this.#isKnown && this.#byKey.size === 0;
   }
 
   // ---- changes, which count when nothing of their write can fail any more --------------------------------------------
@@ -349,12 +380,7 @@ export class Locks {
 
   /** @param atUs Timestamp of the mutation. */
   unlock(lock: Lock, atUs: number): void {
-    this.#stage(() => {
-      this.#remove(lock, atUs);
-      this.#ending.add(lock);
-      for (const key of lock.keys.keys()) this.#endingByKey.set(key, lock);
-      this.#firstEndUs = Math.min(this.#firstEndUs, atUs);
-    });
+    this.#stage(() => this.#remove(lock, atUs));
   }
 
   /** @param sinceUs Timestamp of the mutation. */
@@ -372,15 +398,16 @@ export class Locks {
     const record = this.recordOf(name);
     if (record === undefined) return false;
     if (!record.isOver) this.#over.push(record);
+    this.#noteFinished(record);
     record.isOver = true;
-    this.#unfinished.delete(record);
-    return this.#held.size === 0 && this.#unfinished.size === 0;
+    record.isParked = false;
+    return this.#counts.locks === 0 && this.#counts.unfinished === 0;
   }
 
-  /** Notes whether a record waits only for participants in a dropped table. A record that no longer does is over. */
-  park(record: OpenRecord, isParked: boolean): void {
-    record.isParked = isParked;
-    this.#unfinished.delete(record);
+  /** Notes that a record waits only for participants in a dropped table. */
+  park(record: OpenRecord): void {
+    this.#noteFinished(record);
+    record.isParked = true;
   }
 
   close(name: TransactionName): void {
@@ -405,7 +432,7 @@ export class Locks {
     if (this.#staged === undefined) return;
     this.#staged();
     this.#staged = undefined;
-    for (const { name } of this.#over.splice(0)) this.#removeRecord(textOf(name));
+    while (this.#over.length > 0) this.#removeRecord(textOf(this.#over.pop()!.name));
     this.wasUsed = this.#isChanged = true;
     this.#rest();
   }
@@ -418,20 +445,20 @@ export class Locks {
   }
 }
 
-const NOTHING = new Uint8Array(0);
-
-/** Copies the hash keys, because a view would keep a whole request in memory. */
 export function keySetOf(parts: readonly { readonly hashKey: Uint8Array }[]): KeySet {
-  const keys = new Map<string, Uint8Array>();
-  for (const { hashKey } of parts) keys.set(latin(hashKey), new Uint8Array(hashKey));
+  const keys = new Set<string>();
+  for (const { hashKey } of parts) keys.add(latin(hashKey));
   return keys;
 }
 
-function overlapsAny(keys: KeySet, { from, to }: KeyRange): boolean {
-  return keys.values().some((hashKey) =>
-    compareBytes(nextHashKey(hashKey), from) > 0 &&
-    (to.length === 0 || compareBytes(encodeKey(hashKey, NOTHING), to) <= 0)
-  );
+/** Returns a test of whether some rows of a set of hash keys lie in a range. Text by `latin` sorts like its bytes. */
+function overlapTest(range: KeyRange): (keys: KeySet) => boolean {
+  const [from, to] = [latin(range.from), latin(range.to)];
+  return (keys) =>
+    keys.values().some((key) => {
+      const first = String.fromCharCode(key.length >> 8, key.length & 0xff) + key;
+      return (first >= from || from.startsWith(first)) && (to === "" || first <= to);
+    });
 }
 
 function textOf({ table, hashKey, session, sequence }: TransactionName): string {

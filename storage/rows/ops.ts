@@ -1,6 +1,7 @@
 // The table of write operations: everything that the server needs to know about each kind. The table is exhaustive and its
 // fields have no defaults, so a kind or a property that is left out does not compile. docs/internals/how-to-add.md.
 
+import { slab } from "../../src/base/byte_slab.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
 import type { OpTraits, Translation } from "../../src/replication/io.ts";
 import { encodeKey, ownsKey } from "../../src/schema/key_format.ts";
@@ -145,7 +146,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     evaluate: evaluateStructure,
   },
   transaction: {
-    keys: ({ step }) => hashKeysOf(step).map((hashKey) => encodeKey(hashKey, EMPTY)),
+    keys: ({ step }) => hashKeysOf(step).map((hashKey) => encodeKey(hashKey, EMPTY, slab)),
     isBlocked: never,
     reads: none,
     creates: ({ step }) => createdBy(step),

@@ -1,7 +1,9 @@
 // The rows in which a replica stores its locks and commit records. Invariant: after each mutation, they describe exactly the open
 // transactions, in one of two layouts. docs/internals/transactions.md, "Stored state".
 
-import { concatBytes, equalBytes, startsWithBytes } from "../../src/base/bytes.ts";
+import { assert } from "../../src/base/assert.ts";
+import { slab } from "../../src/base/byte_slab.ts";
+import { equalBytes, startsWithBytes } from "../../src/base/bytes.ts";
 import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
 import {
   type LockedRow,
@@ -51,7 +53,10 @@ export function changesOfLock(hashKey: Uint8Array, stored: Uint8Array): KeyChang
 
 /** The row that has the changes of a locked hash key. */
 export function lockedKey(hashKey: Uint8Array): Uint8Array {
-  return concatBytes([LOCKED, hashKey]);
+  const key = slab.take(LOCKED.length + hashKey.length);
+  key.set(LOCKED);
+  key.set(hashKey, LOCKED.length);
+  return key;
 }
 
 /** The reverse of {@link lockedKey}; `undefined` for any other row. */
@@ -105,22 +110,34 @@ export function readTransactions(source: RowSource): StoredTransactions {
   };
 }
 
-/** One lock or commit record, and its place among the rows. */
-export interface Slot {
-  readonly index: number;
-  readonly entries: OpenEntries;
+/** The place of a lock or commit record among the rows. */
+export interface Slotted {
   /** The timestamp of the mutation that created it, in microseconds; 0 = an earlier primary did. */
   readonly sinceUs: number;
-  /** The size of its row; 0 while it has none. */
+  slot: number;
+  /** The size of its slot's row; 0 while it has none. */
   bytes: number;
 }
 
+export type StoredLock = OpenEntries["locks"][number];
+export type StoredRecord = OpenEntries["records"][number];
+type Entry = Slotted & (StoredLock | StoredRecord);
+
+function entriesOf(all: readonly Entry[]): OpenEntries {
+  const entries: OpenEntries = { locks: [], records: [] };
+  for (const entry of all) {
+    if ("parties" in entry) entries.records.push(entry);
+    else entries.locks.push(entry);
+  }
+  return entries;
+}
+
 /** Collects the changes of the entries during a mutation, and writes them at its end. */
-export class TransactionSlots {
+export class TransactionSlots<T extends Entry> {
   /** Slots are reused, so LevelDB sees few distinct keys, and a new primary finds them without a range read. */
-  #slots: (Slot | undefined)[] = [];
+  #slots: (T | undefined)[] = [];
   #free: number[] = [];
-  readonly #changed = new Set<number>();
+  #changed: Set<number> | undefined;
   #bytes = 0;
   /** The number of slots in the rows; 0 = they have the list, or nothing. */
   #storedSlots: number;
@@ -142,17 +159,26 @@ export class TransactionSlots {
     return this.#slots.length - this.#free.length >= entries || this.#bytes > bytes;
   }
 
-  add(entries: OpenEntries, sinceUs: number): Slot {
-    const index = this.#free.pop() ?? this.#slots.length;
-    this.#changed.add(index);
-    return this.#slots[index] = { index, entries, sinceUs, bytes: 0 };
+  get all(): T[] {
+    return this.#slots.filter((entry) => entry !== undefined);
   }
 
-  remove({ index, bytes }: Slot): void {
-    this.#slots[index] = undefined;
-    this.#free.push(index);
-    this.#changed.add(index);
-    this.#bytes -= bytes;
+  has(entry: T): boolean {
+    return this.#slots[entry.slot] === entry;
+  }
+
+  add(entry: T): void {
+    entry.slot = this.#free.pop() ?? this.#slots.length;
+    this.#slots[entry.slot] = entry;
+    (this.#changed ??= new Set()).add(entry.slot);
+  }
+
+  remove(entry: T): void {
+    assert(this.has(entry), "An entry of a transaction is removed twice");
+    this.#slots[entry.slot] = undefined;
+    this.#free.push(entry.slot);
+    (this.#changed ??= new Set()).add(entry.slot);
+    this.#bytes -= entry.bytes;
   }
 
   /** Appends the changes since the last call to a mutation, and converts the layout if necessary. */
@@ -163,34 +189,35 @@ export class TransactionSlots {
       batch.delete(OPEN_KEY);
     } else if (usesSlots) this.#writeSlots(batch, timestampUs);
     else this.#writeList(batch);
-    this.#changed.clear();
+    this.#changed = undefined;
   }
 
   #writeSlots(batch: WriteBatch, timestampUs: number): void {
     const slots = this.#slots;
+    const changed = this.#changed ?? new Set();
     const isWhole = !this.#isCurrent || !this.hasSlots;
     const repeats = isWhole || timestampUs >= this.#repeatAtUs;
     if (isWhole) {
       this.#bytes = 0;
-      for (const slot of slots) if (slot !== undefined) slot.bytes = 0;
+      for (const entry of this.all) entry.bytes = 0;
     }
     if (repeats) {
       this.#repeatAtUs = timestampUs + REPEAT_US;
-      for (const [index, slot] of slots.entries()) {
-        const isOld = slot !== undefined && slot.sinceUs <= timestampUs - REPEAT_US;
-        if (isWhole || isOld) this.#changed.add(index);
+      for (const [slot, entry] of slots.entries()) {
+        const isOld = entry !== undefined && entry.sinceUs <= timestampUs - REPEAT_US;
+        if (isWhole || isOld) changed.add(slot);
       }
     }
-    for (const index of this.#changed) {
-      const slot = slots[index];
-      if (slot === undefined) {
-        batch.delete(slotKey(index));
+    for (const slot of changed) {
+      const entry = slots[slot];
+      if (entry === undefined) {
+        batch.delete(slotKey(slot));
         continue;
       }
-      const value = encodeShared(openTransactions, slot.entries);
-      this.#bytes += value.length - slot.bytes;
-      slot.bytes = value.length;
-      batch.put(slotKey(index), value);
+      const value = encodeShared(openTransactions, entriesOf([entry]));
+      this.#bytes += value.length - entry.bytes;
+      entry.bytes = value.length;
+      batch.put(slotKey(slot), value);
     }
     if (repeats || slots.length !== this.#storedSlots) {
       this.#removeSlots(batch, slots.length);
@@ -200,11 +227,7 @@ export class TransactionSlots {
   }
 
   #writeList(batch: WriteBatch): void {
-    const all = this.#slots.filter((slot) => slot !== undefined);
-    const value = encodeShared(openTransactions, {
-      locks: all.flatMap(({ entries }) => entries.locks),
-      records: all.flatMap(({ entries }) => entries.records),
-    });
+    const value = encodeShared(openTransactions, entriesOf(this.all));
     this.#bytes = value.length;
     batch.put(OPEN_KEY, value);
     this.#removeSlots(batch, 0);

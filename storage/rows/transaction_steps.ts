@@ -111,14 +111,25 @@ function answer(
   index = 0,
   values: TransactionResult["values"] = [],
 ): Translation {
+  if (state === "done" && values.length === 0) return DONE;
   return { error: Err.OK, result: encode(transactionResult, { state, part, index, values }) };
 }
 
+/** The result of most steps. Sessions keep results, so all of them share this one. */
+const DONE: Translation = {
+  error: Err.OK,
+  result: encode(transactionResult, { state: "done", part: 0, index: 0, values: [] }).slice(),
+};
+
 function valuesOf(
-  { hashKey, reads }: TransactionPart,
+  parts: readonly TransactionPart[],
   rows: WriteContext,
 ): TransactionResult["values"] {
-  return reads.map((sortKey) => rows.value(encodeKey(hashKey, sortKey)));
+  const values: TransactionResult["values"] = [];
+  for (const { hashKey, reads } of parts) {
+    for (const sortKey of reads) values.push(rows.value(encodeKey(hashKey, sortKey, slab)));
+  }
+  return values;
 }
 
 function lock(
@@ -133,7 +144,7 @@ function lock(
   const held = known?.user === user ? known : undefined;
   const lockedAt = parts.findIndex((part) => (locks.of(part.hashKey) ?? held) !== held);
   if (lockedAt >= 0) return answer("locked", lockedAt);
-  const keepsKeys = held?.keys.keys().every((key) => keys.has(key)) ?? true;
+  const keepsKeys = held?.keys.values().every((key) => keys.has(key)) ?? true;
   if (keys.size < parts.length || !keepsKeys) return INVALID;
   if (held === undefined) {
     const isClaimed = locks.claimsBefore(keys, name.mark, since).length > 0;
@@ -142,7 +153,7 @@ function lock(
   }
   const plans = plansOf(parts, rows);
   if (!Array.isArray(plans)) return plans;
-  const values = parts.flatMap((part) => valuesOf(part, rows));
+  const values = valuesOf(parts, rows);
   const value = encode(lockedRows, { rows: plans[0]!.rows, others: plans.slice(1) });
   // Settling a lock cannot be refused, so its size is checked now.
   const bytes = Math.max(value.length, transactionBytes(parts)) + replacedBytes(plans, rows);
@@ -151,7 +162,7 @@ function lock(
   const sinceUs = held?.sinceUs ?? rows.timestampUs;
   // The lock keeps copies, because a view would keep a whole request in memory.
   locks.lock({
-    hashKey: keys.values().next().value!,
+    hashKey: new Uint8Array(hashKey),
     keys,
     name: copyOfName(name),
     user,
@@ -159,6 +170,7 @@ function lock(
     since,
     extraMs,
     sinceUs,
+    changes: value,
   }, held);
   return answer("done", 0, 0, values);
 }
@@ -195,7 +207,7 @@ function commit(
   if (parties.length > 0 && locks.isFull) return answer("full");
   const plans = plansOf(parts, rows);
   if (!Array.isArray(plans)) return plans;
-  const values = parts.flatMap((part) => valuesOf(part, rows));
+  const values = valuesOf(parts, rows);
   for (const plan of plans) change(plan, rows);
   if (parties.length > 0) locks.open(name, parties, rows.timestampUs);
   return answer("done", 0, 0, values);
@@ -238,7 +250,7 @@ function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translati
   const mayEnd = user === undefined || (user === held.user && (isHome || !isCommitted));
   if (!mayEnd) return { error: Err.ACL_DENY, result: undefined };
   const key = lockedKey(hashKey);
-  const stored = isCommitted ? rows.stored(key) : undefined;
+  const stored = isCommitted ? held.changes ?? rows.stored(key) : undefined;
   const first = rows.batch.count;
   if (stored !== undefined) {
     for (const plan of changesOfLock(hashKey, stored)) {
@@ -251,7 +263,7 @@ function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translati
   rows.batch.delete(key);
   locks.unlock(held, rows.timestampUs);
   if (isHome && isCommitted) locks.open(name, held.voters, rows.timestampUs);
-  return { ...answer("done"), bytes: stored?.length ?? 0 };
+  return { error: Err.OK, result: DONE.result, bytes: stored?.length ?? 0 };
 }
 
 function shed(
@@ -280,7 +292,7 @@ function planOf(
   rows: WriteContext,
 ): KeyChanges | Refused {
   for (const [index, { sortKey, type, operand }] of checks.entries()) {
-    const key = encodeKey(hashKey, sortKey);
+    const key = encodeKey(hashKey, sortKey, slab);
     if (type === WRITTEN_AT) {
       const version = versionInOperand(operand);
       if (version !== undefined && rows.hasVersion(key, version)) continue;
@@ -294,18 +306,19 @@ function planOf(
     if (found !== "passed") return { state: found, index };
   }
   const after: LockedRow[] = [];
-  const positions = new HashIndex();
+  // Most parts have one change, which cannot replace another.
+  const positions = changes.length > 1 ? new HashIndex() : undefined;
   for (let index = 0; index < changes.length; index++) {
     const change = changes[index]!;
     const { kind, sortKey, value, expireTs } = change;
     const hash = hashBytes(sortKey, 0, sortKey.length, rows.batch.seed);
-    let at = positions.find(hash);
-    while (at >= 0 && !equalBytes(after[at]!.sortKey, sortKey)) at = positions.find(hash, at);
+    let at = positions?.find(hash) ?? -1;
+    while (at >= 0 && !equalBytes(after[at]!.sortKey, sortKey)) at = positions!.find(hash, at);
     const row = kind === "incr"
       ? incremented(hashKey, change, at < 0 ? undefined : after[at], rows)
       : { isRemoved: kind === "remove" ? 1 : 0, sortKey, value, expireTs };
     if (row === undefined) return { state: "invalid", index };
-    if (at < 0) positions.push(hash);
+    if (at < 0) positions?.push(hash);
     after[at < 0 ? after.length : at] = row;
   }
   return { hashKey, rows: after };

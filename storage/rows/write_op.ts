@@ -115,7 +115,7 @@ export type TransactionStep =
     readonly hashKey: Uint8Array;
     readonly name: TransactionName;
     readonly isCommitted: boolean;
-    readonly user?: string;
+    readonly user?: string | undefined;
   }
   /** Answers "done" if the hash key is locked for a transaction, else "givenUp"; takes the place of a prepare that has not come. */
   | { readonly kind: "vote"; readonly hashKey: Uint8Array; readonly name: TransactionName }

@@ -144,6 +144,16 @@ Deno.test(
   },
 );
 
+/** Kills both servers with a lock in one and the commit record in the other. @returns The value that the row must get. */
+async function leaveCommitOpen(client, rpc, home: Server, party: Server, hashKey: string) {
+  const transaction = await SlowTransaction.begin(client, rpc);
+  await transaction.lock(client, "party", [partOf(hashKey, [put("s", "committed")])]);
+  await party.kill();
+  const isCommitted = await transaction.commit();
+  await home.kill();
+  return isCommitted ? "committed" : undefined;
+}
+
 Deno.test(
   "A committed transaction that is still open is settled after an upgrade and after a rollback",
   needs("git", releasesMissing),
@@ -169,15 +179,7 @@ Deno.test(
           assert.equal(partitions[0].primary, server.address);
         }
         const table = client.table("party");
-        /** Stops both servers with the lock in one and the commit record in the other. */
-        const leaveOpen = async (hashKey: string) => {
-          const transaction = await SlowTransaction.begin(client, rpc);
-          await transaction.lock(client, "party", [partOf(hashKey, [put("s", "committed")])]);
-          await party.kill();
-          const isCommitted = await transaction.commit();
-          await home.kill();
-          return isCommitted ? "committed" : undefined;
-        };
+        const leaveOpen = (hashKey: string) => leaveCommitOpen(client, rpc, home, party, hashKey);
         const read = async (hashKey: string) => {
           const value = await table.get(hashKey, "s");
           return value ? fromUtf8(value) : undefined;

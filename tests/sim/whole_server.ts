@@ -578,9 +578,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     registerStructures(server, inbox);
     answerProbes({ server, storage: { incarnation } });
     const services = this.#startServices(inbox, { ...common, server, pause });
-    this.#inbox = inbox;
-    this.#control = control;
-    this.#services = services;
+    [this.#inbox, this.#control, this.#services] = [inbox, control, services];
     const parts = { ...common, inbox, server, pause, process: this, files: this.#files };
     this.#more = env.extend?.(parts);
     this.disk.wasRead();

@@ -65,7 +65,7 @@ export interface ReplicaDriverHost extends LearningHost {
   tookIn(driver: ReplicaDriver, ms: number, loadedRows: number): void;
   /** Whether a lease covers the replica now. */
   holdsLease(driver: ReplicaDriver): boolean;
-  /** Turns the replica's queued writes into mutations now. */
+  /** Turns the replica's queued writes into mutations, together with the others of this turn of the event loop. */
   flush(driver: ReplicaDriver): void;
   /** 32 random bits. */
   chance(): number;

@@ -487,7 +487,7 @@ export class ShardInbox implements ReplicaDriverHost {
 
   flush(driver: ReplicaDriver): void {
     this.#touched.touch(driver);
-    this.#touched.flush();
+    this.#touched.batchEnd();
   }
 
   turnEnd(): Promise<void> {

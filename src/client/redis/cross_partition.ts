@@ -44,6 +44,8 @@ import { needsPaging } from "../../redis/evaluator/view/row_budget.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
+/** From this age on, one command renews them for all. */
+const RENEWAL_MS = FACTS_MS / 4;
 
 /** What commands need to know that read nothing. */
 interface Facts {
@@ -53,6 +55,7 @@ interface Facts {
   readonly at: number;
   /** Whether the request needed the permission to read. */
   readonly mayRead: boolean;
+  isRenewing: boolean;
 }
 
 /** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
@@ -114,22 +117,24 @@ function partOf(
 ): TablePart {
   const { table, hashKey } = tables.placeOf(key.hashKey);
   const { version } = key;
-  const others = key.checkedWith(rows.map(({ sortKey }) => sortKey));
-  const part: TransactionPart = { hashKey, checks: [], changes: [], reads: [] };
-  const read = version === undefined ? [] : [{ sortKey: EMPTY, version }, ...others];
-  for (const { sortKey, version } of read) {
-    part.checks.push({ sortKey, type: WRITTEN_AT, operand: versionOperand(version) });
-  }
-  for (const { sortKey, row } of rows) {
-    part.changes.push({
+  const read = version === undefined
+    ? []
+    : [{ sortKey: EMPTY, version }, ...key.checkedWith(rows.map(({ sortKey }) => sortKey))];
+  const part: TransactionPart = {
+    hashKey,
+    checks: read.map(({ sortKey, version }) => {
+      return { sortKey, type: WRITTEN_AT, operand: versionOperand(version) };
+    }),
+    changes: rows.map(({ sortKey, row }) => ({
       kind: row === undefined ? "remove" : "put",
       sortKey,
       value: row?.value ?? EMPTY,
       // Members live as long as their head, whatever the table's default.
       expireTs: row === undefined ? 0 : row.expireTs || EXPIRE_TS_MAX,
       increment: 0n,
-    });
-  }
+    })),
+    reads: [],
+  };
   return { table, part };
 }
 
@@ -435,10 +440,11 @@ export class ApartCommands {
     const first = new Map(seen.map((key) => [key, NOTHING]));
     for (const table of tables.all) {
       const isRead = seen.some(({ hashKey }) => tables.placeOf(hashKey).table === table);
-      if (isRead || this.#hasFacts(own, table)) continue;
-      first.set(rows.key(anyKeyOf(own, table)), NOTHING);
+      if (isRead || (this.#hasFacts(own, table) && !this.#renewsFacts(table))) continue;
+      // The commands do not depend on this key, so their commit need not check its version.
+      first.set(new FetchedKey(anyKeyOf(own, table)), NOTHING);
     }
-    if (!await this.#read(own, first)) return CONFLICT;
+    if (first.size > 0 && !await this.#read(own, first)) return CONFLICT;
     if (!watched.every((watch, i) => isAsWatched(seen[i]!, watch))) return undefined;
     // An evaluation without the heads would only find that it needs them.
     if (calls.some(needsHead) && !await this.#read(own, this.#withHeads(own, new Map()))) {
@@ -531,11 +537,19 @@ export class ApartCommands {
           nowMs: found.nowMs,
           at: this.#transactor.now(),
           mayRead: query.mode.existenceOnly !== "write",
+          isRenewing: false,
         });
         return isSame;
       },
     });
     return isSame;
+  }
+
+  /** Whether the caller is to renew facts that are still valid. Otherwise every command would read a key when they expire. */
+  #renewsFacts(table: TableState): boolean {
+    const [facts, now] = [this.#facts.get(table)!, this.#transactor.now()];
+    if (facts.isRenewing || now - facts.at < RENEWAL_MS) return false;
+    return facts.isRenewing = true;
   }
 
   #hasFacts({ access }: Try, table: TableState): boolean {

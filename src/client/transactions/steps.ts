@@ -3,7 +3,7 @@
 import { EMPTY, latin } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { decode } from "../../schema/codec/codec.ts";
-import type { ResponseOf } from "../../schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import {
   TransactionBatchRead,
   TransactionCommit,
@@ -15,6 +15,8 @@ import {
   TransactionStage,
 } from "../../schema/messages/transaction_rpc.ts";
 import {
+  type LockWait,
+  type TransactionName,
   type TransactionPart,
   type TransactionResult,
   transactionResult,
@@ -103,7 +105,7 @@ export function rowError(
 
 function resultOf({ result }: ResponseOf<typeof TransactionPrepare>): TransactionResult {
   const found = decode(transactionResult, result ?? EMPTY, "transaction");
-  return { ...found, values: found.values.map(copyOf) };
+  return found.values.length === 0 ? found : { ...found, values: found.values.map(copyOf) };
 }
 
 export const PREPARE = spec({ rpc: TransactionPrepare, result: resultOf });
@@ -111,6 +113,29 @@ export const PREPARE = spec({ rpc: TransactionPrepare, result: resultOf });
 export const STAGE = spec({ rpc: TransactionStage, result: resultOf });
 
 export const LOCK = spec({ rpc: TransactionLock, result: resultOf });
+
+/** A literal, because spreading `writeHead` into an object with further fields is several times slower. */
+export function lockRequest(
+  parts: readonly TransactionPart[],
+  name: TransactionName,
+  wait: LockWait | undefined,
+  extraMs: number,
+): RequestOf<typeof TransactionLock> {
+  return {
+    partition: 0,
+    session: 0,
+    sequence: 0,
+    answeredBelow: 0,
+    follows: 0,
+    revision: 0,
+    parts: [...parts],
+    name,
+    place: undefined,
+    voters: [],
+    wait,
+    extraMs,
+  };
+}
 
 export const COMMIT = spec({ rpc: TransactionCommit, result: resultOf });
 

@@ -59,6 +59,7 @@ import {
   CONFIRM,
   emptyPart,
   LOCK,
+  lockRequest,
   nameOfKey,
   PREPARE,
   READ,
@@ -360,7 +361,6 @@ export class Transactor {
   /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
   #lock({ commit, isWide, extraMs, wait, signal }: Attempt, group: Group): StepCall {
     const { name, protocol, options: { deadline } } = commit;
-    const head = { ...writeHead(), name, voters: [] };
     const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
       this.#call(
         group.table,
@@ -371,9 +371,8 @@ export class Transactor {
         deadline,
         signal,
       ) as unknown as StepCall;
-    if (isWide) {
-      return call(LOCK, { ...head, parts: [...group.parts], place: undefined, wait, extraMs });
-    }
+    if (isWide) return call(LOCK, lockRequest(group.parts, name, wait, extraMs));
+    const head = { ...writeHead(), name, voters: [] };
     const part = group.parts[0]!;
     return protocol === "parallel"
       ? call(STAGE, { ...head, part, place: name })
@@ -399,7 +398,7 @@ export class Transactor {
   }
 
   #respond<Q, A>(call: Call<Q, A, TransactionResult>): Promise<Response> {
-    return this.#run(call).catch((error: Error) => error);
+    return this.#executor.run(call).catch((error) => named(error) as Error);
   }
 
   #notify({ kind, part: one }: Notice<Group>, name: TransactionName): void {

@@ -1,6 +1,7 @@
 // What a front has counted since it began: calls of each command, their time, errors, and the slow ones. INFO, SLOWLOG and
 // LATENCY tell it. A call costs a few additions, and the clock is read for all that came together; docs/develop/redis-compatibility.md, "INFO and statistics".
 
+import { ByteSlab } from "../../base/byte_slab.ts";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { REDIS_LIMIT } from "../evaluator/values/limits.ts";
 import type { Reply } from "../evaluator/values/reply.ts";
@@ -113,13 +114,15 @@ export interface SlowCommand {
 /** Words of a slow command that are kept, and bytes of each. */
 const SLOW_WORDS = 32;
 const SLOW_WORD_BYTES = 128;
+/** Under load every command is slow. An array for each word took 5% of the CPU time of an MSET. */
+const slowWords = new ByteSlab();
 
 /** Words as SLOWLOG shows them: the beginning of a long command, and how much more there is. */
 function shownWords(words: readonly Uint8Array[]): Uint8Array[] {
   const more = words.length - SLOW_WORDS + 1;
   const shown = (more > 1 ? words.slice(0, SLOW_WORDS - 1) : words).map((word) => {
     const rest = word.length - SLOW_WORD_BYTES;
-    if (rest <= 0) return new Uint8Array(word);
+    if (rest <= 0) return slowWords.copy(word);
     const end = utf8(`... (${rest} more bytes)`);
     return concatBytes([word.subarray(0, SLOW_WORD_BYTES), end]);
   });
@@ -174,7 +177,7 @@ export class Counts {
   /** Answers that were errors. */
   errors = 0;
   /** The newest is the first. */
-  slow: readonly SlowCommand[] = [];
+  slow: SlowCommand[] = [];
   /** The newest is the last. */
   slowSeconds: SlowSecond[] = [];
   /** Of all that {@link slowSeconds} ever had, ms. */
@@ -291,11 +294,12 @@ export class Counts {
   #keep(all: readonly (readonly Uint8Array[])[], sender: Sender, micros: number): void {
     const { remote, name: client, account } = sender;
     const at = Math.floor(this.#now() / 1000);
-    const about = { at, micros: Math.round(micros), remote, client, user: account?.identity() };
-    const fresh = all.map((words): SlowCommand => {
-      return { id: this.#slowId++, words: shownWords(words), ...about };
-    });
-    this.slow = [...fresh.reverse(), ...this.slow].slice(0, this.settings.slowMax);
+    const user = account?.identity();
+    for (const command of all) {
+      const [id, words] = [this.#slowId++, shownWords(command)];
+      this.slow.unshift({ id, at, micros: Math.round(micros), words, remote, client, user });
+    }
+    this.slow.length = Math.min(this.slow.length, this.settings.slowMax);
   }
 
   #keepSecond(ms: number): void {

@@ -121,14 +121,14 @@ export type LockWait = Of<typeof lockWait>;
  * `invalid`: a check or an increment meets a row that is no integer. `full`: too many transactions are open in the partition.
  * `givenUp`: its locks have been given up. `open`: the home has not decided yet; no client hears it.
  */
-export const transactionResult = struct({
+export const transactionResult = messageField({
   state: choice("done", "locked", "failed", "invalid", "full", "givenUp", "open"),
   /** Which of the parts, and which of its checks or changes. */
   part: u32,
   index: u32,
   /** What was to be read, of all parts. */
   values: list(optional(bytes), 100_000),
-});
+}, "generated");
 export type TransactionResult = Of<typeof transactionResult>;
 
 const lockedRow = struct({ isRemoved: u8, sortKey: bytes, value: bytes, expireTs: u32 });

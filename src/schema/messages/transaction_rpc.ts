@@ -39,7 +39,7 @@ export const TransactionPrepare = defineRpc({
   also: BLIND,
   request: { ...writeHead, part: transactionPart, name: transactionName, ...writeTail },
   response: writeResponse,
-  direct: { request: "generated" },
+  direct: { request: "generated", response: "generated" },
 });
 
 /**
@@ -62,7 +62,7 @@ export const TransactionCommit = defineRpc({
     wait: optional(lockWait),
   },
   response: writeResponse,
-  direct: { request: "generated" },
+  direct: { request: "generated", response: "generated" },
 });
 
 /**
@@ -86,7 +86,7 @@ export const TransactionLock = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
-  direct: { request: "generated" },
+  direct: { request: "generated", response: "generated" },
 });
 
 /** Gives up a lock of the same user, whose client has not sent the commit and never will. */
@@ -96,6 +96,7 @@ export const TransactionRelease = defineRpc({
   access: "write",
   request: { partition: u53, hashKey: bytes, name: transactionName },
   response: {},
+  direct: { request: "generated", response: "generated" },
 });
 
 /** The home tells a party how the transaction ended. */
@@ -105,6 +106,7 @@ export const TransactionSettle = defineRpc({
   access: "server",
   request: { partition: u53, hashKey: bytes, name: transactionName, isCommitted: bool },
   response: {},
+  direct: { request: "generated", response: "generated" },
 });
 
 /** A party asks the home how a transaction ended; one that has not ended is given up by that. */
@@ -140,7 +142,7 @@ export const TransactionStage = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
-  direct: { request: "generated" },
+  direct: { request: "generated", response: "generated" },
 });
 
 /** The client tells the home that all parties of a staged transaction have locked their hash keys. */
@@ -150,6 +152,7 @@ export const TransactionConfirm = defineRpc({
   access: "write",
   request: { partition: u53, hashKey: bytes, name: transactionName },
   response: {},
+  direct: { request: "generated", response: "generated" },
 });
 
 /** The home asks a party whether it has the lock of a staged transaction; one that it has not it never gets. */

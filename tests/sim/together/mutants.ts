@@ -56,8 +56,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/locks.ts",
     together: true,
     edits: [[
-      "this.#isKnown = this.isIdle = this.wasUsed = false;",
-      "this.#held.clear();\n    this.#byKey.clear();\n    this.#isKnown = this.isIdle = true;",
+      "for (const { hasOthers, ...lock } of locks) {",
+      "for (const { hasOthers, ...lock } of locks.slice(0, 0)) {",
     ]],
   },
   {
@@ -99,8 +99,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/locks.ts",
     together: true,
     edits: [[
-      "return (lock !== undefined && lock.sinceUs <= appliedUs) ||",
-      "return (lock?.voters.length === 0 && lock.sinceUs <= appliedUs) ||",
+      "return lock.sinceUs <= appliedUs ||",
+      "return (lock.voters.length === 0 && lock.sinceUs <= appliedUs) ||",
     ]],
   },
   {

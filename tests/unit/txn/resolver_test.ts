@@ -3,7 +3,15 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
-import { effectOf, isResult, recoveryOf, Schedule, stepTask } from "../../../src/txn/resolver.ts";
+import {
+  effectOf,
+  expedite,
+  finishTask,
+  isResult,
+  recoveryOf,
+  startTask,
+  stepTask,
+} from "../../../src/txn/resolver.ts";
 
 const name = { table: 1, hashKey: utf8("c"), session: 7, sequence: 1, mark: 9 };
 const voter = { table: 2, hashKey: utf8("p"), session: 8, sequence: 2 };
@@ -78,16 +86,15 @@ Deno.test("A vote fences the prepare's slot, and only the lock itself makes it a
 });
 
 Deno.test("The schedule leaves a new lock to its client, and runs one task for it at a time", () => {
-  const schedule = new Schedule();
   const lock = {};
-  const starts = (...times) => times.map((now) => schedule.start(lock, now));
+  const starts = (...times) => times.map((now) => startTask(lock, now));
   assert.deepEqual(starts(0, 999, 1000, 9000), [false, false, true, false]);
-  schedule.expedite(lock);
+  expedite(lock);
   assert.deepEqual(starts(9000), [false]);
-  schedule.finish(lock, { state: "failed", error: TIMEOUT }, 9000);
+  finishTask(lock, { state: "failed", error: TIMEOUT }, 9000);
   assert.deepEqual(starts(9100, 9200), [false, true]);
-  schedule.finish(lock, { state: "parked" }, 10_000);
+  finishTask(lock, { state: "parked" }, 10_000);
   assert.deepEqual(starts(15_000), [false]);
-  schedule.expedite(lock);
+  expedite(lock);
   assert.deepEqual(starts(15_000), [true]);
 });

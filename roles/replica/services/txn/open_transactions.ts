@@ -2,6 +2,7 @@
 // tasks' effects. docs/internals/transactions.md.
 
 import type { Clock } from "../../../../src/base/clock.ts";
+import { slab } from "../../../../src/base/byte_slab.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
@@ -25,20 +26,24 @@ import {
 import {
   type Effect,
   effectOf,
+  expedite,
   type Fence,
+  finishTask,
   isResult,
   recoveryOf,
   type Reply,
   type Request,
   type Result,
-  Schedule,
+  type Scheduled,
+  startTask,
   stepTask,
   type Task,
 } from "../../../../src/txn/resolver.ts";
 import type { Lock, Locks, OpenRecord } from "../../../../storage/rows/locks.ts";
 import type { RemoteCommands } from "../../../server/remote_commands.ts";
 import type { Admission } from "../../requests/admission.ts";
-import { TableRoutes, WithoutPrimary } from "./table_routes.ts";
+import type { Route } from "../../../../src/client/routes/route_map.ts";
+import { type Gone, TableRoutes, WithoutPrimary } from "./table_routes.ts";
 import type { Replica } from "../../replica.ts";
 
 const CALL_MS = 2000;
@@ -74,7 +79,6 @@ export class OpenTransactions {
   };
   readonly #host: TransactionHost;
   readonly #routes: TableRoutes;
-  readonly #schedule = new Schedule();
   /** The partition without a primary that a lock waits for. */
   readonly #waitsFor = new WeakMap<Lock, string>();
   /** Until when each partition refuses new transactions, monotonic ms. */
@@ -151,7 +155,7 @@ export class OpenTransactions {
     if (!locks.tryLoad()) return;
     locks.trim(driver.appliedUs);
     const foreign: Uint8Array[] = [];
-    for (const lock of [...locks.held]) {
+    for (const lock of locks.held) {
       if (!owns(driver, lock.hashKey)) foreign.push(lock.hashKey);
       else if (this.#isDue(lock, lock.extraMs)) void this.#recover(driver, lock);
     }
@@ -161,14 +165,14 @@ export class OpenTransactions {
       else if (this.#isDue(record)) void this.#notify(driver, record);
     }
     // The step converts the stored entries even if it discards none.
-    if (locks.needsConversion) this.#schedule.expedite(locks);
+    if (locks.needsConversion) expedite(locks);
     if ((foreign.length > 0 || locks.needsConversion) && this.#isDue(locks)) {
       void this.#runFor(locks, driver, { state: "discard", hashKeys: foreign });
     }
   }
 
-  #isDue(item: object, extraMs = 0): boolean {
-    return this.#schedule.start(item, this.#host.clock.now().mono, extraMs);
+  #isDue(item: Scheduled, extraMs = 0): boolean {
+    return startTask(item, this.#host.clock.now().mono, extraMs);
   }
 
   async #recover(driver: Replica, lock: Lock): Promise<void> {
@@ -190,7 +194,7 @@ export class OpenTransactions {
   committed(driver: Replica, name: TransactionName): void {
     const record = driver.locks?.recordOf(name);
     if (record === undefined) return;
-    this.#schedule.expedite(record);
+    expedite(record);
     if (this.#isDue(record)) void this.#notify(driver, record);
   }
 
@@ -200,13 +204,13 @@ export class OpenTransactions {
       ? { state: "close", name, isLazy: false }
       : { state: "notify", name, participants };
     const { state } = await this.#runFor(record, driver, task);
-    if (state !== "failed") driver.locks?.park(record, state === "parked");
+    if (state === "parked") driver.locks?.park(record);
   }
 
   /** Runs the scheduled task of a lock or record. */
-  async #runFor(item: object, driver: Replica, task: Task): Promise<Result> {
+  async #runFor(item: Scheduled, driver: Replica, task: Task): Promise<Result> {
     const result = await this.#run(driver, task);
-    this.#schedule.finish(item, result, this.#host.clock.now().mono);
+    finishTask(item, result, this.#host.clock.now().mono);
     if (result.state === "failed") {
       const details = { partition: formatPartition(driver.partition), step: task.state };
       reportFailure("resolve_transaction", result.error, EXPECTED, details);
@@ -218,58 +222,64 @@ export class OpenTransactions {
   async #run(driver: Replica, task: Task): Promise<Result> {
     let next: Task | Result = task;
     while (!isResult(next)) {
-      const replies = this.#perform(driver, effectOf(next));
-      next = stepTask(next, await Promise.all(replies.map((one) => one.catch(toError))));
+      next = stepTask(next, await Promise.all(this.#perform(driver, effectOf(next))));
     }
     return next;
   }
 
+  /** The promises never reject. */
   #perform(driver: Replica, effect: Effect): Promise<Reply>[] {
     switch (effect.kind) {
       case "send":
         return effect.requests.map((request) => this.#send(request));
       case "propose":
-        return [this.#propose(driver, effect.step, effect.fence)];
+        return [this.#propose(driver, effect.step, effect.fence).catch(toError)];
       case "removeLazily":
         if (driver.locks?.over(effect.name) !== true) return [];
-        return [this.#propose(driver, { kind: "close", name: effect.name })];
+        return [this.#propose(driver, { kind: "close", name: effect.name }).catch(toError)];
     }
   }
 
   async #send(request: Request): Promise<Reply> {
-    const route = await this.#routes.find(request.to);
-    if (typeof route === "string") return route;
+    let route: Route | Gone | undefined;
     try {
-      return await this.#call(route.primary, route.partition, request) ? "yes" : "no";
+      route = this.#routes.known(request.to) ?? await this.#routes.find(request.to);
+      return typeof route === "string" ? route : await this.#call(route, request) ? "yes" : "no";
     } catch (error) {
-      this.#routes.failed(request.to.table, error);
-      throw error;
+      if (route !== undefined) this.#routes.failed(request.to.table, error);
+      return toError(error);
     }
   }
 
-  async #call(primary: string, partition: PartitionId, request: Request): Promise<boolean> {
+  /** @throws {StoreError} */
+  #call({ primary, partition }: Route, request: Request): Promise<boolean> {
     const { client, address } = this.#host;
     const { name } = request;
     if (request.kind === "commit") {
       const body = { partition, hashKey: request.to.hashKey, name, isCommitted: true };
-      if (primary === address) await this.resolve(body);
-      else await client.call(primary, TransactionSettle, body, CALL_MS);
-      return true;
+      const settled: Promise<unknown> = primary === address
+        ? this.#settle(body)
+        : client.call(primary, TransactionSettle, body, CALL_MS);
+      return settled.then(() => true);
     }
     if (request.kind === "vote") {
       const body = { partition, name, voter: request.to, user: request.user };
-      if (primary === address) return await this.vote(body);
-      return (await client.call(primary, TransactionVote, body, CALL_MS)).isLocked;
+      if (primary === address) return this.vote(body);
+      return client.call(primary, TransactionVote, body, CALL_MS).then((one) => one.isLocked);
     }
     const body = { partition, name, user: request.user };
-    if (primary === address) return await this.query(body);
-    return (await client.call(primary, TransactionAsk, body, CALL_MS)).isCommitted;
+    if (primary === address) return this.query(body);
+    return client.call(primary, TransactionAsk, body, CALL_MS).then((one) => one.isCommitted);
   }
 
   /** Turns a lock into rows, or removes it. @throws {StoreError} */
-  async resolve({ partition, ...resolution }: Resolution): Promise<void> {
-    const driver = this.#needOwner(partition, resolution.hashKey);
-    await this.#propose(driver, { kind: "settle", ...resolution });
+  async resolve(resolution: Resolution): Promise<void> {
+    await this.#settle(resolution);
+  }
+
+  #settle({ partition, hashKey, name, isCommitted, user }: Resolution): Promise<unknown> {
+    const step = { kind: "settle", hashKey, name, isCommitted, user } as const;
+    return this.#needOwner(partition, hashKey).propose({ kind: "transaction", step }, STEP_BYTES);
   }
 
   /** As a participant: whether the hash key is locked. If it is not, it never will be. @throws {StoreError} */
@@ -283,7 +293,7 @@ export class OpenTransactions {
     const driver = this.#needOwner(partition, name.hashKey);
     const result = await this.#run(driver, { state: "findRecord", name, user });
     const lock = result.state === "undecided" ? driver.locks?.of(name.hashKey) : undefined;
-    if (lock !== undefined) this.#schedule.expedite(lock);
+    if (lock !== undefined) expedite(lock);
     return answerOf(result);
   }
 
@@ -314,5 +324,5 @@ function toError(thrown: unknown): Error {
 }
 
 function owns({ guard }: Replica, hashKey: Uint8Array): boolean {
-  return guard.ownsKey(encodeKey(hashKey, EMPTY));
+  return guard.ownsKey(encodeKey(hashKey, EMPTY, slab));
 }

@@ -2,7 +2,7 @@
 // Invariant: a table counts as gone only if meta says that it was dropped, or knows one that was made later; a failure or an old
 // answer proves nothing.
 
-import type { Clock } from "../../../../src/base/clock.ts";
+import { type Clock, monoOf } from "../../../../src/base/clock.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId, type TableId } from "../../../../src/base/ids.ts";
@@ -18,7 +18,7 @@ import type { TransactionParty } from "../../../../src/schema/messages/transacti
 const ASK_MS = 2000;
 const SILENT = () => {};
 
-type Gone = "dropped" | "removed";
+export type Gone = "dropped" | "removed";
 
 /** A partition that no server leads. */
 export class WithoutPrimary extends StoreError {
@@ -33,12 +33,23 @@ export class TableRoutes {
   readonly #meta: MetaClient;
   readonly #own: string;
   readonly #tables = new Map<TableId, Resolver>();
+  /** The running lookups of table names, which all transactions share. */
+  readonly #opening = new Map<TableId, Promise<Resolver | Gone>>();
 
   /** @param own The address of this shard, which provides routes during a meta outage. */
   constructor(client: RpcClient, metas: readonly string[], clock: Clock, own: string) {
     this.#clock = clock;
     this.#own = own;
     this.#meta = new MetaClient(client, metas, clock, SILENT, [own]);
+  }
+
+  /** The result of {@link find} if it needs no request. */
+  known({ table, hashKey }: TransactionParty): Route | undefined {
+    const resolver = this.#tables.get(table);
+    const map = resolver?.map;
+    if (map?.tableId !== table || !resolver!.isCurrent(monoOf(this.#clock))) return undefined;
+    const route = map.routes[partitionIndexOf(hashKey, EMPTY, map.partitionCount)]!;
+    return route.primary === "" ? undefined : route;
   }
 
   /**
@@ -73,7 +84,14 @@ export class TableRoutes {
     }
   }
 
-  async #open(table: TableId): Promise<Resolver | Gone> {
+  #open(table: TableId): Promise<Resolver | Gone> {
+    const opening = this.#opening.get(table) ??
+      this.#lookUp(table).finally(() => this.#opening.delete(table));
+    this.#opening.set(table, opening);
+    return opening;
+  }
+
+  async #lookUp(table: TableId): Promise<Resolver | Gone> {
     const served = await this.#meta.servers.find({ table: "", tableId: table }, [this.#own]);
     if (served !== undefined) return this.#add(table, served.name);
     const how = { timeoutMs: ASK_MS, isRead: true };

@@ -108,8 +108,10 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
   server.handle(TransactionConfirm, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionConfirm.rights);
     if (driver === undefined) return;
-    const resolved = open.resolve({ ...request, isCommitted: true, user: userOf(call) });
-    answer(call, resolved.then(() => open.committed(driver, request.name)), () => ({}));
+    const { partition, hashKey, name } = request;
+    const user = userOf(call);
+    const resolved = open.resolve({ partition, hashKey, name, isCommitted: true, user });
+    answer(call, resolved.then(() => open.committed(driver, name)), () => ({}));
   });
   server.handle(TransactionVote, (request, call) => {
     answer(call, open.vote(request), (isLocked) => ({ isLocked }));
@@ -217,13 +219,14 @@ function admit(
   if (!isAlone && guard?.isOneOfSeveral === true && guard.writesGoTo.length === 0) {
     return call.fail(Err.OPERATION_DISABLED, SEVERAL_CLUSTERS);
   }
-  const request = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
+  const user = userOf(call);
   const op = { kind: "transaction", step } as const;
   const rights = transactionRights(parts);
+  const cost = bytes + OVERHEAD_BYTES;
   const write = (token: WriteCall) =>
     admission.write(
       partition,
-      { token, op, ...request, bytes: bytes + OVERHEAD_BYTES },
+      { token, op, session, sequence, answeredBelow, follows, revision, user, bytes: cost },
       token,
       rights,
     );

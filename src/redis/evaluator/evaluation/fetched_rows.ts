@@ -114,26 +114,36 @@ function needsCurrentIndex(sortKey: Uint8Array): boolean {
   return isRankRow(sortKey) || (isRequestRow(sortKey) && restOf(sortKey)[0] === 1);
 }
 
-/** One key, with what was read of it. */
+const NONE: ReadonlyMap<string, never> = new Map<string, never>();
+
+/** One key, with what was read of it. Its maps are created on demand, because a key that is only written needs none. */
 export class FetchedKey {
   readonly hashKey: Uint8Array;
   /** When its head was written, microseconds, 0 = there is none; `undefined` = nothing was read. */
   version: number | undefined;
-  /** The same of rows that change without the head: stream groups and the root of a rank index, by their names. */
-  readonly others: Map<string, RowVersion> = new Map();
-  /** Stored values by sort key; `undefined` = the row does not exist. */
-  readonly rows: Map<string, Uint8Array | undefined> = new Map();
+  #others: Map<string, RowVersion> | undefined;
+  #rows: Map<string, Uint8Array | undefined> | undefined;
   /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
   isWatched = false;
   /** Its version before a reorganization, which WATCH accepts too. */
   formerVersion: number | undefined;
-  readonly #ranges = new Map<string, ReadRange>();
+  #ranges: Map<string, ReadRange> | undefined;
   /** Ranges that also serve others within them. Those after `#fetchedEnclosing` belong to the next round. */
   readonly #enclosing: WantedRange[] = [];
   #fetchedEnclosing = 0;
 
   constructor(hashKey: Uint8Array) {
     this.hashKey = hashKey;
+  }
+
+  /** The versions of rows that change without the head: stream groups and the root of a rank index, by their names. */
+  get others(): ReadonlyMap<string, RowVersion> {
+    return this.#others ?? NONE;
+  }
+
+  /** Stored values by sort key; `undefined` = the row does not exist. */
+  get rows(): ReadonlyMap<string, Uint8Array | undefined> {
+    return this.#rows ?? NONE;
   }
 
   /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
@@ -166,7 +176,7 @@ export class FetchedKey {
     for (const [i, sortKey] of sortKeys.entries()) {
       const before = this.others.get(latin(sortKey));
       if (before !== undefined && before.version !== others[i]) isSame = false;
-      this.others.set(latin(sortKey), { sortKey, version: others[i]! });
+      (this.#others ??= new Map()).set(latin(sortKey), { sortKey, version: others[i]! });
     }
     return isSame;
   }
@@ -174,7 +184,10 @@ export class FetchedKey {
   take({ single, ranges }: WantedRows, found: Pick<FoundRows, "single" | "ranges">): void {
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
-      this.rows.set(latin(sortKey), row && encodeValue(row.value, row.expireTs, 0, 0, slab));
+      (this.#rows ??= new Map()).set(
+        latin(sortKey),
+        row && encodeValue(row.value, row.expireTs, 0, 0, slab),
+      );
     }
     for (const [i, range] of ranges.entries()) {
       const rows = found.ranges[i]!.map(({ sortKey, value }): Entry => {
@@ -183,14 +196,14 @@ export class FetchedKey {
       });
       // A widened range may have the same bounds as one of which only the first rows are wanted.
       if (range.count < (this.range(range)?.count ?? 0)) continue;
-      this.#ranges.set(rangeName(range), { count: range.count, rows });
+      (this.#ranges ??= new Map()).set(rangeName(range), { count: range.count, rows });
     }
     this.#fetchedEnclosing = this.#enclosing.length;
   }
 
   /** What was read of a range, whatever count is wanted now. */
   range(wanted: WantedRange): ReadRange | undefined {
-    return this.#ranges.get(rangeName(wanted));
+    return this.#ranges?.get(rangeName(wanted));
   }
 
   /** All rows of a fetched range that includes the wanted one. */
@@ -563,8 +576,9 @@ class TransactionSource implements RowSource {
     for (const { key, value: stored } of this.#batch.newest()) {
       const { owner, sortKey } = this.#locate(key);
       const row = stored && { value: userDataOf(stored), expireTs: expireTsOf(stored) };
-      if (!changed.has(owner)) changed.set(owner, []);
-      changed.get(owner)!.push({ sortKey, row });
+      const rows = changed.get(owner);
+      if (rows === undefined) changed.set(owner, [{ sortKey, row }]);
+      else rows.push({ sortKey, row });
     }
     for (const [owner, rows] of changed) {
       if (!rows.some(({ sortKey, row }) => sortKey.length === 0 && row === undefined)) continue;

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { EMPTY, fromHex, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
+import { compareBytes, EMPTY, fromHex, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { RowsMissing } from "../../../../src/replication/io.ts";
 import type { TransactionStep, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
-import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { encodeKey, nextHashKey } from "../../../../src/schema/key_format.ts";
 import {
   type TransactionName,
   type TransactionPart,
@@ -445,4 +445,54 @@ Deno.test("Transactions that 927bf662 left open keep their locks, and are settle
     ["new", undefined, "also", undefined],
   );
   assert.ok(partition.translator.isSettled);
+});
+
+Deno.test("A hash key stays hidden if it is locked again before the end of its lock is applied", () => {
+  const partition = new Partition();
+  partition.lock(partOf("a", [change("put", "s", "first")]));
+  const lockedUs = partition.us;
+  partition.step({ kind: "settle", hashKey: utf8("a"), name: nameOf(1), isCommitted: true });
+  // The second request of a transaction replaces its lock.
+  for (const value of ["", "second"]) {
+    assert.equal(partition.lock(partOf("a", [change("put", "s", value)]), 2), "done");
+    assert.equal(partition.hides("a", lockedUs), true);
+  }
+  assert.equal(partition.hides("a"), true);
+  partition.step({ kind: "settle", hashKey: utf8("a"), name: nameOf(2), isCommitted: true });
+  assert.deepEqual([partition.hides("a"), partition.get("a")], [false, "second"]);
+  assert.ok(partition.translator.locks.isQuiet);
+});
+
+Deno.test("A scan waits for exactly the locks whose rows lie in its range", () => {
+  const partition = new Partition();
+  const hashKeys = ["a", "b", "aa", "a\u00ff", "x".repeat(300)];
+  hashKeys.forEach((hashKey, i) => partition.lock(partOf(hashKey, []), i + 1));
+  const bounds = [...hashKeys, "c"].flatMap((hashKey) =>
+    ["", "s"].map((sortKey) => encodeKey(utf8(hashKey), utf8(sortKey)))
+  );
+  for (const from of [EMPTY, ...bounds]) {
+    for (const to of [EMPTY, ...bounds]) {
+      const expected = hashKeys.filter((hashKey) =>
+        compareBytes(nextHashKey(utf8(hashKey)), from) > 0 &&
+        (to.length === 0 || compareBytes(encodeKey(utf8(hashKey), EMPTY), to) <= 0)
+      );
+      const found = partition.translator.locks.hiding(from, to, partition.us);
+      assert.deepEqual(found.map(({ hashKey }) => fromUtf8(hashKey)), expected);
+    }
+  }
+});
+
+Deno.test("Locks whose changes exceed the cache are settled from their rows", () => {
+  const partition = new Partition();
+  const values = ["a", "b", "c"].map((letter) => letter.repeat(300_000));
+  values.forEach((value, i) => partition.lock(partOf(value[0], [change("put", "s", value)]), i));
+  const cached = Array.from(
+    partition.translator.locks.held,
+    ({ changes }) => changes !== undefined,
+  );
+  assert.deepEqual(cached, [true, false, false]);
+  values.forEach((value, i) => {
+    partition.step({ kind: "settle", hashKey: utf8(value[0]), name: nameOf(i), isCommitted: true });
+    assert.equal(partition.get(value[0]), value);
+  });
 });
