@@ -307,3 +307,20 @@ Deno.test("An aborted commit is not retried, and leaves no part of its transacti
       }
     }
   }));
+
+Deno.test("Concurrent MSETs read no keys, apart from one that renews the table's settings", () =>
+  withSimulatedCluster(async ({ client, intercept }) => {
+    const table = client.table("a");
+    let msets = 0;
+    const mset = () => {
+      const args = [0, 1, 2, 3].flatMap((i) => [`key ${msets} ${i}`, "value"]);
+      msets++;
+      return table.structuresApart([redisCall("mset", ...args)]).then(() => sleep(20));
+    };
+    await mset();
+    let reads = 0;
+    intercept(({ name }) => void (name === "structure_read" && reads++));
+    await beside(Array(10).fill(mset), () => sleep(1200));
+    assert.ok(msets > 50 && reads > 0, `${msets} commands, ${reads} reads`);
+    assert.ok(reads <= 5, `${reads} reads`);
+  }));

@@ -75,6 +75,8 @@ export interface LeadOptions {
   /** The free space and the retention for other clusters that the sweeper sees. */
   readonly sweeper?: Partial<ConstructorParameters<typeof Sweeper>[0]>;
   readonly ruleRowsPerSecond?: number;
+  /** Runs work at the end of an event loop iteration. @default Work runs at the end of each batch of input */
+  readonly endOfTurn?: (work: () => void) => void;
   /** Which requests are kept. @default none */
   readonly traces?: TraceSettings;
 }
@@ -157,6 +159,7 @@ export class LeadShard {
       clock,
       logger: options.logger ?? SILENT,
       lease: this.#lease,
+      endOfTurn: options.endOfTurn,
       queueDelayMaxMs: options.queueDelayMaxMs ?? 0,
       traces: new RequestTraces({ clock, node: NODE, settings: options.traces ?? NO_TRACES }),
       report: (report) => {

@@ -327,3 +327,15 @@ test("A scan keeps rows that were alive when it opened and have been renewed sin
   shard.pass(3000);
   assert.deepEqual(valuesOf(await shard.must(Scan, { context })), ["b"]);
 });
+
+Deno.test("The steps that a server proposes in one iteration share a mutation", async () => {
+  const shard = await LeadShard.start({ endOfTurn: (work) => void setTimeout(work, 0) });
+  const driver = shard.inbox.drivers.get(shard.partition);
+  const step = { kind: "shed", hashKeys: [] };
+  let written;
+  void Promise.all([1, 2, 3].map(() => driver.propose({ kind: "transaction", step }, 64)))
+    .then((all) => written = all);
+  await shard.settle(() => written !== undefined);
+  assert.equal(new Set(written.map(({ decree }) => decree)).size, 1);
+  await shard.close();
+});
