@@ -57,6 +57,7 @@ import {
 } from "./tables/table_changes.ts";
 import { holdInDoubt, isDispelled, onlyAsks } from "./recovery/doubt.ts";
 import { continueDrops, onDropTable, resumeDrop } from "./tables/drops.ts";
+import { tickPurge } from "./tables/purge.ts";
 import { whyLate } from "./tables/names.ts";
 import { continueCreate, onCreateTable } from "./tables/tables.ts";
 import {
@@ -316,6 +317,7 @@ function tick(s: MetaState): void {
   tickLeaseBound(s, reign);
   tickRecovery(s, reign);
   tickExclusions(s, reign);
+  tickPurge(s, reign);
   storeRun(s, reign);
   if (dead.length > 0) onDead(s, reign, dead);
   else if (!reign.work.has("cure") && s.now.mono >= reign.nextPassAt) {
@@ -357,6 +359,7 @@ function onElected(s: MetaState, epoch: number): void {
     nextCureAt: s.now.mono,
     nextIllAt: s.now.mono,
     nextPassAt: s.now.mono,
+    nextPurgeAt: s.now.mono,
     vainSearches: 0,
     work: new Map(),
     isGoingOn: false,

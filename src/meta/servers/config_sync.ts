@@ -4,7 +4,13 @@
 // table was dropped and has expired; one that meta does not know is never touched. Rules: docs/internals/meta.md, "Config sync".
 
 import { Err } from "../../base/errors.ts";
-import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";
+import {
+  formatPartition,
+  NO_NODE,
+  type NodeId,
+  type PartitionId,
+  tableOf,
+} from "../../base/ids.ts";
 import { withGuests } from "../../schema/redis_guests.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
@@ -14,13 +20,13 @@ import { handOver } from "../partitions/cure.ts";
 import { isWholeForLong } from "../partitions/update_config.ts";
 import { hear, isForEarlierReign } from "../recovery/doubt.ts";
 import { hearLeader, limitDropped } from "../tables/drops.ts";
+import { isExpired } from "../tables/purge.ts";
 import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { PartitionList } from "../state/partition_list.ts";
 import { measureDiskUse } from "../state/replica_sizes.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { findShrunkReplicas } from "./blocking_servers.ts";
-import { deletionTime } from "../../base/clock.ts";
 import { reconcileReport } from "../partitions/learners.ts";
 
 /** A server's report, answered with every partition it serves or stores. */
@@ -57,7 +63,7 @@ export function onConfigSync(
   limitDropped(s, reign, name, request.stats.disks, replicas);
   const shrunk = new Set(findShrunkReplicas(reign, name, request.stats.disks, replicas));
   const configs: PartitionConfig[] = [];
-  const garbage: PartitionId[] = [];
+  const garbage = [...reported.keys()].filter((id) => isPurgedGarbage(s, reign, id));
   const spareHalves: PartitionId[] = [];
   const tables = new Set<TableInfo>();
   const { cluster } = reign;
@@ -125,6 +131,7 @@ function learnReports(
   for (const [id, report] of reported) {
     const partition = reign.cluster.partition(id)?.partition;
     if (partition === undefined) {
+      if (purgedTableOf(reign, id) !== undefined) continue;
       // Of another cluster, or of a table whose creation was never confirmed: an operator must
       // look.
       note(s, "unknownReplica", { node, partition: formatPartition(id) });
@@ -163,6 +170,20 @@ function noticeOldStore(
   note(s, "oldStore", { partition: name, node, ballot, stored });
 }
 
+/** The table of a partition that was purged. One that only reserves IDs after a recovery has revision 0. */
+function purgedTableOf({ cluster }: Reign, id: PartitionId): TableInfo | undefined {
+  const info = cluster.tables.get(tableOf(id))?.info;
+  const isPurged = info?.status === "dropped" && info.revision > 0 &&
+    cluster.partition(id) === undefined;
+  return isPurged ? info : undefined;
+}
+
+function isPurgedGarbage(s: MetaState, reign: Reign, id: PartitionId): boolean {
+  const info = purgedTableOf(reign, id);
+  return info !== undefined && isExpired(s, info) && reign.cluster.outdated.size === 0 &&
+    allows(levelNow(s, reign), "steady");
+}
+
 function isGarbage(
   s: MetaState,
   reign: Reign,
@@ -178,7 +199,7 @@ function isGarbage(
   // Data of a newer ballot than the store knows is evidence, not garbage.
   const isIdle = report.status === "inactive" || report.status === "error";
   if (!isIdle || reign.cluster.outdated.has(partition)) return false;
-  if (table.info.status === "dropped") return deletionTime(s.now) >= table.info.expiresAt * 1000;
+  if (table.info.status === "dropped") return isExpired(s, table.info);
   if (table.info.status !== "available" || config.primary === NO_NODE) return false;
   if (shrunk.has(report.partition)) return true;
   const members = membersOf(config);

@@ -193,6 +193,8 @@ export class ClusterState {
   /** Primaries and replicas of a table on a server, in pairs: as objects, a collection would visit 100,000 of them. */
   #tableLoads = new Int32Array(1024);
   #tableLoadsEnd = 0;
+  /** Pairs of purged tables, which are zero. */
+  readonly #freeTableLoads: number[] = [];
   readonly #names = new Names();
   readonly #reports = new ReportStore(this.#names);
   /** The {@link changes} with which a server was last found to listen elsewhere. */
@@ -283,6 +285,22 @@ export class ClusterState {
     this.#size++;
     this.changed?.add(id);
     this.#count(table.info.tableId, config, 1);
+  }
+
+  /** Removes the partitions of an expired table from index `from` on. They have no members. */
+  removePartitions(table: TableState, from: number): void {
+    for (const partition of table.partitions.splice(from)) {
+      this.setActions(partition, []);
+      for (const [node] of [...partition.reports]) this.#reports.delete(partition, node);
+      this.changed?.add(partition.partition);
+      this.#size--;
+    }
+    if (from > 0) return;
+    for (const { tables } of this.#loads.values()) {
+      const at = tables.get(table.info.tableId);
+      if (at !== undefined) this.#freeTableLoads.push(at);
+      tables.delete(table.info.tableId);
+    }
   }
 
   /** Makes a stored configuration the current one. `now`: monotonic ms. */
@@ -459,6 +477,7 @@ export class ClusterState {
   }
 
   #newTableLoad(): number {
+    if (this.#freeTableLoads.length > 0) return this.#freeTableLoads.pop()!;
     const at = this.#tableLoadsEnd;
     this.#tableLoadsEnd += 2;
     if (at === this.#tableLoads.length) {

@@ -223,6 +223,8 @@ export interface Reign {
   nextIllAt: number;
   /** Not before then. */
   nextPassAt: number;
+  /** When expired tables are looked for next, monotonic ms. */
+  nextPurgeAt: number;
   /** How often all servers were looked at for one that takes a replica, and none was found. */
   vainSearches: number;
   /** What does not fit into one step, by name. */

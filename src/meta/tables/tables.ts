@@ -271,6 +271,7 @@ export function continueCreate(
  * soon.
  *
  * @param denied As of {@link write}.
+ * @param others Changes that are stored in the same group.
  */
 export function writeTable(
   s: MetaState,
@@ -279,6 +280,7 @@ export function writeTable(
   change: TableInfo,
   done: () => void,
   denied?: Denied,
+  others: readonly StoreChange[] = [],
 ): void {
   table.busy = true;
   const next = { ...change, revision: table.info.revision + 1 };
@@ -289,7 +291,7 @@ export function writeTable(
   write(
     s,
     reign,
-    [{ op: "set", path, value, version: table.version }, ...named],
+    [{ op: "set", path, value, version: table.version }, ...named, ...others],
     ([version, namesVersion]) => {
       reign.cluster.putTable(next, version!);
       if (names !== undefined) Object.assign(table, { names, namesVersion });

@@ -1,4 +1,4 @@
-// The size limit on dropped tables that can be recalled.
+// The size limit on dropped tables that can be recalled, and what remains of them afterwards.
 
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
@@ -53,4 +53,43 @@ Deno.test("A large table in its first hour, or on another disk, does not expire 
   node.disks = [disk("low")];
   for (let i = 0; i < 5; i++) w.sync(node);
   w.ok("recallTable", { tableId: small, newName: "" });
+});
+
+Deno.test("An expired table keeps only its own record, and a late replica of it is garbage", () => {
+  const w = new World(3, { storeBatch: 3 });
+  const nodes = [...w.nodes.values()];
+  const [node] = nodes;
+  const id = w.table("old", 8);
+  const kept = w.table("recallable", 2);
+  w.ok("dropTable", { name: "old", reserveSeconds: 60, successIfNotExists: false });
+  w.ok("dropTable", { name: "recallable", reserveSeconds: 0, successIfNotExists: false });
+  const { partition, ballot } = w.stored(id, 7);
+  const stored = (table) =>
+    [...w.tree.keys()].filter((path) => path.match(`^/tables/${table}/\\d`));
+  const pass = (ms) => {
+    for (const one of nodes) w.sync(one);
+    w.run(ms);
+  };
+  for (const one of nodes) one.reports.clear();
+  pass(30_000);
+  assert.equal(stored(id).length, 8, "It can still be recalled");
+  node.reports.set(partition, w.report(partition, ballot));
+  pass(60_000);
+  assert.equal(stored(id).length, 8, "A server still has a replica");
+  node.reports.clear();
+  w.sync(node);
+  while (stored(id).length === 8) w.run(10);
+  // The next leader continues with what is left.
+  assert.equal(stored(id).length, 5);
+  w.restartMeta();
+  for (let i = 0; i < 3; i++) pass(6000);
+  assert.deepEqual([stored(id).length, stored(kept).length], [0, 2]);
+
+  w.restartMeta();
+  pass(6000);
+  const unknown = partitionId(kept + 50, 0);
+  for (const one of [partition, unknown]) node.reports.set(one, w.report(one, 1));
+  assert.deepEqual(w.sync(node).response.garbage, [partition]);
+  assert.equal(w.ask("recallTable", { tableId: id, newName: "" }).error, Err.APP_NOT_EXIST);
+  assert.equal(w.table("old"), kept + 1);
 });
