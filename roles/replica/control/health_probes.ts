@@ -94,7 +94,8 @@ export class HealthProbes {
   #alertUntil = -Infinity;
   #isAlertOrdered = false;
   #round = { startedAt: 0, cpuMs: 0 };
-  #report: Omit<HealthReport, "hungDisk">;
+  #report: Omit<HealthReport, "hungDisk" | "uptimeMs">;
+  #firstReportAt: number | undefined;
   #isStopped = false;
 
   constructor(options: HealthProbesOptions) {
@@ -142,11 +143,13 @@ export class HealthProbes {
 
   /** Returns the report for a heartbeat. A hung disk does not wait for the end of a round. */
   report(): HealthReport {
-    return { ...this.#lastRound(), hungDisk: this.#options.hungDisk?.() };
+    const now = this.#options.clock.now().mono;
+    const uptimeMs = Math.floor(now - (this.#firstReportAt ??= now));
+    return { ...this.#lastRound(), hungDisk: this.#options.hungDisk?.(), uptimeMs };
   }
 
   /** The measurements of the last complete round. A heartbeat that is slightly early also completes a round. */
-  #lastRound(): Omit<HealthReport, "hungDisk"> {
+  #lastRound(): Omit<HealthReport, "hungDisk" | "uptimeMs"> {
     const { clock, cpuMs, minMembers } = this.#options;
     const now = clock.now().mono;
     const elapsedMs = now - this.#round.startedAt;

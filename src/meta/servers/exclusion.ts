@@ -45,7 +45,7 @@ export function hearHealth(
   { node, incarnation, health }: MetaBody<"beacon">,
 ): ProbeOrder | undefined {
   if (health === undefined) return void detector.forget(node);
-  detector.hear(node, incarnation, health);
+  detector.hear(node, incarnation, health, roundMsOf(s.settings));
   const peers = s.settings.degradedServers === "off" ? [] : detector.peersOf(node);
   if (peers.length === 0) return undefined;
   return { roundMs: roundMsOf(s.settings), peers, isAlert: detector.isAlert(node) };

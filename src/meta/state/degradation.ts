@@ -95,7 +95,7 @@ interface Server {
   lagMs: number;
   worstLagMs: number;
   reportedIn: number;
-  /** The last round of its warm-up; 0 unless this leader has seen it restart. */
+  /** The last round of its warm-up. */
   readonly warmsUpUntil: number;
   /** Rounds in which its disk or its event loop was slow. */
   slow: number;
@@ -120,14 +120,16 @@ export class DegradationDetector {
   #round = 0;
 
   /** Takes the report of a heartbeat. A restart discards the evidence about the previous process. */
-  hear(node: NodeId, incarnation: number, report: HealthReport): void {
+  hear(node: NodeId, incarnation: number, report: HealthReport, roundMs: number): void {
     let server = this.#servers.get(node);
     if (server?.incarnation !== incarnation) {
+      // A process that started before this leader heard of it tells its age, unless it is of an earlier build.
+      const ageMs = server === undefined ? report.uptimeMs ?? Infinity : 0;
       const blank = {
         lagMs: 0,
         worstLagMs: 0,
         reportedIn: 0,
-        warmsUpUntil: server === undefined ? 0 : this.#round + WARM_UP_ROUNDS,
+        warmsUpUntil: this.#round + WARM_UP_ROUNDS - ageMs / roundMs,
         slow: 0,
         stalled: 0,
         ownMs: 0,

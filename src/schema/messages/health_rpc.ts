@@ -58,6 +58,8 @@ export const healthReport = struct({
   space: withDefault(diskSpaceLevel, "ample"),
   /** Names a data directory whose reads or syncs do not return, for people. */
   hungDisk: optional(str),
+  /** Time since the first heartbeat of its process. Absent from earlier builds. */
+  uptimeMs: optional(u53),
 });
 export type HealthReport = Of<typeof healthReport>;
 

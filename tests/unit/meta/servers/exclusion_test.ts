@@ -344,6 +344,19 @@ for (const [what, delayMs, least, most] of [["a delayed", 200, 30, 45], ["a cut"
   });
 }
 
+for (const [uptimeMs, least, most] of [[0, 30, 45], [3_600_000, 0, 15]]) {
+  Deno.test(`a new leader excludes a server of age ${uptimeMs} ms for a delayed link after ${least} to ${most} s`, () => {
+    const w = new Cluster(3);
+    for (const node of w.nodes.keys()) w.own[node] = { uptimeMs };
+    w.restartMeta();
+    for (const node of w.nodes.values()) w.beacon(node);
+    for (const node of w.nodes.values()) w.sync(node);
+    w.link = (from, to) => between("n1:1", "n2:1")(from, to) && 200;
+    const seconds = w.secondsUntil(() => w.excluded.length === 1);
+    assert.ok(seconds >= least && seconds <= most, `${seconds} s`);
+  });
+}
+
 Deno.test("a restart does not readmit a server whose links are still delayed", () => {
   const w = new Cluster(3);
   w.link = (from, to) => [from, to].includes("n1:1") ? 200 : 0;
