@@ -74,7 +74,7 @@ class DiskMoves implements ShardService {
     }
     const refusal = stores.refusal(partition, tag);
     if (refusal !== undefined) throw new StoreError(Err.INVALID_STATE, refusal);
-    if (drivers.get(partition)?.core.status === "primary") {
+    if (drivers.get(partition)?.core.status === "primary" && !this.#isOnlyReplica(partition)) {
       throw new StoreError(
         Err.INVALID_STATE,
         `${name} is primary here; move the primary to another server first`,
@@ -94,6 +94,12 @@ class DiskMoves implements ShardService {
     return `${name} moves to ${tag}`;
   }
 
+  /** The primary of a table with one replica cannot hand its role over, so it moves as it is. */
+  #isOnlyReplica(partition: PartitionId): boolean {
+    const config = this.#host.replicas.drivers.get(partition)?.core.config;
+    return config?.maxReplicaCount === 1 && config.secondaries.length === 0;
+  }
+
   #lineOf({ partition, status, disk, bytes, copy }: ReplicaReport): string {
     const { progress } = this.#running.get(partition)?.move ?? {};
     // Shells wait for a move for as long as its replica is shown as a learner.
@@ -106,6 +112,8 @@ class DiskMoves implements ShardService {
       disk,
       bytes,
       copy,
+      isOnly: this.#isOnlyReplica(partition) || undefined,
+      isScarce: this.#host.replicas.drivers.get(partition)?.store.isScarce || undefined,
       ...move,
     });
   }

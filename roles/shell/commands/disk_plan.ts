@@ -12,6 +12,10 @@ export interface StoredReplica {
   readonly copy?: CopyReport;
   /** Its role in the group during a disk move, when `status` is "learner". */
   readonly role?: string;
+  /** Its table has one replica, so it can move as a primary. */
+  readonly isOnly?: boolean;
+  /** Its disk refuses writes, or is about to. */
+  readonly isScarce?: boolean;
   /** Why its last disk move failed. */
   readonly moveFailure?: string;
 }
@@ -39,16 +43,23 @@ const GAIN_MIN = 0.25;
 const sizeOf = ({ bytes }: StoredReplica): number => Math.max(bytes, REPLICA_BYTES_MIN);
 const loadOf = ({ bytes, capacity }: PlannedDisk, added = 0): number => (bytes + added) / capacity;
 
-/** Moves secondaries away from the fullest disks, each at most once. */
+/** The replicas of an excluded server are inactive. An only replica is unavailable during its switch, which needs a reason. */
+function isMovable({ status, isOnly }: StoredReplica, state: DiskInfo["state"]): boolean {
+  return status === "secondary" || status === "inactive" ||
+    (status === "primary" && isOnly === true && state === "low");
+}
+
+/** Moves replicas away from the fullest disks, each at most once. */
 export function evenOut(
   infos: readonly Pick<DiskInfo, "tag" | "state" | "freeBytes">[],
   replicas: readonly StoredReplica[],
+  mayMove: typeof isMovable = isMovable,
 ): DiskMove[] {
   const disks = infos.filter(({ state }) => state !== "bad").map(
     ({ tag, state, freeBytes }): PlannedDisk => {
       const held = replicas.filter(({ disk }) => disk === tag);
       const bytes = held.reduce((sum, replica) => sum + sizeOf(replica), 0);
-      const movable = held.filter(({ status }) => status === "secondary");
+      const movable = held.filter((replica) => mayMove(replica, state));
       return {
         tag,
         isTarget: state === "good",

@@ -19,6 +19,8 @@ import { absenceOf } from "./may_stop.ts";
 /** How often a move is looked at, ms, and for how long without any change. */
 const POLL_MS = 500;
 const STILL_MS = 60_000;
+/** How long a disk may stay low after the last move, while the former copies are deleted. */
+const FREEING_MS = 10_000;
 
 const NODE_FLAG = option("-n, --node", "node", "Only this server");
 
@@ -120,8 +122,8 @@ const diskMigrate: Command = {
   details: [
     "The replica stays in its group while it is copied and verified, and pauses only to switch.",
     "Naming the disk that it is on cancels a running move.",
-    "A primary cannot be moved: transfer its role first, for example",
-    "with propose GPID DOWNGRADE_TO_SECONDARY NODE.",
+    "A primary cannot be moved unless its table has one replica: transfer its role first, for",
+    "example with propose GPID DOWNGRADE_TO_SECONDARY NODE.",
   ],
   examples: [
     "disk_migrate 1.3 127.0.0.1:34801 data2",
@@ -224,17 +226,22 @@ const diskBalance: Command = {
   changes: true,
   group: "cluster",
   brief: "Move replicas between a server's data directories until they are equally full",
-  details: ["Moves one replica at a time, as disk_migrate does. Only secondaries are moved."],
+  details: [
+    "Moves one replica at a time, as disk_migrate does. Primaries stay, except those of tables",
+    "with one replica on a low disk. The exit status is 1 if a move fails, if a disk stays low, or",
+    "if the disks are uneven and no replica can be moved.",
+  ],
   examples: ["disk_balance 127.0.0.1:34801 --dry_run"],
   positionals: [NODE],
   flags: [option("--dry_run", "bool", "Only print the moves")],
   async run(context, args) {
     const node = args.needText("node");
-    const found = (await context.admin.listNodes()).find((info) => info.node === node);
-    if (found === undefined) throw new UsageProblem(`There is no server "${node}"; see nodes`);
+    const isKnown = (await context.admin.listNodes()).some((info) => info.node === node);
+    if (!isKnown) throw new UsageProblem(`There is no server "${node}"; see nodes`);
     const replicas = await replicasOf(context, node);
     const sizes = new Map(replicas.map(({ partition, bytes }) => [partition, bytes]));
-    const moves = evenOut(found.stats?.disks ?? [], replicas);
+    const disks = await disksOf(context, node, replicas);
+    const moves = evenOut(disks, replicas);
     const rows = moves.map(({ partition, from, to }) => [partition, from, to]);
     if (args.has("dry_run")) return context.answerTable(["partition", "from", "to"], rows);
     let done = 0;
@@ -249,13 +256,71 @@ const diskBalance: Command = {
       done++;
       context.note(`${done} of ${moves.length} moved: ${partition} to ${to}`);
     }
-    context.isNegative = done < moves.length;
-    const text = moves.length === 0
-      ? "OK, nothing to move"
-      : `${done === moves.length ? "OK, moved" : "Stopped after"} ${counted(done, "replica")}`;
+    const moved = counted(done, "replica");
+    const problem = done < moves.length
+      ? `Stopped after ${moved}`
+      : done === 0
+      ? whyUnbalanced(disks, replicas)
+      : await whyStillLow(context, node, moved);
+    context.isNegative = problem !== undefined;
+    const text = problem ?? (done === 0 ? "OK, nothing to move" : `OK, moved ${moved}`);
     context.answer({ node, planned: moves.length, moved: done }, text);
   },
 };
+
+/**
+ * The data directories of a server by its own account, because the meta leader hears of a new one late. A small disk can be
+ * nearly full before it is low, and counts as low here.
+ */
+async function disksOf(
+  { admin }: Context,
+  node: string,
+  replicas: readonly StoredReplica[],
+): Promise<DiskInfo[]> {
+  const disks = await admin.remoteCommand(node, "disks", []).then(
+    (output) => outputLines(output).map((line) => JSON.parse(line) as DiskInfo),
+    // The first build lacks the command.
+    async () => (await admin.listNodes()).find((info) => info.node === node)?.stats?.disks ?? [],
+  );
+  const scarce = new Set(replicas.filter(({ isScarce }) => isScarce).map(({ disk }) => disk));
+  return disks.map((disk) =>
+    disk.state === "good" && scarce.has(disk.tag) ? { ...disk, state: "low" } : disk
+  );
+}
+
+function lowTags(disks: readonly DiskInfo[]): string {
+  return disks.filter(({ state }) => state === "low").map(({ tag }) => tag).join(", ");
+}
+
+/** Why no move was planned although one is needed; `undefined` if none is. */
+function whyUnbalanced(
+  disks: readonly DiskInfo[],
+  replicas: readonly StoredReplica[],
+): string | undefined {
+  const [needed] = evenOut(disks, replicas, () => true);
+  if (needed !== undefined) {
+    const { status } = replicas.find(({ partition }) => partition === needed.partition)!;
+    return `Cannot even out the disks: ${needed.partition} on ${needed.from} has the status ` +
+      `${status}, and no other replica can move instead; see help disk_migrate`;
+  }
+  const low = lowTags(disks);
+  if (low === "") return undefined;
+  return `Cannot relieve ${low}: no replica can move to another disk; free space, or run add_disk`;
+}
+
+async function whyStillLow(
+  context: Context,
+  node: string,
+  moved: string,
+): Promise<string | undefined> {
+  for (const until = performance.now() + FREEING_MS;; await sleep(POLL_MS)) {
+    const low = lowTags(await disksOf(context, node, await replicasOf(context, node)));
+    if (low === "") return undefined;
+    if (performance.now() >= until || context.signal.aborted) {
+      return `Moved ${moved}, but space is still low on ${low}; see disk_replica and log_holders`;
+    }
+  }
+}
 
 const addDisk: Command = {
   name: "add_disk",
@@ -289,6 +354,7 @@ const addDisk: Command = {
     for (const tag of shared) {
       context.note(`${tag} shares its disk with another data directory: is its own disk mounted?`);
     }
+    context.note(`Existing replicas stay where they are until you run disk_balance ${node}`);
     const names = disks.map(({ tag, path }) => `${tag} (${path})`).join(", ");
     const text = `OK, ${node} uses ${names}\nTo keep it after a restart, add to the settings: ` +
       `data-dir = ${JSON.stringify(setting)}`;

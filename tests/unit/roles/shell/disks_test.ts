@@ -22,6 +22,7 @@ class DiskCluster extends FakeCluster {
     bytes: 1024,
   }));
   readonly wanted = new Map<string, string>();
+  disks = () => DISKS;
 
   override start<Q, A>(
     address: string,
@@ -57,6 +58,7 @@ class DiskCluster extends FakeCluster {
       return this.replicas.map((replica, i) => `shard ${i % 2}: ${JSON.stringify(replica)}`)
         .join("\n");
     }
+    if (command === "disks") return this.disks().map((disk) => JSON.stringify(disk)).join("\n");
     if (command === "add-disk") {
       if (args[0] === "/old") {
         throw new StoreError(Err.INVALID_ARGUMENT, `"/old" contains a server's data`);
@@ -203,4 +205,31 @@ Deno.test("disk_migrate waits for as long as the server copies the replica", asy
   } finally {
     performance.now = now;
   }
+});
+
+Deno.test("disk_balance uses the server's own disks, and prints OK only if it did its work", async () => {
+  /** The old disk is low while it has all replicas. The meta leader does not know the new one. */
+  const balance = async (replica, isLow, others = [{ tag: "new", state: "good" }]) => {
+    const cluster = new DiskCluster();
+    for (const one of cluster.replicas) Object.assign(one, replica);
+    const isFull = () => isLow && cluster.replicas.every(({ disk }) => disk === "data1");
+    cluster.disks = () =>
+      [{ tag: "data1", state: isFull() ? "low" : "good" }, ...others]
+        .map((disk) => ({ ...disk, freeBytes: disk.state === "low" ? 0 : 1e9 }));
+    const start = cluster.start.bind(cluster);
+    cluster.start = (address, rpc, request, timeoutMs, done) => {
+      if (request.command !== "disk-migrate") return start(address, rpc, request, timeoutMs, done);
+      cluster.replicas.find((one) => one.partition === request.args[0]).disk = request.args[1];
+      done(Err.OK, { output: "" }, "");
+    };
+    return (await run(cluster, "disk_balance n1:1")).slice(0, 2).join(" ");
+  };
+  assert.match(await balance({ status: "secondary" }, false), /^0 OK, moved/);
+  assert.match(await balance({ status: "inactive" }, true), /^0 OK, moved/);
+  assert.match(await balance({ status: "primary", isOnly: true }, true), /^0 OK, moved/);
+  assert.match(await balance({ status: "primary", isOnly: true }, false), /^1 Cannot even out/);
+  assert.match(await balance({ status: "primary" }, true), /^1 Cannot even out.* primary/);
+  assert.match(await balance({}, true, []), /^1 Cannot relieve data1/);
+  assert.match(await balance({ isScarce: true }, false, []), /^1 Cannot relieve data1/);
+  assert.match(await balance({}, false, []), /^0 OK, nothing to move/);
 });

@@ -62,6 +62,9 @@ Deno.test("A disk move refuses bad arguments, primaries and a second destination
   assert.throws(() => start("1.3", "x"), /No/);
   assert.match(start("1.3", "a"), /is on a/);
   assert.throws(() => shard("primary").start("1.3", "b"), { codeName: "INVALID_STATE" });
+  const only = shard("primary");
+  only.replica.core.config = { maxReplicaCount: 1, secondaries: [] };
+  assert.match(only.start("1.3", "b"), /moves to b/);
   for (let i = 0; i < 2; i++) assert.match(start("1.3", "b"), /moves to b/);
   assert.throws(() => start("1.3", "c"), /still moving to b/);
 });
