@@ -128,6 +128,15 @@ groups:
         annotations: {
           summary: "Disk {{ $labels.disk }} on {{ $labels.instance }} has less than 10% free space",
         }
+      - alert: PegasusLogFillsDisk
+        expr: >-
+          pegasus_log_held_bytes > on (job, instance) group_left
+          min by (job, instance) (pegasus_disk_free_bytes)
+        for: 10m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "{{ $labels.holder }} of table {{ $labels.table }} retains {{ $value | humanize1024 }}B of log on {{ $labels.instance }}, more than is free on its fullest disk",
+        }
       - alert: PegasusReclamationBehind
         expr: pegasus_reclaim_lag_seconds > 600
         for: 10m

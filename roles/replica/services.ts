@@ -27,6 +27,7 @@ import { startTransactions } from "./services/txn/transaction_service.ts";
 import { startEngineCaches } from "./services/maintenance/engine_caches.ts";
 import { startReadErrors } from "./services/maintenance/read_errors.ts";
 import { startScrubber } from "./services/maintenance/scrubber.ts";
+import { startLogHolders } from "./services/feeds/log_holders.ts";
 import { startSpaceReport } from "./services/maintenance/space_report.ts";
 import { startSweeper } from "./services/maintenance/sweeper.ts";
 import { startSnapshots } from "./services/redis/snapshot_handlers.ts";
@@ -46,6 +47,7 @@ export const SERVICES: readonly StartService[] = [
   startCompactions,
   startLogRetention,
   startSpaceReport,
+  startLogHolders,
   startForeignRows,
   startFeeds,
   startHotKeys,

@@ -93,6 +93,7 @@ export const ASKING_COMMANDS: ReadonlySet<string> = new Set([
     "app-envs",
     "sweeper",
     "disk-usage",
+    "log-holders",
     "estimate-rows",
     "data-version",
     "proposals",

@@ -181,6 +181,12 @@ const ENGINE = {
     labels: ["table"],
     doc: "Size of the replicas' private logs",
   }),
+  heldLogBytes: gauge({
+    name: "pegasus_log_held_bytes",
+    labels: ["table", "holder"],
+    doc: "Private log that a subscription, another cluster, a backup, a learner or changes.keep " +
+      "retains; the holders of a table overlap",
+  }),
   reclaimLagSeconds: gauge({
     name: "pegasus_reclaim_lag_seconds",
     labels: ["table"],

@@ -92,6 +92,12 @@ export class RetainedLog {
     return demand;
   }
 
+  /** How much of the existing log each claim retains, except the reserve. The sizes overlap. */
+  holders(holds: readonly LogHold[]): { readonly name: string; readonly bytes: number }[] {
+    return this.#all(holds).filter(({ purpose }) => purpose !== "reserve")
+      .map((claim) => ({ name: claim.name, bytes: this.#bytesOf(claim) }));
+  }
+
   /** The names of the consumers that claim more than the budget allows. */
   consumersOverLimit(holds: readonly LogHold[]): string[] {
     return this.#all(holds).filter((one) =>

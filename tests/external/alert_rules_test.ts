@@ -190,6 +190,13 @@ Deno.test(
   },
 );
 
+Deno.test("a holder of more log than is free raises an alert", needs("prometheus"), async () => {
+  await fires({
+    'pegasus_log_held_bytes{table="t",holder="feed/index"}': "0+10x100",
+    'pegasus_disk_free_bytes{disk="data1"}': "400-2x100",
+  }, { "12m": "", "25m": "PegasusLogFillsDisk" });
+});
+
 Deno.test(
   "a subscription whose follower stays away raises an alarm after an hour",
   needs("prometheus"),

@@ -354,7 +354,7 @@ Deno.test("Operations answer what the description says", async () => {
       ...[`ttl?${key}`, `get?${key}`, "count?table=open&hash_key=h", "rows?table=open"],
       ...["multi_get_range?table=open&hash_key=h", "hash_scan?table=open&hash_key=h"],
       ...["full_scan?table=open", "query_partition_split?table=open", "app_disk?name=open"],
-      "disk_usage?table=open",
+      ...["disk_usage?table=open", "log_holders", "subscriptions?table=open"],
     ];
     for (const question of questions) {
       const { status, body } = await ask(`/${question}`, admin);

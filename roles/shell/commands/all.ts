@@ -12,6 +12,7 @@ import { BALANCE_COMMANDS } from "./balance.ts";
 import { BEGIN_COMMANDS } from "./begin.ts";
 import { BULK_COMMANDS } from "./bulk.ts";
 import { BULK_LOAD_COMMANDS } from "./bulk_load.ts";
+import { LOG_HOLDER_COMMANDS } from "./log_holders.ts";
 import { CHANGES_COMMAND } from "./changes.ts";
 import { CHECK_COMMANDS } from "./checks.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
@@ -126,6 +127,7 @@ export const COMMANDS: readonly Command[] = [
   ROW_RULE_COMMAND,
   ...COMPACTION_COMMANDS,
   ...STATS_COMMANDS,
+  ...LOG_HOLDER_COMMANDS,
   ...HOT_COMMANDS,
   SLOW_COMMAND,
   ...DATA_COMMANDS,

@@ -9,7 +9,7 @@ export const OBSTACLE_MS = 2000;
 
 const TEXTS = {
   diskFull: (node: string) =>
-    `${node} is out of disk space or file descriptors: run "disk_capacity", then free space or run "add_disk"`,
+    `${node} is out of disk space or file descriptors: run "disk_capacity", then free space or run "add_disk" and "disk_balance"; "log_holders" shows who retains log`,
   ioError: (node: string) =>
     `${node} has disk I/O errors: check its disk and run "disk_capacity"; its replicas return when the disk works`,
   corrupt: (node: string) =>

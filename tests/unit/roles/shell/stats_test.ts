@@ -65,6 +65,14 @@ class LoadedCluster extends FakeCluster {
         JSON.stringify({ table: "t", gpid: `1.${i}`, ...sizes, lag_seconds: i });
       return `shard 0: ${line(0)}\nshard 1: ${line(1)}\nshard 2: `;
     }
+    if (command === "log-holders") {
+      const lost = { owner: "ada", lag_seconds: 9, is_lost: true };
+      return [
+        { gpid: "1.0", holder: "feed/index", log_bytes: 10, subscription: lost },
+        { gpid: "1.1", holder: "feed/index", log_bytes: 20 },
+        { gpid: "1.1", holder: "dup/2", log_bytes: 500 },
+      ].map((line) => `shard 0: ${JSON.stringify({ table: "t", ...line })}`).join("\n");
+    }
     if (command === "availability") return '{"minute":0.5,"hour":null,"day":null}';
     if (command === "config") {
       if (args[0] !== "a") throw new Error("Not asked here");
@@ -179,5 +187,16 @@ Deno.test("disk_usage sums the replicas of a table, or lists them", async () => 
   });
   assert.deepEqual(await rows("disk_usage"), [
     { table: "t", id: 1, replicas: replicas.length, ...sizes(replicas.length), lag_seconds: 1 },
+  ]);
+});
+
+Deno.test("log_holders lists the largest holder first, and subscriptions only subscriptions", async () => {
+  const holders = await rows("log_holders t");
+  assert.deepEqual(holders.map(({ holder, node_log }) => [holder, node_log]), [
+    ["dup/2", 500],
+    ["feed/index", 30],
+  ]);
+  assert.deepEqual(await rows("subscriptions"), [
+    { table: "t", name: "index", owner: "ada", state: "lost", lag_seconds: 9, log: holders[1].log },
   ]);
 });

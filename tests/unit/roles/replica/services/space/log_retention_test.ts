@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { startLogRetention } from "../../../../../../roles/replica/services/space/log_retention.ts";
+import { startLogHolders } from "../../../../../../roles/replica/services/feeds/log_holders.ts";
 import { defaultSettings } from "../../../../../support/default_settings.ts";
 import { RetainedLog } from "../../../../../../storage/replicas/retained_log.ts";
 import { readChanges } from "../../../../../../roles/replica/copies/changes.ts";
@@ -235,6 +236,31 @@ for (
     assert.deepEqual([await read(shortened, 1), await read(shortened, 4)], ["gone", "mutations"]);
   });
 }
+
+Deno.test("The report of holders tells which subscription has lost its position", async () => {
+  const { drivers, disk, write, pass } = await realShard(1, Infinity, MIB);
+  const [driver] = drivers;
+  for (let i = 0; i < 4; i++) await write(driver, 500_000);
+  Object.assign(driver.core, {
+    status: "primary",
+    holds: [heldFrom("feed/absent?", 1), heldFrom("feed/current", 4), heldFrom("dup/2", 2)],
+  });
+  const { commands } = startLogHolders({
+    ...{ clock: { now: () => ({ wall: 0 }) }, tables: { of: () => ({ name: "t" }) } },
+    drivers: new Map([[driver.partition, driver]]),
+  });
+  const report = () =>
+    commands["log-holders"].run([]).split("\n").map((line) => JSON.parse(line))
+      .map((one) => `${one.holder} ${one.log_bytes > MIB} ${one.subscription?.is_lost}`);
+  assert.deepEqual(report(), [
+    "feed/absent true false",
+    "feed/current true false",
+    "dup/2 true undefined",
+  ]);
+  disk.capacity = 0;
+  await pass(10);
+  assert.deepEqual(report().slice(0, 2), ["feed/absent false true", "feed/current false false"]);
+});
 
 Deno.test("Writes that would outrun the headroom start the deletion early", async () => {
   const { drivers, disk, write, pass } = await realShard(2, 20 * MIB, 2 * MIB);
