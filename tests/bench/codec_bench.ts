@@ -15,6 +15,7 @@ const writeHead = {
   sequence: 123456,
   answeredBelow: 123450,
   follows: 0,
+  revision: 0,
 };
 const peerHead = { partition: 65539, from: "127.0.0.1:34801", incarnation: 17, ballot: 3 };
 const key = new Uint8Array(24).fill(1);
@@ -88,6 +89,7 @@ const stats = {
   disks: [],
 };
 both("config_sync request", ConfigSync.request, {
+  ...ConfigSync.request.examples!("request")[0]!,
   node: servers[0]!,
   incarnation: 17,
   replicas: replicas.map((replica) => ({
@@ -97,6 +99,7 @@ both("config_sync request", ConfigSync.request, {
   stats,
 });
 both("config_sync response", ConfigSync.response, {
+  ...ConfigSync.response.examples!("response")[0]!,
   configs: replicas.map(({ partition }, i) => ({
     ...{ partition, ballot: 3, primary: servers[i]!, secondaries: servers.slice(i + 1, i + 3) },
     ...{ lastDrops: [], maxReplicaCount: 3, committedHint: 0, count: 0 },
@@ -110,6 +113,7 @@ both("config_sync response", ConfigSync.response, {
 });
 const counts = Array.from({ length: 20 }, (_, i) => i * 1000);
 both("replica_load response", ReplicaLoad.response, {
+  ...ReplicaLoad.response.examples!("response")[0]!,
   ...{ at: 123456789, incarnation: 17, shard: 0, residentBytes: 1e9, heapBytes: 1e8, cpuMs: 1e6 },
   ...{ logBytes: 1e9, logFailed: false, diskFull: false, operations: ["get", "put"] },
   partitions: replicas.map((replica) => ({

@@ -9,6 +9,7 @@ import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { RowBlock, rowBlock } from "../../src/schema/codec/row_block.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
+import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { WriteBatch } from "../../src/schema/write_batch.ts";
 
@@ -30,7 +31,12 @@ globalThis.addEventListener("unload", () => Deno.removeSync(dir, { recursive: tr
 
 let next = 0;
 const someKey = () => keys[next = (next + 7919) % ROWS]!;
-const scope = { engine, limits: READ_DEFAULTS, nowSeconds: 1, now: () => 0 };
+const scope = {
+  engine: new WriteBehindEngine(engine),
+  limits: READ_DEFAULTS,
+  nowSeconds: 1,
+  now: () => 0,
+};
 const request = { partition: 1, stale: false, key: text(""), stalenessMaxMs: 0 };
 
 Deno.bench("engine: get", { group: "get" }, () => void engine.get(someKey()));

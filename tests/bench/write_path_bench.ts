@@ -59,7 +59,7 @@ class Cores {
         self,
         incarnation: 1,
         settings,
-        translator: new StorageTranslator({ get: () => undefined }),
+        translator: new StorageTranslator({ get: () => undefined, isCold: () => false }),
         recovered: { ...NEW_REPLICA, existed: true },
         maxReplicaCount: 3,
       }, this.#time());
@@ -173,7 +173,7 @@ const level = await openLevelEngine(`${dir}/plain`);
 const behind = new WriteBehindEngine(await openLevelEngine(`${dir}/behind`));
 globalThis.addEventListener("unload", () => Deno.removeSync(dir, { recursive: true }));
 for (const count of [1, 10, 100, 1000]) {
-  const batch = rowsOf(count);
+  const batch = WriteBatch.from(rowsOf(count));
   Deno.bench(`LevelDB: batch of ${count} rows`, { group: "engine" }, async () => {
     await level.write(batch);
   });

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 
 Deno.test("Every micro-benchmark builds what it measures", async () => {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["bench", "-A", "--no-check", "--filter", "/^none of them$/", "tests/bench"],
+    args: ["bench", "-A", "--filter", "/^none of them$/", "tests/bench"],
     cwd: new URL("../..", import.meta.url).pathname,
   }).output();
   assert(success, new TextDecoder().decode(stderr));

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { needs } from "../support/requirements.ts";
 
 const MAIN = new URL("../bench/headline/main.ts", import.meta.url).pathname;
-const SPREADS = String.raw`( [\d,.]+ \([\d,.]+–[\d,.]+\) \|){3}`;
-const root = () => Deno.uid() === 0 ? undefined : "a memory limit needs root";
+const SPREADS = String.raw`( [\d,.]+ \([\d,.]+–[\d,.]+\) \|){2}`;
 
 for (
   const [table, row, ...requirements] of [
     ["memory", "YCSB B", "redis", "etcd"],
     ["applications", "bullmq", "redis"],
-    ["disk", "set, 32 outstanding", "kvrocks", root],
+    ["redis", "`MSET`", "redis", "kvrocks"],
+    ["mset", "1,000", "redis", "kvrocks"],
   ]
 ) {
   Deno.test(

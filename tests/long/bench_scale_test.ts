@@ -10,6 +10,7 @@ const root = () => Deno.uid() === 0 ? undefined : "a CPU quota needs root";
 for (
   const [table, row, ...requirements] of [
     ["cost", /^\| set \| 32 \| 64( \| [\d,.]+){5} \|$/m, "cc"],
+    ["load", /^\| 12( \| [\d,.]+){5} \| [\d.]+% \|$/m, "cc"],
     ["servers", /^\| Redis Cluster \| 12( \| [\d,.]+){6} \|$[^]*After it/m, "cc", "redis", root],
     ["reconnect", /^\| Meta server \| \d+ /m, "cc", "openssl", root],
   ]

@@ -3,8 +3,8 @@
 import { freePorts } from "../../../roles/tools/bench/peers/processes.ts";
 import { JOBS, runJob } from "../../external/redis_applications/jobs.ts";
 import { RawClient } from "../../unit/redis/gateway/raw_client.ts";
+import { Onebox } from "../onebox.ts";
 import { missingFor, QUEUE_LIBRARIES, queueRound, startSyncingRedis } from "../queues/round.ts";
-import { SuiteCluster } from "../suite/cluster.ts";
 import { alternate, comparisonCells, type Extent, printHeader, printRow } from "./rounds.ts";
 
 /** Jobs of tests/external/redis_applications that send one command at a time. */
@@ -14,7 +14,7 @@ export async function measureApplications(extent: Extent): Promise<void> {
   const gateway = `127.0.0.1:${(await freePorts(1))[0]}`;
   await using stack = new globalThis.AsyncDisposableStack();
   const redis = stack.adopt(await startSyncingRedis(), (it) => it.stop());
-  stack.adopt(await SuiteCluster.start(["--redis", gateway]), (it) => it.stop());
+  stack.use(await Onebox.start(["--redis", gateway]));
   printHeader(["Library", "Unit"], ["pegasus", "Redis", "Ratio"]);
   const row = async (name: string, unit: string, rate: (address: string) => Promise<number>) => {
     const missing = missingFor(name);

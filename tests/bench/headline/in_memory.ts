@@ -5,7 +5,7 @@ import { closeClients } from "../../../roles/tools/bench/clients.ts";
 import { readBenchFlags } from "../../../roles/tools/bench/flags.ts";
 import { openPegasus } from "../../../roles/tools/bench/open_pegasus.ts";
 import { load } from "../../../roles/tools/bench/runner.ts";
-import { SuiteCluster } from "../suite/cluster.ts";
+import { Onebox, runTask } from "../onebox.ts";
 import {
   CLIENTS,
   type Extent,
@@ -51,15 +51,12 @@ const GROUPS: readonly Group[] = [
 ];
 
 export async function measureInMemory(extent: Extent): Promise<void> {
-  const cluster = await SuiteCluster.start();
-  try {
-    const warmUp = { workload: "mixed", records: RECORDS, operations: WARM_UP_OPERATIONS };
-    await cluster.run({ name: "warm-up", ...warmUp, warmUp: 0, flags: SHAPE }, extent.scale);
-    printHeader(["Operation", "Peer"], LOAD_COLUMNS);
-    for (const group of GROUPS) await measureGroup(group, cluster.meta, extent);
-  } finally {
-    await cluster.stop();
-  }
+  await using onebox = await Onebox.start();
+  const operations = Math.ceil(WARM_UP_OPERATIONS * extent.scale);
+  const warmUp = `--workload mixed --records ${RECORDS} --operations ${operations} --warm-up 0`;
+  await runTask("bench", "--meta", onebox.meta, ...warmUp.split(" "), ...SHAPE);
+  printHeader(["Operation", "Peer"], LOAD_COLUMNS);
+  for (const group of GROUPS) await measureGroup(group, onebox.meta, extent);
 }
 
 async function measureGroup(group: Group, meta: string, extent: Extent): Promise<void> {

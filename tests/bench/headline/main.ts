@@ -7,19 +7,20 @@ import { messageOf } from "../../../src/base/errors.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { measureApplications } from "./applications.ts";
 import { measureInMemory } from "./in_memory.ts";
-import { measureOnDisk } from "./on_disk.ts";
+import { measureMset, measureRedisProtocol } from "./redis_protocol.ts";
 import type { Extent } from "./rounds.ts";
 
 const TABLES: Readonly<Record<string, (extent: Extent) => Promise<void>>> = {
   memory: measureInMemory,
+  redis: measureRedisProtocol,
+  mset: measureMset,
   applications: measureApplications,
-  disk: measureOnDisk,
 };
 
 const USAGE: Usage = {
   task: "bench:headline",
   summary:
-    "Measures the headline tables beside Redis, etcd and Kvrocks. Run it as root on an idle machine.",
+    "Measures the headline tables beside Redis, etcd and Kvrocks. Run it on an idle machine.",
   flags: {
     "--only": { value: "A,B", help: `some of ${Object.keys(TABLES).join(", ")} (all)` },
     "--rounds": { value: "N", help: "measured rounds of each row (5)" },

@@ -31,20 +31,21 @@ const ROUND_MS = 1000;
 
 /** Runs a warm-up round and the measured rounds. The stores take turns at going first. */
 export async function alternate<S, T>(
-  stores: Pair<S>,
+  stores: readonly S[],
   { rounds, signal }: Extent,
   measure: (store: S, round: number) => Promise<T>,
-): Promise<Pair<T>[]> {
-  const pairs: Pair<T>[] = [];
+): Promise<T[][]> {
+  const all: T[][] = [];
   for (let round = 0; round <= rounds; round++) {
     const results: T[] = [];
-    for (const i of round % 2 === 0 ? [0, 1] : [1, 0]) {
+    for (let turn = 0; turn < stores.length; turn++) {
       signal.throwIfAborted();
+      const i = (round + turn) % stores.length;
       results[i] = await measure(stores[i]!, round);
     }
-    if (round > 0) pairs.push([results[0]!, results[1]!]);
+    if (round > 0) all.push(results);
   }
-  return pairs;
+  return all;
 }
 
 /** The cells for pegasus, the peer, and their ratio within each round. */
@@ -56,7 +57,8 @@ export function comparisonCells(pairs: readonly Pair<number>[]): string[] {
   ];
 }
 
-function spread(values: readonly number[], digits: number): string {
+/** The median, and the lowest and the highest value. */
+export function spread(values: readonly number[], digits: number): string {
   const [middle, least, most] = [median(values), Math.min(...values), Math.max(...values)].map((
     n,
   ) => n.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits }));

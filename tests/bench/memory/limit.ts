@@ -1,10 +1,10 @@
 // Servers with default settings, each in a memory cgroup, go through the workloads that need most memory.
 
+import { WORKS } from "../../../roles/tools/bench/large_works.ts";
 import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
-import { doWork } from "../disk/works.ts";
 import { ControlGroup } from "./control_group.ts";
 import { redisReaders, withRole } from "./forwarders.ts";
 import {
@@ -93,7 +93,7 @@ async function underLoad({ cluster, client }: Place, work: string) {
     await pause(50);
   });
   const addServer = () => cluster.start("r2").then(() => cluster.waitForNodes(2));
-  await doWork(work, { cluster: client, table: "large", addServer }).finally(() => isOver = true);
+  await doWork(work, client, addServer).finally(() => isOver = true);
   return await load;
 }
 
@@ -190,4 +190,25 @@ export async function measureLimit(plan: LimitPlan): Promise<boolean> {
     for (const group of groups.values()) group.close();
     Deno.removeSync(store.dir, { recursive: true });
   }
+}
+
+/** Runs an operation of `bench neighbours` on the table "large", or has a new server copy that table. */
+async function doWork(name: string, cluster: Cluster, addServer: () => Promise<void>) {
+  if (name !== "learner") {
+    const place = {
+      cluster,
+      table: cluster.table("large"),
+      size: 0,
+      store: "here",
+      storesFile: "",
+    };
+    return await WORKS.find((work) => work.name === name)!.run(place);
+  }
+  await addServer();
+  await cluster.admin.setReplicaCount("large", 2);
+  const hasAll = async () => {
+    const { partitions } = await cluster.admin.tableConfig("large");
+    return partitions.every(({ secondaries }) => secondaries.length > 0);
+  };
+  await waitFor(hasAll, Infinity, 100);
 }

@@ -5,11 +5,12 @@ import { describeMachine } from "../../../roles/tools/bench/report.ts";
 import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { measureCost } from "./cost.ts";
+import { measureEvenLoad } from "./even_load.ts";
 import { Meter } from "./meter.ts";
 import { measureReconnects } from "./reconnect.ts";
 import { measureServers } from "./servers.ts";
 
-const TABLES = ["cost", "servers", "reconnect"];
+const TABLES = ["cost", "load", "servers", "reconnect"];
 
 const USAGE: Usage = {
   task: "bench:scale",
@@ -44,7 +45,10 @@ try {
     if (name === "reconnect") await measureReconnects(number("--connections", 5000), signal);
     else {
       using meter = new Meter(signal);
-      await (name === "cost" ? measureCost : measureServers)(meter, plan);
+      await { cost: measureCost, load: measureEvenLoad, servers: measureServers }[name](
+        meter,
+        plan,
+      );
     }
   }
 } catch (error) {

@@ -28,6 +28,8 @@ export interface Load {
   readonly workload: "get" | "set" | "mixed";
   /** @default one operation per client */
   readonly concurrency?: number;
+  /** Operations per second. @default as many as possible */
+  readonly rate?: number;
 }
 
 /** The costs are per operation, or per second of an idle cluster. */
@@ -78,13 +80,13 @@ export class Meter {
 
   /** @throws {Error} If an operation fails or a record is missing. */
   async run(pids: readonly number[], load: Load, seconds: number): Promise<Cost> {
-    const { clients, concurrency = clients.length } = load;
+    const { clients, concurrency = clients.length, rate = 0 } = load;
     const runner = new Runner(clients, {
       workload: WORKLOADS[load.workload]!,
       distribution: "uniform",
       records: RECORDS,
       concurrency,
-      rate: 0,
+      rate,
       durationMs: 1000 * seconds,
       seed: `round ${this.#round++}`,
     });

@@ -14,8 +14,8 @@ import { fill, kvrocks, VALUE_BYTES, withPegasus, type WithStore } from "./store
 
 const STORES: Readonly<Record<string, WithStore>> = {
   "pegasus": (...setup) => withPegasus(1, ...setup),
-  "kvrocks": kvrocks(false),
   "kvrocks-sync": kvrocks(true),
+  "kvrocks": kvrocks(false),
   "pegasus-3": (...setup) => withPegasus(3, ...setup),
 };
 
@@ -30,6 +30,8 @@ const USAGE: Usage = {
     },
     "--seconds": { value: "M", help: "duration of each workload at its highest rate (120)" },
     "--rate": { value: "N", help: "operations per second at which latency is measured (3000)" },
+    "--rounds": { value: "N", help: "rounds at that rate (3)" },
+    "--round-seconds": { value: "M", help: "duration of each of them (30)" },
     "--compressible": { value: "", help: "store JSON documents instead of random bytes" },
     "--memory": { value: "N", help: "MiB for each server, including the page cache (360)" },
     "--times": { value: "M", help: "size of the data relative to that memory (10)" },
@@ -56,7 +58,11 @@ const records = number(
   Math.round(number("--times", 10) * mebibytes * 1024 * 1024 / VALUE_BYTES),
 );
 const seconds = number("--seconds", hasRecords ? 2 : 120);
-const fixedRate = number("--rate", 3000);
+const pace = {
+  rate: number("--rate", 3000),
+  rounds: number("--rounds", 3),
+  seconds: number("--round-seconds", 30),
+};
 const values = given.flags.has("--compressible")
   ? jsonValues(VALUE_BYTES)
   : new Values(VALUE_BYTES);
@@ -65,6 +71,10 @@ const { signal } = new EndSignals();
 
 /** The rates of the first store, with which the others are compared. */
 const firstRates = new Map<string, number>();
+
+function withWorst(medianMs?: number, worstMs?: number): string {
+  return medianMs === undefined ? "" : `${medianMs.toFixed(1)} (${worstMs!.toFixed(1)})`;
+}
 
 function print(store: string, workload: string, result: PhaseResult): void {
   const { rate, catchUpSeconds, cpuUs, p99Ms, fixed } = result;
@@ -77,9 +87,12 @@ function print(store: string, workload: string, result: PhaseResult): void {
     workload,
     ...counts,
     ratio.toFixed(2),
-    ...[p99Ms, fixed.readP50Ms, fixed.readP99Ms, fixed.writeP99Ms].map((ms) =>
-      ms?.toFixed(1) ?? ""
-    ),
+    ...[p99Ms, fixed.readP50Ms].map((ms) => ms?.toFixed(1) ?? ""),
+    withWorst(fixed.readP99Ms, fixed.worstReadP99Ms),
+    withWorst(fixed.writeP99Ms, fixed.worstWriteP99Ms),
+    fixed.rounds.map(({ maxMs, slowSyncs }) =>
+      maxMs.toFixed(0) + (slowSyncs ? ` (${slowSyncs})` : "")
+    ).join(", "),
     fixed.cpuUs.toFixed(0),
   );
 }
@@ -88,7 +101,13 @@ await buildAddonIfPossible();
 console.log(JSON.stringify({ ...describeMachine(), load: Deno.loadavg()[0], records, seconds }));
 if (!isJson && !hasRecords) {
   const highest = ["op/s", "Catch-up, s", "CPU, µs/op", `Ratio of ${stores[0]}`, "P99, ms"];
-  const fixed = [`At ${fixedRate}/s: read P50`, "Read P99", "Write P99", "CPU, µs/op"];
+  const fixed = [
+    `At ${pace.rate}/s: read P50`,
+    "Read P99 (worst round)",
+    "Write P99 (worst round)",
+    "Maximum of each round (syncs above 100 ms)",
+    "CPU, µs/op",
+  ];
   printHeader(["Store", "Workload"], [...highest, ...fixed]);
 }
 try {
@@ -100,7 +119,7 @@ try {
       await fill(store, records, signal);
       await catchUp(store, signal);
       for (const phase of phases) {
-        print(name, phase, await runPhase(store, phase, { records, seconds, signal }, fixedRate));
+        print(name, phase, await runPhase(store, phase, { records, seconds, signal }, pace));
       }
     }, values);
   }

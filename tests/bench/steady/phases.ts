@@ -1,11 +1,12 @@
 // Runs one workload on a store at its highest rate, charges it for the compactions that it leaves behind, and then measures
-// the latency at a fixed rate, which is the same for all stores.
+// the latency at a fixed rate, which is the same for all stores, from the clients that the first run has connected.
 
 import { Runner, type RunResult } from "../../../roles/tools/bench/runner.ts";
 import { type Target, type Workload, WORKLOADS } from "../../../roles/tools/bench/workload.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { cpuUs } from "../cpu_time.ts";
-import { keyOf, type Store } from "./stores.ts";
+import { median } from "../median.ts";
+import { CLIENTS, keyOf, type Store } from "./stores.ts";
 
 /** The TTL of new rows, which is short so that they expire as fast as they are written. */
 const TTL_SECONDS = 20;
@@ -30,6 +31,13 @@ export interface Extent {
   readonly signal: AbortSignal;
 }
 
+/** The runs at a fixed rate. */
+export interface Pace {
+  readonly rate: number;
+  readonly rounds: number;
+  readonly seconds: number;
+}
+
 /** What a phase measured. */
 export interface PhaseResult {
   /** Operations per second, over the run and the time to catch up. */
@@ -40,13 +48,22 @@ export interface PhaseResult {
   /** What the servers have written per operation, to files and sockets. */
   readonly writtenBytes: number;
   readonly p99Ms: number;
-  /** At the fixed rate. A latency is absent if the workload lacks that kind of operation. */
+  /** At the fixed rate. A latency is that of the median round, and is absent if the workload lacks that kind of operation. */
   readonly fixed: {
     readonly cpuUs: number;
     readonly readP50Ms?: number;
     readonly readP99Ms?: number;
     readonly writeP99Ms?: number;
+    readonly worstReadP99Ms?: number;
+    readonly worstWriteP99Ms?: number;
+    readonly rounds: readonly FixedRound[];
   };
+}
+
+/** A stall is the disk's if its round also has a slow sync. */
+interface FixedRound {
+  readonly maxMs: number;
+  readonly slowSyncs: number | undefined;
 }
 
 let expiringRows = 0;
@@ -66,7 +83,7 @@ export async function runWorkload(
     serverCpuMs: () => Promise.resolve(0),
   } as Target;
   const { distribution } = workload;
-  const concurrency = rate === 0 ? 32 : 256;
+  const concurrency = rate === 0 ? CLIENTS : 256;
   const durationMs = 1000 * seconds;
   const options = { workload, distribution, records, concurrency, rate, durationMs, seed };
   const runner = new Runner(target, options);
@@ -96,7 +113,7 @@ export async function runPhase(
   store: Store,
   name: string,
   extent: Extent,
-  fixedRate: number,
+  pace: Pace,
 ): Promise<PhaseResult> {
   const workload = PHASES[name]!;
   const [cpuBefore, writtenBefore] = [cpuUs(store.pids()), writtenBytes(store)];
@@ -105,17 +122,7 @@ export async function runPhase(
   const rate = full.operations / (full.seconds + catchUpSeconds);
   const cpu = (cpuUs(store.pids()) - cpuBefore) / full.operations;
   const written = (writtenBytes(store) - writtenBefore) / full.operations;
-  const shorter = { ...extent, seconds: extent.seconds / 2 };
-  const fixedBefore = cpuUs(store.pids());
-  const paced = await runWorkload(store, workload, fixedRate, shorter, `fixed ${name}`);
-  await catchUp(store, extent.signal);
-  const { get: reads, set, incr } = paced.byOperation;
-  const writes = set ?? incr;
-  const fixed = {
-    cpuUs: (cpuUs(store.pids()) - fixedBefore) / paced.operations,
-    ...reads && { readP50Ms: reads.p50 / 1000, readP99Ms: reads.p99 / 1000 },
-    ...writes && { writeP99Ms: writes.p99 / 1000 },
-  };
+  const fixed = await runPaced(store, name, extent, pace);
   return {
     rate,
     catchUpSeconds,
@@ -123,5 +130,39 @@ export async function runPhase(
     writtenBytes: written,
     p99Ms: full.latency.p99 / 1000,
     fixed,
+  };
+}
+
+async function runPaced(
+  store: Store,
+  name: string,
+  extent: Extent,
+  { rate, rounds: count, seconds }: Pace,
+): Promise<PhaseResult["fixed"]> {
+  const before = cpuUs(store.pids());
+  const results: RunResult[] = [];
+  const rounds: FixedRound[] = [];
+  for (let round = 0; round < count; round++) {
+    const slow = await store.slowSyncs?.();
+    const seed = `fixed ${name} ${round}`;
+    results.push(await runWorkload(store, PHASES[name]!, rate, { ...extent, seconds }, seed));
+    const slowSyncs = slow === undefined ? undefined : await store.slowSyncs!() - slow;
+    rounds.push({ maxMs: results[round]!.latency.max / 1000, slowSyncs });
+  }
+  await catchUp(store, extent.signal);
+  const operations = results.reduce((sum, result) => sum + result.operations, 0);
+  const reads = results.flatMap(({ byOperation }) => byOperation.get ?? []);
+  const writes = results.flatMap(({ byOperation }) => byOperation.set ?? byOperation.incr ?? []);
+  const [readP99s, writeP99s] = [reads, writes].map((all) => all.map(({ p99 }) => p99 / 1000));
+  return {
+    cpuUs: (cpuUs(store.pids()) - before) / operations,
+    ...reads.length > 0 && {
+      readP50Ms: median(reads.map(({ p50 }) => p50 / 1000)),
+      readP99Ms: median(readP99s),
+      worstReadP99Ms: Math.max(...readP99s),
+    },
+    ...writes.length > 0 &&
+      { writeP99Ms: median(writeP99s), worstWriteP99Ms: Math.max(...writeP99s) },
+    rounds,
   };
 }

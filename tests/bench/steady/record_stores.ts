@@ -18,7 +18,7 @@ export function withRecordStores(mebibytes, values, use) {
       "--log-level=error",
     ];
     await using gateway = await new Front(cluster, flags).start();
-    using pool = new RespPool(gateway.address);
+    using pool = await RespPool.open(gateway.address);
     const count = async (...query) =>
       (await tables.run((table) => table.multiGet(...query))).rows.length;
     const rowsOf = (fields) => fields.map((sortKey) => ({ sortKey, value: values.next() }));

@@ -4,7 +4,6 @@
 import { EndSignals } from "../../../roles/tools/bench/end_signals.ts";
 import { buildAddonIfPossible } from "../../../roles/tools/engine/build.ts";
 import { flagsOrExit, type Usage } from "../../support/flags.ts";
-import { look, memoryOf } from "../disk/steady.ts";
 import { printHeader, printRow } from "../headline/rounds.ts";
 import { PHASES, runWorkload } from "./phases.ts";
 import { fill, withPegasus } from "./stores.ts";
@@ -36,6 +35,17 @@ const records = number("--records", 700_000);
 const extent = { records, seconds: 60 * number("--minutes", 60) / STEPS, signal };
 const megabytes = (bytes: number) => String(Math.round(bytes / 1e6));
 
+/** The memory of a process, without the page cache. */
+function memoryOf(pid: number): number {
+  return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]);
+}
+
+function bytesBelow(dir: string): number {
+  // It reports files that a compaction has just removed as errors, and still prints the total.
+  const { stdout } = new Deno.Command("du", { args: ["-sb", dir] }).outputSync();
+  return Number.parseInt(new TextDecoder().decode(stdout));
+}
+
 await buildAddonIfPossible();
 await withPegasus(1, number("--memory", 0), async (store) => {
   await fill(store, records, signal);
@@ -45,11 +55,10 @@ await withPegasus(1, number("--memory", 0), async (store) => {
     const how = RESTARTS[step];
     const [{ throughput }] = await Promise.all([load, how && store.restart(how)]);
     const pid = store.pids()[0]!;
-    const empty = { bytes: 0, tables: 0, behindBytes: 0, level0: 0 };
     printRow(
       ...[(step * extent.seconds / 60).toFixed(0), how ?? "", throughput.toFixed(0)],
       ...[megabytes(memoryOf(pid)), String([...Deno.readDirSync(`/proc/${pid}/fd`)].length)],
-      megabytes(look(`${store.cluster.dir}/r1`, empty).bytes),
+      megabytes(bytesBelow(`${store.cluster.dir}/r1`)),
     );
   }
 });

@@ -14,10 +14,15 @@ const LOAD_BATCH_ROWS = 500;
 /** The manual's recommendation for a few gigabytes on one server, with room for a second. */
 const PARTITIONS = 8;
 
+/** The separate clients of each store. */
+export const CLIENTS = 32;
+
 /** A running store. */
 export interface Store {
   /** The processes that hold data. */
   pids(): number[];
+  /** How many syncs of its log have taken longer than 100 ms, if it counts them. */
+  slowSyncs?(): Promise<number>;
   get(key: string): Promise<unknown>;
   /** @param ttl Seconds. */
   set(key: string, ttl?: number): Promise<unknown>;
@@ -66,10 +71,18 @@ export async function withPegasus(
       names.forEach(confine);
       await cluster.createTable("rows", PARTITIONS, replicas);
       await using pool = new TablePool(cluster.metas);
+      const slowSyncsOf = async (name: string) => {
+        const text = await (await fetch(`http://${cluster.httpOf(name)}/metrics`)).text();
+        const upTo = (bound: string) =>
+          Number(text.split(`pegasus_log_sync_seconds_bucket{le="${bound}"} `)[1].split("\n")[0]);
+        return upTo("+Inf") - upTo("0.1");
+      };
       await use({
         cluster,
         pool,
         pids: () => names.map((name) => cluster.pidOf(name)),
+        slowSyncs: async () =>
+          (await Promise.all(names.map(slowSyncsOf))).reduce((sum, count) => sum + count),
         get: (key) => pool.run((table) => table.get(key, "")),
         set: (key, ttl) =>
           pool.run((table) => table.set(key, "", values.next(), ttl ? { ttl } : undefined)),
@@ -108,16 +121,34 @@ export function kvrocks(isSyncing: boolean): WithStore {
   };
 }
 
-/** Has a client of the table "rows", with its own connections and sessions, for each outstanding operation. */
+/** Gives each operation the client that has been idle the longest. If all are busy, operations share them in turn. */
+class Pool<T> {
+  readonly #idle: T[];
+  #turn = 0;
+
+  constructor(readonly clients: readonly T[]) {
+    this.#idle = [...clients];
+  }
+
+  run<R>(operation: (client: T) => Promise<R>): Promise<R> {
+    const client = this.#idle.shift();
+    if (client === undefined) return operation(this.clients[this.#turn++ % this.clients.length]!);
+    return operation(client).finally(() => this.#idle.push(client));
+  }
+}
+
+/** Clients of the table "rows", each with its own connections and sessions. */
 class TablePool {
   readonly #clients: Cluster[] = [];
-  readonly #idle: Table[] = [];
+  readonly #pool: Pool<Table>;
   #loader: Table | undefined;
-  constructor(readonly meta: readonly string[]) {}
 
-  async run<T>(operation: (table: Table) => Promise<T>): Promise<T> {
-    const table = this.#idle.pop() ?? this.#open();
-    return await operation(table).finally(() => this.#idle.push(table));
+  constructor(readonly meta: readonly string[]) {
+    this.#pool = new Pool(Array.from({ length: CLIENTS }, () => this.#open()));
+  }
+
+  run<T>(operation: (table: Table) => Promise<T>): Promise<T> {
+    return this.#pool.run(operation);
   }
 
   /** A client for concurrent loads, which are faster if they share frames. */
@@ -135,18 +166,17 @@ class TablePool {
   }
 }
 
-/** Has a connection for each outstanding command. */
-export class RespPool {
-  readonly #idle: RespClient[] = [];
-  constructor(readonly address: string) {}
+/** Connections to a server of the Redis protocol. */
+export class RespPool extends Pool<RespClient> {
+  static async open(address: string): Promise<RespPool> {
+    const connecting = Array.from({ length: CLIENTS }, () => RespClient.connect(address));
+    return new RespPool(await Promise.all(connecting));
+  }
 
-  readonly send = async (...words: Word[]) => {
-    const client = this.#idle.pop() ?? await RespClient.connect(this.address);
-    return await client.command(...words).finally(() => this.#idle.push(client));
-  };
+  readonly send = (...words: Word[]) => this.run((client) => client.command(...words));
 
   [Symbol.dispose]() {
-    for (const client of this.#idle) client.close();
+    for (const client of this.clients) client.close();
   }
 }
 
@@ -160,7 +190,7 @@ export async function withKvrocks(
   const limits = new MemoryLimits(mebibytes * MIB);
   try {
     for (const pid of server.pids) limits.take(pid);
-    using pool = new RespPool(server.addresses[0]!);
+    using pool = await RespPool.open(server.addresses[0]!);
     await use(pool.send, () => [...server.pids]);
   } finally {
     await server.stop();

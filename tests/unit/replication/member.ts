@@ -77,7 +77,7 @@ export class Member implements WriteTranslator {
     }
     if (op.kind === "incr") {
       if (fromUtf8(op.key) === this.damagedKey) throw this.damage;
-      const base = { get: (key) => this.rows.get(toHex(key)) };
+      const base = { get: (key: Uint8Array) => this.rows.get(toHex(key)) };
       const held = new ReadView([batch, ...pending.batches], base).get(op.key);
       const value = BigInt(held === undefined ? "0" : fromUtf8(held)) + op.increment;
       batch.put(op.key, utf8(String(value)));
