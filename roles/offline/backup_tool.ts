@@ -19,6 +19,7 @@ import { openStore } from "../process/backup_stores.ts";
 import { absolutePath } from "../process/paths.ts";
 import { doPart, type PartOrder } from "../replica/services/restore/part_work.ts";
 import { ParquetFolder } from "../rows/parquet_folder.ts";
+import { removeOnExit } from "../process/partial_files.ts";
 import { writeRow } from "../rows/write_rows.ts";
 import { manifestsOf, pick, type Shelf } from "./backup_shelf.ts";
 import { hashKeysNamed } from "../../src/redis/evaluator/key_rows/names.ts";
@@ -266,6 +267,7 @@ class BackupReader {
   /** The file gets its name when it is whole. */
   async #exportLines(path: string, { parts }: BackupTable): Promise<number> {
     let rows = 0;
+    using _ = removeOnExit(`${path}.part`);
     {
       using file = await Deno.open(`${path}.part`, { write: true, create: true, truncate: true });
       for (const part of parts) {

@@ -13,6 +13,7 @@ import {
   removePath,
   replaceFile,
 } from "../../storage/fs/durable_file.ts";
+import { removeOnExit } from "../process/partial_files.ts";
 
 const FILE = "part-00000.parquet";
 /** Readers of folders leave out what begins so. */
@@ -52,6 +53,7 @@ export class ParquetFolder {
     const { ParquetFile } = await import("./parquet_write.ts");
     const name = `partition=${partition}`;
     const dir = `${this.path}/${name}`;
+    using _ = removeOnExit(`${dir}/${PART}`);
     const file = await writingFile(dir, async () => {
       createDirectory(dir);
       return await Deno.open(`${dir}/${PART}`, { write: true, create: true, truncate: true });

@@ -9,14 +9,12 @@ import type { Format } from "./read_rows.ts";
 export const CSV_HEAD =
   "hash_key_base64,sort_key_base64,value_base64,hash_key,sort_key,value,ttl,expires_at";
 
-/** The format a file name tells; JSON Lines if it tells none. */
-export function formatOf(path: string): Format {
-  const ending = /\.(csv|parquet)$/i.exec(path)?.[1];
-  return ending === undefined ? "jsonl" : ending.toLowerCase() as Format;
-}
-
 /** One row as a line, without the line end. */
-export function writeRow(row: FileRow, format: Exclude<Format, "parquet">): string {
+export function writeRow(
+  row: FileRow,
+  format: Exclude<Format, "parquet">,
+  separator = ",",
+): string {
   const { hashKey, sortKey, value, ttl, expiresAt } = row;
   if (format === "jsonl") {
     const object: Record<string, Json> = {
@@ -39,7 +37,7 @@ export function writeRow(row: FileRow, format: Exclude<Format, "parquet">): stri
     expiresAt > 0 ? String(expiresAt) : "",
   ];
   return fields.map((text) => /[",;\t\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
-    .join(",");
+    .join(separator);
 }
 
 /**

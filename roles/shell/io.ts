@@ -7,6 +7,7 @@ import { existsSync, fstatSync } from "node:fs";
 import { isIP } from "node:net";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { fileProblem, writingFile } from "../process/file_problem.ts";
+import { removeOnExit } from "../process/partial_files.ts";
 import { withoutEcho } from "../process/signals.ts";
 import type { PlacedFile } from "../rows/fields.ts";
 import { type FoundFile, inputFiles, placedFile } from "../rows/input_files.ts";
@@ -194,12 +195,14 @@ class PipeSink implements TextSink {
 class FileSink extends PipeSink {
   readonly #part: string;
   readonly #target: string;
+  readonly #removal: Disposable;
   #isOpen = true;
 
   constructor(path: string, file: Deno.FsFile, part: string, target: string) {
     super(path, file);
     this.#part = part;
     this.#target = target;
+    this.#removal = removeOnExit(part);
   }
 
   override async close(): Promise<void> {
@@ -208,10 +211,12 @@ class FileSink extends PipeSink {
       await this.file.sync();
       this.#close();
       publishFile(this.#part, this.#target);
+      this.#removal[Symbol.dispose]();
     });
   }
 
   override async discard(): Promise<void> {
+    using _ = this.#removal;
     this.#close();
     await Deno.remove(this.#part);
   }

@@ -18,6 +18,7 @@ import type { Connections } from "./connections.ts";
 import { Context, type ShellState } from "./context.ts";
 import { type Args, type Command, flagsOf, parseArgs } from "./declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "./words.ts";
+import { DataOutput, STDOUT_PATH } from "./data_output.ts";
 import { usageLine } from "./help.ts";
 import { Pager, type Screen } from "./pager.ts";
 import { expandHome, type ShellIo, type Written } from "./io.ts";
@@ -68,6 +69,7 @@ export class Runner {
   /** The commands that the last command, `source`, has read. */
   #script: Context["script"] = [];
   readonly #io: ShellIo;
+  readonly #data: DataOutput;
   readonly #connections: Connections;
   #abort: AbortController | undefined;
   /** The last command asked for a row that does not exist. */
@@ -77,6 +79,7 @@ export class Runner {
 
   constructor(io: ShellIo, connections: Connections, state: ShellState) {
     this.#io = io;
+    this.#data = new DataOutput(io);
     this.#connections = connections;
     this.state = state;
     this.askSecret = io.askSecret?.bind(io);
@@ -139,6 +142,7 @@ export class Runner {
     }
     let first = STATUS_OK;
     this.hasStopped = false;
+    if (!this.isInteractive) this.#data.expect(commands, depth > 0);
     for (const [index, words] of commands.entries()) {
       this.#isMissing = false;
       this.#script = [];
@@ -185,7 +189,7 @@ export class Runner {
   #resolvePaths({ command, args }: Call): void {
     for (const { name, type } of [...command.positionals ?? [], ...flagsOf(command)]) {
       if (type !== "file") continue;
-      args.map(name, expandHome);
+      args.map(name, (path) => path === STDOUT_PATH ? "-" : expandHome(path));
       if (args.texts(name).some((path) => !/^(\/|-$)/.test(path))) {
         this.#warn(taskDirectoryWarning());
       }
@@ -274,8 +278,9 @@ export class Runner {
     return pager.quit.signal.aborted ? STATUS_OK : status;
   }
 
-  async #once(call: Call, signal: AbortSignal, io = this.#io): Promise<number> {
+  async #once(call: Call, signal: AbortSignal, screen?: ShellIo): Promise<number> {
     const { command, args } = call;
+    const io = screen ?? this.#data.ioFor(command, args, this.state.json || args.has("json"));
     const { context, output } = this.#contextOf(call, signal, io);
     const file = args.text("output");
     try {
@@ -288,7 +293,7 @@ export class Runner {
       if (!context.hasAnswered) context.answer(null, "");
       await output.finish();
       this.#script = context.script;
-      if (file !== undefined) this.#tellFile(context, file);
+      if (file !== undefined && file !== "-") this.#tellFile(context, file, io);
       return context.isNegative || context.isMissing ? STATUS_FAILED : STATUS_OK;
     } catch (error) {
       // It may have failed while it closed the file.
@@ -330,8 +335,8 @@ export class Runner {
     return new StoreError(error.code, error.detail + hint);
   }
 
-  #tellFile(context: Context, file: string): void {
-    if (context.json) this.#io.out(`${jsonText({ file })}\n`);
+  #tellFile(context: Context, file: string, io: ShellIo): void {
+    if (context.json) io.out(`${jsonText({ file })}\n`);
     else this.#io.err(`Written to ${file}\n`);
   }
 

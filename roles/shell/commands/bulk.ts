@@ -3,7 +3,10 @@
 import { counted } from "../../../src/base/format.ts";
 import type { FullScanOptions, TableRow } from "../../../src/client/mod.ts";
 import { type Format, FORMATS } from "../../rows/read_rows.ts";
-import { CSV_HEAD, formatOf, writeRow } from "../../rows/write_rows.ts";
+import { CSV_HEAD, writeRow } from "../../rows/write_rows.ts";
+import { type ExportForm, exportFormOf } from "../../rows/export_names.ts";
+import { compressedSink } from "../compressed_sink.ts";
+import { UsageProblem } from "../words.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { isFolder, type TextSink } from "../io.ts";
@@ -40,6 +43,7 @@ const exportCommand: Command = {
     "An export is not a snapshot: rows written while it runs may or may not be included. The",
     "output goes to FILE.*.part, which replaces FILE once it is complete. expires_at is a row's",
     "expiry time in Unix seconds, and ttl is its remaining TTL.",
+    "The name selects the format (.jsonl, .csv, .tsv or .parquet) and the compression (.gz or .zst).",
     "In CSV, text that a spreadsheet would treat as a formula is written to the base64 columns.",
     "Parquet is meant for analytics. If FILE is a directory or ends with /, each partition is",
     "written to its own file, DIR/TABLE/partition=N/part-00000.parquet.",
@@ -47,7 +51,8 @@ const exportCommand: Command = {
   ],
   examples: [
     "export rows.jsonl",
-    "export - -f csv  # for a pipe: pegasus shell -e ... | gzip",
+    "export rows.csv.gz",
+    "export - -f csv  # for a pipe: pegasus shell -e ... | xz",
     "export rows.parquet --text",
     "export lake/ -f parquet  # duckdb -c \"from 'lake/**/*.parquet'\"",
   ],
@@ -65,6 +70,7 @@ const exportCommand: Command = {
   needsTable: true,
   async run(context, args) {
     const { table } = context;
+    const { format } = formOf(args);
     const { partitionCount } = await context.admin.tableConfig(table.name);
     const total = context.output.progress() !== undefined
       ? await context.unlessInterrupted(table.fullScan({ stored: true }).count())
@@ -77,7 +83,7 @@ const exportCommand: Command = {
       layout === undefined
         ? table.fullScan({ ...options, returnExpireTs: true }).batches()
         : exportedRows(layout, options, failures);
-    const rows = formatFor(args) === "parquet" && (path.endsWith("/") || isFolder(path))
+    const rows = format === "parquet" && (path.endsWith("/") || isFolder(path))
       ? await writeFolder(context, args, total, scan, { partitionCount, parallel })
       : await writeRows(context, args, total, scan({ parallel }));
     const inconsistent = failures.count;
@@ -89,8 +95,11 @@ const exportCommand: Command = {
 
 type ScanRows = (options: FullScanOptions) => AsyncIterable<readonly TableRow[]>;
 
-function formatFor(args: Args): Format {
-  return (args.text("format") ?? formatOf(args.needText("file"))) as Format;
+/** @throws {UsageProblem} If the file cannot have the format or compression that its name says */
+function formOf(args: Args): ExportForm {
+  const form = exportFormOf(args.needText("file"), args.text("format") as Format | undefined);
+  if (typeof form === "string") throw new UsageProblem(form);
+  return form;
 }
 
 /** Writes the table as a folder of Parquet files. @returns How many rows there were. */
@@ -142,20 +151,20 @@ interface RowWriter {
 }
 
 async function openWriter(context: Context, args: Args, sink: TextSink): Promise<RowWriter> {
-  const format = formatFor(args);
+  const { format, separator } = formOf(args);
   if (format === "parquet") {
     const { ParquetFile } = await import("../../rows/parquet_write.ts");
     const table = context.state.tableName ?? "";
     const about: Record<string, string> = table === "" ? {} : { table };
     return new ParquetFile((bytes) => sink.write(bytes), { isText: args.has("text"), about });
   }
-  if (format === "csv") await sink.write(`${CSV_HEAD}\n`);
+  if (format === "csv") await sink.write(`${CSV_HEAD.replaceAll(",", separator)}\n`);
   return {
     async add(rows) {
       let text = "";
       for (const { hashKey, sortKey, value, expireTs = 0 } of rows) {
         const [ttl, expiresAt] = [lifeLeft(expireTs), endOf(expireTs)];
-        text += `${writeRow({ hashKey, sortKey, value, ttl, expiresAt }, format)}\n`;
+        text += `${writeRow({ hashKey, sortKey, value, ttl, expiresAt }, format, separator)}\n`;
       }
       await sink.write(text);
     },
@@ -178,10 +187,15 @@ export async function writeRows(
   const path = args.needText("file");
   const progress = context.progress(total, path);
   let rows = 0;
-  const sink = await context.io.createFile(path);
+  const { compression, warning } = formOf(args);
+  if (warning !== undefined) context.warn(warning);
+  const file = await context.io.createFile(path);
+  const sink = compression === undefined ? file : compressedSink(file, compression);
   try {
     const writer = await openWriter(context, args, sink);
     for await (const batch of batches) {
+      // With --json, an error must not follow the rows on standard output.
+      context.hasAnswered ||= path === "-";
       await writer.add(batch);
       rows += batch.length;
       progress.update(rows, rows);

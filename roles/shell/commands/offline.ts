@@ -345,7 +345,7 @@ const localExport: Command = {
   examples: ["local_export data/replica/replicas/1.3.err.1795000000 rows.jsonl"],
   positionals: [
     argument("<dir>", "file", "Replica directory (.../replicas/1.3)"),
-    argument("<file>", "file", "Output file, which is overwritten"),
+    argument("<file>", "file", "Output file, which is overwritten", { isResult: true }),
   ],
   flags: [FORMAT, LOG_DIR],
   async run(context, args) {

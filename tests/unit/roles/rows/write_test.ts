@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import type { FileRow } from "../../../../roles/rows/fields.ts";
 import { openRows } from "../../../../roles/rows/read_rows.ts";
-import { CSV_HEAD, formatOf, writeRow } from "../../../../roles/rows/write_rows.ts";
+import { CSV_HEAD, writeRow } from "../../../../roles/rows/write_rows.ts";
 import { pieces, readAll } from "./row_files.ts";
 
 const NOW = 1_800_000_000;
@@ -71,5 +71,4 @@ Deno.test("a spreadsheet gets text, not formulas or characters that it drops", (
   for (const value of ["-12.50", "+49", "a=b", "a-b", "1=1"]) {
     assert.deepEqual(cells(value), ["", value], value);
   }
-  assert.equal(formatOf("X.CSV"), "csv");
 });

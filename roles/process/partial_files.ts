@@ -1,0 +1,55 @@
+// Removes the temporary files of unfinished output when a signal or an early exit ends the process.
+
+/** The exit code after each signal: 128 + its number. */
+const SIGNALS = { SIGHUP: 129, SIGTERM: 143 } as const;
+
+const paths = new Set<string>();
+let stopListening: (() => void) | undefined;
+
+function removeAll(): void {
+  for (const path of paths) {
+    try {
+      Deno.removeSync(path);
+    } catch {
+      // It has just been renamed, or cannot be removed; the process is ending.
+    }
+  }
+}
+
+/** A listener would undo `nohup`, so SIGHUP is handled only if it is known not to be ignored. */
+function mayHandleHangUp(): boolean {
+  try {
+    const mask = /^SigIgn:\s*(\w+)/m.exec(Deno.readTextFileSync("/proc/self/status"))![1]!;
+    return (BigInt(`0x${mask}`) & 1n) === 0n;
+  } catch {
+    return false;
+  }
+}
+
+function listen(): () => void {
+  const handled: readonly (keyof typeof SIGNALS)[] = Deno.build.os === "windows"
+    ? []
+    : mayHandleHangUp()
+    ? ["SIGTERM", "SIGHUP"]
+    : ["SIGTERM"];
+  const listeners = handled.map((name) => [name, () => Deno.exit(SIGNALS[name])] as const);
+  for (const [name, listener] of listeners) Deno.addSignalListener(name, listener);
+  addEventListener("unload", removeAll);
+  return () => {
+    for (const [name, listener] of listeners) Deno.removeSignalListener(name, listener);
+    removeEventListener("unload", removeAll);
+  };
+}
+
+/** Removes a file if the process ends before the result is disposed. A server, which handles signals itself, must not call it. */
+export function removeOnExit(path: string): Disposable {
+  paths.add(path);
+  stopListening ??= listen();
+  return {
+    [Symbol.dispose]() {
+      if (!paths.delete(path) || paths.size > 0) return;
+      stopListening?.();
+      stopListening = undefined;
+    },
+  };
+}
