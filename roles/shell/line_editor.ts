@@ -7,6 +7,7 @@ import { environment, expandHome, isFolder } from "./io.ts";
 import { complete, type KnownNames } from "./complete.ts";
 import { History } from "./history.ts";
 import { clearLine, searchHistory } from "./history_search.ts";
+import { KeyInput } from "./key_input.ts";
 import type { Screen } from "./pager.ts";
 import { COMMANDS } from "./commands/all.ts";
 import type { Runner } from "./runner.ts";
@@ -28,8 +29,9 @@ export async function runPrompt(runner: Runner): Promise<void> {
   const learnNames = () => void runner.names().then((found) => names = found);
   learnNames();
   const history = new History();
+  using keys = new KeyInput();
   const editor = createInterface({
-    input: process.stdin,
+    input: keys as unknown as NodeJS.ReadableStream,
     output: screen,
     ...history.options,
     completer: (line: string): [string[], string] => {
@@ -41,12 +43,12 @@ export async function runPrompt(runner: Runner): Promise<void> {
       return [candidates.map((one) => one.endsWith("/") ? one : `${one} `), word];
     },
   });
-  const typed = new TypedLines(editor);
+  const typed = new TypedLines(editor, keys);
   runner.ask = (question) => typed.next(question);
   runner.askSecret = (question) => typed.secret(question);
-  searchHistory(process.stdin, editor, history.options.history);
+  searchHistory(keys, editor, history.options.history);
   runner.isInteractive = true;
-  runner.screen = readerScreen();
+  runner.screen = readerScreen(keys);
   runner.state.usesPager ??= wantsPager();
   editor.on("SIGINT", () => {
     if (typed.statement !== "") runner.failTransaction();
@@ -89,6 +91,7 @@ async function nextStatement(runner: Runner, typed: TypedLines): Promise<string 
     const isComplete = error !== undefined || length === text.length;
     typed.statement = isComplete ? "" : text;
     if (isComplete) return text;
+    typed.continueStatement(length, "...> ".padStart(prompt.length));
   }
 }
 
@@ -108,7 +111,7 @@ function promptText(runner: Runner): string {
 }
 
 /** The terminal, if escape sequences and a reader are there. */
-function readerScreen(): Screen | undefined {
+function readerScreen(stdin: KeyInput): Screen | undefined {
   const isScreen = process.stdout.isTTY && process.stderr.isTTY && environment("TERM") !== "dumb";
   if (!isScreen) return undefined;
   return {
@@ -120,7 +123,6 @@ function readerScreen(): Screen | undefined {
       }
     },
     takeKeys(take) {
-      const { stdin } = process;
       const editors = stdin.listeners("keypress") as ((...given: unknown[]) => void)[];
       const hear = (text: string | undefined, key: { name?: string; ctrl?: boolean } = {}) =>
         take({ name: `${key.ctrl === true ? "ctrl-" : ""}${key.name ?? ""}`, text: text ?? "" });
@@ -170,7 +172,7 @@ class TypedLines {
   #isClosed = false;
   #wake: () => void = () => {};
 
-  constructor(editor: Interface) {
+  constructor(editor: Interface, private readonly keys: KeyInput) {
     this.#editor = editor;
     editor.on("line", (line: string) => {
       this.#waiting.push(line);
@@ -203,6 +205,27 @@ class TypedLines {
     return this.#waiting.shift();
   }
 
+  /**
+   * Adds the waiting lines to the statement as long as they leave its last command open. Parsing it again after each line would
+   * take quadratic time.
+   *
+   * @param start The offset of that command
+   */
+  continueStatement(start: number, prompt: string): void {
+    const textOf = (count: number): string =>
+      this.#waiting.slice(0, count).map((line) => `${line}\n`).join("");
+    let [open, closed] = [0, this.#waiting.length + 1];
+    // A pasted value usually ends in the last line, so the search starts there.
+    for (let step = 1; closed - open > 1; step *= 2) {
+      const count = Math.max(closed - step, (open + closed) >> 1);
+      const { length, error } = completePart(this.statement + textOf(count), false);
+      if (length === start && error === undefined) open = count;
+      else closed = count;
+    }
+    this.statement += textOf(open);
+    screen.write(this.#waiting.splice(0, open).map((line) => `${prompt}${line}\n`).join(""));
+  }
+
   /** Discards the input that followed a failed command, including the part of a paste that is still arriving. */
   async dropPasted(): Promise<void> {
     const pending = (): string => [...this.#waiting, this.#editor.line].join("\n");
@@ -210,7 +233,7 @@ class TypedLines {
     do {
       text = pending();
       await sleep(PASTE_GAP_MS);
-    } while (text !== pending());
+    } while (text !== pending() || this.keys.isPasting);
     this.#waiting = [];
     if (!this.#isClosed && this.#editor.line !== "") clearLine(this.#editor);
     const count = text.split("\n").filter((line) => line.trim() !== "").length;

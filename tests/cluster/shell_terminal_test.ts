@@ -313,3 +313,22 @@ Deno.test("source runs a file in the session, and paths may start with ~", async
     assertNames(await run("source a"), "Warning", `not at ${dir}`);
   });
 });
+
+Deno.test("A paste of 100 kB arrives whole, in one line or many, and Ctrl-C discards it", async () => {
+  await inDir(async (dir) => {
+    const terminal = new Conversation(dir, SHELL);
+    const items = Array.from({ length: 3500 }, (_, id) => ({ id, name: `é ${id}` }));
+    await terminal.sees("pegasus> ");
+    for (const value of [JSON.stringify(items), JSON.stringify(items, null, "\t")]) {
+      await terminal.type(`set h s ${value} --help\rhelp timeout\r`.replaceAll("\n", "\r"));
+      await terminal.sees("Set or print the operation timeout");
+      await terminal.sees("pegasus> ");
+      const statement = Deno.readTextFileSync(`${dir}/history`).split("\n").at(-3);
+      assert.deepEqual(JSON.parse(statement.slice("set h s".length, -"--help".length)), items);
+    }
+    await terminal.type(`set h s ${"x".repeat(100_000)}\x03`);
+    await terminal.sees("^C");
+    await terminal.type("exit\r");
+    assert.equal(await terminal.ends(), 0);
+  });
+});
