@@ -122,6 +122,22 @@ const STORIES = {
     );
     assert.deepEqual(Object.keys(await tags.snapshot()).sort(), Object.keys(others).sort());
   },
+
+  async "a restore reports exactly the listed keys that it has not found"(
+    { tags, slots, shell, dir },
+  ) {
+    Deno.writeTextFileSync(`${dir}/some`, "{t}agged\nuser:h1\nelsewhere\nabsent");
+    for (const port of [tags, slots]) {
+      const table = port.name;
+      await port.call("mset", "{t}agged", "v", "user:h1", "v", "elsewhere", "v");
+      await port.call("move", "elsewhere", 3);
+      const { text } = await shell(
+        table,
+        `backup_app ${table} -b here; restore_app ${table} -b here -n some_${table} --hash_keys ${dir}/some`,
+      );
+      assert.match(text, /no rows for 1 of 4 hash keys: "absent"/);
+    }
+  },
 };
 
 Deno.test("The servers' row tools treat a Redis key as a whole", (test) =>

@@ -15,6 +15,9 @@ import { notASnapshot } from "../../../src/backup/snapshot_warning.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { endOf } from "../life.ts";
 import { formatBytes, type Json } from "../render.ts";
+import { layoutOf } from "../redis/key_reader.ts";
+import { hashKeysNamed } from "../../../src/redis/evaluator/key_rows/names.ts";
+import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { parseTimestamp } from "../timestamps.ts";
 import { UsageProblem } from "../words.ts";
 import { textOf as savedText } from "../../process/saved_text.ts";
@@ -362,19 +365,21 @@ async function reportUnmatched(
 ): Promise<void> {
   if (keys.length === 0 || state !== "done") return;
   const unmatched = new Set(keys);
-  const check = async (key: Uint8Array): Promise<void> => {
-    const scan = context.cluster.table(target).scan(key, {
-      batchSize: 1,
-      noValue: true,
-      stored: true,
-    });
-    for await (const _ of scan) return void unmatched.delete(key);
+  const check = async (layout: RedisLayout | undefined, key: Uint8Array): Promise<void> => {
+    // In a Redis table, a name selects that key of every database.
+    for (const hashKey of hashKeysNamed(layout, [key])) {
+      const scan = context.cluster.table(target).scan(hashKey, {
+        batchSize: 1,
+        noValue: true,
+        stored: true,
+      });
+      for await (const _ of scan) return void unmatched.delete(key);
+    }
   };
   try {
     if (rows > 0) {
-      // The list names Redis keys there, which are not the stored hash keys.
-      if ((await context.admin.tableConfig(target)).isSlotted) return;
-      await inParallel(keys, KEY_CHECKS, check);
+      const layout = await layoutOf(context.cluster, target);
+      await inParallel(keys, KEY_CHECKS, (key) => check(layout, key));
     }
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
