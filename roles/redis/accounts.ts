@@ -7,6 +7,7 @@ import { createHmac } from "node:crypto";
 import { sleep } from "../../src/base/async.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+import { background } from "../../src/observe/background.ts";
 import { DATABASES } from "../../src/redis/evaluator/values/databases.ts";
 import type { Account, Keyspace, ListedUser } from "../../src/redis/gateway/host.ts";
 import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
@@ -21,10 +22,15 @@ import { checkLogin } from "./without_meta.ts";
 const ASKED_MAX = 2;
 /** A password that was right is asked about again after so long, ms: it may have been changed (docs/SECURITY.md). */
 const SURE_MS = 1000;
+/** The password of open connections is checked as often, but a gateway sends only one check in this time on average, in ms. */
+const CHECK_MS_PER_USER = 20;
+/** The server of an embedded gateway reports a changed password itself, so there the check is only a fallback. */
+const EMBEDDED_CHECK_MS = 60_000;
 const PRELOAD_MS = 1000;
 /** The user that Redis has without being told. */
 const REDIS_USER = "default";
-const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
+/** The refusal of a wrong password. */
+export const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /** What a user works with. */
 export interface Opened {
@@ -54,6 +60,10 @@ export interface AccountOptions {
 export class ClusterAccount implements Account {
   /** When the cluster last let him in, monotonic ms. */
   provenAt = -Infinity;
+  /** When the last check for open connections started, in monotonic ms. */
+  checkedAt = -Infinity;
+  readonly hasEnded: () => boolean;
+  #hasEnded = false;
   readonly name: string;
   readonly keyspaces: readonly ClusterKeyspace[];
   readonly cluster: Cluster;
@@ -65,21 +75,28 @@ export class ClusterAccount implements Account {
   /** The databases without a table of their own that have been used, by their numbers. */
   readonly #shared: SharedDatabase[] = [];
 
+  /** @param check Starts a check of the password if one is due. */
   constructor(
     name: string,
     connection: Opened,
     { tables, timeoutMs }: AccountOptions,
+    check: () => void = () => {},
   ) {
     const { cluster, shard, prover } = this.opened = connection;
     this.name = name;
     this.identity = () => `${name} ${toHex(prover?.lastSalt ?? new Uint8Array())}`;
     this.cluster = cluster;
+    this.hasEnded = () => {
+      if (!this.#hasEnded) check();
+      return this.#hasEnded;
+    };
     const opened = tables.map((table) => cluster.table(table, { timeoutMs }));
     this.keyspaces = opened.map((table) => new ClusterKeyspace(cluster, table, shard));
     const first = this.#nodeKeyspace = shard && new NodeKeyspace(cluster, opened[0]!, shard);
     this.node = {
       name,
       identity: this.identity,
+      hasEnded: this.hasEnded,
       keyspaces: this.keyspaces,
       database: (index) => index === 0 ? first : undefined,
       users: (database) => this.users(database),
@@ -114,8 +131,9 @@ export class ClusterAccount implements Account {
     });
   }
 
-  /** His password is another one now: who still uses this is told so. */
+  /** The password is no longer valid. Commands fail from now on, and connections close so that their clients log in again. */
   async end(): Promise<void> {
+    this.#hasEnded = true;
     for (const one of [...this.keyspaces, this.#nodeKeyspace]) {
       one?.end("The password has changed");
     }
@@ -152,28 +170,56 @@ export class Accounts {
     }
   }
 
+  #proofOf(name: string, password: string): string {
+    return createHmac("sha256", this.#key).update(JSON.stringify([name, password])).digest(
+      "base64",
+    );
+  }
+
+  /** Whether the cluster has accepted this password, and not refused it since. */
+  isKnown(name: string, password: string): boolean {
+    return this.#known.get(name)?.proof === this.#proofOf(name, password);
+  }
+
   async login(user: string, password: string, remote: string): Promise<Outcome> {
     const name = user === "" ? this.#options.defaultUser : user;
     // Redis' own user has no password without authentication.
     if (this.anyone !== undefined && name === REDIS_USER) return { account: this.anyone };
-    const proof = createHmac("sha256", this.#key).update(JSON.stringify([name, password]))
-      .digest("base64");
+    const proof = this.#proofOf(name, password);
     const known = this.#known.get(name);
     const account = known?.proof === proof ? known.account : undefined;
     if (account?.isRevoked === false && performance.now() - account.provenAt < SURE_MS) {
       return { account };
     }
+    return await this.#askOnce(
+      proof,
+      () => account ? this.#askAgain(account) : this.#ask(name, password, proof, remote),
+    );
+  }
+
+  async #askOnce(proof: string, ask: () => Promise<Outcome>): Promise<Outcome> {
     const asked = this.#asked.get(proof);
     if (asked !== undefined) return await asked;
-    const asking = account === undefined
-      ? this.#ask(name, password, proof, remote)
-      : this.#askAgain(account);
+    const asking = ask();
     this.#asked.set(proof, asking);
     try {
       return await asking;
     } finally {
       this.#asked.delete(proof);
     }
+  }
+
+  /** Checks the password of a user who has open connections, if that is due. */
+  #checkIfDue(account: ClusterAccount, proof: string): void {
+    const intervalMs = account.opened.shard === undefined
+      ? Math.max(SURE_MS, CHECK_MS_PER_USER * this.#known.size)
+      : account.isRevoked
+      ? SURE_MS
+      : EMBEDDED_CHECK_MS;
+    const now = performance.now();
+    if (now - Math.max(account.provenAt, account.checkedAt) < intervalMs) return;
+    account.checkedAt = now;
+    void background("check_redis_login", () => this.#askOnce(proof, () => this.#askAgain(account)));
   }
 
   /** Checks that a password which was right still is. */
@@ -189,8 +235,8 @@ export class Accounts {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       if (error.code !== Err.UNAUTHENTICATED) return { refusal: `TRYAGAIN ${error.detail}` };
-      // The password becomes valid again if the users are restored. Open connections then continue, because their clients do
-      // not log in again; until then the servers refuse their requests.
+      if (this.#known.get(account.name)?.account === account) this.#known.delete(account.name);
+      await account.end();
       return { refusal: WRONG };
     }
   }
@@ -216,7 +262,8 @@ export class Accounts {
       cluster.servers.learn(servers.map((node) => ({ node })));
       await checkLogin(cluster);
       isRight = true;
-      const account = new ClusterAccount(user, opened, this.#options);
+      const check = (): void => this.#checkIfDue(account, proof);
+      const account: ClusterAccount = new ClusterAccount(user, opened, this.#options, check);
       account.provenAt = performance.now();
       const before = this.#known.get(user);
       this.#known.set(user, { proof, account });

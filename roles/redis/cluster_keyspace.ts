@@ -404,6 +404,10 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return { key, seen: await this.rows.watchStructure(hashKey, undefined, tracksAbsence) };
   }
 
+  async checkWritePermission(key: Uint8Array): Promise<void> {
+    await this.rows.watchStructure(await this.#hashKeyOf(key), undefined, false, "write");
+  }
+
   scan(place: ScanPlace, count: number, withType: boolean, database = 0): Promise<ScannedKeys> {
     return this.#listing.scan(place, count, withType, database);
   }

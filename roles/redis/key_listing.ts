@@ -48,8 +48,18 @@ export function isShown(
 }
 
 /** Names keys that were read from a place on. */
-function aheadOf({ partition, after }: ScanPlace, withType: boolean, database: number): string {
-  return `${database} ${partition} ${withType} ${toHex(after!)}`;
+function aheadOf(
+  { partition, after, visit }: ScanPlace,
+  withType: boolean,
+  database: number,
+): string {
+  return `${visit?.id} ${database} ${partition} ${withType} ${toHex(after!)}`;
+}
+
+/** Behind a load balancer, the next call may reach another gateway. A scan therefore reads ahead only as much as it has used here. */
+function readSize({ after, visit }: ScanPlace, count: number): number {
+  if (after === undefined || visit === undefined) return PAGE;
+  return Math.min(PAGE, Math.max(count, 2 * visit.keys));
 }
 
 export class KeyListing {
@@ -74,7 +84,7 @@ export class KeyListing {
     database: number,
   ): Promise<ScannedKeys> {
     const found = this.#takeAhead(place, withType, database) ??
-      await this.#read(place, withType, database);
+      await this.#read(place, withType, database, readSize(place, count));
     if (found === undefined) return { keys: undefined, next: undefined };
     const keys = found.keys.slice(0, count);
     const rest = found.keys.slice(count);
@@ -96,7 +106,12 @@ export class KeyListing {
   }
 
   /** Reads a page of a partition; `undefined` = there is no such partition. */
-  async #read(place: ScanPlace, withType: boolean, database: number): Promise<Ahead | undefined> {
+  async #read(
+    place: ScanPlace,
+    withType: boolean,
+    database: number,
+    size: number,
+  ): Promise<Ahead | undefined> {
     const until = performance.now() + AHEAD_MS;
     // Queries to meta are paced, so only two pages make one: the table may have been replaced before a scan, or split before its end.
     const isFirst = place.partition === 0 && place.after === undefined;
@@ -104,10 +119,12 @@ export class KeyListing {
       await this.rows.loadRoutes(true);
     }
     try {
-      for await (const { heads } of this.heads(place, database)) {
+      for await (const { heads } of this.heads(place, database, size)) {
         const found = await Promise.all(heads.map((row) => this.found(row, withType)));
         const keys = found.filter((key) => key !== undefined);
         if (keys.length > 0) return { keys, goesOn: true, until };
+        // Many keys of other databases may follow.
+        if (size < PAGE) return await this.#read(place, withType, database, PAGE);
       }
     } catch (error) {
       if (hasCode(error, Err.INVALID_ARGUMENT)) return undefined;
@@ -120,12 +137,13 @@ export class KeyListing {
   async *heads(
     { partition, after }: ScanPlace,
     database?: number,
+    batchSize = PAGE,
   ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
     const routes = await this.routes();
     const hashKey = after && hashKeyFor(after, routes);
     const scan = this.rows.scanKnownPartitions({
       partitions: [partition],
-      batchSize: PAGE,
+      batchSize,
       noValue: true,
       stored: true,
       returnExpireTs: true,

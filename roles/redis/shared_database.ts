@@ -143,12 +143,16 @@ export class SharedDatabase implements Keyspace {
     return { key, seen: (await this.base.watch(this.#name(key), tracksAbsence)).seen };
   }
 
+  checkWritePermission(key: Uint8Array): Promise<void> {
+    return this.base.checkWritePermission(this.#name(key));
+  }
+
   async scan(
-    { partition, after }: ScanPlace,
+    { partition, after, visit }: ScanPlace,
     count: number,
     withType: boolean,
   ): Promise<ScannedKeys> {
-    const place = { partition, after: after && this.#name(after) };
+    const place = { partition, after: after && this.#name(after), visit };
     const { keys, next } = await this.base.scan(place, count, withType, this.number);
     return {
       keys: keys?.map(({ key, type }) => ({ key: keyOfName(key), type })),

@@ -97,11 +97,14 @@ export function divideCaches(
     /** The largest script must fit, or EVALSHA could never run it. */
     loadedScripts: new CacheShare(caches, 0.25, 64 * MIB, 2.5 * MIB),
     receivedScripts: new CacheShare(caches, 0.1, 64 * MIB),
+    sharedScripts: new CacheShare(caches, 0.025, 64 * MIB, 1.25 * MIB),
     trackedKeys: new CacheShare(caches, 0.15),
     fetchedRows: new CacheShare(caches, 0.05, 16 * MIB),
-    scanCursors: new CacheShare(caches, 0.1, 64 * MIB),
+    scanCursors: new CacheShare(caches, 0.04, 64 * MIB),
+    /** The longest member name must fit. */
+    openCursors: new CacheShare(caches, 0.05, 64 * MIB, 1.25 * MIB),
+    usedCursors: new CacheShare(caches, 0.01, 4 * MIB),
     scannedKeys: new CacheShare(caches, 0.05, 16 * MIB),
-    scriptCursors: new CacheShare(caches, 0.025, 4 * MIB),
     streamNodes: new CacheShare(caches, 0.025, 4 * MIB),
     /** A meta server has none of the others. */
     adminResults: new CacheShare(caches, 1, 64 * MIB),

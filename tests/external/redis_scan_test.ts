@@ -7,7 +7,8 @@ import { withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";
 import { releasesMissing, withPrevious } from "../support/previous_version.ts";
 import { Front } from "../support/redis_front.ts";
-import { needs } from "../support/requirements.ts";
+import { needs, PROGRAMS } from "../support/requirements.ts";
+import { reservePort } from "../support/ports.ts";
 import { waitFor } from "../support/wait.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
@@ -80,6 +81,69 @@ async function finish(scans, address) {
   }
 }
 
+/** Starts HAProxy in round-robin mode, and returns connections that alternate between the gateways. */
+async function balancedPool(stack, addresses) {
+  const address = `127.0.0.1:${reservePort()}`;
+  const file = Deno.makeTempFileSync();
+  stack.defer(() => Deno.removeSync(file));
+  const lines = [
+    ...["listen redis", "mode tcp", `bind ${address}`, "balance roundrobin", "maxconn 100"],
+    ...["connect", "client", "server"].map((what) => `timeout ${what} 5m`),
+    ...addresses.map((one, i) => `server gateway${i} ${one}`),
+  ];
+  Deno.writeTextFileSync(file, `${lines.join("\n")}\n`);
+  const haproxy = new Deno.Command(PROGRAMS.haproxy.files[0], { args: ["-f", file] }).spawn();
+  stack.defer(async () => {
+    haproxy.kill();
+    await haproxy.status;
+  });
+  const pool = [];
+  await waitFor("HAProxy", async () => {
+    await RawClient.connect(address).then((one) => pool.push(stack.use(one)), () => {});
+    await pool.at(-1)?.say("PING");
+    return pool.length === addresses.length;
+  });
+  const runIds = await Promise.all(
+    pool.map(async (one) => /run_id:\w+/.exec(await one.say("INFO server"))[0]),
+  );
+  assert.equal(new Set(runIds).size, addresses.length);
+  let calls = 0;
+  return () => pool[calls++ % pool.length];
+}
+
+/** Each call goes to the other gateway, and no key is repeated. */
+async function checkBalanced(next) {
+  const script = (call, more = "") => (cursor) => [
+    `EVAL "${more} return redis.call(${call}, ARGV[1], 'COUNT', 20)" 1 kh ${cursor}`,
+  ];
+  const elsewhere = "for i = 1, 8 do redis.call('get', 'k' .. i) end";
+  const multi =
+    (line) => (cursor) => ["MULTI", "MGET a b c d e f", `${line} ${cursor} COUNT 20`, "EXEC"];
+  const kinds = [
+    ...Object.entries(SCANS).map((
+      [line, all],
+    ) => [(cursor) => [`${line} ${cursor} COUNT 20`], all]),
+    [script("'scan'"), KEYS],
+    [script("'hscan', KEYS[1]"), MEMBERS],
+    [script("'hscan', KEYS[1]", elsewhere), MEMBERS],
+    [multi("SSCAN ks"), MEMBERS],
+  ];
+  for (const [linesOf, all] of kinds) {
+    const seen = [];
+    let cursor = "0";
+    do {
+      const client = next();
+      let reply;
+      for (const line of linesOf(cursor)) reply = await client.say(line);
+      cursor = /\*2 \$\d+ (\d+) \*/.exec(reply)?.[1] ?? assert.fail(reply);
+      assert.ok(Number.isSafeInteger(Number(cursor)));
+      seen.push(...reply.split(" ").filter((word) => word.startsWith("k")));
+      assert.ok(seen.length <= all.length, `${linesOf(cursor)} repeats keys`);
+    } while (cursor !== "0");
+    assert.deepEqual(seen.sort(), all.toSorted());
+  }
+}
+
 async function story(test, cluster, old) {
   await cluster.probe.createTable("t", 32, 1, new Map([["redis.types", "all"]]));
   await cluster.waitForTable("t", 1);
@@ -105,6 +169,20 @@ async function story(test, cluster, old) {
   const stopped = await new Front(cluster, FLAGS, RUNTIME_ENV).start();
   const [interrupted, afterSplit] = [await begin(stopped.address), await begin(stopped.address)];
   await test.step("on another gateway", async () => finish(await begin(stopped.address), address));
+  await test.step("behind HAProxy", async () => {
+    await using stack = new AsyncDisposableStack();
+    const next = await balancedPool(stack, [address, stopped.address]);
+    await checkBalanced(next);
+    const load = async (text) => (await next().say(`SCRIPT LOAD ${text}`)).slice(-40);
+    assert.equal(await next().say(`SCRIPT EXISTS ${"0".repeat(40)}`), "*1 :0");
+    const seven = await load("return(7)");
+    assert.equal(await next().say(`EVALSHA ${seven} 0`), ":7");
+    const eight = await load("return(8)");
+    assert.equal(await next().say(`SCRIPT EXISTS ${eight}`), "*1 :1");
+    const client = next();
+    assert.equal(await client.say("SCRIPT FLUSH"), "+OK");
+    assert.match(await client.say(`EVALSHA ${seven} 0`), /^-NOSCRIPT/);
+  });
   await stopped[Symbol.asyncDispose]();
   await test.step("across a restart", async () => {
     await using restarted = await new Front(cluster, FLAGS, RUNTIME_ENV).start();
@@ -129,7 +207,7 @@ async function story(test, cluster, old) {
   });
 }
 
-Deno.test("A scan skips no key", needs(releasesMissing), (test) =>
+Deno.test("A scan skips no key", needs("haproxy", releasesMissing), (test) =>
   withPrevious(
     (_, old) => withCluster({ replicas: 1 }, (cluster) => story(test, cluster, old)),
     RELEASE,

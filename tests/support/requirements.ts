@@ -45,6 +45,7 @@ export const PROGRAMS = {
   },
   "git": { files: ["git"], apt: "git" },
   "hadoop": inOwnPrefix("python=3.7 pyspark=2.4.6 openjdk=17", "java", "hadoop"),
+  "haproxy": { files: ["/usr/sbin/haproxy"], apt: "haproxy" },
   "jersey": {
     files: ["jersey1-core", "jersey1-server", "jersey1-servlet", "jsr311-api", "asm"]
       .map((name) => `/usr/share/java/${name}.jar`),

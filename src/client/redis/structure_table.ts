@@ -211,12 +211,14 @@ export abstract class StructureTable {
    * What a key of a data structure is now, to be compared later; `undefined`: there is none.
    *
    * @param tracksAbsence An absent key has a value too, which changes if the key is created, even if it is deleted again.
+   * @param existenceOnly The read needs the permission `write` instead of `read`.
    * @internal
    */
   watchStructure(
     hashKey: Uint8Array,
     options?: CallOptions,
     tracksAbsence = false,
+    existenceOnly?: "write",
   ): Promise<Uint8Array | undefined> {
     return withRedis(({ structures }) => {
       checkOptions("watchStructure", options, { timeoutMs: true, signal: true });
@@ -230,6 +232,7 @@ export abstract class StructureTable {
           commands: [],
           ...structures.PLAIN_READ,
           tracksAbsence,
+          existenceOnly,
         }),
         requests.groupTarget(hashKey),
         options,

@@ -144,6 +144,8 @@ export class Client {
   /** It speaks HTTP: a strange page led a browser here. */
   isBrowser = false;
   lastCommand = "";
+  /** The cursor that its last SCAN returned. */
+  lastScanCursor = "";
   subscriptions: Subscriptions = new Subscriptions();
   /** While EXEC runs a command about subscriptions, this collects its confirmations. */
   confirmations: Reply[] | undefined;

@@ -107,6 +107,10 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
   /** The connection ends when its output has been sent. */
   #isEnding = false;
   #hasSent = false;
+  /** Whether commands have run since a tick last found all output sent. */
+  #owesReplies = false;
+  /** The messages that a subscriber or monitor has been sent since its spool was last empty. */
+  #spooledPushBytes = 0;
   /** The bytes of replies that were sent before their group was complete. */
   #streamedBytes = 0;
   #together = TOGETHER_FIRST;
@@ -132,12 +136,16 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     const { send } = this.client;
     this.client.send = (reply) => {
       if (!this.#isOpen || this.#isEnding) return;
+      if (this.#wire.spooledBytes === 0) this.#spooledPushBytes = 0;
       // Messages do not wait for who does not read, and none is left out.
       if (this.#isTooFarBehind) {
         return this.#close("Closed a connection that does not read its messages");
       }
       if (this.#pushes !== undefined) return writeReply(this.#pushes, reply, this.client.version);
+      const before = this.#out.end;
       send(reply);
+      const { subscriptions, isMonitor } = this.client;
+      if (subscriptions.isListening || isMonitor) this.#spooledPushBytes += this.#out.end - before;
       this.#stream.queued();
     };
     this.client.gather = (read) => this.#gather(read);
@@ -150,16 +158,16 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     this.#lastSent.at = this.#lastReceived.at = this.#stream.now;
   }
 
-  /** Subscribers and monitors get output without asking for it, so theirs is not spooled. */
+  /** Subscribers and monitors get output without asking for it, so theirs is spooled only while it includes replies. */
   get #maySpool(): boolean {
     const { account, subscriptions, isMonitor } = this.client;
-    return account !== undefined && !subscriptions.isListening && !isMonitor;
+    return account !== undefined && (this.#owesReplies || !subscriptions.isListening && !isMonitor);
   }
 
   /** Whether another push would exceed the limits. Replies alone may fill the send buffer until they are spooled. */
   get #isTooFarBehind(): boolean {
     const { sendBufferBytesMax } = this.#listener.context.settings;
-    if ((this.#pushes?.end ?? 0) > sendBufferBytesMax) return true;
+    if ((this.#pushes?.end ?? 0) + this.#spooledPushBytes > sendBufferBytesMax) return true;
     return this.#maySpool
       ? this.#stream.pendingBytes >= 2 * sendBufferBytesMax
       : this.#stream.congested;
@@ -367,6 +375,7 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
         this.#reservation = reserving instanceof Promise ? await reserving : reserving;
         const before = this.#replyBytes;
         this.#executingBytes = this.#transactionBytes;
+        this.#owesReplies = true;
         const work = this.#conversation.perform(some);
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
@@ -553,6 +562,9 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     if (!this.#hasSent) this.#out.trim();
     this.#hasSent = false;
     if (this.#isFinishing && this.client.unblock !== undefined) this.leave();
+    if (!this.client.isLeaving && this.client.account?.hasEnded?.()) {
+      this.leave("its user was dropped or has another password");
+    }
     this.#checkInput(now);
     this.#checkOutput(now, isOutputShort);
     if (this.#refusedAllAt !== undefined) this.#endIfOver();
@@ -581,7 +593,10 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
       last.at = now;
       last.bytes = wire.sentBytes;
     }
-    if (wire.isDrained) return void (this.#stalledSince = undefined);
+    if (wire.isDrained) {
+      this.#owesReplies &&= this.#isRunning;
+      return void (this.#stalledSince = undefined);
+    }
     const unreadMs = this.#unreadMs = now - last.at;
     const pendingMs = now - (this.#stalledSince ??= now);
     const isStalled = unreadMs >= SPOOL_AFTER_MS;
@@ -638,12 +653,12 @@ export class RedisConnection implements StreamOwner, SpoolOwner, CommandHolder, 
     else this.#endIfOver();
   }
 
-  /** Nothing more is read; ends when what runs is answered. */
-  leave(): void {
+  /** Nothing more is read; ends when what runs is answered. @param reason Is logged, unless the gateway stops */
+  leave(reason?: string): void {
     // A blocked command has had no effect.
     const isCutShort = this.client.unblock === undefined || this.#waiting.length > 0;
-    if (isCutShort && !this.client.isLeaving) {
-      this.#logClose("the gateway stops during its pipeline");
+    if ((isCutShort || reason !== undefined) && !this.client.isLeaving) {
+      this.#logClose(reason ?? "the gateway stops during its pipeline");
     }
     this.client.isLeaving = true;
     this.#stream.hold();

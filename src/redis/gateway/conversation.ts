@@ -7,7 +7,7 @@ import type { OutBuffer } from "../../base/out_buffer.ts";
 import type { Command } from "../evaluator/commands/command.ts";
 import { fitsArity } from "../evaluator/values/arguments.ts";
 import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/commands/command_table.ts";
-import { cursorReply, placeArgs } from "../evaluator/types/members.ts";
+import { cursorReply, placeArgs } from "../evaluator/types/member_cursors.ts";
 import { isNothing, OK, refusal, type Reply, textReply } from "../evaluator/values/reply.ts";
 import { findWord, useOf } from "./commands/catalogue.ts";
 import { denial } from "./commands/users.ts";
@@ -236,7 +236,7 @@ export class Conversation {
   #beginOwn(own: OwnCommand, args: readonly Uint8Array[]): Promise<void> | undefined {
     const client = this.#client;
     if (!fitsArity(own.arity, args.length)) return void this.#refuse(wrongArity(own.name));
-    const preparing = own.prepare?.(client);
+    const preparing = own.prepare?.(client, args);
     if (preparing !== undefined) return preparing.then(() => this.#beginOwn(own, args));
     const data = own.asData?.(args, client);
     if (data !== undefined) {

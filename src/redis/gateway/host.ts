@@ -212,6 +212,8 @@ export interface Keyspace {
    * @param tracksAbsence An absent key counts as changed once it has been created, even if it is deleted again.
    */
   watch(key: Uint8Array, tracksAbsence?: boolean): Promise<WatchedKey>;
+  /** Checks the permission `write` with a read, which does not wait for the log. @default only a write can tell */
+  checkWritePermission?(key: Uint8Array): Promise<void>;
   /**
    * The next keys of a partition, at most `count`.
    *
@@ -293,6 +295,8 @@ export interface Account {
    * @default all that the cluster allows
    */
   readonly limits?: () => UserRules | undefined;
+  /** Whether the password has been changed or the user dropped. Connections ask at every tick, which keeps it up to date. */
+  readonly hasEnded?: () => boolean;
 }
 
 /** A user as administrators see them. */

@@ -13,16 +13,24 @@ import { RedisConnection, type RedisListener } from "./connection.ts";
 import { reportFaults } from "./errors.ts";
 import type { Host } from "./host.ts";
 import { replyMemory } from "./reply_memory.ts";
+import { messageOf } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
 
+const NO_SPOOL =
+  "Cannot create files in redis-spool-dir, so long pipelines may be refused: create the directory or change the setting";
 const FULL = utf8("-ERR max number of clients reached\r\n");
+
+/** Client IDs stay below 2^53, because some clients keep them in a double. */
+const ID_RANGES = 2 ** 26;
+const IDS_PER_RANGE = 2 ** 26;
 
 /** See the file comment. */
 export class RedisPort implements RedisListener {
   readonly host: Host;
   readonly context: RpcContext;
   readonly #connections = new Set<RedisConnection>();
-  #lastId = 0;
+  /** Behind a load balancer, CLIENT KILL or REDIRECT may name a connection of another gateway, which must match none here. */
+  #lastId = Math.floor(Math.random() * ID_RANGES) * IDS_PER_RANGE;
   #listening: Listening | undefined;
   #stopTicks: (() => void) | undefined;
   #isClosing = false;
@@ -56,6 +64,12 @@ export class RedisPort implements RedisListener {
     const refused = (peer: string, reason: string) =>
       this.context.log("debug", "Connection refused", { peer, reason });
     const security = book && { book, asks: false, refused };
+    await this.host.spool.probe().catch((error) =>
+      this.context.log("warn", NO_SPOOL, {
+        directory: this.host.spool.directory,
+        reason: messageOf(error),
+      })
+    );
     this.#listening = await listenCheaply(address, (wire) => this.#accept(wire), security);
     this.#stopTicks = this.context.timers.every(TICK_MS, () => this.#tick());
     return this.#listening.address;

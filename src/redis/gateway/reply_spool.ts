@@ -18,6 +18,11 @@ export class SpoolSpace {
   /** @param directory "" selects the system's temporary directory. */
   constructor(readonly directory: string, readonly limitBytes: number) {}
 
+  /** Creates and removes a file, unless spooling is off. @throws {Error} If that fails */
+  async probe(): Promise<void> {
+    if (this.limitBytes > 0) (await SpoolFile.create(this.directory)).close();
+  }
+
   get isFull(): boolean {
     return this.usedBytes >= this.limitBytes;
   }

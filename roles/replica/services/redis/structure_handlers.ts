@@ -69,6 +69,8 @@ import type { RowSource } from "../../../../src/redis/evaluator/view/row_source.
 import { ReadView } from "../../../../src/schema/read_view.ts";
 import { NEEDS_PAGING } from "../../../../src/redis/evaluator/view/row_budget.ts";
 import { KeyBusy } from "../../../../src/redis/evaluator/formats/marks.ts";
+import { isSharedState } from "../../../../src/schema/redis_shared_state.ts";
+import { SharedStateStore } from "./shared_state.ts";
 import { EditRunner } from "./edit_runner.ts";
 import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
@@ -152,15 +154,15 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     });
   };
   const desk = new StructureDesk(host);
+  const shared = new SharedStateStore();
   const read: Handler<ReadRequest, ResponseOf<typeof StructureRead>> = (request, call) =>
     withCommands(refusable(call), (commands) => {
       const problem = keysProblem(request) ?? readProblem(request, commands);
       if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-      desk.read(
-        request,
-        call,
-        budgeted(desk.edits.resuming(request.partition, commands), request),
-      );
+      const evaluate: Evaluate = isSharedState(request.commands[0]?.name ?? "")
+        ? (_, command) => shared.execute(request.partition, command)
+        : budgeted(desk.edits.resuming(request.partition, commands), request);
+      desk.read(request, call, evaluate);
     });
   server.handle(StructureRead, read);
   server.handle(StructureWait, (request, call) => {
@@ -236,7 +238,14 @@ function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string 
   return isValid ? undefined : "Expected the raw keys of all heads";
 }
 
-function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): string | undefined {
+function readProblem(
+  { commands, existenceOnly }: ReadRequest,
+  { isWriteCall }: Commands,
+): string | undefined {
+  // Such a request may be admitted without the permission `read`.
+  if (existenceOnly !== undefined && isSharedState(commands[0]?.name ?? "")) {
+    return "Shared state cannot be read with existenceOnly";
+  }
   const write = commands.find(isWriteCall);
   return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }

@@ -25,6 +25,7 @@ import { headExpiryMs, ignoresColocation, keyFrom, withoutNameIndex } from "../f
 import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../formats/marks.ts";
 import { OWN_VERSION, Version } from "../../../schema/cluster_version.ts";
+import { cursorRow, isCursorRow } from "../types/member_cursors.ts";
 import { basicView } from "./basic_encodings.ts";
 
 /** Earlier builds ask for this many rows to find that a command exceeds their limit. */
@@ -78,6 +79,10 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
     keyspaceEvents: context.rules.keyspaceEvents ?? "",
     formats: context.rules.formats,
     single: single.map((sortKey) => {
+      if (isCursorRow(sortKey)) {
+        const value = cursorRow(context.memory.scanPositions, sortKey);
+        return value && { value, expireTs: 0 };
+      }
       const row = view.get(sortKey);
       if (row && sortKey.length === 0) refuseEdited(row.value, keyFrom(hashKey!));
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.

@@ -162,6 +162,7 @@ export class EvaluationContext implements CommandContext, RawRows {
   readonly nowMs: number;
   readonly rules: StructureRules;
   readonly isWhole: boolean;
+  readonly isFetched: boolean;
   readonly mayPublish: boolean;
   /** The work that has been charged so far. */
   steps = 0;
@@ -211,6 +212,7 @@ export class EvaluationContext implements CommandContext, RawRows {
     this.#startedMs = this.memory.now();
     this.rules = options.rules;
     this.isWhole = options.isWhole || scope.kind === "transaction" || scope.mayLeave;
+    this.isFetched = scope.kind === "transaction";
     this.mayPublish = options.mayPublish;
     this.nowMs = options.nowMs ?? Math.floor(options.timestampUs / 1000);
   }

@@ -536,7 +536,9 @@ export type MemberKind =
   | "pending"
   | "control"
   | "input"
-  | "owned";
+  | "owned"
+  /** Never stored (member_cursors.ts). */
+  | "cursor";
 const KINDS: Readonly<Record<MemberKind, number>> = {
   field: 0x66,
   expiry: 0x78,
@@ -556,6 +558,7 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   control: 0x44,
   input: 0x49,
   owned: 0x6f,
+  cursor: 0x3f,
 };
 
 const KIND_NAMES: ReadonlyMap<number, MemberKind> = new Map(

@@ -3,7 +3,7 @@
 import { concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../../base/bytes.ts";
 import { type Args, SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
 import type { RankedRows, Row } from "../formats/rows.ts";
-import { array, bytes, integer, Refusal, type Reply, textReply } from "../values/reply.ts";
+import { array, bytes, integer, Refusal, type Reply } from "../values/reply.ts";
 import type { CommandContext, Handler } from "../view/context.ts";
 import { globOf } from "../values/glob.ts";
 import {
@@ -31,6 +31,7 @@ import {
   type Pages,
   type Work,
 } from "../view/paging.ts";
+import { findPosition, POSITION_MARK, recordPosition } from "./member_cursors.ts";
 import { memberCount, memberPages, type PagedRange } from "./member_pages.ts";
 import { RankIndex, UNINDEXED_MAX } from "./rank_index.ts";
 import type { CountChange } from "../formats/rank_nodes.ts";
@@ -47,9 +48,7 @@ const WHOLE_NUMBER = /^(0|-?[1-9]\d{0,17})$/;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_DEFAULT = 10;
 const PAGE_MAX = 10_000;
-/** In front of the name of a member in the place where a scan goes on. */
-const PLACE_MARK = 0x3e;
-const MARK = new Uint8Array([PLACE_MARK]);
+const MARK = new Uint8Array([POSITION_MARK]);
 /** In a script or transaction, HLEN subtracts at most this many expired fields. In Redis, too, it includes those that have not been removed yet. */
 const COUNTED_MAX = 100_000;
 const START = utf8("0");
@@ -224,7 +223,7 @@ function isAtOnce({ type, members }: CollectionHead, rows: readonly Row[]): bool
 
 /**
  * HSCAN and its like. The place is "0" at the beginning and when all is said, and else ">" and the member that was looked at
- * last: fronts and scripts keep it behind a number.
+ * last. Clients see a number instead (member_cursors.ts), which the command also accepts.
  *
  * @param itemsOf What a row is in the answer.
  */
@@ -232,15 +231,17 @@ export function scanMembers(
   type: CollectionType,
   itemsOf: (row: Row) => readonly Reply[],
 ): Handler {
-  return (context, [name, place, ...options]) => {
+  return (context, [name, cursor, ...options]) => {
     const collection = new Collection(context, name!, type);
     const { key, head, kind } = collection;
     const { count, fits } = scanOptionsOf(options);
-    const isStart = place![0] !== PLACE_MARK;
-    if (isStart && !/^\d{1,20}$/.test(fromUtf8(place!))) {
+    const isNumber = cursor![0] !== POSITION_MARK;
+    if (isNumber && !/^\d{1,20}$/.test(fromUtf8(cursor!))) {
       throw new Refusal("ERR invalid cursor");
     }
     if (head === undefined) return array([bytes(START), array([])]);
+    const place = isNumber ? findPosition(context, name!, fromUtf8(cursor!)) : cursor;
+    const isStart = place === undefined;
     const read = (from: Uint8Array, count: number, bytesMax: number) =>
       key.membersWithin(head.generation, kind, { from, count }, bytesMax);
     const isSmall = isStart && head.members <= NUMBERS_AT_ONCE_MAX &&
@@ -249,39 +250,15 @@ export function scanMembers(
     if (page === undefined || !isAtOnce(head, page.rows)) {
       const from = isStart
         ? EMPTY
-        : behind(key.completeName(head.generation, kind, place!.subarray(1)));
+        : behind(key.completeName(head.generation, kind, place.subarray(1)));
       page = read(from, count, PAGE_BYTES_MAX);
     }
     const { rows, goesOn } = page;
     const next = goesOn
       ? concatBytes([MARK, key.storedName(head.generation, kind, restOf(rows.at(-1)!.sortKey))])
       : START;
+    recordPosition(context, name!, cursor!, goesOn ? next : undefined);
     const found = collection.unexpired(rows).filter(({ sortKey }) => fits(restOf(sortKey)));
     return array([bytes(next), array(found.flatMap(itemsOf))]);
   };
-}
-
-const SCANS: ReadonlySet<string> = new Set(["hscan", "sscan", "zscan"]);
-
-/** Clients and scripts read a cursor as a number: numbers for the places where scans go on. */
-export interface PlaceNumbers {
-  numberOf(place: Uint8Array): string;
-  /** `undefined`: not known; the scan begins again. */
-  placeBehind(cursor: string): Uint8Array | undefined;
-}
-
-/** The arguments of a command, with the place for its number. */
-export function placeArgs(name: string, args: Args, numbers: PlaceNumbers): Args {
-  if (!SCANS.has(name)) return args;
-  const [key, cursor, ...options] = args;
-  const place = numbers.placeBehind(fromUtf8(cursor!));
-  return place === undefined ? args : [key!, place, ...options];
-}
-
-/** The answer to a command, with a number for the place. */
-export function cursorReply(name: string, reply: Reply, numbers: PlaceNumbers): Reply {
-  if (!SCANS.has(name) || reply.kind !== "array") return reply;
-  const [place, members] = reply.items;
-  if (place?.kind !== "bytes" || place.value[0] !== PLACE_MARK) return reply;
-  return array([textReply(numbers.numberOf(place.value)), members!]);
 }

@@ -18,6 +18,8 @@ export interface CommandContext {
   readonly rules: StructureRules;
   /** Whether the command may use any key, because the table has one partition or the request can become a transaction. */
   readonly isWhole: boolean;
+  /** Whether a client evaluates it over the rows that it fetches from the primaries. */
+  readonly isFetched: boolean;
   /** Whether the caller delivers the messages that scripts publish. */
   readonly mayPublish: boolean;
   /** The time in Unix ms, which is the same for all commands of a request. */
@@ -162,6 +164,7 @@ export function deriveContext(
     limits: base.limits,
     rules: base.rules,
     isWhole: base.isWhole,
+    isFetched: base.isFetched,
     mayPublish: base.mayPublish,
     nowMs: base.nowMs,
     view: (hashKey) => base.view(hashKey),
@@ -187,6 +190,7 @@ export const EMPTY_CONTEXT: CommandContext = {
   limits: BASE_LIMITS,
   rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
   isWhole: false,
+  isFetched: false,
   mayPublish: false,
   nowMs: 0,
   view: () => ({ get: () => undefined, range: () => [], put: () => {}, remove: () => {} }),

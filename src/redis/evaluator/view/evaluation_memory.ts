@@ -5,6 +5,7 @@ import { RecentMap } from "../../../base/recent_map.ts";
 import { memoize } from "../../../base/memoize.ts";
 import type { LuaFunction } from "../lua/values.ts";
 import { BASE_LIMITS, COPIES, type Limits, limitsFor } from "../values/limits.ts";
+import { ScanPositions } from "./scan_positions.ts";
 
 /** After this time, a request that may have been dropped without a response no longer keeps others from a large read. */
 const LARGE_READ_MS = 120_000;
@@ -28,8 +29,7 @@ export class EvaluationMemory {
   /** By source text. */
   readonly scripts: RecentMap<string, Script>;
   readonly libraries: RecentMap<string, Library>;
-  /** The member at which a script's HSCAN, SSCAN or ZSCAN continues, by cursor. */
-  readonly scriptCursors: RecentMap<string, Uint8Array>;
+  readonly scanPositions: ScanPositions;
   /**
    * By generation, the number of entries in a stream's oldest node, and the number that had been added to the stream when they were
    * counted. An approximate trim of fewer entries reads nothing, and one of exactly a full node decodes nothing.
@@ -50,7 +50,7 @@ export class EvaluationMemory {
   constructor(readonly budget?: MemoryBudget) {
     this.scripts = new RecentMap(budget?.caches.compiledScripts ?? 0);
     this.libraries = new RecentMap(budget?.caches.compiledScripts ?? 0);
-    this.scriptCursors = new RecentMap(budget?.caches.scriptCursors ?? 0);
+    this.scanPositions = new ScanPositions(budget?.caches);
     this.streamNodes = new RecentMap(budget?.caches.streamNodes ?? 0);
   }
 

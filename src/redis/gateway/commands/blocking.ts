@@ -3,7 +3,7 @@
 
 import { withTimeout } from "../../../base/async.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
+import { Err, hasCode, StoreError } from "../../../base/errors.ts";
 import type { Args } from "../../evaluator/values/arguments.ts";
 import { keysAt, NO_KEYS } from "../../evaluator/commands/key_specs.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/commands/command_table.ts";
@@ -193,9 +193,10 @@ class PermissionCheck {
   failure: unknown;
   readonly #until = performance.now() + LOOK_MS;
   readonly #done: Promise<void>;
+  #isDone = false;
 
-  constructor(client: Client, key: Uint8Array, waiter: Waiter) {
-    this.#done = popNothing(client, key).catch((error) => {
+  constructor(private readonly client: Client, private readonly key: Uint8Array, waiter: Waiter) {
+    this.#done = popNothing(client, key).finally(() => this.#isDone = true).catch((error) => {
       // Any other late error is usually a failover, during which the client keeps waiting.
       const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
       if (!isDenied && performance.now() > this.#until) return;
@@ -206,7 +207,18 @@ class PermissionCheck {
 
   /** Waits for the result, but not for a stalled write. @throws {StoreError} */
   async finish(): Promise<void> {
-    await withTimeout(this.#done, this.#until - performance.now());
+    const checks = [this.#done];
+    const { keyspace } = this.client;
+    // A write waits for the log even if it changes nothing, so a read that needs the same permission races with it.
+    if (!this.#isDone && keyspace.checkWritePermission !== undefined) {
+      checks.push(
+        keyspace.checkWritePermission(this.key).catch(async (error) => {
+          if (hasCode(error, Err.ACL_DENY)) this.failure = error;
+          else await this.#done;
+        }),
+      );
+    }
+    await withTimeout(Promise.race(checks), this.#until - performance.now());
     if (this.failure !== undefined) throw this.failure;
   }
 }

@@ -22,7 +22,8 @@ import { copyDatabaseAt } from "../../evaluator/commands/scripts/script_keyspace
 import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/values/glob.ts";
-import type { ScanPlace } from "../cursors.ts";
+import { type ScanPlace, ScanVisit } from "../cursors.ts";
+import { issueCursor, resolveCursor } from "../shared_cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
 import { ListingMemory } from "../listing_memory.ts";
 import { databasesOf, tablesOf } from "../notifier.ts";
@@ -51,17 +52,17 @@ const KEYS_MAX = 100_000;
 const PAGE = 1000;
 
 async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
-  const { keyspace, host: { cursors } } = client;
   const text = fromUtf8(cursor!);
-  const first = await cursors.placeOf(text, async () => (await keyspace.parts()).count);
+  const first = await resolveCursor(client, text);
   if (first === undefined) return refusal("ERR invalid cursor");
   const wanted = orRefusal(() => scanOptionsOf(args, true));
   if ("kind" in wanted) return wanted;
   const { fits, type, count } = wanted;
-  const { keys, next } = await page(keyspace, first, count, type !== "");
+  const { keys, next } = await page(client.keyspace, first, count, type !== "");
   const found = keys.filter((one) => (type === "" || one.type === type) && fits(one.key));
   const items = found.map(({ key }) => bytes(key));
-  return array([textReply(next === undefined ? "0" : cursors.of(next, text)), array(items)]);
+  const nextCursor = next === undefined ? "0" : await issueCursor(client, next, text);
+  return array([textReply(nextCursor), array(items)]);
 }
 
 type Page = { readonly keys: FoundKey[]; readonly next: ScanPlace | undefined };
@@ -74,15 +75,17 @@ export async function page(
   withType: boolean,
 ): Promise<Page> {
   const all: FoundKey[] = [];
-  let place = from;
+  const visit = from.visit ?? new ScanVisit();
+  let place: ScanPlace = { partition: from.partition, after: from.after, visit };
   while (all.length < count) {
     const { keys, next } = await keyspace.scan(place, count - all.length, withType);
     if (keys === undefined) return { keys: all, next: undefined };
     all.push(...keys);
+    visit.keys += keys.length;
     const { partition } = place;
     place = next === undefined
-      ? { partition: partition + 1, after: undefined }
-      : { partition, after: next };
+      ? { partition: partition + 1, after: undefined, visit }
+      : { partition, after: next, visit };
   }
   return { keys: all, next: place };
 }

@@ -6,7 +6,7 @@ import { EMPTY, latin, utf8 } from "../../../base/bytes.ts";
 import { array, bytes, integer, OK, Refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { COMMANDS, keysNamedBy } from "../../evaluator/commands/command_table.ts";
 import { globOf } from "../../evaluator/values/glob.ts";
-import { cursorReply } from "../../evaluator/types/members.ts";
+import { cursorReply } from "../../evaluator/types/member_cursors.ts";
 import type { Client, DataCommand, GatewayCommand, QueuedCommand } from "../client.ts";
 import type { Keyspace } from "../host.ts";
 import { mayComputeKeys } from "../execution/plan.ts";

@@ -47,7 +47,7 @@ export interface OwnCommand extends RareFacts {
   /** The data command that it is between MULTI and EXEC, where nothing waits; an error that aborts the transaction; or neither. */
   readonly atOnce?: (args: Args, client: Client) => AtOnce | Reply | undefined;
   /** Settles when {@link asData} can tell; `undefined`: it can. Never rejects. */
-  readonly prepare?: (client: Client) => Promise<void> | undefined;
+  readonly prepare?: (client: Client, args: Args) => Promise<void> | undefined;
   /** The data command that it is, so that it travels with others; an error, or `undefined`: it is none this time. */
   readonly asData?: (
     args: Args,

@@ -1,8 +1,12 @@
 // Scripts as clients send them: whole with EVAL, later by their SHA-1. Servers get each script once
-// (src/redis/evaluator/commands/scripts/texts.ts); which name means which script is known to this process only, and a client that is told NOSCRIPT
-// sends it again.
+// (src/redis/evaluator/commands/scripts/texts.ts). Each gateway caches the names, and SCRIPT LOAD also leaves the script with a
+// primary of the first table, where other gateways find it. A client that gets NOSCRIPT sends the script again.
 
+import { withTimeout } from "../../../base/async.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { StoreError } from "../../../base/errors.ts";
+import { background } from "../../../observe/background.ts";
+import { SharedState } from "../../../schema/redis_shared_state.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
 import type { Args, CommandCall } from "../../evaluator/values/arguments.ts";
@@ -32,6 +36,8 @@ import { keySpecOf } from "../../evaluator/commands/key_specs.ts";
 const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
 export const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
+/** A primary is awaited only this long, because a script also works without it, in ms. */
+const SHARING_MS = 2000;
 /** By name; those that were not asked for longest are forgotten. */
 const known = new RecentMap<string, Uint8Array>(threadMemory.caches.loadedScripts);
 
@@ -43,13 +49,67 @@ function keep(script: Uint8Array): string {
   return name;
 }
 
+/** The primary of this key's partition keeps the loaded scripts. */
+const SCRIPTS_KEY = utf8("\u00ff\u0000scripts");
+
+/** @returns `undefined` if the first table is unavailable or the user may not read it. Scripts are then known only here. */
+async function askPrimary(
+  { account }: Client,
+  name: string,
+  ...args: Uint8Array[]
+): Promise<Reply | undefined> {
+  const replies = account!.database(0)!.run(SCRIPTS_KEY, [{ name, args }]).catch((error) => {
+    if (!(error instanceof StoreError)) throw error;
+    return undefined;
+  });
+  return (await withTimeout(replies, SHARING_MS))?.[0];
+}
+
+/** Fetches a script that another gateway has loaded. */
+async function fetchScript(client: Client, name: string): Promise<void> {
+  if (known.has(name) || !/^[0-9a-f]{40}$/.test(name)) return;
+  const reply = await askPrimary(client, SharedState.FIND_SCRIPT, utf8(name));
+  if (reply?.kind === "bytes") keep(reply.value);
+}
+
+/** The script that was looked up last for a client. The commands of one batch do not repeat a lookup that has failed. */
+const lookups = new WeakMap<Client, string>();
+
+function prepareScript(client: Client, [first]: Args): Promise<void> | undefined {
+  const name = fromUtf8(first!).toLowerCase();
+  if (known.has(name)) return undefined;
+  const lookup = `${client.batch} ${name.slice(0, 40)}`;
+  if (lookups.get(client) === lookup) return undefined;
+  lookups.set(client, lookup);
+  return background("fetch_redis_script", () => fetchScript(client, name)).then(() => {});
+}
+
+async function load(client: Client, [script]: Args): Promise<Reply> {
+  const problem = scriptProblem(script!, memoryOf(threadMemory));
+  if (problem !== undefined) return problem;
+  const name = keep(script!);
+  await askPrimary(client, SharedState.LOAD_SCRIPT, script!);
+  return textReply(name);
+}
+
+async function exists(client: Client, names: Args): Promise<Reply> {
+  const found: Reply[] = [];
+  for (const name of names.map(wordOf)) {
+    await fetchScript(client, name);
+    found.push(integer(Number(known.has(name))));
+  }
+  return array(found);
+}
+
 const READ_NOTHING: CommandCall = { name: "eval_ro", args: ["return 1", "1", "-"].map(utf8) };
 
 /** Other users of this front have to send their scripts again: it takes the right to run some. */
-async function flush({ keyspace }: Client, args: Args): Promise<Reply> {
+async function flush(client: Client, args: Args): Promise<Reply> {
+  const { keyspace } = client;
   if (!areFlushOptions(args)) return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   const [reply] = await keyspace.run(READ_NOTHING.args[2]!, [READ_NOTHING]) ?? [];
   if (reply?.kind === "error") return reply;
+  await askPrimary(client, SharedState.FLUSH_SCRIPTS);
   known.clear();
   return OK;
 }
@@ -93,25 +153,19 @@ function whole(script: Uint8Array): Uint8Array {
 
 const named = (name: Uint8Array) => known.get(fromUtf8(name).toLowerCase());
 
-const isKnown = (name: Uint8Array): Reply => integer(known.has(wordOf(name)) ? 1 : 0);
-
 const SCRIPT = bySubcommand("script", {
   debug: { arity: 3, run: (_, [mode]) => wordOf(mode) === "no" ? OK : NO_DEBUGGER },
-  exists: { arity: -3, run: (_, names) => array(names.map(isKnown)) },
+  exists: { arity: -3, run: exists },
   flush: { arity: -2, run: flush },
   kill: { arity: 2, run: () => NOT_BUSY },
-  load: {
-    arity: 3,
-    run: (_, [script]) =>
-      scriptProblem(script!, memoryOf(threadMemory)) ?? textReply(keep(script!)),
-  },
+  load: { arity: 3, run: load },
 });
 
 export const SCRIPTING_COMMANDS: readonly OwnCommand[] = [
   running("eval", "eval", whole),
   running("eval_ro", "eval_ro", whole),
-  running("evalsha", "eval", named),
-  running("evalsha_ro", "eval_ro", named),
+  { ...running("evalsha", "eval", named), prepare: prepareScript },
+  { ...running("evalsha_ro", "eval_ro", named), prepare: prepareScript },
   command("script", -2, "noscript", SCRIPT, {
     // EVALSHA finds its script when it is queued.
     onQueued: (_, [word, script]) => {

@@ -45,7 +45,7 @@ Deno.test("Cursors share one limit, and evict no loaded script", async () => {
   let n = 0;
   const [one, other] = [0, 1].map(() => new Cursors(() => ++n / 1e6));
   const first = one.numberOf(utf8("key"));
-  for (let i = 0; i < 5000; i++) other.numberOf(new Uint8Array(1000));
+  for (let i = 0; i < 5000; i++) other.numberOf(utf8(String(i).padEnd(1000)));
   assertFull(threadMemory.caches.scanCursors);
   assert(threadMemory.accounts.caches.usedBytes > threadMemory.caches.scanCursors.usedBytes);
   assert.equal(one.placeBehind(first), undefined);

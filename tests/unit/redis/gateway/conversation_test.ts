@@ -63,6 +63,10 @@ function slowTalk(latenciesMs) {
     await sleep(latenciesMs[calls[0].name] ?? 0);
     return await run(key, calls, watched);
   };
+  table.checkWritePermission = async (key) => {
+    await sleep(latenciesMs.check ?? 0);
+    await run(key, [{ name: "lpop", args: [key, utf8("0")] }]);
+  };
   return talk;
 }
 
@@ -73,6 +77,7 @@ virtualTest(
       const [line, latenciesMs] of [
         ["BLPOP a 0.3", { llen: 400 }],
         ["BLPOP a 0.3", { lpop: 400 }],
+        ["BLPOP a 0.05", { lpop: 5000, check: 400 }],
         ["BLPOP a 10", { lpop: 2000 }],
       ]
     ) {
@@ -84,7 +89,9 @@ virtualTest(
 );
 
 virtualTest("conversation: a blocking pop times out while writes are stalled", async () => {
-  for (const [line, dueMs] of [["BLPOP a 0.3", 1500], ["BLPOP a 10", 10_000]]) {
+  for (
+    const [line, dueMs] of [["BLPOP a 0.05", 50], ["BLPOP a 0.3", 300], ["BLPOP a 10", 10_000]]
+  ) {
     const talk = slowTalk({ lpop: 5000 });
     const table = talk.host.tables[0];
     const run = table.run;
@@ -873,7 +880,7 @@ virtualTest(
 virtualTest("conversation: a place in a key keeps nothing but its name", () => {
   const { cursors } = new MapHost();
   const answer = utf8("a long answer, with >name in it");
-  const cursor = cursors.of({ partition: 0, after: answer.subarray(20, 25) });
+  const cursor = cursors.numberOf(answer.subarray(20, 25));
   const after = cursors.placeBehind(cursor);
   assertEquals([fromUtf8(after!), after!.buffer.byteLength], [">name", 5]);
 });

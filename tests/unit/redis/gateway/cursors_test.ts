@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
+import { CacheShare } from "../../../../src/base/cache_shares.ts";
+import { ScanPositions } from "../../../../src/redis/evaluator/view/scan_positions.ts";
 import { Cursors } from "../../../../src/redis/gateway/cursors.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
@@ -39,18 +41,19 @@ Deno.test("A cursor of an earlier build resumes at its partition", async () => {
   }
 });
 
-Deno.test("Scans that draw the same number get different cursors, and keep only their last two", () => {
+Deno.test("Scans that draw the same number get different cursors, and keep only their last two", async () => {
   const cursors = new Cursors(() => 0.5);
   const step = (key, previous) => cursors.of({ partition: 20, after: utf8(key) }, previous);
   const other = step("x");
   const first = step("a");
   const second = step("b", first);
   const third = step("c", second);
+  const keyOf = async (cursor) => (await cursors.placeOf(cursor, countOf(64))).after;
   assert.deepEqual(
-    [other, second, third].map((cursor) => cursors.placeBehind(cursor)),
+    await Promise.all([other, second, third].map(keyOf)),
     ["x", "b", "c"].map(utf8),
   );
-  assert.notDeepEqual(cursors.placeBehind(first), utf8("a"));
+  assert.notDeepEqual(await keyOf(first), utf8("a"));
 });
 
 Deno.test("SCAN ends for a client that keeps its cursor in a double and changes gateways", async () => {
@@ -75,4 +78,20 @@ Deno.test("SCAN ends for a client that keeps its cursor in a double and changes 
     assert.ok(pages < 200, "The scan does not end");
   } while (cursor !== 0);
   assert.equal(seen.size, 3 * 64);
+});
+
+Deno.test("A primary keeps a slow scan's cursor while others pass it, within its memory", () => {
+  const account = { limitBytes: 20_000, usedBytes: 0 };
+  const positions = new ScanPositions({
+    openCursors: new CacheShare(account, 0.5),
+    usedCursors: new CacheShare(account, 0.5),
+  });
+  const step = (i) => positions.advance(String(i - 1), String(i), utf8(`key${i}`));
+  step(1);
+  for (let round = 0; round < 3; round++) for (let i = 1; i <= 5000; i++) step(i);
+  assert.deepEqual(positions.find("1"), utf8("key1"));
+  assert.deepEqual(positions.find("4999"), utf8("key4999"), "a call can be retried");
+  assert.equal(positions.advance("0", "1", utf8("other")), false);
+  for (let i = 0; i < 5000; i++) positions.advance("0", `abandoned${i}`, utf8("key"));
+  assert.ok(account.usedBytes <= account.limitBytes);
 });

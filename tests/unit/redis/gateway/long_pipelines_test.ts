@@ -100,6 +100,36 @@ for (
   });
 }
 
+Deno.test("A missing spool directory is reported when the gateway starts", async () => {
+  await using gateway = await start(new SpoolSpace("/nonexistent", MIB));
+  assert.match(gateway.logged.join(), /^warn Cannot create files in redis-spool-dir.*No such file/);
+});
+
+Deno.test("A subscriber's pipeline gets every reply", async () => {
+  await using gateway = await start();
+  await gateway.send(`HELLO 3\r\nSUBSCRIBE news\r\n${PIPELINE}QUIT\r\n`);
+  assertInOrder((await gateway.replies()).slice(-1 - 2 * PAIRS, -1));
+  assert.deepEqual(gateway.logged, []);
+});
+
+Deno.test("A subscriber's unread messages do not fill the spool behind its pipeline", async () => {
+  await using gateway = await start();
+  await gateway.send(`HELLO 3\r\nSUBSCRIBE news\r\n${PIPELINE}`);
+  await waitFor("the pipeline", async () => await gateway.other.say("INCRBY n 0") === `:${PAIRS}`);
+  for (let i = 0; i < 100; i++) await gateway.other.say(`PUBLISH news ${PADDING}`);
+  await waitFor("the subscriber to be closed", () => gateway.port.size === 1);
+  assert.match(gateway.logged[0], /does not read its messages/);
+});
+
+Deno.test("A client ID of one gateway names no connection of another", async () => {
+  await using one = await start();
+  await using two = await start();
+  const id = (await one.other.say("CLIENT ID")).slice(1);
+  assert.ok(Number.isSafeInteger(Number(id)));
+  assert.equal(await two.other.say(`CLIENT KILL ID ${id} SKIPME no`), ":0");
+  assert.match(await two.other.say(`CLIENT TRACKING on REDIRECT ${id}`), /does not exist/);
+});
+
 Deno.test("The end of a refused pipeline gets its errors even if it arrives late", async () => {
   await using gateway = await start(new SpoolSpace("", 0), { keepAliveMs: 1500 });
   await gateway.send(PIPELINE);
@@ -152,7 +182,7 @@ Deno.test("A gateway that stops completes the pipeline that is under way", async
 
 for (
   const [cause, close, line] of [
-    ["CLIENT KILL", ({ other }) => other.say("CLIENT KILL ID 1"), /^warn .*: CLIENT KILL$/],
+    ["CLIENT KILL", ({ other }) => other.say("CLIENT KILL TYPE normal"), /^warn .*: CLIENT KILL$/],
     ["a shutdown", ({ port }) => port.close(100), /^warn .*: the gateway stops /],
     ["a protocol error", ({ send }) => send("*1\r\n!\r\n"), /^info .*: Protocol error/],
   ]

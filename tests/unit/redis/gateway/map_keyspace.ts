@@ -147,8 +147,8 @@ class MapKeyspace implements Keyspace {
   #evaluate(call: CommandCall): Reply {
     this.#context.nowMs = this.#now();
     const reply = this.#context.run(call);
-    const command = call.name === RESTORE_ROWS.name ? RESTORE_ROWS : COMMANDS.get(call.name)!;
-    if (command.access === "write" && reply.kind !== "error") {
+    const command = call.name === RESTORE_ROWS.name ? RESTORE_ROWS : COMMANDS.get(call.name);
+    if (command?.access === "write" && reply.kind !== "error") {
       for (const key of keysOf(command, call.args)) {
         const head = this.#context.rows.get(toHex(hashKeyFor(key)))?.get("");
         if (this.#heads.get(toHex(key)) === head) continue;

@@ -106,3 +106,18 @@ Deno.test("accounts: without authentication Redis' own user needs no password", 
   assertEquals(await accounts.login("eve", "x", "10.0.0.1:1"), WRONG);
   await accounts.close();
 });
+
+Deno.test("accounts: open connections learn of a changed password without sending a command", () =>
+  atTimes(async (pass) => {
+    const { accounts, known, seen } = accountsOf(true);
+    const { account } = await accounts.login("ada", "secret", "10.0.0.1:1");
+    const tick = async () => {
+      pass(1000);
+      for (let i = 0; i < 100; i++) account.hasEnded();
+      await new Promise((over) => setTimeout(over, 50));
+      return account.hasEnded();
+    };
+    assertEquals([await tick(), seen.asked], [false, 2]);
+    known.password = "other";
+    assertEquals([await tick(), await tick(), seen.asked, seen.open], [true, true, 3, 0]);
+  }));

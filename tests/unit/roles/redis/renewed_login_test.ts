@@ -11,15 +11,28 @@ Deno.test("an embedded gateway serves a user whose password was set again, or wh
   await users.setPassword("app", "app password");
   assert.equal(await pooled.say("INCR n"), ":1");
   await users.drop("app");
-  assert.match(await pooled.say("SET k v"), /^-NOAUTH/);
+  await assert.rejects(pooled.hear(), /closed the connection/);
   const fresh = await gateway.createUser("app", [], true);
-  assert.equal(await fresh.say("SET k v"), "+OK");
-  await users.setPassword("app", "another password");
-  assert.match(await fresh.say("SET k v"), /^-NOAUTH/);
-  await users.setPassword("app", "app password");
   assert.equal(await fresh.say("INCR n"), ":2");
-  await users.setPassword("app", "another password");
-  assert.match(await fresh.say('AUTH app "app password"'), /^-WRONGPASS/);
-  await users.setPassword("app", "app password");
-  assert.equal(await fresh.say("INCR n"), ":3", "a refused login ends no open connection");
+});
+
+Deno.test("a changed password closes the user's idle, blocked and subscribed connections, and no others", async () => {
+  await using gateway = await Gateway.start();
+  const idle = await gateway.createUser("app", [], true);
+  const [blocked, subscribed, queuing] = await Promise.all(
+    [0, 1, 2].map(() => gateway.connect("app")),
+  );
+  const other = await gateway.connect();
+  await blocked.send("BLPOP queue 0");
+  await subscribed.say("SUBSCRIBE news");
+  await queuing.say("MULTI");
+  await gateway.cluster.admin.users.setPassword("app", "another password");
+  for (const client of [idle, blocked, subscribed, queuing]) {
+    const readAll = async () => {
+      for (;;) assert.match(await client.hear(), /^(-|\*-1)/);
+    };
+    await assert.rejects(readAll, /closed the connection/);
+  }
+  assert.equal(await other.say('AUTH app "another password"'), "+OK");
+  assert.equal(await other.say("INCR n"), ":1");
 });

@@ -45,3 +45,15 @@ Deno.test("SCAN refreshes routes only at its start and end, and misses no key af
   };
   assert.deepEqual(await scanAll(client, split), new Set(KEYS));
 });
+
+Deno.test("keys that one SCAN has read ahead do not hide a newer key from another", async () => {
+  await using gateway = await Gateway.start();
+  const client = await gateway.connect("admin", 1);
+  await client.say("MSET key1 1 key2 1 key4 1");
+  const page = async (cursor) => (await client.say(`SCAN ${cursor} COUNT 1`)).split(" ");
+  const early = (await page(0))[2];
+  await client.say("SET key3 1");
+  const late = (await page((await page(0))[2]))[2];
+  await page(early);
+  assert.equal((await page(late)).at(-1), "key3");
+});

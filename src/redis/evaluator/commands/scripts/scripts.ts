@@ -37,7 +37,7 @@ import {
   ScriptTooLong,
   textOf,
 } from "../../lua/values.ts";
-import { cursorReply, placeArgs, type PlaceNumbers } from "../../types/members.ts";
+import { cursorReply } from "../../types/member_cursors.ts";
 import { intArg } from "../../values/numbers.ts";
 import { BLOCKING_POPS, keyFactStandIn, popStandIn } from "../stand_ins.ts";
 import { Listings } from "./listings.ts";
@@ -110,24 +110,6 @@ const ANSWERS: ReadonlyMap<string, Builtin> = new Map<string, Builtin>([
   ["wait", { access: "read", arity: 3, evaluate: () => integer(0) }],
 ]);
 
-/** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
-const CURSOR_DIGITS = 13;
-
-/**
- * Where scans of members go on, for this run and for the next ones. A place always has the same number: a script may begin
- * again. On another server, or after many others, a scan begins with the first member.
- */
-function placesIn({ scriptCursors }: EvaluationMemory): PlaceNumbers {
-  return {
-    numberOf(place) {
-      const cursor = String(parseInt(sha1(place).slice(0, CURSOR_DIGITS), 16) + 1);
-      scriptCursors.set(cursor, place.slice(), place.length);
-      return cursor;
-    },
-    placeBehind: (cursor) => scriptCursors.get(cursor),
-  };
-}
-
 /** Ends the text of a script whose commands are to be told with its answer; a server that does not know it sees a comment. */
 const TOLD = utf8("\n--told");
 /** What is told of them, at most. */
@@ -162,7 +144,6 @@ export class ScriptRun extends Run {
   /** The length of the longest array that it has read. */
   #mostItems = 0;
   readonly #context: CommandContext;
-  readonly #places: PlaceNumbers;
   /** The steps that the request has been charged. */
   #chargedSteps = 0;
 
@@ -180,7 +161,6 @@ export class ScriptRun extends Run {
     const paid = deriveContext(context, { pay: (steps) => this.pay(steps) });
     this.#keyspace = new ScriptKeyspace(paid, listings);
     this.#context = context;
-    this.#places = placesIn(context.memory);
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = context.mayPublish;
@@ -315,16 +295,14 @@ export class ScriptRun extends Run {
     if (KEYSPACE_CALLS.has(name) || (name === "copy" && copyDatabaseAt(args) >= 0)) {
       return this.#keyspace.run(name, args);
     }
-    return this.#evaluate({ name, args: placeArgs(name, args, this.#places) }, access);
+    return this.#evaluate({ name, args }, access);
   }
 
   /** Runs a data command in the selected database. */
   #evaluate(call: CommandCall, access: Command["access"]): Reply {
     const { context } = this.#keyspace;
     if (access === "write") this.#keyspace.willWrite(this.#commands.keysOf, call);
-    return context.attempt(() =>
-      cursorReply(call.name, this.#commands.evaluate(context, call), this.#places)
-    );
+    return context.attempt(() => cursorReply(call.name, this.#commands.evaluate(context, call)));
   }
 }
 
