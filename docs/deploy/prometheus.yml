@@ -1,4 +1,4 @@
-# Prometheus for a cluster with authentication and TLS (docs/SECURITY.md). It scrapes every meta and replica server. The
+# Prometheus for a cluster with authentication and TLS (docs/SECURITY.md). It scrapes every server process. The
 # job name is the cluster's name in Grafana (grafana.json). A cluster without either needs no "scheme",
 # "tls_config" and "basic_auth".
 #
@@ -23,6 +23,8 @@ scrape_configs:
         labels: { component: meta }
       - targets: ["10.0.0.1:34911", "10.0.0.2:34911", "10.0.0.3:34911"]
         labels: { component: replica }
-      # Proxies and Redis gateways:
+      # Proxies, and separate Redis gateways that were started with --http 10.0.0.5:34931:
       # - targets: ["10.0.0.4:34921"]
       #   labels: { component: proxy }
+      # - targets: ["10.0.0.5:34931"]
+      #   labels: { component: redis }

@@ -19,6 +19,8 @@ import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { VERSION } from "../process/version.ts";
 import { Accounts, type ClusterAccount, type Opened } from "./accounts.ts";
 import { watchCluster } from "./cluster_warning.ts";
+import { httpLogins } from "./http_logins.ts";
+import type { LoginDelegate } from "../server/http/login.ts";
 import type { FrontSettings } from "./front_settings.ts";
 
 /** See the file comment. */
@@ -119,6 +121,11 @@ export class Front {
   /** For a gateway in its own process: learns of replica servers, which provide routes during a meta outage. */
   preload(): void {
     void this.#accounts.preload(this.#closing.signal);
+  }
+
+  /** Checks the passwords of HTTP callers. */
+  get httpLogins(): LoginDelegate {
+    return httpLogins(this.#accounts);
   }
 
   /** What the dashboard shows of this gateway. */

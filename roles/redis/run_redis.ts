@@ -77,7 +77,8 @@ async function assemble(process: ServerProcess): Promise<string> {
   lifecycle.onStop("Redis clients", () => port.close(GRACE_MS));
   const { connections } = metrics.live.requests;
   metrics.onScrape(() => connections.child().set(port.size));
-  // The cluster checks the logins of Redis clients, so this process has no users to wait for.
+  // The cluster checks the logins of Redis and HTTP clients, so this process has no users to wait for.
+  http?.delegateLogins(front.httpLogins);
   process.book.update([]);
   http?.setReadiness(() => "");
   const intervalMs = http === undefined ? REPORT_MS : HEALTH_MS;

@@ -56,6 +56,7 @@ import { type AskMeta, leaderless } from "./services/maintenance/leaderless.ts";
 import { NodeDriver } from "./control/node_driver.ts";
 import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";
+import type { Profiler } from "../server/http/thread_profiler.ts";
 import { startShardThread } from "./control/shard_thread.ts";
 import { makeMemory, makePaces, timeIn, Watch } from "./link/shared_memory.ts";
 
@@ -92,6 +93,8 @@ export interface ReplicaOptions {
 
 /** A started server. */
 export interface RunningReplica {
+  /** Empty if the only shard runs in the main thread. */
+  readonly shardProfilers: readonly Profiler[];
   /** "host:port" that others reach it at, its name in the cluster. */
   readonly address: string;
   /** The replicas, if there is one shard. @throws {Error} If they live in other threads. */
@@ -172,6 +175,7 @@ function leaveGroup(client: TcpRpcClient, control: NodeDriver, node: string): Re
 type Complete = ReplicaOptions & { readonly files: Files; readonly clock: Clock };
 
 class ReplicaServer implements RunningReplica {
+  readonly shardProfilers: Profiler[] = [];
   readonly #options: Complete;
   readonly #dirs: DataDirs;
   readonly #disks: DiskWatch;
@@ -300,7 +304,8 @@ class ReplicaServer implements RunningReplica {
     }
     const onFault = (error: Error) => this.#onFault(error);
     const own = { plan, memory: this.#memory, logger, report, audit, remote };
-    return await startShardThread({ ...own, onFault });
+    const thread = await startShardThread({ ...own, onFault });
+    return this.shardProfilers[shard] = thread;
   }
 
   #planOf(shard: number): ShardPlan {

@@ -82,6 +82,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     });
     catchUp.start();
     lifecycle.onStop("catch-up check", () => catchUp.stop());
+    http.setShardProfilers(replica.shardProfilers);
     http.setReadiness(() => catchUp.readiness());
     http.setWarning(() => replica.control.warning);
   }

@@ -43,6 +43,18 @@ async function sendThenRead(address, ca, key) {
   return executed;
 }
 
+const TOKEN = "token-of-the-spool-test";
+
+/** The profiles of a server with two shards show the code and the objects of their threads. */
+async function checkProfiles(address, ca) {
+  using client = Deno.createHttpClient({ caCerts: [ca] });
+  const headers = { authorization: `Bearer ${TOKEN}` };
+  const get = async (path) =>
+    await (await fetch(`https://${address}/pprof/${path}`, { client, headers })).text();
+  assert.match(await get("profile?seconds=1"), /\(shard-0\).*\(shard-1\).*\(main\)/);
+  assert.ok((await get("heap?thread=shard-1")).includes("shard_worker.ts"));
+}
+
 Deno.test("Separate and embedded gateways spool the replies of a pipeline over TLS", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-spool-" });
   const caPath = await makeAuthority(dir);
@@ -55,7 +67,9 @@ Deno.test("Separate and embedded gateways spool the replies of a pipeline over T
     "tls-ca": caPath,
     "redis-tables": "t",
   };
-  const settings = { ...shared, "redis-listen": "127.0.0.1:0", "shards": 2 };
+  Deno.writeTextFileSync(`${dir}/token`, TOKEN, { mode: 0o600 });
+  const own = { "redis-listen": "127.0.0.1:0", "shards": 2, "admin-token-file": `${dir}/token` };
+  const settings = { ...shared, ...own };
   const dial = clientDialSecurity(undefined, { ca, cert: "", key: "" });
   await withCluster({ replicas: 1, settings, dial }, async (cluster) => {
     await cluster.probe.createTable("t", 2, 1, new Map([["redis.types", "all"]]));
@@ -65,6 +79,7 @@ Deno.test("Separate and embedded gateways spool the replies of a pipeline over T
       () => /Redis clients .*address=(\S+)/.exec(cluster.outputOf("r1")) ?? undefined,
     );
     assert.equal(await sendThenRead(embedded, ca, "embedded"), 2 * PAIRS);
+    await checkProfiles(cluster.httpOf("r1"), ca);
 
     const flags = Object.entries({ ...shared, "log-level": "warn" }).map(([name, value]) =>
       `--${name}=${value}`

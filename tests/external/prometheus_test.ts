@@ -7,6 +7,8 @@ import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
+import { MAIN } from "../support/program.ts";
+import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { reservePort } from "../support/ports.ts";
@@ -28,11 +30,14 @@ async function ask(port: number, path: string) {
 
 /** The file of the page, with the files and servers of this cluster. */
 function settingsFor(dir: string, https: readonly string[]): string {
-  const [meta, ...replicas] = https.map((address) => `"${address}"`);
+  const [proxy, gateway, meta, ...replicas] = https.map((address) => `"${address}"`);
   return read("prometheus.yml").replaceAll("/etc/prometheus", dir)
     .replace("scrape_interval: 15s", "scrape_interval: 1s")
     .replace(/targets: .*34901.*/, `targets: [${meta}]`)
-    .replace(/targets: .*34911.*/, `targets: [${replicas}]`);
+    .replace(/targets: .*34911.*/, `targets: [${replicas}]`)
+    .replace(/# (- targets:| {2}labels:)/g, "$1")
+    .replace(/targets: .*34921.*/, `targets: [${proxy}]`)
+    .replace(/targets: .*34931.*/, `targets: [${gateway}]`);
 }
 
 async function checkPanels(port: number): Promise<void> {
@@ -45,6 +50,23 @@ async function checkPanels(port: number): Promise<void> {
       if (title === "Servers") assert.ok(result.length > 0, title);
     }
   }
+}
+
+/** A gateway knows no users, and asks the cluster. */
+async function checkGatewayLogins({ admin: { users } }, address: string, ca: string) {
+  using client = Deno.createHttpClient({ caCerts: [ca] });
+  const statusOf = async (path: string, login: string) => {
+    const headers = { authorization: `Basic ${btoa(login)}` };
+    const response = await fetch(`https://${address}${path}`, { client, headers });
+    await response.body?.cancel();
+    return response.status;
+  };
+  await users.create("boss", { password: WORD, admin: true });
+  assert.equal(await statusOf("/metrics", "prometheus:wrong"), 401);
+  assert.equal(await statusOf("/configs", `prometheus:${WORD}`), 403);
+  assert.equal(await statusOf("/configs", `boss:${WORD}`), 200);
+  await users.drop("boss");
+  await waitFor("the refusal", async () => await statusOf("/metrics", `boss:${WORD}`) === 401);
 }
 
 Deno.test(
@@ -68,7 +90,22 @@ Deno.test(
     await withCluster({ settings, dial }, async (cluster) => {
       await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
       await root.admin.users.create("prometheus", { password: WORD });
-      const https = SERVERS.map((name) => cluster.httpOf(name));
+      const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
+      const [proxyHttp, gatewayHttp] = [0, 1].map(() => `127.0.0.1:${reservePort()}`);
+      await using _gateway = await new Front(cluster, [...flags, `--http=${gatewayHttp}`]).start();
+      await using stack = new AsyncDisposableStack();
+      const proxy = new Deno.Command(Deno.execPath(), {
+        args: [
+          ...["run", "--quiet", "-A", MAIN, "proxy", "--listen=127.0.0.1:0", "--log-level=warn"],
+          ...[`--clusters=test=${cluster.metas}`, `--http=${proxyHttp}`, ...flags],
+        ],
+        stdout: "null",
+      }).spawn();
+      stack.defer(async () => {
+        proxy.kill("SIGTERM");
+        await proxy.status;
+      });
+      const https = [proxyHttp, gatewayHttp, ...SERVERS.map((name) => cluster.httpOf(name))];
       Deno.writeTextFileSync(`${dir}/prometheus.yml`, settingsFor(dir, https));
       Deno.writeTextFileSync(`${dir}/alerts.yaml`, read("alerts.yaml"));
       Deno.writeTextFileSync(`${dir}/pegasus-ca.pem`, ca);
@@ -87,10 +124,11 @@ Deno.test(
             `${target.health} ${target.lastError}`.trim()
           );
           said = states;
-          return states.length === SERVERS.length &&
+          return states.length === https.length &&
             states.every((state: string) => state === "up");
         });
         await checkPanels(port);
+        await checkGatewayLogins(root, gatewayHttp, ca);
       } finally {
         prometheus.kill("SIGTERM");
         await prometheus.status;

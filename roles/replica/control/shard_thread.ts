@@ -5,6 +5,7 @@ import { withTimeout } from "../../../src/base/async.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { Thread } from "../../process/thread.ts";
 import type { AuditSink } from "../../server/audit.ts";
+import type { Profiler } from "../../server/http/thread_profiler.ts";
 import type { ShardReport } from "../link/control_link.ts";
 import type { ControlProgram, RunRemote, ShardLink, ShardPlan } from "../link/shard_link.ts";
 
@@ -27,7 +28,7 @@ const LOOK_TIMEOUT_MS = 2000;
 /** Starts a shard in a thread; resolves when its program is loaded. @throws {Error} If it cannot be */
 export async function startShardThread(
   { plan, memory, logger, report, audit, remote, onFault }: ShardThreadOptions,
-): Promise<ShardLink> {
+): Promise<ShardLink & Profiler> {
   const name = `shard ${plan.shard}`;
   let hasFailed = false;
   let closing: Promise<void> | undefined;
@@ -38,7 +39,7 @@ export async function startShardThread(
     audit,
     remote,
   };
-  const thread = new Thread<ShardLink>({
+  const thread = new Thread<ShardLink & Profiler>({
     open: () =>
       new Worker(new URL("../shard/shard_worker.ts", import.meta.url), { type: "module", name }),
     name,
@@ -69,6 +70,8 @@ export async function startShardThread(
     reviewDisk: program.reviewDisk,
     remote: program.remote,
     stopServing: program.stopServing,
+    cpuProfile: program.cpuProfile,
+    heapSnapshot: program.heapSnapshot,
     command: (command) => thread.tell("command", command),
     configure: (replication, traces) => thread.tell("configure", replication, traces),
     view: () => soon(program.view()),

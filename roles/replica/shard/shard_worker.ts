@@ -9,6 +9,7 @@ import { openMetrics } from "../../../src/observe/metrics.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { type Caller, serveThread } from "../../process/thread.ts";
 import { watchThread } from "../../server/http/process_metrics.ts";
+import { ownProfiler, type Profiler } from "../../server/http/thread_profiler.ts";
 import { watchSuspends } from "../../process/suspend_clock.ts";
 import { watchMemoryPressure } from "../../server/memory_pressure.ts";
 import { LeaseGate } from "../link/control_link.ts";
@@ -39,7 +40,10 @@ interface Start {
   readonly memory: SharedArrayBuffer;
 }
 
-async function start({ plan, memory }: Start, control: Caller<ControlProgram>): Promise<ShardLink> {
+async function start(
+  { plan, memory }: Start,
+  control: Caller<ControlProgram>,
+): Promise<ShardLink & Profiler> {
   const registry = openMetrics();
   watchThread(registry);
   watchMemoryPressure();
@@ -55,7 +59,7 @@ async function start({ plan, memory }: Start, control: Caller<ControlProgram>): 
   });
   logBackgroundErrors(logger, () => performance.now());
   const aheadMs = await clockDistance(control.program);
-  return new Shard(plan, {
+  const shard = new Shard(plan, {
     files: diskFiles,
     clock: new ClusterTime({ state: timeIn(memory), aheadMs }).over(systemClock),
     logger,
@@ -66,6 +70,7 @@ async function start({ plan, memory }: Start, control: Caller<ControlProgram>): 
     remote: (command, args) => control.program.remote(command, args),
     beat: () => beat(memory, plan.shard),
   });
+  return Object.assign(shard, ownProfiler);
 }
 
 serveThread(start, "stands still");

@@ -49,8 +49,21 @@ export function readBasic(authorization: string): Shown | undefined {
   return { encoded, name: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
+/**
+ * Checks a password for a process that does not know the users.
+ *
+ * @param needsAdmin Otherwise an administrator may get the rank of a user.
+ * @returns `undefined` if the password is wrong, or the reason if it cannot be checked now.
+ */
+export type LoginDelegate = (
+  name: string,
+  password: string,
+  needsAdmin: boolean,
+) => Promise<Principal | string | undefined>;
+
 /** See the file comment. */
 export class HttpLogin {
+  delegate: LoginDelegate | undefined;
   readonly #auth: AuthMode;
   readonly #book: AccessBook;
   readonly #expected: Uint8Array;
@@ -106,6 +119,14 @@ export class HttpLogin {
     if (authorization === "") return this.#auth === "optional" ? TRUSTED : STRANGER;
     if (this.isToken(authorization)) return TOKEN_HOLDER;
     return (await this.admit(authorization))?.principal;
+  }
+
+  /** Like {@link whoIs}, but it asks the delegate if there is one. @returns A text if the password cannot be checked now */
+  identify(authorization: string, needsAdmin: boolean): Promise<Principal | string | undefined> {
+    const shown = this.#auth === "off" ? undefined : readBasic(authorization);
+    return this.delegate === undefined || shown === undefined || shown.name === CLUSTER_USER
+      ? this.whoIs(authorization)
+      : this.delegate(shown.name, shown.password, needsAdmin);
   }
 
   /** Brings an admitted caller up to date. @returns Why it has to leave; `undefined` if it may stay. */

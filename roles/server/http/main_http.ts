@@ -9,7 +9,8 @@ import type { METRICS } from "../../../src/observe/metrics.ts";
 import type { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import type { AccessBook, AuthMode } from "../../../src/rpc/identity/access_book.ts";
 import { type AuditSink, httpAudit } from "../audit.ts";
-import { HttpLogin } from "./login.ts";
+import { HttpLogin, type LoginDelegate } from "./login.ts";
+import type { Profiler } from "./thread_profiler.ts";
 import { watchProcess } from "./process_metrics.ts";
 import { profileHandlers } from "./profile.ts";
 import { type Answer, type Ask, type Handlers, problem, Router, type Routes } from "./route.ts";
@@ -59,6 +60,10 @@ export interface HttpSide {
   setReadiness(readiness: Readiness): void;
   /** Adds a `warning` to successful health checks while it returns one. */
   setWarning(warning: () => string): void;
+  /** Adds the threads of shards to CPU profiles and heap snapshots. */
+  setShardProfilers(profilers: readonly Profiler[]): void;
+  /** Has passwords checked elsewhere, for a process that does not know the users. */
+  delegateLogins(check: LoginDelegate): void;
   close(): Promise<void>;
 }
 
@@ -90,7 +95,9 @@ export async function startHttp(options: HttpOptions): Promise<HttpSide> {
   let readiness: Readiness = () => "The server is starting";
   let warning = () => "";
   const health = { readiness: () => readiness(), warning: () => warning() };
-  router.add(COMMON_ROUTES, commonHandlers(options, router, startedAt, health));
+  let shards: readonly Profiler[] = [];
+  const profiles = profileHandlers(() => shards);
+  router.add(COMMON_ROUTES, commonHandlers(options, router, startedAt, health, profiles));
   const unwatch = watchProcess(registry, { version, role, cluster, startedAt });
   let server: RunningHttp;
   try {
@@ -120,6 +127,8 @@ export async function startHttp(options: HttpOptions): Promise<HttpSide> {
     setWarning: (next) => {
       warning = next;
     },
+    setShardProfilers: (profilers) => void (shards = profilers),
+    delegateLogins: (check) => void (login.delegate = check),
     close: async () => {
       unwatch();
       await server.close();
@@ -132,10 +141,10 @@ function commonHandlers(
   router: Router,
   startedAt: number,
   { readiness, warning }: { readonly readiness: Readiness; readonly warning: () => string },
+  profiles: ReturnType<typeof profileHandlers>,
 ): Handlers<typeof COMMON_ROUTES> {
   const health = (status: string, text = warning()) =>
     text === "" ? { status } : { status, warning: text };
-  const profiles = profileHandlers();
   const started = { ms: startedAt, utc: new Date(startedAt).toISOString() };
   return {
     "/": ({ accept }) => {

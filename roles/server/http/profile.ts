@@ -2,37 +2,53 @@
 // V8 itself and are opened with Chrome's developer tools. Invariant: at most one profile runs at a time,
 // for it slows the server down.
 
-import { Session } from "node:inspector";
-import { promisify } from "node:util";
-import { getHeapSnapshot } from "node:v8";
-import { sleep } from "../../../src/base/async.ts";
 import { messageOf } from "../../../src/base/errors.ts";
-import { type Answer, type Handler, problem } from "./route.ts";
+import { type Answer, type Ask, type Handler, problem } from "./route.ts";
+import { type CpuProfile, ownProfiler, type Profiler } from "./thread_profiler.ts";
 
 const SECONDS_DEFAULT = 10;
 const SECONDS_MAX = 300;
+const MAIN = "main";
 
-/** Handlers of the two paths. */
-export function profileHandlers(): { readonly heap: Handler; readonly cpu: Handler } {
+/** A thread's name and profiler. */
+type Named = readonly [string, Profiler];
+
+/** Handlers of the two paths. @param shards The shards that have threads of their own */
+export function profileHandlers(
+  shards: () => readonly Profiler[],
+): { readonly heap: Handler; readonly cpu: Handler } {
   let isBusy = false;
-  const alone = async (work: () => Promise<Answer> | Answer): Promise<Answer> => {
+  const alone = async (
+    { args }: Ask,
+    work: (threads: readonly Named[]) => Promise<Answer>,
+  ): Promise<Answer> => {
+    const all = [
+      ...shards().map((one, i): Named => [`shard-${i}`, one]),
+      [MAIN, ownProfiler] as const,
+    ];
+    const wanted = args.get("thread");
+    const threads = all.filter(([name]) => name === (wanted ?? name));
+    if (threads.length === 0) {
+      const names = all.map(([name]) => name).join(", ");
+      return problem(400, `Argument "thread" is "${wanted}": expected one of ${names}`);
+    }
     if (isBusy) return problem(409, "Another profile is being recorded: try again later");
     isBusy = true;
     try {
-      return await work();
+      return await work(threads).catch(unable);
     } finally {
       isBusy = false;
     }
   };
   return {
-    heap: () => alone(heapSnapshot),
-    cpu: ({ args }) => {
-      const given = args.get("seconds") ?? String(SECONDS_DEFAULT);
+    heap: (ask) => alone(ask, ([first]) => heapSnapshot(first!)),
+    cpu: (ask) => {
+      const given = ask.args.get("seconds") ?? String(SECONDS_DEFAULT);
       const seconds = /^\d{1,3}$/.test(given) ? Number(given) : NaN;
       if (!(seconds >= 1 && seconds <= SECONDS_MAX)) {
         return problem(400, `Argument "seconds" is "${given}": expected 1 to ${SECONDS_MAX}`);
       }
-      return alone(() => cpuProfile(seconds));
+      return alone(ask, (threads) => cpuProfile(threads, seconds));
     },
   };
 }
@@ -48,40 +64,49 @@ function unable(error: unknown): Answer {
   );
 }
 
-function heapSnapshot(): Answer {
-  let chunks: ReturnType<typeof getHeapSnapshot>;
-  try {
-    chunks = getHeapSnapshot();
-  } catch (error) {
-    return unable(error);
-  }
-  const body = new ReadableStream<Uint8Array>({
-    async start(controller) {
-      for await (const chunk of chunks) controller.enqueue(new Uint8Array(chunk));
-      controller.close();
-    },
-  });
-  return file(body, "heap.heapsnapshot");
+async function heapSnapshot([name, profiler]: Named): Promise<Answer> {
+  const chunks: Uint8Array[] = [];
+  const { signal } = new AbortController();
+  await profiler.heapSnapshot({ signal, progress: (chunk) => chunks.push(chunk) });
+  const fileName = name === MAIN ? "heap.heapsnapshot" : `heap-${name}.heapsnapshot`;
+  return file(ReadableStream.from(chunks), fileName);
 }
 
-async function cpuProfile(seconds: number): Promise<Answer> {
-  let session: Session;
-  try {
-    session = new Session();
-    session.connect();
-  } catch (error) {
-    return unable(error);
+async function cpuProfile(threads: readonly Named[], seconds: number): Promise<Answer> {
+  const profiles = await Promise.all(threads.map(([, profiler]) => profiler.cpuProfile(seconds)));
+  const names = threads.map(([name]) => name);
+  const profile = profiles.length === 1 ? profiles[0] : mergeProfiles(profiles, names);
+  return file(JSON.stringify(profile), "cpu.cpuprofile");
+}
+
+/** The file format has one timeline, so the threads follow each other in it, each below a frame with its name. */
+function mergeProfiles(profiles: readonly CpuProfile[], names: readonly string[]): CpuProfile {
+  const { startTime, nodes: [first] } = profiles[0]!;
+  const root = { id: 1, callFrame: first!.callFrame, children: [] as number[] };
+  const nodes: CpuProfile["nodes"][number][] = [root];
+  let samples: number[] = [];
+  let lastId = root.id;
+  for (const [i, profile] of profiles.entries()) {
+    const offset = lastId;
+    const shifted = (id: number): number => id + offset;
+    root.children.push(shifted(profile.nodes[0]!.id));
+    for (const node of profile.nodes) {
+      const callFrame = node === profile.nodes[0]
+        ? { ...node.callFrame, functionName: `(${names[i]})` }
+        : node.callFrame;
+      nodes.push({
+        ...node,
+        id: shifted(node.id),
+        callFrame,
+        children: node.children?.map(shifted),
+      });
+      lastId = Math.max(lastId, shifted(node.id));
+    }
+    samples = samples.concat(profile.samples.map(shifted));
   }
-  const post = promisify<string, unknown>(session.post).bind(session);
-  try {
-    await post("Profiler.enable");
-    await post("Profiler.start");
-    await sleep(seconds * 1000);
-    const { profile } = await post("Profiler.stop") as { profile: unknown };
-    return file(JSON.stringify(profile), "cpu.cpuprofile");
-  } finally {
-    session.disconnect();
-  }
+  const timeDeltas = profiles.flatMap((profile) => profile.timeDeltas);
+  const endTime = timeDeltas.reduce((sum, delta) => sum + delta, startTime);
+  return { nodes, startTime, endTime, samples, timeDeltas };
 }
 
 function file(body: string | ReadableStream<Uint8Array>, name: string): Answer {

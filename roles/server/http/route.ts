@@ -141,7 +141,8 @@ export class Router {
     if (!needsToken) {
       const who = route.access === "everybody"
         ? STRANGER
-        : reader ?? await this.#login.whoIs(authorization);
+        : reader ?? await this.#login.identify(authorization, route.access === "admin");
+      if (typeof who === "string") return problem(503, who);
       const refusal = refusalOf(path, route.access, who);
       if (refusal === undefined) return await run(who!);
       if (this.#login.isPremature(authorization)) return problem(503, USERS_NOT_LOADED);

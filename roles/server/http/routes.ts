@@ -10,6 +10,8 @@ function routes<const Declared extends Routes>(declared: Declared): {
   return declared;
 }
 
+const THREAD = "main, or shard-0, shard-1 and so on if a replica server has several shards";
+
 /** Paths of every server. */
 export const COMMON_ROUTES = routes({
   "/": {
@@ -56,13 +58,19 @@ export const COMMON_ROUTES = routes({
   },
   "/pprof/heap": {
     access: "token",
-    brief: "JavaScript heap snapshot for Chrome's Memory panel; the server is paused while it is " +
-      "taken, and it contains user data",
+    brief: "JavaScript heap snapshot of one thread, for Chrome's Memory panel. It contains user " +
+      "data, and the thread is paused while it is taken, which may cause a failover",
+    args: { thread: { doc: `${THREAD}; the default is shard-0 if it exists` } },
   },
   "/pprof/profile": {
     access: "token",
-    brief: "CPU profile for Chrome's Performance panel (.cpuprofile)",
-    args: { seconds: { doc: "profiling duration, 1 to 300; the default is 10" } },
+    brief:
+      "CPU profile for Chrome's Performance panel (.cpuprofile). Threads are profiled together, " +
+      "and appear one after another",
+    args: {
+      seconds: { doc: "profiling duration, 1 to 300; the default is 10" },
+      thread: { doc: `${THREAD}; the default is all of them` },
+    },
   },
 });
 
