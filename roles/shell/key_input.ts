@@ -8,14 +8,22 @@ import { Stream } from "node:stream";
 const PASTE_CHARACTERS_MIN = 64;
 /** A paste is delivered when nothing has arrived for this long, in ms, or when it has this many characters. */
 const GAP_MS = 20;
+/** A long paste may arrive over a slow link, so its gap grows with its length, up to this. */
+const GAP_MS_MAX = 150;
+const CHARACTERS_PER_MS = 10;
 const PENDING_CHARACTERS_MAX = 1024 * 1024;
 const CTRL_C = "\x03";
 /** Text, including tabs, or else an escape sequence or control character. */
 // deno-lint-ignore no-control-regex
 const TOKENS = /([^\0-\x08\n-\x1f\x7f]+)|\x1b(?:\[[0-?]*[ -/]*[@-~]|O?[ -~])?|./gs;
+// deno-lint-ignore no-control-regex
+const PLAIN_LINE = /^([^\0-\x08\n-\x1f\x7f]*)[\r\n]+$/;
+const AFTER_LINE_END = /(?<=\n|\r(?!\n))/;
 
 /** Emits "data" for readline's key decoder, and "keypress" for pasted text. */
 export class KeyInput extends Stream implements Disposable {
+  /** Takes the plain lines in the middle of a paste, which need no editing. Absent while the keys belong to the pager. */
+  onLines: ((lines: readonly string[]) => void) | undefined;
   readonly #decoder = new TextDecoder();
   #pending = "";
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -32,8 +40,9 @@ export class KeyInput extends Stream implements Disposable {
     }
     this.#pending += text;
     clearTimeout(this.#timer);
+    const gapMs = Math.min(GAP_MS_MAX, GAP_MS + this.#pending.length / CHARACTERS_PER_MS);
     if (text.includes(CTRL_C) || this.#pending.length >= PENDING_CHARACTERS_MAX) this.#deliver();
-    else this.#timer = setTimeout(() => this.#deliver(), GAP_MS);
+    else this.#timer = setTimeout(() => this.#deliver(), gapMs);
   };
 
   readonly #end = (): void => {
@@ -42,11 +51,22 @@ export class KeyInput extends Stream implements Disposable {
   };
 
   #deliver(): void {
-    const pending = this.#pending;
+    const lines = this.#pending.split(AFTER_LINE_END);
     this.#pending = "";
-    for (const [token, text] of pending.matchAll(TOKENS)) {
-      if (text === undefined) this.emit("data", token);
-      else this.emit("keypress", text, { sequence: text });
+    let plain: string[] = [];
+    for (const [i, line] of lines.entries()) {
+      const isInner = i > 0 && i < lines.length - 1 && this.onLines !== undefined;
+      const text = isInner ? PLAIN_LINE.exec(line)?.[1] : undefined;
+      if (text !== undefined) {
+        plain.push(text);
+        continue;
+      }
+      if (plain.length > 0) this.onLines!(plain);
+      plain = [];
+      for (const [token, text] of line.matchAll(TOKENS)) {
+        if (text === undefined) this.emit("data", token);
+        else this.emit("keypress", text, { sequence: text });
+      }
     }
   }
 

@@ -126,10 +126,13 @@ function readerScreen(stdin: KeyInput): Screen | undefined {
       const editors = stdin.listeners("keypress") as ((...given: unknown[]) => void)[];
       const hear = (text: string | undefined, key: { name?: string; ctrl?: boolean } = {}) =>
         take({ name: `${key.ctrl === true ? "ctrl-" : ""}${key.name ?? ""}`, text: text ?? "" });
+      const { onLines } = stdin;
+      stdin.onLines = undefined;
       // In this order: without a listener readline stops reading keys.
       stdin.on("keypress", hear);
       for (const editor of editors) stdin.removeListener("keypress", editor);
       return () => {
+        stdin.onLines = onLines;
         for (const editor of editors) stdin.on("keypress", editor);
         stdin.removeListener("keypress", hear);
       };
@@ -178,6 +181,12 @@ class TypedLines {
       this.#waiting.push(line);
       this.#wake();
     });
+    keys.onLines = (lines) => {
+      if (this.#isClosed) return;
+      screen.write(`${lines.join("\r\n")}\r\n`);
+      this.#waiting = this.#waiting.concat(lines);
+      this.#wake();
+    };
     editor.on("close", () => {
       this.#isClosed = true;
       this.#wake();
