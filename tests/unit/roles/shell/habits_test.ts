@@ -193,8 +193,8 @@ Deno.test("A command on the command line takes its arguments literally", async (
 Deno.test("Escapes in single quotes keep their meaning, with one warning for a script", async () => {
   const run = shellOn(new FakeCluster());
   const [status, out, err] = await run("-e", "set a b 'x\\ty'; set a b 'C:\\new'; get a b --raw");
-  assert.deepEqual([status, out], [0, "OK\nOK\nC:\new"]);
-  assert.match(err, /^Warning: backslash escapes[^\n]*\n$/);
+  assert.deepEqual([status, out], [0, "C:\new"]);
+  assert.match(err, /^Warning: backslash escapes[^\n]*\nOK\nOK\n$/);
   assert.equal((await run("-e", String.raw`set '\x00' "\n" {"a":"\n"}`))[2], "");
 });
 
