@@ -1,5 +1,5 @@
 // Tickets of a client: on Deno by the library of the system, on Node.js by the package "kerberos", which an application
-// that wants it installs itself. Page: docs/develop/client-typescript.md, "Kerberos".
+// that wants it installs itself. Page: docs/reference/client-behavior.md, "Kerberos".
 
 import { Buffer } from "node:buffer";
 import { createRequire } from "node:module";

@@ -1,6 +1,6 @@
 // Values compressed by the client, as the original's Java client stores them: each value is one zstd frame. Invariants: only
 // a value that is exactly one whole frame is unpacked, any other is handed out as it is stored, because a table may hold
-// both; what is unpacked is bounded, because a stored value of 1 MiB can stand for 32 GiB. docs/develop/client-typescript.md, "Compression".
+// both; what is unpacked is bounded, because a stored value of 1 MiB can stand for 32 GiB. docs/reference/client-behavior.md, "Compression".
 
 import * as zlib from "node:zlib";
 import { assert } from "../base/assert.ts";

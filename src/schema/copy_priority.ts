@@ -1,5 +1,5 @@
 // The one order of priority for bringing replicas up to date. The meta leader assigns it and shares out each server's places
-// by it, and replica servers share their bandwidth by it. docs/operate/scaling.md, "Priorities".
+// by it, and replica servers share their bandwidth by it. docs/reference/rebalancing.md, "Priorities".
 
 import { type Of, str, struct, u32 } from "./codec/field.ts";
 

@@ -1,5 +1,5 @@
 // Detects that the program's files were replaced while it runs, as by `git pull`. Threads and dynamic imports read their code
-// when they are first needed, and the code of two builds must not work together. docs/operate/upgrade.md, "Upgrading a checkout".
+// when they are first needed, and the code of two builds must not work together. docs/reference/deployment.md, "Upgrading a checkout".
 
 import { createHash, type Hash } from "node:crypto";
 import { fileURLToPath } from "node:url";

@@ -70,7 +70,7 @@ Deno.test(
   "operations: addresses, labels, and meta's state moved into ZooKeeper",
   needs("zookeeper"),
   async () => {
-    const [meta, replica] = at(blocksOf("docs/operate/deploy-systemd.md", "Addresses")[0]!, {})
+    const [meta, replica] = at(blocksOf("docs/reference/deployment.md", "Addresses")[0]!, {})
       .split("\n").reverse();
     const [labels] = blocksOf("docs/operate/scaling.md", "Racks, zones, hosts");
     const [move] = blocksOf(RECOVERY, "Moving the metadata store");

@@ -1,4 +1,4 @@
-// Shows the progress of replica copies, for app -d, balance, drain and disk moves. docs/operate/scaling.md, "Replica copies".
+// Shows the progress of replica copies, for app -d, balance, drain and disk moves. docs/reference/rebalancing.md, "Replica copies".
 
 import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";

@@ -1,6 +1,6 @@
 // Reads that are also sent to a second replica when the first one takes long: the first success counts. One coarse
 // timer serves all of them (wakeups.ts). Invariant: a read fails only when every attempt that was made has failed, and
-// nothing is repeated once an answer is there. See docs/develop/client-typescript.md, "Stale reads".
+// nothing is repeated once an answer is there. See docs/reference/client-behavior.md, "Stale reads".
 
 import type { Clock } from "../../base/clock.ts";
 import { rejectAtCaller } from "../failures.ts";

@@ -1,5 +1,5 @@
 // How much disk space each replica server has for more replicas. Every placement decision uses these rules. Pure.
-// docs/operate/scaling.md, "Unequal disks".
+// docs/reference/rebalancing.md, "Unequal disks".
 
 import { formatMib } from "../../base/format.ts";
 import type { NodeId } from "../../base/ids.ts";

@@ -1,4 +1,4 @@
-// The replica copies in progress and what partitions are waiting for, as operators see them. It decides nothing. docs/operate/scaling.md, "Replica copies".
+// The replica copies in progress and what partitions are waiting for, as operators see them. It decides nothing. docs/reference/rebalancing.md, "Replica copies".
 
 import { NO_NODE, type TableId, tableOf } from "../../base/ids.ts";
 import {

@@ -34,7 +34,7 @@ Deno.test("The ports of all shards are known to the page and the image", () => {
   const port = /--listen \S+:(\d+)/.exec(service)![1];
   const { shardPort } = settingsOf("replica", ["--config=pegasus.toml"]).replicaServer;
   const ports = shardPorts(`h:${port}`, shardPort);
-  const page = read("docs/operate/deploy-systemd.md");
+  const page = read("docs/operate/deploy-systemd.md") + read("docs/reference/deployment.md");
   const reserved = portsOf(/ip_local_reserved_ports = ([\d,-]+)/.exec(page)![1]!);
   const exposed = portsOf(/^EXPOSE (.*)$/m.exec(read("Dockerfile"))![1]!);
   for (const port of ports) {
