@@ -6,7 +6,7 @@
 import { messageOf } from "../../src/base/errors.ts";
 import { AssertionError } from "../../src/base/assert.ts";
 import type { ServerRole } from "../../src/config/group.ts";
-import { roleHelp } from "../../src/config/help.ts";
+import { roleHelp, shortRoleHelp } from "../../src/config/help.ts";
 import { LiveSettings } from "../../src/config/live.ts";
 import { loadSettings } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
@@ -78,7 +78,7 @@ export async function runServer(
 ): Promise<number | undefined> {
   const loaded = loadSettings(role, args, readText, processEnvironment());
   if (loaded.kind === "help") {
-    console.log(roleHelp(role, brief));
+    console.log((args.includes("all") ? roleHelp : shortRoleHelp)(role, brief));
     return 0;
   }
   if (loaded.kind === "invalid") {

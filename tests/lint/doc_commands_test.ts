@@ -37,6 +37,7 @@ function helpOf(role: string): string {
   if (help === undefined) {
     const main = new URL("roles/main.ts", ROOT).pathname;
     const args = ["run", "--no-prompt", "-A", main, role, "--help"];
+    if (["meta", "replica", "proxy", "redis"].includes(role)) args.push("all");
     const { code, stdout } = new Deno.Command(Deno.execPath(), { args }).outputSync();
     help = code === 0 ? new TextDecoder().decode(stdout) : "";
     helps.set(role, help);

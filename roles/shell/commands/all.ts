@@ -4,7 +4,7 @@ import { nearest, suggestion } from "../../../src/config/suggest.ts";
 import type { Context } from "../context.ts";
 import { argument, type Command } from "../declare.ts";
 import { UsageProblem, type Word } from "../words.ts";
-import { commandHelp, commandList, overview } from "../help.ts";
+import { byGroup, byTask, commandHelp, commandList, overview } from "../help.ts";
 import { BACKUP_COMMANDS } from "./backup.ts";
 import { BACKUP_POLICY_COMMANDS } from "./backup_policies.ts";
 import { BACKUP_STORE_COMMANDS } from "./backup_stores.ts";
@@ -60,14 +60,20 @@ const help: Command = {
     const meant = about.length === 0 ? undefined : meantLine(words);
     const likely = findCommand(meant?.split(" ", 1)[0] ?? "");
     if (likely !== undefined && !about.includes(likely)) about.unshift(likely);
+    const width = widthOf(context);
     const text = name === undefined
-      ? overview(COMMANDS)
+      ? overview((context.json ? byGroup : byTask)(COMMANDS), width)
       : about.length > 0
-      ? commandList(about, meant)
-      : commandHelp(needCommand(name, words));
+      ? commandList(about, meant, width)
+      : commandHelp(needCommand(name, words), width);
     context.answer(text, text);
   },
 };
+
+/** The width at which help is wrapped. */
+function widthOf({ json, output }: Context): number {
+  return json ? Infinity : output.style?.columns ?? Infinity;
+}
 
 /** Words that are in every question. */
 const FILLERS =
@@ -89,7 +95,7 @@ function answerTask(context: Context, words: readonly Word[]): void {
     const typed = words.map(({ text }) => text).join(" ");
     throw new UsageProblem(`No command matches "${typed}"; "help" lists all commands`);
   }
-  const text = commandList(found.slice(0, TASK_COMMANDS_MAX), undefined);
+  const text = commandList(found.slice(0, TASK_COMMANDS_MAX), undefined, widthOf(context));
   context.answer(text, text);
 }
 

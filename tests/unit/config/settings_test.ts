@@ -12,7 +12,7 @@ import {
   listedPath,
 } from "../../../src/config/field.ts";
 import { configPage } from "../../tools/docs/config_page.ts";
-import { roleHelp } from "../../../src/config/help.ts";
+import { roleHelp, shortRoleHelp } from "../../../src/config/help.ts";
 import { loadSettings } from "../../../src/config/load.ts";
 import { defaultSettings } from "../../support/default_settings.ts";
 import { declaredSettings, detectorTimings } from "../../../src/config/settings.ts";
@@ -232,6 +232,15 @@ Deno.test("Help and the generated page name every setting", () => {
   assert(!help.includes("--cure-interval"));
   for (const { key, field } of declaredSettings("replica")) {
     if (field.kind === "choice") assert.match(help, new RegExp(`--${key} .*${field.bounds}`));
+  }
+});
+
+Deno.test("A server's short help fits two screens, and says how to see every flag", () => {
+  for (const role of ["meta", "replica", "proxy", "redis"]) {
+    const help = shortRoleHelp(role, "Serves");
+    const lines = help.split("\n");
+    assert(lines.length <= 46 && lines.every((line) => line.length <= 80), help);
+    assert.match(help, /--listen .*--tls-ca .*--help all/s);
   }
 });
 

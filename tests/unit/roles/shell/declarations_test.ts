@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { COMMANDS, needCommand } from "../../../../roles/shell/commands/all.ts";
 import { flagsOf, parseArgs } from "../../../../roles/shell/declare.ts";
-import { commandHelp } from "../../../../roles/shell/help.ts";
+import { byTask, commandHelp, overview } from "../../../../roles/shell/help.ts";
 import { parseLine } from "../../../../roles/shell/words.ts";
 
 Deno.test("every command has names of its own, and options that cannot be mistaken", () => {
@@ -38,6 +38,22 @@ Deno.test("every command that needs arguments shows an example, and every exampl
       assert.equal(needCommand(words![0]!.text), command, example);
       parseArgs(command, words!.slice(1));
       assert.ok(commandHelp(command).includes(example), example);
+    }
+  }
+});
+
+Deno.test("Help lists every command under one task, and wraps at words on a narrow terminal", () => {
+  const sections = byTask(COMMANDS);
+  assert.equal(new Set(sections.flatMap(([, commands]) => commands)).size, COMMANDS.length);
+  assert.ok(sections.every(([, commands]) => commands.length > 0));
+  const titleOf = (name) => sections.find(([, all]) => all.some((one) => one.name === name))[0];
+  assert.equal(titleOf("add_backup_policy"), titleOf("restore_app"));
+  assert.notEqual(titleOf("backup_app"), titleOf("create"));
+  const helps = COMMANDS.map((command) => (width) => commandHelp(command, width));
+  for (const help of [(width) => overview(sections, width), ...helps]) {
+    assert.deepEqual(help(80).split(/\s+/), help(Infinity).split(/\s+/));
+    for (const line of help(80).split("\n")) {
+      assert.ok(line.length <= 80 || !/\S \S/.test(line), line);
     }
   }
 });
