@@ -56,7 +56,7 @@ export const REPLICA_SERVER = group("Replica server", ["replica"], {
     min: "0B",
     max: "64TiB",
     doc: "Free space on a data or log disk below which writes are rejected; capped at 5% of " +
-      "the disk size, or up to 25% if a replica is that large. Reads and deletes are still served",
+      "the disk size, or a third if a replica is that large. Reads and deletes are still served",
   }),
   logDir: path({
     default: "",

@@ -1,7 +1,7 @@
 // Environment variables of a table: which exist, what they may hold, and what they mean to a replica server.
 // Names and meanings follow the original; an unknown one is refused, so that a typo does not look like a
 // setting. Meta checks, stores and distributes them; replica servers act on those they know. Invariant: whatever
-// `envProblem` lets pass, `parseTableEnvs` understands. See docs/reference/table-settings.md, "Table variables".
+// `envProblem` lets pass, `parseTableEnvs` understands. See docs/reference/table-settings.md.
 
 import {
   guestRights,
@@ -69,62 +69,132 @@ export const KEYSPACE_EVENTS_ENV = "redis.notify_keyspace_events";
 /** Name of the variable that says whether the commands of a Redis pipeline take effect in order (redis_policy.ts). */
 export const PIPELINES_ENV = "redis.pipelines";
 
-const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expected: string }>> = {
-  [ARCHIVE_ENV]: { pattern: /^[0-9A-Za-z_-]{1,64}$/, expected: "the name of a backup repository" },
-  "business.info": TEXT,
+/** The syntax of a table setting, and its description in docs/reference/table-settings.md, which may have Markdown links. */
+interface TableSetting {
+  readonly pattern: RegExp;
+  readonly expected: string;
+  readonly doc: string;
+}
+
+const NO_EFFECT = "Accepted for Apache Pegasus, but has no effect.";
+const rateLimit = (what: string): TableSetting => ({
+  ...THROTTLE,
+  doc: `The [rate limit](../operate/tables.md#rate-limits-and-quotas) for ${what}.`,
+});
+
+export const TABLE_SETTINGS: Readonly<Record<string, TableSetting>> = {
+  [ARCHIVE_ENV]: {
+    pattern: /^[0-9A-Za-z_-]{1,64}$/,
+    expected: "the name of a backup repository",
+    doc: "[Archives the table's log](../operate/point-in-time-recovery.md) there.",
+  },
+  "business.info": { ...TEXT, doc: "A description for people. It has no effect." },
   "changes.keep": {
     pattern: /^\d{1,6}[KMG]$/,
     expected: "a size such as 512M or 2G",
+    doc: "The log retained for [change feeds](../develop/change-data-capture.md#table-settings).",
   },
-  "changes.old_value": BOOL,
-  "default_ttl": COUNT,
-  "manual_compact.disabled": BOOL,
-  "manual_compact.max_concurrent_running_count": COUNT,
-  "manual_compact.once.trigger_time": LONG,
-  "manual_compact.once.target_level": LEVEL,
-  "manual_compact.once.bottommost_level_compaction": BOTTOMMOST,
+  "changes.old_value": { ...BOOL, doc: "Includes previous values in change feeds." },
+  "default_ttl": {
+    ...COUNT,
+    doc:
+      "The [TTL](../develop/ttl.md) in seconds of rows that are written without one; 0 for none.",
+  },
+  "manual_compact.disabled": {
+    ...BOOL,
+    doc: "Disables both schedules and `manual_compact`, and cancels running compactions.",
+  },
+  "manual_compact.max_concurrent_running_count": { ...COUNT, doc: NO_EFFECT },
+  "manual_compact.once.trigger_time": {
+    ...LONG,
+    doc: "Compacts the table once at this Unix time. A server that starts later skips it.",
+  },
+  "manual_compact.once.target_level": { ...LEVEL, doc: NO_EFFECT },
+  "manual_compact.once.bottommost_level_compaction": { ...BOTTOMMOST, doc: NO_EFFECT },
   "manual_compact.periodic.trigger_time": {
     pattern: /^([01]?\d|2[0-3]):[0-5]\d(,([01]?\d|2[0-3]):[0-5]\d)*$/,
     expected: "times of day like 3:00,21:00",
+    doc: "Compacts the table daily, in each server's time zone.",
   },
-  "manual_compact.periodic.target_level": LEVEL,
-  "manual_compact.periodic.bottommost_level_compaction": BOTTOMMOST,
-  [COLOCATE_ENV]: COLOCATE_SYNTAX,
-  [ENCODINGS_ENV]: { pattern: /^(compact|rows|basic)$/, expected: "compact, rows or basic" },
+  "manual_compact.periodic.target_level": { ...LEVEL, doc: NO_EFFECT },
+  "manual_compact.periodic.bottommost_level_compaction": { ...BOTTOMMOST, doc: NO_EFFECT },
+  [COLOCATE_ENV]: {
+    ...COLOCATE_SYNTAX,
+    doc: "Keeps the keys of a [job queue](../develop/redis.md#job-queues) in one partition. " +
+      "It can be set only by `create`.",
+  },
+  [ENCODINGS_ENV]: {
+    pattern: /^(compact|rows|basic)$/,
+    expected: "compact, rows or basic",
+    doc: "The [encodings of Redis keys](../operate/redis-tables.md#encodings). " +
+      "`create` sets `compact` with `redis.types=all`.",
+  },
   [KEYSPACE_EVENTS_ENV]: {
     pattern: /^[KEAg$lshzxetdn]{1,32}$/,
     expected: "flags of keyspace notifications, such as Ex or KEA",
+    doc: "Enables [keyspace notifications](../develop/redis.md), and implies `changes.old_value`.",
   },
-  [PIPELINES_ENV]: { pattern: /^(ordered|concurrent)$/, expected: "ordered or concurrent" },
-  "redis.plain_expiry": BOOL,
+  [PIPELINES_ENV]: {
+    pattern: /^(ordered|concurrent)$/,
+    expected: "ordered or concurrent",
+    doc: "Whether the commands of a [Redis pipeline](../develop/redis.md#pipelines) take effect " +
+      "in order. New tables are ordered.",
+  },
+  "redis.plain_expiry": {
+    ...BOOL,
+    doc: "Stores Redis strings with a TTL as plain rows, which limits its precision to seconds.",
+  },
   [SHARED_WITH_ENV]: {
     pattern: /^[\w.:-]{1,128}( *, *[\w.:-]{1,128}){0,63}$/,
     expected: "at most 64 comma-separated table names",
+    doc: "Lets the users of these tables use this table's " +
+      "[Redis channels and functions](../develop/redis.md).",
   },
-  [SLOTS_ENV]: BOOL,
-  "redis.types": { pattern: /^(all|strings)$/, expected: "all or strings" },
+  [SLOTS_ENV]: {
+    ...BOOL,
+    doc: "Places Redis keys by cluster slot. It can be set only by `create`.",
+  },
+  "redis.types": {
+    pattern: /^(all|strings)$/,
+    expected: "all or strings",
+    doc: "`all` enables Redis collections, and reserves sort keys from byte `ff` on for them.",
+  },
   "replica.deny_client_request": {
     pattern: /^(timeout|reconfig)\*(all|write|read)$/,
     expected: "timeout or reconfig, *, all, write or read",
+    doc: "Blocks client requests, by not responding (`timeout`) or with `INVALID_STATE` " +
+      "(`reconfig`). Example: `reconfig*write`.",
   },
-  "replica.backup_request_throttling": THROTTLE,
-  "replica.read_throttling": THROTTLE,
+  "replica.backup_request_throttling": rateLimit("stale reads"),
+  "replica.read_throttling": rateLimit("linearizable reads"),
   "replica.read_throttling_by_size": {
+    ...rateLimit("bytes returned"),
     pattern: new RegExp(`^(${RATE}|${LIMITS})$`),
     expected: "like 100K or 100K*reject*20",
   },
-  "replica.rocksdb_iteration_threshold_time_ms": LONG,
-  "replica.write_throttling": THROTTLE,
-  "replica.write_throttling_by_size": THROTTLE,
+  "replica.rocksdb_iteration_threshold_time_ms": {
+    ...LONG,
+    doc: "The time limit of one [range read](data-operations.md#read-limits); 0 for none.",
+  },
+  "replica.write_throttling": rateLimit("writes"),
+  "replica.write_throttling_by_size": rateLimit("bytes written"),
   "replica.slow_query_threshold": {
     pattern: /^([2-9]\d|[1-9]\d{2,11})$/,
     expected: "milliseconds from 20",
+    doc: "The threshold for [slow requests](../operate/tracing.md).",
   },
   [ROW_RULES]: {
     pattern: /^[\s\S]*$/,
     expected: "JSON with operations and their rules; see docs/operate/tables.md",
+    doc: "[Compaction rules](../operate/tables.md#compaction-rules).",
   },
-  ...Object.fromEntries(Object.keys(RIGHT_ENVS).map((env) => [env, USERS])),
+  ...Object.fromEntries(
+    Object.keys(RIGHT_ENVS).map((env) => [env, {
+      ...USERS,
+      doc: "[Permissions](../operate/security/authorization.md#open-and-closed-tables). " +
+        "Change them with `grant` and `revoke`.",
+    }]),
+  ),
 };
 
 const ROCKSDB = "it tunes RocksDB, and the engine here is LevelDB";
@@ -146,23 +216,23 @@ const NOT_HERE: Readonly<Record<string, string>> = {
 
 /** Every variable and what it may hold, in words. */
 export function knownTableEnvs(): [name: string, allowed: string][] {
-  return Object.entries(KNOWN).map(([name, { expected }]) => [name, expected]);
+  return Object.entries(TABLE_SETTINGS).map(([name, { expected }]) => [name, expected]);
 }
 
 /** Whether the name is that of a table variable, here or in Apache Pegasus. */
 export function isEnvName(key: string): boolean {
-  return Object.hasOwn(KNOWN, key) || Object.hasOwn(NOT_HERE, key);
+  return Object.hasOwn(TABLE_SETTINGS, key) || Object.hasOwn(NOT_HERE, key);
 }
 
 /** Why a variable cannot be set so; `undefined` if it can. */
 export function envProblem(key: string, value: string): string | undefined {
-  const known = Object.hasOwn(KNOWN, key) ? KNOWN[key] : undefined;
+  const known = Object.hasOwn(TABLE_SETTINGS, key) ? TABLE_SETTINGS[key] : undefined;
   if (known === undefined) {
     const reason = Object.hasOwn(NOT_HERE, key) ? NOT_HERE[key] : undefined;
     if (reason !== undefined) return `Table setting "${key}" cannot be set: ${reason}`;
     const prefix = key.split(".")[0]!;
-    const near = Object.keys(KNOWN).filter((name) => name.startsWith(prefix));
-    const names = near.length > 0 ? near : Object.keys(KNOWN);
+    const near = Object.keys(TABLE_SETTINGS).filter((name) => name.startsWith(prefix));
+    const names = near.length > 0 ? near : Object.keys(TABLE_SETTINGS);
     return `Unknown table setting "${key}"; known settings: ${names.join(", ")}`;
   }
   if (value.length > ENV_VALUE_MAX) {

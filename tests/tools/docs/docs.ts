@@ -7,6 +7,7 @@ import { configPage } from "./config_page.ts";
 import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";
 import { httpPage, metricsPage } from "./server_pages.ts";
 import { shellPage } from "./shell_page.ts";
+import { tableSettingsPage } from "./table_settings_page.ts";
 import { rightsTables } from "./rights.ts";
 import { grafanaDashboard } from "./grafana.ts";
 
@@ -20,6 +21,7 @@ export function generatedPages(): ReadonlyMap<string, string> {
     ["docs/reference/http.md", httpPage()],
     ["docs/reference/metrics.md", metricsPage()],
     ["docs/reference/shell.md", shellPage()],
+    ["docs/reference/table-settings.md", tableSettingsPage()],
     ["docs/operate/security/authorization.md", withRights()],
   ]);
 }

@@ -107,8 +107,7 @@ export class LeadShard {
   #isAsked = false;
 
   private constructor(options: LeadOptions) {
-    this.#options = options;
-    this.#envs = options.envs ?? {};
+    [this.#options, this.#envs] = [options, options.envs ?? {}];
     this.partition = partitionId(1, options.index ?? 0);
     this.store = new FakeStore(this.partition);
     this.store.engine = options.engine ?? new MemoryEngine();
