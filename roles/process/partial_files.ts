@@ -16,23 +16,21 @@ function removeAll(): void {
   }
 }
 
-/** A listener would undo `nohup`, so SIGHUP is handled only if it is known not to be ignored. */
-function mayHandleHangUp(): boolean {
-  try {
-    const mask = /^SigIgn:\s*(\w+)/m.exec(Deno.readTextFileSync("/proc/self/status"))![1]!;
-    return (BigInt(`0x${mask}`) & 1n) === 0n;
-  } catch {
-    return false;
-  }
+function ignore(): void {}
+
+/**
+ * Deno's first listener for any signal undoes `nohup` for good. A process whose output is not on a terminal, as under `nohup`,
+ * therefore ignores SIGHUP from then on.
+ */
+function handledSignals(): readonly (keyof typeof SIGNALS)[] {
+  if (Deno.build.os === "windows") return [];
+  if (Deno.stdout.isTerminal() || Deno.stderr.isTerminal()) return ["SIGTERM", "SIGHUP"];
+  Deno.addSignalListener("SIGHUP", ignore);
+  return ["SIGTERM"];
 }
 
 function listen(): () => void {
-  const handled: readonly (keyof typeof SIGNALS)[] = Deno.build.os === "windows"
-    ? []
-    : mayHandleHangUp()
-    ? ["SIGTERM", "SIGHUP"]
-    : ["SIGTERM"];
-  const listeners = handled.map((name) => [name, () => Deno.exit(SIGNALS[name])] as const);
+  const listeners = handledSignals().map((name) => [name, () => Deno.exit(SIGNALS[name])] as const);
   for (const [name, listener] of listeners) Deno.addSignalListener(name, listener);
   addEventListener("unload", removeAll);
   return () => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { gunzipSync, zstdDecompressSync } from "node:zlib";
 import { createFile, terminalIo } from "../../../../roles/shell/io.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
+import { sleep } from "../../../../src/base/async.ts";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
@@ -86,7 +87,7 @@ Deno.test("Standard output carries only data in a script that writes data to it"
   assert.match((await run(fake, [], ["use t\n", "export -\n"])).err, /in front of the data/);
 });
 
-Deno.test("SIGTERM removes a file that is half written", async () => {
+Deno.test("SIGTERM removes a file that is half written, and SIGHUP is ignored without a terminal", async () => {
   using test = await start();
   const io = new URL("../../../../roles/shell/io.ts", import.meta.url);
   const program = `await (await import("${io}")).createFile("${test.dir}/rows.csv");
@@ -95,10 +96,13 @@ Deno.test("SIGTERM removes a file that is half written", async () => {
   await using child = new Deno.Command(Deno.execPath(), {
     args: ["eval", program],
     stdout: "piped",
+    stderr: "null",
   })
     .spawn();
   for await (const _ of child.stdout) break;
   assert.equal([...Deno.readDirSync(test.dir)].length, 1);
+  child.kill("SIGHUP");
+  await sleep(100);
   child.kill("SIGTERM");
   assert.equal((await child.status).code, 143);
   assert.deepEqual([...Deno.readDirSync(test.dir)], []);
