@@ -17,10 +17,10 @@ const FILES = [
   "tests/cluster/import_test.ts",
   "tests/cluster/typed_transactions_test.ts",
   "tests/cluster/redis_chunked_reads_test.ts",
-  "tests/cluster/redis_row_tools_test.ts",
 ];
 /** These too, but they take longer, so only the nightly run has them. */
 const SOAK_FILES = [
+  "tests/cluster/redis_row_tools_test.ts",
   "tests/cluster/redis_server_tools_test.ts",
   "tests/cluster/data_api_test.ts",
   "tests/cluster/subscriptions_test.ts",
@@ -29,7 +29,14 @@ const SOAK_FILES = [
 ];
 
 /** By release and file, the tests and steps that must fail, each with its reason. */
-const EXPECTED_DIFFERENCES: Record<string, Record<string, Record<string, string>>> = {};
+const EXPECTED_DIFFERENCES: Record<string, Record<string, Record<string, string>>> = {
+  "0896d43b": {
+    "tests/cluster/changes_test.ts": {
+      "An EventSource that reconnects in its initial scan gets an exact copy":
+        'The event ID is "rows" until ready, as in every earlier release, unless resumable=true is set',
+    },
+  },
+};
 
 /** The helpers that start servers. All other processes, such as shells, stay those of the release. */
 const LAUNCHERS = ["harness.ts", "redis_front.ts", "proxy.ts"];

@@ -1,10 +1,14 @@
 // The examples of docs/examples, run as they stand against a real cluster: on Deno from the sources, and on
 // Node.js from the package that `deno task npm` makes, installed into an empty project and checked there
-// by a TypeScript compiler that sees nothing but the package's own types.
+// by a TypeScript compiler that sees nothing but the package's own types. The examples of every
+// released manual then run against the same cluster, with this version's library.
 
 import assert from "node:assert/strict";
 import { withCluster } from "../../support/harness.ts";
 import { npmPackage } from "../../support/npm_package.ts";
+import { releasesMissing } from "../../support/previous_version.ts";
+import { commentedOutput, releasedExamples } from "../../support/released_examples.ts";
+import { needs } from "../../support/requirements.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const EXAMPLES = `${ROOT}/docs/examples`;
@@ -27,10 +31,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
 
 /** The examples of the API reference, where a comment after `console.log` is the output. */
 const REFERENCE = Deno.readTextFileSync(`${EXAMPLES}/api/rows.ts`);
-const REFERENCE_OUTPUT = Array.from(
-  REFERENCE.matchAll(/^ +[^/\n]*console\.log\(.*\); \/\/ (.*\n)/gm),
-  (line) => line[1],
-).join("");
+const REFERENCE_OUTPUT = commentedOutput(REFERENCE);
 
 async function run(words: readonly string[], cwd: string, env: Record<string, string> = {}) {
   const [command, ...args] = words;
@@ -93,7 +94,7 @@ function denoProject(dir: string): string {
   return path;
 }
 
-Deno.test("the examples run on Deno, and on Node.js from the package", async () => {
+Deno.test("the examples run on Deno, and on Node.js from the package", async (t) => {
   const names = [...Deno.readDirSync(EXAMPLES)].filter(({ name }) => name.endsWith(".ts"))
     .map(({ name }) => name.replace(/\.ts$/, "")).sort();
   assert.deepEqual(names, Object.keys(EXPECTED), "every example is run, and every one exists");
@@ -114,6 +115,17 @@ Deno.test("the examples run on Deno, and on Node.js from the package", async () 
     assert.equal(own, EXPECTED["counter"], "in a project of its own");
     const installed = await runAtTerminal(`${dir}/counter.js`, dir, env);
     assert.equal(installed, EXPECTED["counter"], "on Deno from the package");
+    await t.step({
+      name: "the examples of every released manual print what they printed then",
+      ...needs("git", releasesMissing),
+      async fn() {
+        for (const { title, source, output } of releasedExamples()) {
+          Deno.writeTextFileSync(`${dir}/released.ts`, source);
+          const deno = [Deno.execPath(), "run", "--quiet", "--no-prompt", "-NE"];
+          assert.equal(await run([...deno, `${dir}/released.ts`], ROOT, env), output, title);
+        }
+      },
+    });
   });
   Deno.removeSync(dir, { recursive: true });
 });
