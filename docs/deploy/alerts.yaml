@@ -301,6 +301,12 @@ groups:
         annotations: {
           summary: "{{ $labels.cluster }} is rejecting replicated rows of table {{ $labels.table }}",
         }
+      - alert: PegasusDupDiverged
+        expr: max by (job, table) (pegasus_dup_diverged) > 0
+        labels: { severity: page }
+        annotations: {
+          summary: "Replication of table {{ $labels.table }} has stopped, because a clone has written to its follower",
+        }
       # The one rule that compares clusters.
       - alert: PegasusTwoMasters
         expr: sum by (table, origin) (pegasus_dup_master) > 1

@@ -41,6 +41,7 @@ export class MetaMetrics {
     for (const name of ROLES) role.child(name).set(name === core.role ? 1 : 0);
     for (const family of [nodes, servers, partitions, pendingActions, dupMaster]) family.clear();
     this.#metrics.degradedNodes.clear();
+    this.#metrics.dupDiverged.clear();
     const { reign } = core;
     if (reign === undefined || !reign.started) return;
     const { aliveCount, knownCount } = reign.detector;
@@ -51,7 +52,11 @@ export class MetaMetrics {
     const pending = pendingActions.child();
     for (const table of reign.cluster.tables.values()) {
       const { status, name, envs, tableId, createdAt } = table.info;
-      const { role: shared, origin } = tableDups(envs);
+      const { role: shared, origin, dups } = tableDups(envs);
+      if (status === "available" && dups.size > 0) {
+        const isDiverged = dups.values().some(({ divergence }) => divergence !== undefined);
+        this.#metrics.dupDiverged.child(name).set(isDiverged ? 1 : 0);
+      }
       if (status === "available" && shared?.masters.length === 1) {
         const first = origin ?? { cluster: shared.self, table: tableId, createdAt };
         dupMaster.child(name, `${first.cluster}.${first.table}.${first.createdAt}`).set(

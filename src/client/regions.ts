@@ -111,6 +111,7 @@ export class Regions {
    *
    * @param dup Its id. With "dismiss", the id of a cluster that accepts writes of the table but is
    * no duplication target; deletes are then no longer retained for it.
+   * @param action "discard", "merge" and "settled" are the steps of the shell's `settle_dup`.
    * @returns A description of the remaining manual steps, or "".
    */
   async change(

@@ -28,6 +28,8 @@ export interface LookSource {
   readonly confirmedUs: number;
   /** Until when everything that a cluster wrote has been here, microseconds. */
   readonly seenUs: (cluster: number) => number;
+  /** A newer version with this cluster's ID was written by a clone, and does not count as newer. */
+  readonly disowns?: boolean;
   /** What is stored now. */
   readonly find: (key: Uint8Array) => Uint8Array | undefined;
 }
@@ -36,7 +38,7 @@ export interface LookSource {
 export function differingRows(
   { rows, nowSeconds }: Range,
   { wanted, others }: Seen,
-  { self, confirmedUs, seenUs, find }: LookSource,
+  { self, confirmedUs, seenUs, find, disowns = false }: LookSource,
 ): DifferingRow[] {
   const here = new Map(rows.map((row) => [toHex(row.key), row]));
   const there = new Map(others.map((row) => [toHex(row.key), row]));
@@ -57,7 +59,8 @@ export function differingRows(
     const how = !lives ? "extra" : livesThere ? "other" : "missing";
     const us = other?.us ?? 0;
     const isUnseen = us > ownUs && us > seenUs(other!.cluster);
-    found.push({ key, there: how, us, isNewer: us > ownUs, isUnseen });
+    const isNewer = us > ownUs && !(disowns && other!.cluster === self);
+    found.push({ key, there: how, us, isNewer, isUnseen });
   }
   return found;
 }

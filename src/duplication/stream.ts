@@ -31,6 +31,8 @@ export interface TargetState extends WalkPlace {
   readonly wantsTime: boolean;
   /** Its partition is another one than that which was heard here: it has nothing of what was written before. */
   readonly isNew: boolean;
+  /** Its position is that of a clone, and an operator has decided what becomes of the clone's rows. */
+  readonly settles?: "discarding" | "merging" | undefined;
 }
 
 /** `ms`: how long the message was on its way, if that is known. */
@@ -408,6 +410,10 @@ export class DupStream {
 
   #onStands(target: TargetState, out: StreamEffect[]): void {
     this.#isRefused = this.#refusals > 0;
+    if (target.settles !== undefined) {
+      this.#hasLost = target.settles === "merging";
+      return this.#break("A clone has written to the target", out);
+    }
     if (target.isKnown && target.position.decree > this.#committed) {
       this.#hasLost = true;
       return this.#break("The target is ahead of this partition's log", out);

@@ -493,6 +493,12 @@ const META = {
       "For a duplicated table with a single master: 1 if this cluster considers itself the master. " +
       "All copies of one table have the same `origin`",
   }),
+  dupDiverged: gauge({
+    name: "pegasus_dup_diverged",
+    labels: ["table"],
+    doc:
+      "1 if a clone of this cluster has written to another cluster of the table, until `settle_dup` has finished",
+  }),
   availability: gauge({
     name: "pegasus_availability_ratio",
     labels: ["window"],

@@ -86,6 +86,11 @@ export interface DupRecord {
   readonly thrift?: "in" | "both";
   /** The version of the other cluster (cluster_version.ts), as it last reported it. */
   readonly version?: number;
+  /**
+   * A clone of this cluster has written to the other one. `stopped`: the duplication is paused until an operator decides.
+   * `discarding` or `merging`: `settle_dup` has begun to remove the clone's rows there, or to accept them here.
+   */
+  readonly divergence?: "stopped" | "discarding" | "merging";
   /** Unix milliseconds. */
   readonly createdAt: number;
 }
@@ -184,7 +189,7 @@ function isPair(value: unknown): value is [number, number] {
 
 function readDup(value: string): DupRecord | undefined {
   const { cluster, table, state, failMode, begin, ...optional } = fieldsOf(value);
-  const { isFirst, isUnheard, listed, thrift, version, createdAt } = optional;
+  const { isFirst, isUnheard, listed, thrift, version, divergence, createdAt } = optional;
   if (!isClusterId(cluster) || typeof table !== "string" || table === "") return undefined;
   return {
     cluster,
@@ -197,6 +202,9 @@ function readDup(value: string): DupRecord | undefined {
     ...(isNumber(version) ? { version } : {}),
     ...(isPair(listed) ? { listed } : {}),
     ...(thrift === "in" || thrift === "both" ? { thrift } : {}),
+    ...(divergence === "stopped" || divergence === "discarding" || divergence === "merging"
+      ? { divergence }
+      : {}),
     createdAt: typeof createdAt === "number" ? createdAt : 0,
   };
 }

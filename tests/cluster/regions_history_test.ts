@@ -10,6 +10,7 @@ import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { ROOT, run } from "../support/previous_version.ts";
 import { waitForSuccess } from "../support/wait.ts";
 
 const TABLE = "orders";
@@ -157,7 +158,7 @@ for (const isProven of [false, true]) {
         await first.stop("r1");
       }
       await second.killAll();
-      Deno.removeSync(data, { recursive: true });
+      Deno.renameSync(data, `${data}.original`);
       Deno.renameSync(`${data}.old`, data);
       await first.start("r1");
       let left = 0;
@@ -176,7 +177,35 @@ for (const isProven of [false, true]) {
       await write(table, "last");
       await waitForSuccess("east follows", () => follows(west));
       assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
+      if (!isProven) await originalReturns(west, east, first, data);
     }));
+}
+
+/** The newer disk returns, which makes the server that has run meanwhile a clone. Its rows have the value "last". */
+async function originalReturns(west: Cluster, east: Cluster, cluster: TestCluster, data: string) {
+  const shell = (commands: string) =>
+    run(ROOT, "shell", "--meta", cluster.metas[0], "--yes", "-e", commands);
+  const cloned = async (client: Cluster) =>
+    (await Array.fromAsync(client.table(TABLE).fullScan({ timeoutMs: 2000 })))
+      .filter(({ value }) => fromUtf8(value) === "last").length;
+  await cluster.stop("r1");
+  Deno.removeSync(data, { recursive: true });
+  Deno.renameSync(`${data}.original`, data);
+  await waitForSuccess("replication has stopped", async () => {
+    await cluster.startAll();
+    await assignLost(west);
+    await cloned(west);
+    return (await west.admin.regions.status(TABLE))[0].divergence === "stopped";
+  });
+  assert.deepEqual([await cloned(west), await cloned(east)], [0, 70]);
+  await assert.rejects(
+    shell(`query_dup ${TABLE}; start_dup ${TABLE} 1`),
+    /DS_DIVERGED.*settle_dup/s,
+  );
+  await shell(`settle_dup ${TABLE} east`);
+  await waitForSuccess("east follows", () => follows(west));
+  assert.deepEqual([await cloned(west), await cloned(east)], [0, 0]);
+  assert.deepEqual(await differingRows(west.table(TABLE), east.table(TABLE)), []);
 }
 
 /** The store of meta is lost, and servers tell what was in it. */

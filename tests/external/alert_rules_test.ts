@@ -236,6 +236,8 @@ Deno.test(
     await fires({ [kept]: "0.4x8 0.6x20" }, { "1m": "", "4m": "PegasusDupLogFills" });
     const refused = `pegasus_dup_state{${labels},state="refused"}`;
     await fires({ [refused]: "0x4 2x30" }, { "2m": "", "5m": "PegasusDupRefused" });
+    const diverged = 'pegasus_dup_diverged{table="t"}';
+    await fires({ [diverged]: "0x8 1x20" }, { "1m": "", "4m": "PegasusDupDiverged" });
   },
 );
 

@@ -117,6 +117,16 @@ export class OwnServers {
     return (await Promise.all(asked)).flat();
   }
 
+  /** The streams that have stopped because of a clone, on the servers of these tables. Each shard is asked once. */
+  async stopped(tables: readonly TableId[]): Promise<StreamStatus[]> {
+    const addresses = new Set(tables.flatMap((table) => [...leadersOf(this.#view, table).keys()]));
+    const asked = [...addresses].map((address) =>
+      this.#client.call(address, DupStatus, { table: 0 }, STATUS_MS).catch(() => undefined)
+    );
+    return (await Promise.all(asked)).flatMap((response) => response?.streams ?? [])
+      .filter(({ state }) => state === "broken");
+  }
+
   /** The indexes of the partitions whose first copy or comparison is unfinished, and of those that do not report it. */
   async lacking(table: TableId): Promise<{ incomplete: number[]; unknown: number[] }> {
     const asked = [...leadersOf(this.#view, table).keys()].map((address) =>

@@ -34,6 +34,7 @@ import type { OwnTables, SharedChange, SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { RegionDriver } from "./region_driver.ts";
 import { refuseTakenTarget, shareTable, sizeThere, usersThere } from "./share_table.ts";
+import { DivergenceWatch, settle } from "./divergence.ts";
 import { defaultTtlOf } from "./own_tables.ts";
 
 const NO_PEOPLE = { byName: new Map(), roles: new Map() };
@@ -45,9 +46,11 @@ export class RegionTask implements LeaderTask {
   readonly root = "";
   readonly driver: RegionDriver;
   readonly handlers: readonly TaskHandler[];
+  readonly #divergence: DivergenceWatch;
 
   constructor(host: TaskHost, peers: Peers) {
     const driver = this.driver = new RegionDriver(host, peers);
+    const divergence = this.#divergence = new DivergenceWatch(driver);
     const once = onceEach<Awaited<ReturnType<typeof shareTable>>>();
     this.handlers = [
       handler(AddDup, async (request, who) => {
@@ -64,7 +67,7 @@ export class RegionTask implements LeaderTask {
           ...await sizeThere(driver, request),
         };
       }),
-      handler(ControlDup, (request) => control(driver, request)),
+      handler(ControlDup, (request) => control(driver, divergence, request)),
       handler(QueryDup, ({ table }) => query(driver, table)),
       handler(SwitchDup, async ({ table, cluster, force }) => {
         const detail = await driver[force ? "force" : "switchTo"](table, cluster);
@@ -91,6 +94,7 @@ export class RegionTask implements LeaderTask {
 
   tick(): void {
     this.driver.tick();
+    this.#divergence.tick();
   }
 }
 
@@ -108,6 +112,7 @@ function onceEach<A>(): (name: string, run: () => Promise<A>) => Promise<A> {
 
 async function control(
   driver: RegionDriver,
+  divergence: DivergenceWatch,
   { table: name, dup, action }: RequestOf<typeof ControlDup>,
 ): Promise<ResponseOf<typeof ControlDup>> {
   const { tables, peers } = driver;
@@ -118,6 +123,16 @@ async function control(
   const { info, dups, role, origin } = tables.named(name);
   const record = dups.get(dup);
   if (record === undefined) noDup(name, dup, dups);
+  if (action === "discard" || action === "merge" || action === "settled") {
+    await divergence.look();
+    await settle(tables, info.tableId, dup, action);
+    return { detail: "" };
+  }
+  if (record.divergence === "stopped" && action === "start") {
+    refuse(
+      `A clone has written to the other cluster. Stop the clone, and run settle_dup ${name} ${dup}`,
+    );
+  }
   if (record.thrift === "in" && action === "start") {
     const cluster = tables.nameOf(record.cluster);
     refuse(`Nothing is shipped to ${cluster} yet: add_dup ${name} ${cluster} --thrift both`);
@@ -196,6 +211,7 @@ async function statusOf(driver: RegionDriver, table: SharedTable): Promise<DupSt
     partitions: partitionCount,
     streams: streams.filter((one) => one.dup === dup),
     thrift: record.thrift ?? "no",
+    divergence: record.divergence,
     unlinked,
   }));
 }

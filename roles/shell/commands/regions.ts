@@ -228,6 +228,9 @@ function hasAllPartitions({ streams, partitions }: DupStatusOfTable): boolean {
 function stateOf(status: DupStatusOfTable): string {
   const { state, streams, thrift } = status;
   if (thrift === "in") return "TAKES";
+  if (streams.some((one) => one.state === "broken") || status.divergence === "stopped") {
+    return "DS_DIVERGED";
+  }
   if (state === "paused") return "DS_PAUSE";
   if (!hasAllPartitions(status) || streams.some((one) => one.state === "asking")) return "DS_INIT";
   if (streams.some((one) => one.state === "refused")) return "DS_REFUSED";
@@ -338,6 +341,9 @@ function notesOf(status: DupStatusOfTable): string[] {
   const stuck = status.streams.find(({ state, detail }) => state !== "following" && detail !== "");
   if (stuck !== undefined) {
     notes.push(`Partition ${stuck.partition % 65_536} to ${cluster}: ${stuck.detail}`);
+  }
+  if (status.divergence === "discarding" || status.divergence === "merging") {
+    notes.push(`settle_dup has not finished ${status.divergence} a clone's rows in ${cluster}`);
   }
   const skipped = status.streams.reduce((rows, one) => rows + one.skipped, 0);
   if (skipped > 0) notes.push(`Skipped and not sent to ${cluster}: ${counted(skipped, "row")}`);
@@ -492,6 +498,9 @@ const removeDup: Command = {
     if (behind > 0) {
       context.warn(`${ended.cluster} lacks the last ${formatBytes(behind)} of writes`);
     }
+    if (ended.divergence !== undefined) {
+      context.warn(`${ended.cluster} has rows of a clone: drop its table before another add_dup`);
+    }
     if (ended.thrift !== "no") await warnOfShipping(context, ended);
   },
 };
@@ -556,6 +565,46 @@ const switchDup: Command = {
   },
 };
 
+const settleDup: Command = {
+  name: "settle_dup",
+  changes: true,
+  isLong: true,
+  group: "regions",
+  brief: "Resume a duplication that stopped because a clone wrote to the remote cluster",
+  details: [
+    "Stop the clone first. The command compares all rows, and replaces the clone's writes with the",
+    "rows of this cluster. If it is interrupted, run it again.",
+    "See docs/operate/cross-region-replication.md.",
+  ],
+  examples: ["settle_dup orders east", "settle_dup orders east --merge"],
+  positionals: [TABLE, DUP],
+  flags: [option("--merge", "bool", "Keep the clone's writes: the newer version of each row wins")],
+  confirm: (args) =>
+    args.has("merge")
+      ? "The clone's writes will overwrite older rows in this cluster. Continue?"
+      : "The clone's writes will be removed from the remote cluster. Continue?",
+  async run(context, args) {
+    const { admin: { regions }, signal } = context;
+    const [table, dup] = await namedDup(context, args);
+    const merges = args.has("merge");
+    await regions.change(table, dup, merges ? "merge" : "discard");
+    await untilFollowing(context, table, dup);
+    const wholeHashKeys = (await layoutOf(context.cluster, table))?.hasCollections === true;
+    let repaired = 0;
+    for (let isDue = !merges; isDue;) {
+      const found = await regions.compare(table, dup, { repair: true, wholeHashKeys, signal });
+      if (signal.aborted) throw new StoreError(Err.OUTCOME_UNKNOWN, "Interrupted; run it again");
+      repaired += found.mended;
+      isDue = found.isCut && found.mended > 0;
+    }
+    await regions.change(table, dup, "settled");
+    const result = merges
+      ? "the clone's rows are being copied here"
+      : `${counted(repaired, "row")} repaired`;
+    context.answer({ repaired }, `OK, replication has resumed; ${result}`);
+  },
+};
+
 /** See the file comment. */
 export const REGION_COMMANDS: readonly Command[] = [
   addCluster,
@@ -580,4 +629,5 @@ export const REGION_COMMANDS: readonly Command[] = [
   ),
   switchDup,
   COMPARE_DUP,
+  settleDup,
 ];

@@ -71,6 +71,8 @@ const targetState = {
   sinceUs: withDefault(u53, 0),
   /** It is waiting for its initial copy from this source, which must therefore send the rows of every origin. */
   wantsAll: withDefault(bool, false),
+  /** The timestamp of the last position that the source has declared lost; 0 = none, or an earlier build. */
+  keepsUs: withDefault(u53, 0),
 };
 const targetRecord = struct(targetState);
 export type TargetRecord = Of<typeof targetRecord>;
@@ -271,6 +273,7 @@ export const streamStatus = struct({
   partition: u53,
   /** Number of the duplication. */
   dup: u32,
+  /** `broken`: it has stopped, because a clone of this cluster has written to the target. */
   state: choice("asking", "following", "comparing", "paused", "refused", "broken"),
   /** Why, or the last error. */
   detail: str,

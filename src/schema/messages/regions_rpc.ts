@@ -110,7 +110,17 @@ export const ControlDup = defineTableChange({
     table: str,
     /** Its number; with `dismiss` the id of a cluster that takes writes, and that the table is not duplicated to. */
     dup: u32,
-    action: choice("start", "pause", "remove", "slow", "skip", "dismiss"),
+    action: choice(
+      "start",
+      "pause",
+      "remove",
+      "slow",
+      "skip",
+      "dismiss",
+      "discard",
+      "merge",
+      "settled",
+    ),
     meant: meantTable,
     revision: seenRevision,
   },
@@ -143,6 +153,8 @@ export const dupStatus = struct({
   thrift: withDefault(choice("no", "in", "both"), "no"),
   /** Clusters that take writes of the table, and that it is not duplicated to from here: deletes are kept for them. */
   unlinked: withDefault(list(struct({ id: u8, name: str }), 127), []),
+  /** See DupRecord. */
+  divergence: optional(choice("stopped", "discarding", "merging")),
 });
 export type DupStatusOfTable = Of<typeof dupStatus>;
 

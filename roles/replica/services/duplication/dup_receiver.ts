@@ -57,6 +57,8 @@ export interface ReceiverHost {
   readonly waitsFor: (partition: PartitionId, cluster: number) => boolean;
   /** Whether the partition's table became a follower of this cluster, and so gets its initial copy from it. */
   readonly isCopiedFrom: (partition: PartitionId, cluster: number) => boolean;
+  /** Whether a cluster may hold rows that a clone of this one has written, and that no operator has accepted. */
+  readonly isDiverged: (partition: PartitionId, cluster: number) => boolean;
   /** A cluster has sent something for a partition. */
   readonly spoke: (partition: PartitionId, cluster: number) => void;
   /** What clients of other clusters wrote up to a time has been in a partition, of the keys of one of theirs. */
@@ -256,6 +258,10 @@ export class DupReceiver {
     const from = readFrom(engine, source);
     const step = request.step === "ahead" ? "rows" : request.step;
     const question: Question = { ...request, step, rows: this.#rowsOf(target, request) };
+    if (
+      question.rows.some(({ value }) => clusterIdOf(value) === role.self) &&
+      this.#host.isDiverged(driver.partition, source.cluster)
+    ) throw new StoreError(Err.TRY_AGAIN, "The rows may come from a clone: run settle_dup there");
     const judge = new RangeJudge(question, {
       isFollower: !takesWrites(role),
       walk: from?.walk ?? 0,
@@ -339,6 +345,7 @@ export class DupReceiver {
       isQuiet: this.#host.isQuiet(partition, cluster),
       wantsTime: this.#host.wantsTime(partition),
       sinceUs: readRoleSince(engine),
+      keepsUs: from?.keepsUs ?? 0,
       wantsAll: (from?.walks ?? 0) === 0 && this.#host.isCopiedFrom(partition, cluster),
     };
     if (from === undefined || from.isHalf) {

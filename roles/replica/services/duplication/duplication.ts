@@ -101,6 +101,7 @@ export class Duplication implements Retention {
       isUnsure: (driver, from) => this.#shipper.isUnsure(driver, from),
       waitsFor: (partition, cluster) => this.#shipper.waitsFor(partition, cluster),
       isCopiedFrom: (partition, cluster) => this.#shipper.isCopiedFrom(partition, cluster),
+      isDiverged: (partition, cluster) => this.#shipper.isDiverged(partition, cluster),
       spoke: (partition, cluster) => this.#shipper.spoke(partition, cluster),
       merged,
     });

@@ -110,6 +110,7 @@ class OriginalTarget implements PeerPartitions {
     wantsTime: false,
     sinceUs: 0,
     wantsAll: false,
+    keepsUs: 0,
   };
 
   constructor(table: OriginalTable, owner: TargetOwner) {

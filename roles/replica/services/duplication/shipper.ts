@@ -35,6 +35,7 @@ import {
   readRoleRow,
 } from "../../../../storage/rows/dup_rows.ts";
 import type { ShardHost } from "../../service.ts";
+import { CloneGuard, DIVERGED, type GuardOptions } from "./clone_guard.ts";
 import { type DupReceiver, type Fate, mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
 import { heldAs, holdLog, reachesBack, releaseLog } from "../../copies/log_holds.ts";
@@ -103,6 +104,8 @@ interface Shipment {
   isPlacing?: boolean;
   /** Its log hold may be missing from a member's manifest, so a restart or failover could lose it. */
   isHoldPending: boolean;
+  /** A clone has written to the target, so nothing is shipped. */
+  isStopped: boolean;
 }
 
 /** A partition that is led here, of a table that lives in several clusters. */
@@ -115,6 +118,9 @@ interface Shipping {
   /** When other clusters sent something for it last, by id, monotonic ms. */
   readonly spokenAt: Map<number, number>;
   readonly beganAt: number;
+  /** See {@link GuardOptions}. `agreed` is by target cluster and partition. */
+  readonly ledUs: number;
+  readonly agreed: Map<string, GuardOptions["agreed"]>;
 }
 
 /** A stream as metrics tell of it. */
@@ -253,6 +259,15 @@ export class Shipper {
   isCopiedFrom(partition: PartitionId, cluster: number): boolean {
     const { dups = new Map<number, DupRecord>() } = this.dupsOf(partition) ?? {};
     return [...dups.values()].some((dup) => dup.cluster === cluster && dup.begin === "log");
+  }
+
+  /** Whether a cluster may hold rows that a clone of this one has written, and that no operator has accepted. */
+  isDiverged(partition: PartitionId, cluster: number): boolean {
+    const shipments = this.#partitions.get(partition)?.shipments;
+    return [...this.dupsOf(partition)?.dups ?? []].some(([id, dup]) =>
+      dup.cluster === cluster && dup.divergence !== "merging" &&
+      (dup.divergence !== undefined || shipments?.get(id)?.isStopped === true)
+    );
   }
 
   /** Whether the table of a partition takes writes of a cluster that speaks the protocol of Apache Pegasus. */
@@ -416,6 +431,8 @@ export class Shipper {
         lookedAt: -Infinity,
         isLooking: false,
         spokenAt: new Map(),
+        ledUs: readAppliedTimestamp(driver.engine!),
+        agreed: new Map(),
       };
       const beganAt = this.#options.clock.now().mono;
       this.#partitions.set(partition, shipping = { shipments: new Map(), beganAt, ...nothing });
@@ -432,7 +449,7 @@ export class Shipper {
       if (shipment === undefined) continue;
       shipping.shipments.set(id, shipment);
       shipment.isHoldPending &&= driver.core.areHoldsKept === false;
-      if (dup.state === "running") this.#goOn(id, shipment, shipping);
+      if (dup.state === "running" && !shipment.isStopped) this.#goOn(id, shipment, shipping);
     }
   }
 
@@ -479,7 +496,8 @@ export class Shipper {
     // An inherited hold may exist only in memory. Our own clusters detect its loss and compare rows, but Apache Pegasus
     // stores no position, so it would miss writes.
     const isHoldPending = held === undefined || dup.thrift !== undefined;
-    return { driver, dup, peer, ...nothing, since: wall, isHoldPending };
+    const isStopped = dup.divergence === "stopped";
+    return { driver, dup, peer, ...nothing, since: wall, isHoldPending, isStopped };
   }
 
   /** The child of a split compares its rows, but the target can lack only what it lacked of the parent, and later writes. */
@@ -577,11 +595,11 @@ export class Shipper {
   /** @param known Streams that go on if their targets are as before. */
   #connect(
     id: number,
-    { driver, dup, peer, places, startsAt }: Shipment,
+    shipment: Shipment,
     shipping: Shipping,
     known: readonly StreamLink[],
   ): StreamLink[] {
-    const { partition, guard } = driver;
+    const { driver, dup, peer, places, startsAt, driver: { partition, guard } } = shipment;
     const { clock, pause, pace, counters } = this.#options;
     const { role: { self, masters }, sinceUs } = readRoleRow(driver.engine!)!;
     const isPeer = masters.length > 1 && masters.includes(dup.cluster);
@@ -621,6 +639,7 @@ export class Shipper {
         isFirst: dup.isFirst === true,
         comparing: this.#comparing,
         stream,
+        guard: cloneGuardOf(id, shipment, shipping, index),
         heard: () => {
           const heard = back();
           return heard && this.#readHeard(driver, heard);
@@ -629,13 +648,7 @@ export class Shipper {
         pause,
         pace,
         counters,
-        bringBack: async () => {
-          const heard = back();
-          if (shipping.isLooking) throw new StoreError(Err.TRY_AGAIN);
-          if (heard === undefined) return;
-          const op = mergeOf({ step: "again", source: heard });
-          await driver.propose(op, WRITE_BYTES);
-        },
+        bringBack: () => bringBack(driver, shipping, back()),
         // An empty write advances the time of the partition.
         beat: () =>
           void background("dup_heartbeat", () => driver.propose({ kind: "empty" }, 1), [
@@ -672,6 +685,42 @@ export class Shipper {
     this.#partitions.delete(partition);
     for (const [id, shipment] of shipping.shipments) endShipment(shipping, id, shipment);
   }
+}
+
+/** Makes a source send all its rows again. @throws {StoreError} */
+async function bringBack(
+  driver: Replica,
+  { isLooking }: Shipping,
+  source: DupSource | undefined,
+): Promise<void> {
+  if (isLooking) throw new StoreError(Err.TRY_AGAIN);
+  if (source !== undefined) await driver.propose(mergeOf({ step: "again", source }), WRITE_BYTES);
+}
+
+/** A clone of a follower has no writes of its own, and an Apache Pegasus target reports no position. */
+function cloneGuardOf(
+  id: number,
+  shipment: Shipment,
+  { ledUs, agreed }: Shipping,
+  index: number,
+): CloneGuard | undefined {
+  const { driver, dup: { cluster, thrift, divergence } } = shipment;
+  const { role: { self, masters }, sinceUs } = readRoleRow(driver.engine!)!;
+  if (thrift !== undefined || (!masters.includes(self) && divergence === undefined)) return;
+  const key = `${cluster} ${index}`;
+  if (!agreed.has(key)) agreed.set(key, {});
+  return new CloneGuard({
+    driver,
+    divergence,
+    ledUs,
+    sinceUs,
+    agreed: agreed.get(key)!,
+    confirmed: () => (heldAs(driver, HOLD + id)?.from ?? Infinity) - 1,
+    stop() {
+      for (const link of shipment.links) link.close();
+      Object.assign(shipment, { isStopped: true, links: [] });
+    },
+  });
 }
 
 function endShipment({ shipments }: Shipping, id: number, { links }: Shipment): void {
@@ -713,19 +762,26 @@ function statusOf(
   wall: number,
   writeTimes: WriteTimes,
 ): Omit<StreamStatus, "roleDecree" | keyof Fate> {
-  const { driver, dup: { state }, links, peer, places, ownCount, isHoldPending } = shipment;
+  const { driver, dup: { state }, links, peer, places, ownCount, isHoldPending, isStopped } =
+    shipment;
   const { core, store } = driver;
   const views = links.map((link) => link.view);
   const held = heldAs(driver, HOLD + dup)?.from ?? 1;
   const most = (values: readonly number[]) => Math.max(0, ...values);
   const sum = (values: readonly number[]) => values.reduce((a, b) => a + b, 0);
   const worst = ORDER.find((state) => views.some((view) => view.state === state)) ?? "asking";
-  const problem = isHoldPending ? WAITS_FOR_HOLD : peer.problem;
+  const problem = isStopped ? DIVERGED : isHoldPending ? WAITS_FOR_HOLD : peer.problem;
   const confirmed = views.length === 0 ? held - 1 : Math.min(...views.map((one) => one.reached));
   return {
     partition,
     dup,
-    state: state === "paused" ? "paused" : places.length === 0 ? "asking" : worst,
+    state: isStopped
+      ? "broken"
+      : state === "paused"
+      ? state
+      : places.length === 0
+      ? "asking"
+      : worst,
     detail: views.find(({ detail }) => detail !== "")?.detail ?? problem,
     confirmed,
     committed: core.committed,

@@ -36,6 +36,7 @@ import {
   type DifferingRow,
   DupAsk,
   DupCompare,
+  type DupPosition,
   DupShip,
   type DupSource,
   LOOK,
@@ -54,6 +55,7 @@ import {
 import { isUnlogged } from "../../../../storage/rows/versions.ts";
 import { readChanges } from "../../copies/changes.ts";
 import type { ShardHost } from "../../service.ts";
+import type { CloneGuard } from "./clone_guard.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { packRows } from "./row_packing.ts";
 import type { Replica } from "../../replica.ts";
@@ -68,6 +70,8 @@ export interface LinkOptions extends Pick<ShardHost, "clock" | "pause"> {
   /** That one gets its first copy from here. */
   readonly isFirst: boolean;
   readonly stream: StreamOptions;
+  /** Absent if this cluster accepts no writes, or the target reports no positions. */
+  readonly guard?: CloneGuard | undefined;
   /** What has been heard here of the partition there, which is the source of another stream. */
   readonly heard: () => FromRow | undefined;
   /** What has been seen of other clusters. */
@@ -216,6 +220,7 @@ export class StreamLink {
       confirmedUs: confirmed.timestampUs,
       seenUs: (cluster) => this.#seenUs(cluster),
       find: (key) => this.#engine.get(key),
+      disowns: this.#options.guard?.disowns === true,
     });
     return { ...rest, differing };
   }
@@ -347,8 +352,9 @@ export class StreamLink {
     const sinceUs = readRoleSince(this.#engine);
     const { target } = await this.#call(way, DupAsk, { begin, at, isLost, sinceUs });
     this.roundTripMs = Math.round(way.ms!);
+    const settles = await this.#options.guard?.check(target, begin === "no" ? undefined : at);
     const { committed } = this.#options.driver.core;
-    return { kind: "stands", target: this.#heard(target), committed };
+    return { kind: "stands", target: { ...this.#heard(target), settles }, committed };
   }
 
   /** Of what was written and is lost here the target has some. */
@@ -379,6 +385,7 @@ export class StreamLink {
       counters.rawBytes += packed.size;
       counters.packedBytes += packed.rows.length;
     }
+    await this.#checkHistory(target, upTo);
     return { kind: "shipped", state, target: this.#heard(target) };
   }
 
@@ -392,6 +399,7 @@ export class StreamLink {
     const { target, takesAhead = false, ...found } =
       await (isDivided ? this.#copy(effect, way) : this.#judged(effect, way));
     this.#takesAhead = takesAhead;
+    await this.#checkHistory(target);
     return { kind: "compared", ...found, target: this.#heard(target) };
   }
 
@@ -446,6 +454,12 @@ export class StreamLink {
     };
     await this.#room(question.rows.length + question.versions.length);
     return await this.#call(way, DupCompare, question);
+  }
+
+  /** @throws {StoreError} If a clone has moved the target. The stream then asks again, unless it was stopped. */
+  async #checkHistory(target: TargetRecord, sent?: DupPosition): Promise<void> {
+    if (await this.#options.guard?.check(target, sent) === undefined) return;
+    throw new StoreError(Err.TRY_AGAIN, "A clone is still writing to the other cluster");
   }
 
   #heard(target: TargetRecord): TargetState {

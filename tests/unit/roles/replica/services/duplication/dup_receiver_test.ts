@@ -52,6 +52,7 @@ function follower(partition = new Partition(0, 1, () => WALL_MS)): Call {
     isUnsure: () => false,
     waitsFor: () => true,
     isCopiedFrom: (_, cluster) => cluster === 1,
+    isDiverged: (_, cluster) => cluster === 4,
     spoke: () => {},
     seenOf: () => [],
     merged: () => {},
@@ -79,6 +80,19 @@ Deno.test("A follower requests all rows from the source of its initial copy, unt
   assert.equal((await begin(1)).wantsAll, true);
   await call(DupCompare, 1, emptyRange(1));
   assert.equal((await begin(1)).wantsAll, false);
+});
+
+Deno.test("A cluster refuses its own rows from a target that a clone has written to", async () => {
+  const call = follower();
+  const send = async (from: number, origin: number): Promise<unknown> => {
+    const at = { decree: 5, timestampUs: 500 };
+    const { target } = await call(DupAsk, from, { begin: "rows", at, isLost: false, sinceUs: 1 });
+    const row = { key: encodeKey(utf8("h"), EMPTY), value: encodeValue(EMPTY, 0, 400, origin) };
+    return await call(DupCompare, from, { ...emptyRange(target.walk), ...packRows([row]) });
+  };
+  await assert.rejects(send(4, 3));
+  await send(4, 4);
+  await send(1, 3);
 });
 
 /** One row that cluster 1 wrote at the given time. */

@@ -79,7 +79,7 @@ function shipperOf(
       firstDecree: 5,
       logBytes: 0,
       checkpoints: [],
-      older: { until: { decree: 0 } },
+      older: { until: { decree: 0 }, has: () => false },
     },
     guard: { count: 1, ownsKey: () => true },
     deliver: () => {},
