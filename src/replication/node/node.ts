@@ -354,7 +354,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     this.#outage.setServers(voters ?? nodes.map(({ node }) => node));
     if (nodes.length > 0) out.push({ kind: "nodes", nodes });
     if (tables.length > 0) {
-      out.push({ kind: "tables", tables, ...repositories && { repositories } });
+      out.push({ kind: "tables", tables, repositories: repositories ?? "all" });
     }
     if (this.#state === "connecting") {
       this.#state = "connected";

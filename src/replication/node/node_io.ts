@@ -135,8 +135,8 @@ export type NodeEffect =
   | {
     readonly kind: "tables";
     readonly tables: readonly TableInfo[];
-    /** See `config_sync`. */
-    readonly repositories?: {
+    /** See `config_sync`. Absent if the tables come from elsewhere, and "all" if the meta server is of an earlier build. */
+    readonly repositories?: "all" | {
       readonly own: readonly string[];
       readonly foreign: readonly string[];
     };

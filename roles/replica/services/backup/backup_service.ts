@@ -21,7 +21,7 @@ export function startBackups(host: ShardHost): ShardService {
     paceMemory: host.paces?.backups,
   });
   // A meta server of an earlier build names no repositories, and all are permitted.
-  let permitted: Map<string, boolean> | undefined;
+  let permitted: Map<string, boolean> | undefined = new Map();
   const archiver = new Archiver({
     mayWrite: (store) => {
       if (permitted?.has(store) === false) host.requestConfigSync();
@@ -61,7 +61,8 @@ export function startBackups(host: ShardHost): ShardService {
       archiver.tick();
     },
     command(command) {
-      if (command.kind === "tables") permitted = withDecisions(permitted, command.repositories);
+      if (command.kind !== "tables" || command.repositories === undefined) return;
+      permitted = withDecisions(permitted, command.repositories);
     },
     collect({ archive }) {
       const { bytes, failures, lagSeconds } = archiver.view;
@@ -80,9 +81,9 @@ export function startBackups(host: ShardHost): ShardService {
 /** While a new meta leader is undecided about a repository, the decision of the previous one holds. */
 function withDecisions(
   permitted: ReadonlyMap<string, boolean> | undefined,
-  decided: { readonly own: readonly string[]; readonly foreign: readonly string[] } | undefined,
+  decided: { readonly own: readonly string[]; readonly foreign: readonly string[] } | "all",
 ): Map<string, boolean> | undefined {
-  if (decided === undefined) return undefined;
+  if (decided === "all") return undefined;
   const next = new Map(permitted);
   for (const store of decided.own) next.set(store, true);
   for (const store of decided.foreign) next.set(store, false);
