@@ -270,7 +270,10 @@ function findRemains(given: string): Remains {
   const isEngine = names.some((name) => name === "CURRENT" || name.endsWith(".ldb"));
   if (isEngine) return { ...unknown, path, engineDir: path, logDir: "", damage: [] };
   if (engine + log === 0 && !names.includes("manifest")) {
-    throw new Error(`"${given}" is neither an engine directory (data.N) nor a replica directory`);
+    throw new Error(
+      `"${given}" is neither an engine directory (data.N) nor a replica directory: ` +
+        "name one such as DATA_DIR/replicas/2.3",
+    );
   }
   const manifest = manifestAt(path);
   if (typeof manifest === "string") {

@@ -46,7 +46,10 @@ export async function restoreOffline(request: RestoreRequest): Promise<RestoreOu
 function dataDirsAt(paths: readonly string[]): DataDir[] {
   const found = paths.map((path) => {
     if (!diskFiles.exists(`${path}/node`)) {
-      throw new Error(`"${path}" is not a replica server's data directory: it has no file "node"`);
+      throw new Error(
+        `"${path}" is not a replica server's data directory: it has no file "node". ` +
+          "Name the server's --data-dir",
+      );
     }
     return { path, record: readRecord(diskFiles, path) };
   });

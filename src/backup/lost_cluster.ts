@@ -48,7 +48,8 @@ export function chooseCluster(
   if (index < 0) {
     const what = wish.table === "" ? "" : ` with the table "${wish.table}"`;
     return wish.lostCluster
-      ? `The repository has no backup of an earlier cluster${what}`
+      ? `The repository has no backup of an earlier cluster${what}; omit --lost_cluster to ` +
+        "restore this cluster's own"
       : undefined;
   }
   const lost = { backups: earlier[index]!, replacedAt: clusters[index + 1]![0]?.cutAt ?? Infinity };

@@ -155,6 +155,8 @@ class LogReading {
   #enough: Told | undefined;
   /** Another history begins there, after the wanted moment. */
   #forkUs = Infinity;
+  /** The last time at which everything committed had been read, Unix ms. */
+  #completeAt = 0;
 
   constructor(store: ObjectStore, start: ArchiveStart) {
     this.#store = store;
@@ -214,6 +216,7 @@ class LogReading {
     // It is older than the backup; bundles know milliseconds.
     if (told.at < Math.floor(afterUs / 1000)) return;
     if (told.at >= this.#told.at) this.#told = told;
+    if (told.last < this.#next) this.#completeAt = Math.max(this.#completeAt, told.at);
     if (untilUs === 0 || told.at * 1000 < untilUs) return;
     if (this.#enough === undefined || told.last < this.#enough.last) this.#enough = told;
   }
@@ -263,11 +266,13 @@ class LogReading {
           "between then and the next backup can be restored. Choose another time with --time",
       );
     }
+    const at = new Date(this.#completeAt).toISOString();
+    const step = this.#completeAt > 0 ? `--time ${at} --exact, or a backup` : "a backup";
     const text = `The log archive lacks the mutations ${this.#next} to ${Math.min(...ends)}`;
     throw new StoreProblem(
       "wrong",
       `${text} of partition ${this.#start.partition}: later times can be restored only from a ` +
-        "later backup",
+        `later backup. Choose ${step} with -t`,
     );
   }
 
@@ -288,7 +293,8 @@ class LogReading {
     const text = `Partition ${this.#start.partition} lost mutations, and their decrees were reused`;
     throw new StoreProblem(
       "wrong",
-      `${text} since ${at}: only an earlier time, or a later backup, can be restored`,
+      `${text} since ${at}: only an earlier time, or a later backup, can be restored. Choose ` +
+        "one with --time or -t",
     );
   }
 }
@@ -402,7 +408,7 @@ class HalfSearch {
         throw new StoreProblem(
           "wrong",
           `${text}, which was split from ${this.#start.partition}: later times can be restored ` +
-            "only from a later backup",
+            "only from a later backup. Choose an earlier --time, or a backup with -t",
         );
       }
     }

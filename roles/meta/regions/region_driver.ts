@@ -598,7 +598,7 @@ export class RegionDriver {
     if (clusterName !== self.name) {
       refuse(`Run the forced switch in ${clusterName}, the cluster that will accept the writes`);
     }
-    if (role === undefined) refuse(`Table "${name}" is not duplicated`);
+    if (role === undefined) refuse(`Table "${name}" is not duplicated, so it needs no switch`);
     const known = [...dups.values()].map(({ cluster }) =>
       this.#told.get(`${info.tableId} ${cluster}`)?.term ?? 0
     );

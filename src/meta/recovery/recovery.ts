@@ -125,7 +125,9 @@ export function onRecover(
     if (reign.cluster.tables.size > 0) {
       const text = `The metadata store has ${reign.cluster.tables.size} tables, including ` +
         "dropped ones: only an empty store can be rebuilt" +
-        (running === "done" ? ". An earlier recovery has succeeded; see recover --status" : "");
+        (running === "done"
+          ? ". An earlier recovery has succeeded; see recover --status"
+          : ". If it is outdated, restart the meta server with an empty store");
       return fail(s, token, Err.INVALID_ARGUMENT, text);
     }
     const alive = [...reign.detector.nodes].filter((state) => state.alive).map(({ node }) => node);

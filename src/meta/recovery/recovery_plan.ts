@@ -63,12 +63,12 @@ export function planRecovery(input: RecoveryInput): RecoveryPlan {
   const lines: string[] = [];
   for (const [node, reason] of failures) {
     if (skipBadNodes) lines.push(`${node} is not responding and is skipped: ${reason}`);
-    else problems.push(`${node} is not responding (${reason}): start it, or skip bad nodes`);
+    else problems.push(`${node} is not responding (${reason}): start it, or skip bad nodes (-b)`);
   }
   for (const [node, { isServing, store }] of answers) {
     // A server that came to this store has its lease from its leader, and nothing of the lost tables.
     if (!isServing || own.has(store)) continue;
-    problems.push(`${node} still holds a lease from another meta leader`);
+    problems.push(`${node} still holds a lease from another meta leader: stop that one, and retry`);
   }
   const store = oneStore(input, problems);
   const tables: RecoveredTable[] = mergeTables(input, problems, lines).map((described) => {
@@ -101,7 +101,7 @@ function oneStore({ answers, own }: RecoveryInput, problems: string[]): string {
   if (byStore.size > 1) {
     const text = [...byStore].map(([store, nodes]) => `${store}: ${listNames(nodes)}`).join("; ");
     problems.push(
-      `The servers hold data of different metadata stores; name only the servers of one (${text})`,
+      `The servers hold data of different metadata stores; name only the servers of one with -s (${text})`,
     );
   }
   return [...byStore.keys()][0] ?? "";
@@ -129,7 +129,7 @@ function mergeTables(
       if (differs) {
         problems.push(
           `Table ${info.tableId} has ${info.partitionCount} partitions on ${node} and ` +
-            `${known.info.partitionCount} on ${known.node}, or was created twice; leave one of them out`,
+            `${known.info.partitionCount} on ${known.node}, or was created twice; leave one of them out with -s`,
         );
       }
       if (known === undefined || isNewer(info, known.info)) {
@@ -142,7 +142,7 @@ function mergeTables(
     const what =
       `No server knows the partition count of table ${table}, of which ${node} has replicas`;
     if (skipLostPartitions) lines.push(`${what}: it is skipped`);
-    else problems.push(`${what}: find one that does, or skip lost partitions to leave it out`);
+    else problems.push(`${what}: find one that does, or skip lost partitions to leave it out (-l)`);
   }
   return [...newest.values()].map(({ info }) => settled(info)).sort((a, b) =>
     a.tableId - b.tableId
@@ -270,7 +270,7 @@ function rebuildPartitions(
     if (info.status === "dropped" || info.status === "dropping") continue;
     const what = `No server holds a replica of ${formatPartition(partition)} of "${info.name}"`;
     if (skipLostPartitions) lines.push(`${what}: it becomes empty`);
-    else problems.push(`${what}: find its server, or skip lost partitions to make it empty`);
+    else problems.push(`${what}: find its server, or skip lost partitions to make it empty (-l)`);
   }
   return { configs, problems, lines };
 }
