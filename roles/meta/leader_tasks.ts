@@ -17,6 +17,7 @@ import type { Logger } from "../../src/observe/logger.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
 import type { RpcClient, RpcServer } from "../../src/rpc/contract.ts";
 import type { Principal } from "../../src/schema/access.ts";
+import { doubtText } from "../../src/meta/recovery/doubt.ts";
 import { toJson } from "../../src/schema/codec/json_record.ts";
 import { type AnyRpc, refusalOf, type Rpc } from "../../src/schema/messages/rpc.ts";
 import { judgeOf } from "./authorize.ts";
@@ -37,11 +38,11 @@ export interface TaskHost {
   readonly pause: (ms: number) => Promise<void>;
   /** Keeps refusals of work that goes on. @default nothing is kept */
   readonly audit?: CallAudit | undefined;
-  /** When a copy of a cluster wrote to its directory of a repository. @default never */
-  readonly foreignPeriods?: (
-    store: string,
-    cluster: string,
-  ) => Promise<readonly { readonly from: number; readonly until: number }[]>;
+  /** When clusters with the same identity wrote to one directory of a repository. @default never */
+  readonly writerHistory?: (store: string, cluster: string) => Promise<{
+    readonly periods: readonly { readonly from: number; readonly until: number }[];
+    readonly warning: string;
+  }>;
 }
 
 /** What is around {@link LeaderTasks}. */
@@ -244,7 +245,9 @@ class Life {
     const { core } = this.#options;
     if (core.role === "standby") return new StoreError(Err.FORWARD_TO_OTHERS, core.leader);
     if (this.#reign?.mayAct === true) return undefined;
-    const text = `The meta leader is not ready for ${this.task.name} yet`;
+    const { reign } = core;
+    const why = reign?.doubt === undefined ? "" : `. ${doubtText(reign, reign.doubt)}`;
+    const text = `The meta leader is not ready for ${this.task.name} yet${why}`;
     return new StoreError(Err.SERVICE_NOT_ACTIVE, text);
   }
 

@@ -35,7 +35,7 @@ export function tasksOf(
   const used = (): string[] => backup.usedRepositories;
   const owners = new OwnerTask(host, backups.stores, used, backups.metrics?.families);
   const restores: RestoreTask = new RestoreTask(
-    { ...host, foreignPeriods: owners.foreignPeriods.bind(owners) },
+    { ...host, writerHistory: owners.writerHistory.bind(owners) },
     open,
     (store) => backup.isRecovering(store),
   );

@@ -193,6 +193,7 @@ class BackupReader {
           decreeUs: 0,
           untilUs: 0,
           ends: [],
+          excluded: undefined,
           outcomes: undefined,
           createdAt: 0,
           hashKeys: [],

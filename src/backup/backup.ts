@@ -209,6 +209,7 @@ function newReign(s: BackupState, epoch: number, nodes: readonly StoredValue[]):
     shelves: new Map(),
     pending: new Map(),
     removals: new Map(),
+    unstoredLists: new Map(),
     unarchived: new Map(),
     switches: { nextAt: -Infinity },
     tables: newPolicyTables(),

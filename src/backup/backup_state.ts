@@ -119,6 +119,15 @@ export interface BackupReign {
   readonly pending: Map<number, Pending>;
   /** Stores from which objects are being removed, or may be until then, monotonic ms. */
   readonly removals: Map<string, number>;
+  /** The last sweep's list for each repository that was too full to store it. `at` is monotonic ms. */
+  readonly unstoredLists: Map<
+    string,
+    {
+      readonly at: number;
+      readonly dates: ReadonlyMap<string, number>;
+      readonly archiveBefore: number;
+    }
+  >;
   /** What policies archive no longer, by the path of its node. */
   readonly unarchived: Map<string, Unarchived>;
   /** When to look at the variables of tables again, monotonic ms. */

@@ -623,6 +623,7 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     cluster: record.cluster,
     inconsistentBackup: cut === "partition" && record.untilUs === 0,
     missingTables: [],
+    warning: undefined,
     lostCluster: record.isOfLostCluster ?? false,
   };
 }

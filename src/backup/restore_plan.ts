@@ -41,6 +41,8 @@ export interface RestoreRecord {
   readonly cluster: string;
   /** That cluster is not this one, although it may have the same name. */
   readonly isOfLostCluster?: boolean;
+  /** The periods in which the repository had another writer than the chosen one, Unix ms. */
+  readonly excluded?: readonly { readonly from: number; readonly until: number }[];
   /** The manifest. */
   readonly manifest: string;
   readonly backup: number;
@@ -245,7 +247,7 @@ export function pointProblem(
   }) && base.parts.every(({ index }) => cuts.some((cut) => cut.index === index));
   if (isBefore) return undefined;
   return `Backup ${manifest.backup} does not contain all partitions that the table had at that ` +
-    "time";
+    "time: omit -t, or use --time with --exact";
 }
 
 /** What a backup is chosen by. */
@@ -278,8 +280,8 @@ export function chooseBackups(
   if (named.length === 0) {
     return backup === 0
       ? `Repository "${store}" has no backup of this cluster; to use another cluster's backup, ` +
-        "name that cluster"
-      : `Repository "${store}" has no backup ${backup}`;
+        "name that cluster with -c"
+      : `Repository "${store}" has no backup ${backup}; ls_backup lists its backups`;
   }
   const holding = named.filter(has);
   if (holding.length === 0) {
@@ -297,7 +299,8 @@ export function chooseBackups(
   );
   if (newest !== undefined) return [newest, ...others];
   const first = Math.min(...holding.map(({ cutAt }) => cutAt));
-  return `The oldest backup is from ${stampOf(first)}, which is after the requested time`;
+  return `The oldest backup is from ${stampOf(first)}, which is after the requested time: ` +
+    "choose a later --time, or omit it";
 }
 
 /** The backup that is meant. @returns Why there is none, as a text */
@@ -419,8 +422,11 @@ function pickPlain({ work, ttl, replace, skipDamaged }: RestoreRequest) {
 /** Servers that are down get their replicas later, but the others must be able to accept writes. */
 function serversProblem(count: number, { aliveCount, serverCount }: PlanView): string | undefined {
   if (count <= serverCount && minMembers(count) <= aliveCount) return undefined;
-  return `Replica count ${count}: only ${aliveCount} of ${serverCount} servers are alive; start ` +
-    "more, or choose a lower --replica_count";
+  // A frozen cluster gives a new table no primary, whatever its replica count.
+  const step = 2 * aliveCount < serverCount
+    ? "more, which may be empty"
+    : "more, or choose a lower --replica_count";
+  return `Replica count ${count}: only ${aliveCount} of ${serverCount} servers are alive; start ${step}`;
 }
 
 function targetProblem(target: string, replace: boolean, view: PlanView): string | undefined {

@@ -166,32 +166,62 @@ function compare(
   const { store, failed } = own;
   const now = String(Math.floor(s.now.wall)).padStart(13, "0");
   const list = `${LISTS}${now}.${s.reign!.epoch}`;
-  writeLists(s, own, list, useless, () =>
-    listAll(s, store, LISTS, (lists) => {
-      const at = lists.find(({ name }) => name === list)?.modifiedAt;
-      if (at === undefined) {
-        return failed({
-          kind: "wrong",
-          detail: "the listing lacks an object that was just written",
+  const unlessFull = (trouble: Trouble) =>
+    trouble.kind === "full" ? compareInMemory(s, own, useless, done) : failed(trouble);
+  writeLists(
+    s,
+    { ...own, failed: unlessFull },
+    list,
+    useless,
+    () =>
+      listAll(s, store, LISTS, (lists) => {
+        s.reign!.unstoredLists.delete(store);
+        const at = lists.find(({ name }) => name === list)?.modifiedAt;
+        if (at === undefined) {
+          return failed({
+            kind: "wrong",
+            detail: "the listing lacks an object that was just written",
+          });
+        }
+        const isOld = ({ modifiedAt }: ListedName) => modifiedAt <= at - AGE_MS;
+        // The newest of the old ones: what it lacks was needed or new then.
+        const old = lists.filter(isOld).toSorted((a, b) => b.modifiedAt - a.modifiedAt);
+        if (old[0] === undefined) {
+          own.archiveBefore = 0;
+          return done([]);
+        }
+        const newest = sweepOf(old[0].name);
+        const names = old.map(({ name }) => name);
+        readLists(s, own, names.filter((name) => sweepOf(name) === newest), (before) => {
+          const twice = useless.filter((object) => before.has(object.name) && isOld(object));
+          const gone = names.filter((name) => sweepOf(name) !== newest);
+          atStore(s, store, { op: "remove", names: gone }, () => {
+            done(twice.map(({ name }) => name));
+          }, failed);
         });
-      }
-      const isOld = ({ modifiedAt }: ListedName) => modifiedAt <= at - AGE_MS;
-      // The newest of the old ones: what it lacks was needed or new then.
-      const old = lists.filter(isOld).toSorted((a, b) => b.modifiedAt - a.modifiedAt);
-      if (old[0] === undefined) {
-        own.archiveBefore = 0;
-        return done([]);
-      }
-      const newest = sweepOf(old[0].name);
-      const names = old.map(({ name }) => name);
-      readLists(s, own, names.filter((name) => sweepOf(name) === newest), (before) => {
-        const twice = useless.filter((object) => before.has(object.name) && isOld(object));
-        const gone = names.filter((name) => sweepOf(name) !== newest);
-        atStore(s, store, { op: "remove", names: gone }, () => {
-          done(twice.map(({ name }) => name));
-        }, failed);
-      });
-    }, failed));
+      }, failed),
+  );
+}
+
+/** A full repository takes no list, so the leader remembers what is useless, and measures the day with its own clock. */
+function compareInMemory(
+  s: BackupState,
+  own: Sweep,
+  useless: readonly ListedName[],
+  done: (twice: readonly string[]) => void,
+): void {
+  const { unstoredLists } = s.reign!;
+  const before = unstoredLists.get(own.store);
+  const isOld = before !== undefined && before.at <= s.now.mono - AGE_MS;
+  if (before === undefined || isOld) {
+    const dates = new Map(useless.map(({ name, modifiedAt }) => [name, modifiedAt]));
+    unstoredLists.set(own.store, { at: s.now.mono, dates, archiveBefore: own.archiveBefore });
+  }
+  own.archiveBefore = isOld ? Math.min(own.archiveBefore, before.archiveBefore) : 0;
+  const twice = useless.filter(({ name, modifiedAt }) =>
+    isOld && before.dates.get(name) === modifiedAt
+  );
+  done(twice.map(({ name }) => name));
 }
 
 /** Returns what the names of the lists of one sweep have in common. */

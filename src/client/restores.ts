@@ -37,6 +37,7 @@ const ALL = {
   exact: false,
   tableId: 0,
   lostCluster: false,
+  writer: 0,
 } as const;
 
 /** Options of {@link Restores.metadata}. */

@@ -137,6 +137,10 @@ export class MetaCore {
     return this.#s.reign.started ? "leading" : "loading";
   }
 
+  get beaconIntervalMs(): number {
+    return this.#s.settings.beaconIntervalMs;
+  }
+
   /** Tables that take rows in from outside now; `undefined` = this leader does not know that yet. */
   get loading(): ReadonlySet<TableId> | undefined {
     return this.#s.reign?.loading;

@@ -26,6 +26,8 @@ export const Version = {
   SESSION_EXPIRY: 5,
   /** Locks and commit records that are described by their own rows instead of a list. */
   TRANSACTION_ROWS: 6,
+  /** Restores that omit the bundles of another writer. */
+  WRITER_CHOICE: 6,
 } as const;
 
 /** The version of this build. */

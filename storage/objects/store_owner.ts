@@ -3,7 +3,7 @@
 // signer is gone remove its signature. docs/operate/backup-restore.md, "Backup repositories".
 
 import { BACKUP_VERSION, type BackupStoreOwner } from "../../src/schema/backup_records.ts";
-import { type ObjectStore, StoreProblem } from "./object_store.ts";
+import { isMissingOrCorrupt, type ObjectStore, StoreProblem } from "./object_store.ts";
 import { readRecord, recordText, sha256Hex } from "./record_text.ts";
 
 /** Name of the signature; `rm` of it lets another cluster take over. */
@@ -23,8 +23,11 @@ export async function claimStore(
   force = false,
 ): Promise<"own" | "claimed" | "foreign"> {
   const owner = await ownerOf(store);
+  if (owner === "corrupt" && !force) {
+    throw new StoreProblem("wrong", `"${OWNER}" is unreadable: claim_backup_store replaces it`);
+  }
   if (owner !== undefined) {
-    if ([identity, ...former].includes(owner.identity)) return "own";
+    if (isAmong(owner, [identity, ...former])) return "own";
     if (!force) return "foreign";
     await store.remove([OWNER]);
   }
@@ -32,7 +35,7 @@ export async function claimStore(
   const text = recordText(record);
   await store.put(OWNER, text, sha256Hex(text));
   // Of two that sign at the same time the last one has signed.
-  return (await ownerOf(store) ?? record).identity === identity ? "claimed" : "foreign";
+  return isAmong(await ownerOf(store) ?? record, [identity]) ? "claimed" : "foreign";
 }
 
 /** Whether the cluster with this identity has claimed a repository. */
@@ -40,15 +43,20 @@ export async function isOwnStore(
   store: ObjectStore,
   { store: identity, former }: { readonly store: string; readonly former: readonly string[] },
 ): Promise<boolean> {
-  const owner = await ownerOf(store);
-  return owner !== undefined && [identity, ...former].includes(owner.identity);
+  return isAmong(await ownerOf(store), [identity, ...former]);
 }
 
-async function ownerOf(store: ObjectStore): Promise<BackupStoreOwner | undefined> {
+type Owner = BackupStoreOwner | "corrupt" | undefined;
+
+function isAmong(owner: Owner, identities: readonly string[]): boolean {
+  return typeof owner === "object" && identities.includes(owner.identity);
+}
+
+async function ownerOf(store: ObjectStore): Promise<Owner> {
   try {
     return readRecord<BackupStoreOwner>(await store.get(OWNER), OWNER);
   } catch (error) {
-    if (error instanceof StoreProblem && error.kind === "absent") return undefined;
+    if (isMissingOrCorrupt(error)) return error.kind === "absent" ? undefined : "corrupt";
     throw error;
   }
 }

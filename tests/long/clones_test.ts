@@ -9,7 +9,7 @@ import { TestS3 } from "../support/s3_servers.ts";
 import { waitFor } from "../support/wait.ts";
 
 const REFUSED = /claim_backup_store -b s3/;
-const MIXED = /A copy of this cluster wrote/;
+const MIXED = /Choose one: --writer 1 is .*; --writer 2 is /;
 
 /** One meta server and one replica server. */
 function clusterIn(dir, name) {
@@ -53,6 +53,49 @@ async function configure(dir, s3) {
   Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""));
 }
 
+const ORIGINAL_ROWS = /^(?!.*staging)(?=.*"tuesday").*"thursday"/s;
+const TWIN_ROWS = /^(?!.*thursday)(?=.*"staging").*"staging log"/s;
+
+function restore(cluster, name, options = "--time now --exact") {
+  return cluster.shell(`restore_app t -n ${name} ${options}; use ${name}; full_scan`);
+}
+
+async function twinWrites(original, twin, fresh) {
+  await original.stop();
+  twin.copyFrom(original, true);
+  await twin.start();
+  await twin.shell("use t; set a s staging; backup_app t; set d s 'staging log'");
+  await restore(twin, "flushed");
+  await twin.stop();
+  await original.start();
+  await assert.rejects(original.shell("use t; set b s thursday; backup_app t"), REFUSED);
+  await assert.rejects(original.shell("restore_app t -n mixed"), MIXED);
+  await assert.rejects(original.shell("restore_app '*' --replace"), MIXED);
+  assert.match(await restore(original, "other", "--time now --exact --writer 1"), TWIN_ROWS);
+  assert.match(await restore(original, "own", "--writer 2"), /"tuesday"/);
+  const beforeClaim = new Date().toISOString();
+  await original.shell("claim_backup_store -b s3");
+  await assert.rejects(original.shell("restore_app t -n mixed"), MIXED);
+  assert.match(await restore(original, "former", "--time now --exact --writer 1"), TWIN_ROWS);
+  const exact = `--time ${beforeClaim} --exact`;
+  assert.match(await restore(original, "claimant", `${exact} --writer 2`), ORIGINAL_ROWS);
+  await original.shell("backup_app t; use t; set c s friday");
+  assert.match(
+    await restore(original, "second"),
+    /^(?!.*staging)(?=.*"tuesday")(?=.*"thursday").*"friday"/s,
+  );
+  await original.stop();
+  await twin.start();
+  await assert.rejects(twin.shell("use t; get a s; backup_app t"), REFUSED);
+  await twin.stop();
+  await fresh.start();
+  await fresh.shell("create temp -p 1 -r 1");
+  const lost = `${exact} --lost_cluster`;
+  await assert.rejects(restore(fresh, "t", lost), MIXED);
+  assert.match(await restore(fresh, "one", `${lost} --writer 1`), TWIN_ROWS);
+  assert.match(await restore(fresh, "two", `${lost} --writer 2`), ORIGINAL_ROWS);
+}
+
 Deno.test(
   "A clone that starts while its original is down never gets into a restore unnoticed",
   needs("minio"),
@@ -60,11 +103,9 @@ Deno.test(
     await using s3 = await TestS3.start("minio");
     const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-clones-" }));
     await configure(dir, s3);
-    const [original, elsewhere, twin] = ["original", "elsewhere", "twin"].map((name) =>
-      clusterIn(dir, name)
-    );
-    const restore = (name) =>
-      original.shell(`restore_app t -n ${name} --time now --exact; use ${name}; full_scan`);
+    const [original, elsewhere, twin, fresh] = ["original", "elsewhere", "twin", "fresh"].map((
+      name,
+    ) => clusterIn(dir, name));
     try {
       await original.start();
       await original.shell(
@@ -91,33 +132,14 @@ Deno.test(
           /Another cluster writes/,
         );
         await elsewhere.stop();
-        assert.match(await restore("first"), /"tuesday".*"wednesday"/s);
+        assert.match(await restore(original, "first"), /"tuesday".*"wednesday"/s);
       });
       await t.step(
         "at the same addresses it writes, and the original stops until a claim",
-        async () => {
-          await original.stop();
-          twin.copyFrom(original, true);
-          await twin.start();
-          await twin.shell("use t; set a s staging; backup_app t");
-          await twin.stop();
-          await original.start();
-          await assert.rejects(original.shell("use t; set b s thursday; backup_app t"), REFUSED);
-          await assert.rejects(original.shell("restore_app t -n mixed"), MIXED);
-          await original.shell("claim_backup_store -b s3");
-          await assert.rejects(original.shell("restore_app t -n mixed"), MIXED);
-          await original.shell("backup_app t; use t; set c s friday");
-          assert.match(
-            await restore("second"),
-            /^(?!.*staging)(?=.*"tuesday")(?=.*"thursday").*"friday"/s,
-          );
-          await original.stop();
-          await twin.start();
-          await assert.rejects(twin.shell("use t; get a s; backup_app t"), REFUSED);
-        },
+        () => twinWrites(original, twin, fresh),
       );
     } finally {
-      await Promise.all([original, elsewhere, twin].map((cluster) => cluster.stop()));
+      await Promise.all([original, elsewhere, twin, fresh].map((cluster) => cluster.stop()));
     }
     Deno.removeSync(dir, { recursive: true });
   },

@@ -1,6 +1,6 @@
 // Decides whether this cluster may write to a repository. A clone of the cluster's disks has the same identity, so the leader also
 // keeps a changing writer mark in both the repository and the metadata store. Invariants: a mark is in the metadata store before it is
-// in the repository, and a new leader writes nothing until a running owner has had time to replace the mark.
+// in the repository, and a cluster whose processes are all new writes nothing until a running owner has had time to replace the mark.
 // docs/internals/backup-format.md, "Ownership".
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
@@ -14,25 +14,29 @@ import { ClaimRepository } from "../../../src/schema/messages/restore_rpc.ts";
 import { inTime, type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import { claimStore, isOwnStore } from "../../../storage/objects/store_owner.ts";
 import {
-  type ForeignPeriod,
-  foreignPeriodsOf,
   type Mark,
   markOf,
   newestMark,
   nextMark,
   putChallenge,
   putMark,
+  type WriterHistory,
+  writerHistoryOf,
 } from "../../../storage/objects/writer_marks.ts";
 import { handler, type LeaderTask, type TaskHost, type TaskReign } from "../leader_tasks.ts";
 import { OWNER_ROOT } from "../state_tree.ts";
 import type { OpenStores } from "./store_worker.ts";
 
-const POLL_MS = 2000;
-/** A running owner polls three times while a new leader waits. */
-const CHALLENGE_MS = 3 * POLL_MS;
+/** The owner lists the marks once in this many heartbeat intervals, but at least every 30 s. */
+const POLL_BEACONS = 30;
+const POLL_MS_MAX = 30_000;
+/** A challenge lasts this many poll intervals. The excess is the time for two listings to show a new object. */
+const CHALLENGE_POLLS = 4 / 3;
+const RETRY_MS = 2000;
+const TICK_MS = 500;
 /** A clone that is older than this is recognized even while its original is down. */
 const ROTATE_MS = 600_000;
-const CHECK_TIMEOUT_MS = 60_000;
+const CHECK_TIMEOUT_MS = 100_000;
 /** The write of a mark can fail or arrive late, so several count as this cluster's. */
 const MARKS_KEPT = 8;
 
@@ -42,6 +46,10 @@ interface OwnMarks {
   readonly at: number;
   /** The addresses of the cluster's servers at that time. */
   readonly servers?: readonly string[];
+  /** The replica server processes that were running then, as "ADDRESS INCARNATION". A clone has none of them. */
+  readonly processes?: readonly string[];
+  /** How often its leader listed the marks. */
+  readonly pollMs?: number;
 }
 
 interface Repository {
@@ -50,6 +58,8 @@ interface Repository {
   pollAt: number;
   rotateAt: number;
   running: Promise<void> | undefined;
+  /** Kept from one poll to the next, because opening a repository costs a request. */
+  store?: ObjectStore | undefined;
 }
 
 /** `rotate` also replaces the mark, and `force` takes the repository from another cluster. */
@@ -67,7 +77,7 @@ export class OwnerTask implements LeaderTask {
   readonly #used: () => Iterable<string>;
   readonly #metrics: Metrics["meta"] | undefined;
   readonly #repositories = new Map<string, Repository>();
-  /** The last mark that this process wrote, by repository ID. A clone of the disks does not have it. */
+  /** The last mark that this process wrote or verified, by repository ID. A clone of the disks does not have it. */
   readonly #written = new Map<string, string>();
   #reign: TaskReign | undefined;
   #own: Readonly<Record<string, OwnMarks>> = {};
@@ -101,7 +111,7 @@ export class OwnerTask implements LeaderTask {
 
   tick({ mono }: Now): void {
     if (mono < this.#tickAt) return;
-    this.#tickAt = mono + POLL_MS / 4;
+    this.#tickAt = mono + TICK_MS;
     const used = new Set(this.#used());
     for (const [name, { running, pollAt }] of this.#repositories) {
       if (!used.has(name) && running === undefined && mono >= pollAt) {
@@ -138,14 +148,19 @@ export class OwnerTask implements LeaderTask {
     await this.#inTurn(name, rotates ? "rotate" : "poll");
   }
 
-  /** When a copy of the cluster wrote to its directory instead. A period that still lasts ends at Infinity. */
-  async foreignPeriods(name: string, cluster: string): Promise<ForeignPeriod[]> {
+  /** When clusters with the same identity wrote to one directory. A period that still lasts ends at Infinity. */
+  async writerHistory(name: string, cluster: string): Promise<WriterHistory> {
     const store = await this.#stores.open(name, cluster);
     const newest = await newestMark(store);
-    if (newest === undefined) return [];
-    const periods = await foreignPeriodsOf(store, newest);
+    if (newest === undefined) return { periods: [], warning: "" };
+    const { periods, warning } = await writerHistoryOf(store, newest);
     const isOpen = this.#isForked(newest) && await isOwnStore(store, this.#identity);
-    return isOpen ? [...periods, { from: this.#own[newest.id]!.at, until: Infinity }] : periods;
+    const open = isOpen ? [{ from: this.#own[newest.id]!.at, until: Infinity }] : [];
+    return { periods: [...periods, ...open], warning };
+  }
+
+  get #pollMs(): number {
+    return Math.min(POLL_MS_MAX, POLL_BEACONS * this.#host.core.beaconIntervalMs);
   }
 
   get #identity(): Parameters<typeof claimStore>[2] {
@@ -171,10 +186,20 @@ export class OwnerTask implements LeaderTask {
   #inTurn(name: string, check: Check): Promise<void> {
     const state = this.#stateOf(name);
     const text = `Repository "${name}" is not responding`;
-    const work = (): Promise<void> =>
-      inTime(this.#check(name, state, check), CHECK_TIMEOUT_MS, text);
+    const work = async (): Promise<void> => {
+      let pauseMs = this.#pollMs;
+      try {
+        await inTime(this.#check(name, state, check), CHECK_TIMEOUT_MS, text);
+      } catch (error) {
+        state.store = undefined;
+        // A clone may have taken over while the repository was unreachable.
+        if (state.status !== "foreign") pauseMs = RETRY_MS;
+        throw error;
+      } finally {
+        state.pollAt = this.#host.clock.now().mono + pauseMs;
+      }
+    };
     const running = Promise.resolve(state.running).then(work, work).finally(() => {
-      state.pollAt = this.#host.clock.now().mono + POLL_MS;
       if (state.running === running) state.running = undefined;
       this.#publish();
     });
@@ -182,12 +207,13 @@ export class OwnerTask implements LeaderTask {
   }
 
   async #check(name: string, state: Repository, check: Check): Promise<void> {
-    const { core: { cluster }, clock, pause } = this.#host;
-    const store = await this.#stores.open(name, cluster);
+    const { core: { cluster }, clock } = this.#host;
+    const isDue = check !== "poll" || clock.now().mono >= state.rotateAt;
+    const store = state.store = (isDue ? undefined : state.store) ??
+      await this.#stores.open(name, cluster);
     let newest = await newestMark(store);
     const isCurrent = newest !== undefined && this.#written.get(newest.id) === newest.name;
-    const isDue = newest?.isChallenged === true || clock.now().mono >= state.rotateAt;
-    if (check === "poll" && state.status === "own" && isCurrent && !isDue) return;
+    if (state.status === "own" && isCurrent && !isDue && !newest!.isChallenged) return;
     const wasForked = newest !== undefined && this.#isForked(newest);
     // Removing store.json is meant for a replacement cluster, so a clone must not win the race for it.
     if (check === "poll" && wasForked) this.#refuse(name, state);
@@ -196,9 +222,8 @@ export class OwnerTask implements LeaderTask {
     const isShared = claim === "own";
     if (newest !== undefined && isShared && check !== "force" && !isCurrent) {
       if (wasForked) this.#refuse(name, state);
-      await putChallenge(store, newest);
-      await pause(CHALLENGE_MS);
       const inherited = newest;
+      await this.#challenge(store, inherited);
       newest = await newestMark(store) ?? inherited;
       // A cluster whose metadata was rebuilt has no marks, and must not try again when the owner is down.
       if (newest.name !== inherited.name && this.#own[newest.id] === undefined) {
@@ -206,10 +231,21 @@ export class OwnerTask implements LeaderTask {
       }
       if (this.#isForked(newest) || this.#hasMoved(newest)) this.#refuse(name, state);
     }
-    await this.#replace(store, newest);
+    await this.#replace(name, store, newest);
     const last = await newestMark(store);
     if (last !== undefined && this.#isForked(last)) this.#refuse(name, state);
     Object.assign(state, { status: "own", rotateAt: clock.now().mono + ROTATE_MS });
+  }
+
+  /** Gives a running owner the time to replace a mark, unless a surviving process shows that this cluster wrote it. */
+  async #challenge(store: ObjectStore, mark: Mark): Promise<void> {
+    const { marks = [], processes = [], pollMs = this.#pollMs } = this.#own[mark.id] ?? {};
+    const isOriginal = (): boolean =>
+      marks.includes(mark.name) && this.#processes.some((one) => processes.includes(one));
+    if (!isOriginal() && !mark.isChallenged) await putChallenge(store, mark).catch(unlessFull);
+    for (let left = CHALLENGE_POLLS * pollMs; left > 0 && !isOriginal(); left -= TICK_MS) {
+      await this.#host.pause(TICK_MS);
+    }
   }
 
   /** Whether another cluster has written a mark since this one. An older mark means that the repository was rolled back. */
@@ -233,6 +269,11 @@ export class OwnerTask implements LeaderTask {
     return [...metaServers, ...deadMetaServers, ...nodes];
   }
 
+  get #processes(): string[] {
+    return [...this.#host.core.reign?.detector.nodes ?? []]
+      .flatMap(({ node, incarnation }) => incarnation === 0 ? [] : [`${node} ${incarnation}`]);
+  }
+
   #refuse(name: string, state: Repository): never {
     const text = `Another cluster named "${this.#host.core.cluster}" writes its backups to ` +
       `repository "${name}", so this cluster has read-only access. If the other cluster is ` +
@@ -243,16 +284,31 @@ export class OwnerTask implements LeaderTask {
     throw new StoreProblem("denied", text);
   }
 
-  async #replace(store: ObjectStore, newest: Mark | undefined): Promise<void> {
+  async #replace(name: string, store: ObjectStore, newest: Mark | undefined): Promise<void> {
     const now = Math.floor(this.#host.clock.now().wall);
-    const periods = newest === undefined ? [] : await foreignPeriodsOf(store, newest);
+    const history = newest && await writerHistoryOf(store, newest);
+    if (history?.warning) this.#host.logger.warn(history.warning);
+    const periods = [...history?.periods ?? []];
     const own = newest && this.#own[newest.id];
     const isTaken = newest !== undefined && this.#isForked(newest);
     if (isTaken) periods.push({ from: own!.at, until: now });
-    const next = nextMark(newest);
+    // Two repositories that shared an ID would each take the other's marks for those of a new leader.
+    const written = markOf(this.#written.get(newest?.id ?? "") ?? "");
+    const isCopy = !isTaken && written !== undefined && written.name !== newest!.name &&
+      written.sequence >= newest!.sequence;
+    const next = nextMark(newest, isCopy ? name : undefined);
     await this.#save(next, isTaken ? own!.at : now, newest?.name);
-    this.#written.set(next.id, next.name);
-    await putMark(store, next, periods, newest);
+    if (newest !== undefined && !isTaken && next.id === newest.id) {
+      this.#written.set(newest.id, newest.name);
+    }
+    try {
+      await putMark(store, next, periods, newest);
+      this.#written.set(next.id, next.name);
+    } catch (error) {
+      // A claim counts only once its period is recorded.
+      if (isTaken) throw error;
+      unlessFull(error);
+    }
   }
 
   /** @param current A mark that stays this cluster's, however many attempts to replace it fail */
@@ -262,13 +318,19 @@ export class OwnerTask implements LeaderTask {
       if (reign === undefined || reign !== this.#reign) throw notReady();
       const marks = (this.#own[id]?.marks ?? [])
         .filter((mark, i, all) => mark === current || i > all.length - MARKS_KEPT);
-      const own = { ...this.#own, [id]: { marks: [...marks, name], at, servers: this.#servers } };
+      const cluster = { servers: this.#servers, processes: this.#processes, pollMs: this.#pollMs };
+      const own = { ...this.#own, [id]: { marks: [...marks, name], at, ...cluster } };
       const [version] = await reign.write([putChange(this.root, toJson(own), this.#version)]);
       this.#own = own;
       this.#version = version!;
     };
     return this.#saving = this.#saving.then(write, write);
   }
+}
+
+/** A full repository takes no mark, but its owner must still be able to delete from it. */
+function unlessFull(error: unknown): void {
+  if (!(error instanceof StoreProblem) || error.kind !== "full") throw error;
 }
 
 function notReady(): StoreError {

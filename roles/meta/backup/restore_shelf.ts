@@ -27,6 +27,12 @@ import {
   StoreProblem,
 } from "../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
+import {
+  excludedFor,
+  isExcluded,
+  withoutBundles,
+} from "../../../storage/objects/writer_history.ts";
+import type { ForeignPeriod } from "../../../storage/objects/writer_marks.ts";
 
 /** How long a pin holds, ms: longer than a restore should take. */
 const PIN_MS = 7 * 86_400_000;
@@ -46,10 +52,26 @@ export type OpenStore = (name: string, cluster: string) => Promise<ObjectStore>;
 /** See the file comment. */
 export class RestoreShelf {
   readonly #open: OpenStore;
-  readonly #known = new Map<string, ShelfEntry>();
+  readonly #excluded: readonly ForeignPeriod[];
+  #known = new Map<string, ShelfEntry>();
 
-  constructor(open: OpenStore) {
-    this.#open = open;
+  /** @param excluded Backups, restore points and bundles of these periods are ignored. */
+  constructor(open: OpenStore, excluded: readonly ForeignPeriod[] = []) {
+    this.#open = async (name, cluster) => withoutBundles(await open(name, cluster), excluded);
+    this.#excluded = excluded;
+  }
+
+  /** The history of one writer (writer_history.ts), and the periods that it lacks. @throws {StoreProblem} */
+  async ofWriter(
+    name: string,
+    cluster: string,
+    periods: readonly ForeignPeriod[],
+    writer: number,
+  ): Promise<{ shelf: RestoreShelf; excluded: ForeignPeriod[] }> {
+    const excluded = await excludedFor(await this.#open(name, cluster), periods, writer);
+    const shelf = new RestoreShelf(this.#open, excluded);
+    shelf.#known = this.#known;
+    return { shelf, excluded };
   }
 
   /** What is in a store. A manifest that is damaged is no backup. @throws {StoreProblem} */
@@ -68,7 +90,7 @@ export class RestoreShelf {
         }
         this.#known.set(key, entry);
       }
-      found.push(entry);
+      if (!isExcluded(this.#excluded, entry.cutAt)) found.push(entry);
     }
     return found;
   }
@@ -85,7 +107,8 @@ export class RestoreShelf {
     const found: StoredPoint[] = [];
     for await (const { name: object } of store.list("points/")) {
       const [, at, point = ""] = /^points\/\d+\/(\d+)(?:-(.+))?$/.exec(object) ?? [];
-      if (at !== undefined) found.push({ object, at: Number(at), name: point });
+      if (at === undefined || isExcluded(this.#excluded, Number(at))) continue;
+      found.push({ object, at: Number(at), name: point });
     }
     return found.sort((a, b) => b.at - a.at);
   }

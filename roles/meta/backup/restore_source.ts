@@ -33,21 +33,26 @@ import {
 } from "../../../src/backup/restore_plan.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
 import type { BackupPoint, RestoreCut } from "../../../src/schema/backup_records.ts";
+import { Version } from "../../../src/schema/cluster_version.ts";
 import { ArchiveNow } from "../../../src/schema/messages/backup_rpc.ts";
 import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
+import { isMissingOrCorrupt } from "../../../storage/objects/object_store.ts";
+import type { ForeignPeriod } from "../../../storage/objects/writer_marks.ts";
 import { type CoreView, leadersOf } from "../cluster_view.ts";
 import { refuse, type TaskHost } from "../leader_tasks.ts";
 import type { RestoreShelf, StoredPoint } from "./restore_shelf.ts";
 
 /** What is needed to find it. */
 export interface SourceOptions
-  extends Pick<TaskHost, "clock" | "client" | "pause" | "foreignPeriods"> {
+  extends Pick<TaskHost, "clock" | "client" | "pause" | "writerHistory"> {
   readonly core: Pick<MetaCore, "cluster" | "reign">;
   readonly view: CoreView;
   readonly shelf: RestoreShelf;
   /** Whether a repository has a restored policy that no operator has enabled yet. */
   readonly isRecovering: (store: string) => boolean;
+  /** The shelf has the history of a writer that this cluster does not continue. */
+  readonly isClosed?: boolean;
 }
 
 /** What was found. */
@@ -56,6 +61,9 @@ export interface FoundSource extends Source {
   readonly idAbove: number;
   /** If the source is a lost cluster, the names of all tables that it had. */
   readonly lostTables?: LostTables;
+  /** The periods of other writers than the chosen one. */
+  readonly excluded?: readonly ForeignPeriod[];
+  readonly warning?: string | undefined;
 }
 
 interface Source {
@@ -92,21 +100,60 @@ export class RestoreSources {
 
   /** @throws {StoreError} With what there is instead. @throws {StoreProblem} */
   async find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
-    const found = await this.#find(asked, cluster);
+    const history = await this.#options.writerHistory?.(asked.store, cluster);
+    const periods = history?.periods ?? [];
+    const found = asked.writer === 0
+      ? await this.#findUndisputed(asked, cluster, periods)
+      : await this.#findOfWriter(asked, cluster, periods);
+    return { ...found, warning: history?.warning || undefined };
+  }
+
+  async #findUndisputed(
+    asked: RestoreRequest,
+    cluster: string,
+    periods: readonly ForeignPeriod[],
+  ): Promise<FoundSource> {
+    const check = (from: number, until: number): void => {
+      const touched = periods.filter((one) => one.from <= until && from < one.until);
+      if (touched.length > 0) refuseDisputed(asked.store, periods, touched);
+    };
+    const found = await this.#find(asked, cluster).catch((error) => {
+      // The logs of two writers contradict each other.
+      if (isMissingOrCorrupt(error)) check(0, asked.untilMs || Infinity);
+      throw error;
+    });
     const { request, source: { manifest, point } } = found;
     const until = Math.max(manifest.cutAt, point?.at ?? (request.exact ? request.untilMs : 0));
     const isChosen = asked.backup !== 0 && until === manifest.cutAt;
-    if (isChosen || (asked.work !== "restore" && asked.work !== "read")) return found;
-    const periods = await this.#options.foreignPeriods?.(asked.store, cluster) ?? [];
-    const period = periods.find((one) => one.from <= until && manifest.startedAt < one.until);
-    if (period === undefined) return found;
-    const [from, end] = [period.from, period.until].map((at) =>
-      at === Infinity ? "now" : new Date(at).toISOString()
-    );
-    refuse(
-      `A copy of this cluster wrote to repository "${asked.store}" between ${from} and ${end}, so ` +
-        "the restore could return its rows. Choose an earlier --time, or one backup with -t",
-    );
+    // The dry run for all tables chooses the backup that their restores then name.
+    const wantsRows = asked.work === "restore" || asked.work === "read" || asked.dryRun;
+    if (!wantsRows || isChosen) return found;
+    check(manifest.startedAt, until);
+    // A later backup of an idle table can serve an earlier time, at which another writer had other rows.
+    if (request.exact) check(request.untilMs, request.untilMs);
+    return found;
+  }
+
+  async #findOfWriter(
+    asked: RestoreRequest,
+    cluster: string,
+    periods: readonly ForeignPeriod[],
+  ): Promise<FoundSource> {
+    const { store, writer } = asked;
+    if (writer > periods.length + 1) {
+      const writers = periods.length === 0 ? "only one writer" : `${periods.length + 1} writers`;
+      refuse(`Repository "${store}" has had ${writers}: repeat the restore without --writer`);
+    }
+    const { shelf, excluded } = await this.#options.shelf.ofWriter(store, cluster, periods, writer);
+    const isClosed = writer <= periods.length || periods.at(-1)?.until === Infinity;
+    const found = await new RestoreSources({ ...this.#options, shelf, isClosed })
+      .#find(asked, cluster);
+    // An earlier build reads all bundles. It would take the first writer's, and fail where a later one contradicts them.
+    const usesArchive = found.request.exact || found.point !== "";
+    if (writer > 1 && usesArchive && (this.#options.view.version ?? 0) < Version.WRITER_CHOICE) {
+      refuse("Not all servers support --writer yet: upgrade them, or choose one backup with -t");
+    }
+    return excluded.length === 0 ? found : { ...found, excluded };
   }
 
   async #find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
@@ -131,7 +178,7 @@ export class RestoreSources {
     const isOwnName = cluster === core.cluster;
     if (asked.backup !== 0 || asked.point !== "") {
       if (asked.lostCluster) {
-        refuse("--lost_cluster cannot be combined with a backup ID or --point");
+        refuse("--lost_cluster cannot be combined with a backup ID or --point: omit one of them");
       }
       return undefined;
     }
@@ -211,7 +258,7 @@ export class RestoreSources {
     if (!isArchived) {
       refuse(
         `Table "${table}" has no log archive in repository "${store}": it can be restored only ` +
-          "to the time of a backup",
+          "to the time of a backup, so omit --exact",
       );
     }
     const isFlushed = await this.#archiveNow(request, known);
@@ -291,7 +338,7 @@ export class RestoreSources {
     const points = await this.#options.shelf.points(store, cluster);
     const point = points.find((one) => one.name === name);
     if (point === undefined) {
-      const names = listNames(new Set(points.map((one) => one.name)));
+      const names = listNames(new Set(points.flatMap((one) => one.name || [])));
       refuse(
         `Repository "${store}" has no restore point "${name}"; available: ${names || "none"}`,
       );
@@ -299,7 +346,8 @@ export class RestoreSources {
     const record = await this.#options.shelf.point(store, cluster, point.object);
     if (archivedTable(record, table, store) !== undefined) return { ...point, record };
     refuse(
-      `Table "${table}" had no log archive in repository "${store}" at restore point "${name}"`,
+      `Table "${table}" had no log archive in repository "${store}" at restore point "${name}": ` +
+        "restore one of its backups with --time or -t",
     );
   }
 
@@ -308,7 +356,8 @@ export class RestoreSources {
     const { request: { table, untilMs, backup, tableId }, cluster, shelf, points } = search;
     if (backup !== 0) return sightingsOf(shelf.filter((one) => one.backup === backup), table)[0];
     const { core } = this.#options;
-    const own = cluster === core.cluster && !search.isLost ? core.reign?.cluster : undefined;
+    const isOwn = cluster === core.cluster && !search.isLost && !this.#options.isClosed;
+    const own = isOwn ? core.reign?.cluster : undefined;
     const before = points.find(({ at }) => at <= untilMs);
     const after = points.findLast(({ at }) => at > untilMs);
     const seen: Sighting[] = sightingsOf(shelf, table);
@@ -391,7 +440,7 @@ export class RestoreSources {
   ): Promise<boolean> {
     const { clock, core: { cluster } } = this.#options;
     const info = this.#infoOf(cluster, known);
-    if (info?.envs.get(ARCHIVE_ENV) !== store) return true;
+    if (info?.envs.get(ARCHIVE_ENV) !== store || this.#options.isClosed) return true;
     const { mono } = clock.now();
     // The primary of a dropped table has stored its end long ago.
     const isOld = info.droppedAt > 0 && clock.now().wall - info.droppedAt * 1000 > ARCHIVE_MS;
@@ -419,6 +468,28 @@ export class RestoreSources {
       return [address, led.filter((partition) => !whole.has(partition))];
     }).filter(([, partitions]) => partitions.length > 0);
   }
+}
+
+/** Names the writers of the periods that a restore touches, and the ways to go on. */
+function refuseDisputed(
+  store: string,
+  periods: readonly ForeignPeriod[],
+  touched: readonly ForeignPeriod[],
+): never {
+  const timeOf = (at: number): string => new Date(at).toISOString();
+  const [first, last] = [periods.indexOf(touched[0]!), periods.indexOf(touched.at(-1)!)];
+  const { from, until } = periods[first]!;
+  const claimants = periods.slice(first, last + 1).map(({ until }, i) => {
+    const who = until === Infinity ? "this cluster" : `the one that claimed it at ${timeOf(until)}`;
+    return `--writer ${first + i + 2} is ${who}`;
+  });
+  const other = until === Infinity ? "the other one" : `the one that wrote until ${timeOf(until)}`;
+  refuse(
+    `Clusters with the same identity have used repository "${store}" since ${timeOf(from)}, so ` +
+      `the restore could mix their rows. Choose one: --writer ${first + 1} is ${other}, which ` +
+      `has the later writes if the disks were rolled back; ${claimants.join("; ")}. Or choose ` +
+      "an earlier --time, or one backup with -t",
+  );
 }
 
 /** A moment of a table that is looked for. */

@@ -44,6 +44,7 @@ import { type GroupStage, stageOf } from "../../../src/backup/restore_group.ts";
 import { sharedChoice } from "../../../src/backup/lost_cluster.ts";
 import { toJson } from "../../../src/schema/codec/json_record.ts";
 import type { Stored } from "../../../src/backup/backup_state.ts";
+import { recoveryHold } from "../../../src/meta/recovery/recovery.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
 import {
   type MetaBody,
@@ -88,6 +89,8 @@ const ROOT = "/restores";
 const BEGUN_ANEW = "The meta leader has restarted in the meantime";
 /** Of a stored record; one of a newer program has a larger one, and is left alone. */
 const VERSION = 1;
+/** Of a record with `excluded`, which an earlier build must not continue. */
+const VERSION_WITH_WRITER = 2;
 /** What could not be read is tried again, ms. */
 const RETRY_MS = 1000;
 const ANSWER_MS = 5000;
@@ -131,6 +134,7 @@ const WHOLE_BACKUP: Omit<RestoreRequest, "work" | "store" | "backup"> = {
   dryRun: false,
   exact: false,
   lostCluster: false,
+  writer: 0,
 };
 
 type StoredRestore = Stored<RestoreRecord>;
@@ -211,7 +215,7 @@ export class RestoreTask implements LeaderTask {
     for (const { path, value, version } of stored) {
       if (path === ROOT) continue;
       const { version: format, record } = JSON.parse(fromUtf8(value));
-      if (format !== VERSION) continue;
+      if (format !== VERSION && format !== VERSION_WITH_WRITER) continue;
       const isOld = !isOpen(record) && record.endedAt < wall - KEPT_MS;
       (isOld ? old : this.#stored).push({ record, version });
     }
@@ -411,8 +415,9 @@ export class RestoreTask implements LeaderTask {
       if (isGroup) run.record = { ...run.record, group: first.record.restore };
       run.saved = run.record;
     }
+    const { warning } = sources[0]!;
     if (asked.dryRun) {
-      const info = infoOf(first, clock.now().mono);
+      const info = { ...infoOf(first, clock.now().mono), warning };
       const all = asked.table === "" ? sources[0]!.lostTables : undefined;
       return all === undefined
         ? info
@@ -425,7 +430,7 @@ export class RestoreTask implements LeaderTask {
       this.#runs.set(restore, run);
       logger.info("Restore started", { restore, backup, target });
     }
-    return infoOf(first, clock.now().mono);
+    return { ...infoOf(first, clock.now().mono), warning };
   }
 
   /** @throws {StoreError} If the servers lack the disk space for the new tables */
@@ -465,7 +470,7 @@ export class RestoreTask implements LeaderTask {
 
   #plan(found: FoundSource, reign: Reign, who: Principal | undefined): RestoreRun {
     const { core, clock } = this.#host;
-    const { request, idAbove, object, source, point, known, cut, lostTables } = found;
+    const { request, idAbove, object, source, point, known, cut, lostTables, excluded } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);
     const from = { object, point, idAbove };
@@ -478,13 +483,15 @@ export class RestoreTask implements LeaderTask {
       whyKept: (name) => this.#whyNotTo(reign, name),
       stampOf,
     }, known);
-    if (typeof planned === "string") refuse(planned);
+    // The servers of a lost metadata store count as absent.
+    if (typeof planned === "string") refuse(recoveryHold(reign) ?? planned);
     const by = starterOf(who);
     const plan = cut === undefined ? planned : withCut(planned, cut);
     const record = {
       ...this.#withAccess(plan, source),
       ...by && { by },
       ...lostTables && { isOfLostCluster: true },
+      ...excluded && { excluded },
     };
     return newRun(record, source, mono, false);
   }
@@ -492,7 +499,7 @@ export class RestoreTask implements LeaderTask {
   /** Stores new restores, all or none, and pins their backups. */
   async #register(runs: readonly RestoreRun[], reign: TaskReign): Promise<void> {
     const records = runs.map(({ record }) => record);
-    const values = records.map((record) => toJson({ version: VERSION, record }));
+    const values = records.map((record) => toJson(storedForm(record)));
     if (runs.length > 1 && values.reduce((sum, { length }) => sum + length, 0) > GROUP_BYTES_MAX) {
       refuse(`${runs.length} tables are too many to replace together; restore them by name`);
     }
@@ -639,7 +646,7 @@ export class RestoreTask implements LeaderTask {
   async #save(run: RestoreRun, record: RestoreRecord, reign: TaskReign): Promise<number> {
     const { store, cluster, restore, work, state, detail, phase } = record;
     const version = work === "restore"
-      ? await reign.save(restore, { version: VERSION, record }, run.version)
+      ? await reign.save(restore, storedForm(record), run.version)
       : 0;
     if (phase === "over") {
       this.#host.logger.info("Restore finished", { restore, state, detail });
@@ -688,6 +695,7 @@ export class RestoreTask implements LeaderTask {
       outcomes: lockOutcomesOf(run),
       redis: layoutOfRun(run),
       asOfMs: Math.floor(run.record.at),
+      excluded: [...run.record.excluded ?? []],
     };
   }
 
@@ -733,6 +741,10 @@ export class RestoreTask implements LeaderTask {
     // Callers that wanted them have them by then.
     for (const old of [...this.#found.keys()].slice(0, -10)) this.#found.delete(old);
   }
+}
+
+function storedForm(record: RestoreRecord): { version: number; record: RestoreRecord } {
+  return { version: record.excluded === undefined ? VERSION : VERSION_WITH_WRITER, record };
 }
 
 function isOpen({ phase }: { readonly phase: string }): boolean {

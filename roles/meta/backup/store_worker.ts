@@ -61,7 +61,9 @@ export class StoreWorker {
 
   async #run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
     const store = await this.#storeOf(name);
-    if (what.op === "put" || what.op === "remove") await this.#confirm(name);
+    // A new mark proves that a manifest is this cluster's, should another one write later.
+    const isManifest = what.op === "put" && what.name.startsWith("backups/");
+    if (what.op === "put" || what.op === "remove") await this.#confirm(name, isManifest);
     switch (what.op) {
       case "claim":
         await this.#confirm(name, true);

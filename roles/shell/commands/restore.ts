@@ -26,6 +26,10 @@ const PARTIAL_TRANSACTIONS =
   "Warning: multi-partition transactions that were in progress at that time may be restored only " +
   "partially.";
 
+const AFTER_FAILURE =
+  "If the backup is corrupt or incomplete, choose another one with -t, or restore its intact " +
+  "partitions with --skip_bad_partition.";
+
 const TABLE = option("-a, --old_app_name", "text", "Name of the table in the backup");
 const NUMBER = option("-t, --timestamp", "int", "Backup ID", { default: "the latest backup" });
 /** What a backup is looked for by, but its number. */
@@ -45,6 +49,11 @@ const BACKUP_FLAGS: readonly Flag[] = [
   option("-c, --old_cluster_name", "text", "Cluster that created the backup", {
     default: "this cluster",
   }),
+  option(
+    "--writer",
+    "int",
+    "Whose data to use if a clone or a rolled-back cluster shares the repository; the refusal lists the numbers",
+  ),
 ];
 const NO_WAIT = option(
   "--no_wait",
@@ -178,6 +187,7 @@ async function planOf(context: Context, options: RestoreOptions): Promise<Restor
     throw new Error("The meta leader runs an earlier build without --lost_cluster; upgrade it");
   }
   if (plan.inconsistentBackup) context.warn(`Warning: ${notASnapshot(plan.backup)}`);
+  if (plan.warning !== undefined) context.warn(`Warning: ${plan.warning}`);
   return plan;
 }
 
@@ -308,7 +318,8 @@ function textOf(info: RestoreInfo): string {
       return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${snapshot}${partial}${access}`;
     }
     default:
-      return `Restore ${restore} of ${what} ${state}: ${detail}`;
+      return `Restore ${restore} of ${what} ${state}: ${detail}` +
+        (state === "failed" && work === "restore" ? `\n  ${AFTER_FAILURE}` : "");
   }
 }
 
@@ -333,6 +344,7 @@ async function which(context: Context, args: Args): Promise<RestoreOptions> {
     untilMs: momentOf(args.text("time")),
     point: args.text("point") ?? "",
     exact: args.has("exact"),
+    writer: args.int("writer") ?? 0,
   };
 }
 
@@ -486,6 +498,7 @@ const backupGet: Command = {
       hashKeys: [args.needBytes("hash_key")],
       work: "read",
     });
+    if (begun.warning !== undefined) context.warn(`Warning: ${begun.warning}`);
     const info = await waitFor(context, begun);
     if (info.state !== "done") throw new Error(info.detail);
     const { found } = (await context.admin.restores.status(info.restore))!;

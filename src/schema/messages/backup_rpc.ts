@@ -174,6 +174,8 @@ export const restoreOrder = {
   ),
   /** The time that the rows are restored to, in Unix ms. If it is absent, `shiftMs` gives it. */
   asOfMs: optional(u53),
+  /** Bundles after `from` and up to `until`, in Unix ms, are those of another writer. */
+  excluded: optional(list(struct({ from: u53, until: u53 }))),
 };
 
 /**

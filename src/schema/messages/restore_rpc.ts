@@ -7,6 +7,7 @@ import {
   choice,
   list,
   type Of,
+  optional,
   str,
   struct,
   u16,
@@ -67,6 +68,8 @@ export const restoreInfo = struct({
   inconsistentBackup: withDefault(bool, false),
   /** In a dry run for all tables of a lost cluster, those that cannot be restored because they have no backup. */
   missingTables: withDefault(list(str), []),
+  /** In the response to `start_restore`: what may be wrong with the repository, for people. */
+  warning: optional(str),
 });
 export type RestoreInfo = Of<typeof restoreInfo>;
 
@@ -112,6 +115,8 @@ export const StartRestore = defineTableChange({
     revision: seenRevision,
     /** Ignore this cluster's own backups. Without a time, the lost cluster's log archive is applied up to its end. */
     lostCluster: withDefault(bool, false),
+    /** If clusters with the same identity have written to the repository, whose data to use, as the refusal numbers them; 0 = none. */
+    writer: withDefault(u32, 0),
   },
   response: { info: restoreInfo },
 });

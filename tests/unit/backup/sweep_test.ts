@@ -6,10 +6,10 @@ import { sweep } from "../../../src/backup/sweep.ts";
 const DAY_MS = 86_400_000;
 
 /** Sweeps a repository without backups. @returns The number of removed objects, and the problem. */
-function sweepAt(objects, wall) {
+function sweepAt(objects, wall, { isFull = false, unstoredLists = new Map() } = {}) {
   const maps = ["removals", "runs", "over", "policies", "shelves", "pending"];
   const reign = Object.fromEntries(maps.map((name) => [name, new Map()]));
-  Object.assign(reign, { unreadable: "", epoch: 1, parents: new Set() });
+  Object.assign(reign, { unreadable: "", epoch: 1, parents: new Set(), unstoredLists });
   const s = { reign, now: { wall, mono: wall }, view: { tables: [] }, out: [], lastNumber: 0 };
   let sorted;
   const operations = {
@@ -24,7 +24,9 @@ function sweepAt(objects, wall) {
   let result;
   sweep(s, "store", (...ended) => result = ended);
   for (const { number, what } of s.out) {
-    reign.pending.get(number).done(operations[what?.op]?.(what) ?? []);
+    const pending = reign.pending.get(number);
+    if (isFull && what?.op === "put") pending.failed({ kind: "full", detail: "No space" });
+    else pending.done(operations[what?.op]?.(what) ?? []);
   }
   return result;
 }
@@ -38,4 +40,16 @@ Deno.test("A sweep removes every file that was unused a day earlier, however man
   assert.deepEqual(sweepAt(objects, 11 * DAY_MS), [60_000, ""]);
   assert.deepEqual(sweepAt(objects, 12 * DAY_MS), [1, ""]);
   assert.equal(objects.size, 3, "only the lists of the last two sweeps remain");
+});
+
+Deno.test("A sweep frees space in a repository that is too full for its list", () => {
+  const objects = new Map();
+  const add = (name, modifiedAt = 0) => objects.set(name, { name, modifiedAt });
+  const full = { isFull: true, unstoredLists: new Map() };
+  add("tables/unused"), add("tables/uploaded again");
+  assert.deepEqual(sweepAt(objects, 10 * DAY_MS, full), [0, ""]);
+  add("tables/unused only now"), add("tables/uploaded again", 1);
+  assert.deepEqual(sweepAt(objects, 10.5 * DAY_MS, full), [0, ""]);
+  assert.deepEqual(sweepAt(objects, 11 * DAY_MS, full), [1, ""]);
+  assert.equal(objects.has("tables/unused"), false);
 });

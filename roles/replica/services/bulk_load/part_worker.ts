@@ -4,6 +4,7 @@
 import { BytePace } from "../../../../src/base/byte_pace.ts";
 import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
+import { withoutBundles } from "../../../../storage/objects/writer_history.ts";
 import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
 import { endsWith, serveThread } from "../../../process/thread.ts";
 import { bytesBeyond, fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
@@ -22,8 +23,9 @@ serveThread(({ stores, bytesPerSecond, paceMemory }: PartPlan): PartProgram => (
       import("../restore/restored_database.ts")
     );
     const store = await openStore(stores, job.backup.store, job.backup.cluster);
-    const name = `${job.backup.store} ${job.backup.cluster}`;
-    const archive = archives.get(name) ?? new ArchiveReader(store);
+    const { excluded } = job.backup;
+    const name = JSON.stringify([job.backup.store, job.backup.cluster, excluded]);
+    const archive = archives.get(name) ?? new ArchiveReader(withoutBundles(store, excluded));
     archives.set(name, archive);
     const pace = new BytePace(bytesPerSecond, paceMemory);
     return await buildDatabase(job, {

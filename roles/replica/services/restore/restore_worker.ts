@@ -6,6 +6,7 @@ import type { RpcSettings } from "../../../../src/rpc/contract.ts";
 import { type SecurityOptions, serverDialSecurity } from "../../../../src/rpc/identity/security.ts";
 import { TcpRpcClient } from "../../../../src/rpc/rpc_client.ts";
 import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
+import { withoutBundles } from "../../../../storage/objects/writer_history.ts";
 import { openStore } from "../../../process/backup_stores.ts";
 import { type CallContext, serveThread } from "../../../process/thread.ts";
 import { doPart, type PartOrder, type PartProgress } from "./part_work.ts";
@@ -50,8 +51,9 @@ serveThread((plan: RestorePlan): RestoreProgram => {
     async restore({ order, metas, dir, roomBytes, startedAt }, { signal, progress }) {
       const since = performance.now();
       const store = await openStore(plan.stores, order.store, order.cluster);
-      const name = `${order.store} ${order.cluster}`;
-      const archive = archives.get(name) ?? new ArchiveReader(store);
+      const name = JSON.stringify([order.store, order.cluster, order.excluded]);
+      const archive = archives.get(name) ??
+        new ArchiveReader(withoutBundles(store, order.excluded));
       archives.set(name, archive);
       const client = order.work === "restore" ? openClient(plan, metas) : undefined;
       // From then on nothing is written, also not what is on its way.

@@ -1,6 +1,8 @@
 // Which table a restore means by a name.
 
 import assert from "node:assert/strict";
+import { recordText } from "../../../../../storage/objects/record_text.ts";
+import { RestoreShelf } from "../../../../../roles/meta/backup/restore_shelf.ts";
 import { RestoreSources } from "../../../../../roles/meta/backup/restore_source.ts";
 import type { MetaCore } from "../../../../../src/meta/meta.ts";
 import { NAME_LEASE_MS } from "../../../../../src/schema/messages/meta_rpc.ts";
@@ -22,7 +24,7 @@ function findIn(core: Pick<MetaCore, "cluster" | "reign">, wall: () => number) {
     // deno-lint-ignore no-explicit-any -- only what is looked at
   } as any);
   const find = async (table: string, untilMs = wall()) => {
-    const asked = { store: "s", table, untilMs, backup: 0, point: "", exact: false };
+    const asked = { store: "s", table, untilMs, backup: 0, point: "", exact: false, writer: 0 };
     // deno-lint-ignore no-explicit-any -- the other fields do not count here
     return (await sources.find(asked as any, core.cluster)).known?.id;
   };
@@ -127,4 +129,34 @@ Deno.test("A restore means the table that was dropped last with the name, also w
   w.restartMeta();
   // The backup has table 1 under the name.
   assert.equal(await findIn(w.core, () => w.wall)("then_1"), 2);
+});
+
+Deno.test("A restore over a disputed period names the writers, and uses the chosen one's backup", async () => {
+  const objects = new Map([1000, 3000].map((at) => {
+    const tables = [{ id: 1, name: "t", parts: [], envs: {} }];
+    const manifest = { version: 1, requires: [], backup: at, startedAt: at, cutAt: at, tables };
+    return [`backups/${at}.1`, recordText(manifest)];
+  }));
+  const store = {
+    get: (name) => Promise.resolve(objects.get(name)),
+    async *list(prefix) {
+      for (const name of objects.keys()) if (name.startsWith(prefix)) yield { name };
+    },
+  };
+  for (const until of [4000, Infinity]) {
+    const sources = new RestoreSources({
+      core: { cluster: "new" },
+      shelf: new RestoreShelf(() => Promise.resolve(store)),
+      writerHistory: () => Promise.resolve({ periods: [{ from: 2000, until }], warning: "" }),
+    });
+    const all = { store: "s", table: "", untilMs: 0, backup: 0, point: "", writer: 0 };
+    const backupOf = async (wish) =>
+      (await sources.find({ ...all, work: "restore", ...wish }, "lost")).source.manifest.backup;
+    for (const wish of [{}, { work: "files", dryRun: true }]) {
+      await assert.rejects(backupOf(wish), /--writer 1 is .*; --writer 2 is /);
+    }
+    await assert.rejects(backupOf({ writer: 3 }), /has had 2 writers/);
+    const wishes = [{ writer: 1 }, { writer: 2 }, { backup: 3000 }, { untilMs: 1500 }];
+    assert.deepEqual(await Promise.all(wishes.map(backupOf)), [3000, 1000, 3000, 1000]);
+  }
 });
