@@ -39,7 +39,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [soak, external, redis, long, sanitizers, chaos, mutants]
+        part: [soak, external, redis, long, sanitizers, chaos, lasting-each, lasting-day, mutants]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container:

@@ -5,19 +5,24 @@ import { killMarked, newMark } from "../support/marked_processes.ts";
 import { unmet } from "../support/requirements.ts";
 import { smallDiskMissing, unmountSmallDisks } from "../support/small_disk.ts";
 import { runInside } from "../support/faults/sandbox.ts";
+import { LASTING_FAULTS } from "./production/lasting.ts";
 import { type ChaosOptions, PAUSE_MS, resultTable, runChaos } from "./run.ts";
 import { type SuiteName, SUITES } from "./suites.ts";
 import { TIMINGS } from "./timing.ts";
+
+const LASTING = Object.keys(LASTING_FAULTS);
 
 const USAGE: Usage = {
   task: "chaos",
   summary: "Injects faults into real servers under load, and checks what clients saw.\n\n" +
     Object.entries(SUITES).map(([name, { faults }]) => `Faults of ${name}: ${faults.join(", ")}`)
-      .join("\n"),
+      .join("\n") +
+    `\nFaults of production with --away: ${LASTING.join(", ")}`,
   flags: {
     "--suite": { value: "NAME", help: `${Object.keys(SUITES).join(", ")} (servers)` },
     "--faults": { value: "A,B", help: "only these faults of the suite" },
     "--minutes": { value: "M", help: "repeat the faults until the time is over (one round)" },
+    "--away": { value: "M", help: "production: the lasting faults instead, each for M minutes" },
     "--seed": { value: "S", help: "chooses victims, delays and operations (the time)" },
     "--replicas": {
       value: "N",
@@ -67,7 +72,8 @@ async function main(): Promise<number> {
   const options: ChaosOptions = {
     suite,
     seed: flags.get("--seed") ?? String(Date.now()),
-    faults: namesOf(USAGE, given, "--faults", all),
+    faults: namesOf(USAGE, given, "--faults", flags.has("--away") ? LASTING : all),
+    awayMinutes: numberOf("--away", 0),
     timing: flags.has("--timing") ? timing! : defaults.timing,
     replicas: numberOf("--replicas", defaults.replicas),
     metas: numberOf("--metas", defaults.metas),
@@ -82,6 +88,13 @@ async function main(): Promise<number> {
   if (options.replicas! < 3) exitUsage(USAGE, "--replicas takes three or more");
   if ((suite === "metas" || suite === "production") && options.metas! < 2) {
     exitUsage(USAGE, "--metas takes two or more");
+  }
+  if (flags.has("--away")) {
+    const fits = suite === "production" && options.metas! >= 3 && options.replicas! >= 4;
+    const problem = fits && options.awayMinutes! >= 3
+      ? smallDiskMissing()
+      : "--away takes 3 or more, and the suite production with 3 metas and 4 replicas or more";
+    if (problem !== undefined) exitUsage(USAGE, problem);
   }
   if (!flags.has("--inside")) {
     const missing = requirements.map(unmet).find((reason) => reason !== undefined);

@@ -52,6 +52,7 @@ export abstract class ProxiedServers {
       moreDirs,
       flags: { meta: flags, replica: flags },
       envOf: (name) => this.envOf(name),
+      through: (name) => this.throughOf(name),
       flagsOf: (name) => this.flagsOf(name),
     });
     // Proxies must know the addresses before the servers start.
@@ -69,6 +70,11 @@ export abstract class ProxiedServers {
   /** Variables of one server's environment. */
   protected envOf(_name: string): Record<string, string> {
     return {};
+  }
+
+  /** The words before one server's command. */
+  protected throughOf(_name: string): string[] {
+    return [];
   }
 
   /** Where a server dials instead of the others' addresses: proxies of its own. */

@@ -12,6 +12,7 @@ import { FAULTS as SERVER_FAULTS } from "./faults.ts";
 import { FAULTS as LEADER_FAULTS } from "./leader_faults.ts";
 import { ProductionCluster } from "./production/cluster.ts";
 import { FAULTS as PRODUCTION_FAULTS } from "./production/faults.ts";
+import { LASTING_FAULTS } from "./production/lasting.ts";
 import { ProductionRecovery } from "./production/recovery.ts";
 import { TIMINGS } from "./timing.ts";
 import type { Verdict } from "./verify.ts";
@@ -29,6 +30,8 @@ export interface StageOptions {
   readonly faults: readonly string[];
   /** The partition count of the wide table of the suite "production". */
   readonly partitions: number;
+  /** The duration of each lasting fault of the suite "production". @default it runs its other faults */
+  readonly awayMinutes?: number;
   readonly seed: string;
   readonly minutes: number;
   readonly patience: number;
@@ -136,10 +139,14 @@ async function startHosts(options: StageOptions): Promise<Stage> {
 
 async function startProduction(options: StageOptions): Promise<Stage> {
   const cluster = await ProductionCluster.start(options);
-  const fault = (name: string): StagedFault => ({
-    inject: ({ workload, chance }) => PRODUCTION_FAULTS[name]!.run({ cluster, workload, chance }),
-  });
   const recovery = new ProductionRecovery(cluster, options);
+  const { print = () => {} } = options;
+  const report = (violation: string) => recovery.report(violation);
+  const fault = (name: string): StagedFault => ({
+    inject: ({ workload, chance }) =>
+      (PRODUCTION_FAULTS[name] ?? LASTING_FAULTS[name])!
+        .run({ cluster, workload, chance, print, report }),
+  });
   return { cluster, fault, recovery, clientMs: TIMINGS.default!.clientMs };
 }
 

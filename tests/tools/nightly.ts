@@ -23,6 +23,9 @@ export const PARTS: Readonly<Record<string, readonly string[]>> = {
   long: ["test:long --no-skips"],
   sanitizers: [`${SOAK}${TEST} tests/long/engine_sanitizers_test.ts --timeout 7200`],
   chaos: [`chaos --seed ${seed}`, `chaos --suite production --minutes 120 --seed ${seed}`],
+  "lasting-each": [`chaos --suite production --away 15 --seed ${seed}`],
+  // At five times the rate of retries, 288 minutes stand for a day.
+  "lasting-day": [`chaos --suite production --away 288 --faults all-away --seed ${seed}`],
   mutants: ["sim:mutants"],
 };
 

@@ -3,10 +3,13 @@
 
 import type { Cluster, PartitionConfig } from "../../../src/client/mod.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
+import { SmallDisk } from "../../support/small_disk.ts";
 import { waitFor, waitForSuccess } from "../../support/wait.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { ACCOUNT_TABLES, MEMBERS, PARTITIONS, quarantinedIn, TABLE } from "../cluster.ts";
 import type { RunningCluster, StageOptions } from "../suites.ts";
+import { TIMINGS } from "../timing.ts";
+import { Collector } from "./collector.ts";
 import { Site } from "./site.ts";
 
 /** The table of the short-lived clients, the Redis clients, the TTLs and the subscription. */
@@ -19,37 +22,64 @@ export const APPLICATION = { user: "app", password: "the application's password"
 /** No fault restarts these servers, so that a leak shows in them. */
 export const VETERANS: readonly string[] = ["m1", "r1"];
 
+/** In a run with lasting faults, the table whose log fills the disks, and the size of each replica server's disk. */
+export const BULK_TABLE = "bulk";
+export const DISK_MIB = 256;
+
+const LASTING_SETTINGS = {
+  // Retries are five times as frequent as by default, which is the limit of a server's clock tick.
+  "beacon-interval": "100ms",
+  "rpc-reconnect-max": "50ms",
+  "private-log-segment-bytes": "32MiB",
+  "data-dir-reserve-bytes": "16MiB",
+  "trace-one-in": 10,
+};
+
 /** The time after a fault within which the servers must be healthy, and then each further check must pass. */
 const RECOVERY_MS = 180_000;
 
 export class ProductionCluster implements RunningCluster {
   readonly recoveryMs: number;
   readonly repositoryDir: string;
+  readonly clientMs: number;
+  /** The duration of each lasting fault; 0 in a run without them. */
+  readonly awayMs: number;
+  readonly #smallDisks: SmallDisk[] = [];
 
   private constructor(
     readonly west: Site,
     readonly east: Site,
-    readonly store: TestZooKeeper,
-    { dir, patience = 1 }: StageOptions,
+    /** One server, or an ensemble in a run with lasting faults. */
+    readonly stores: readonly TestZooKeeper[],
+    readonly collector: Collector,
+    { dir, patience = 1, awayMinutes = 0 }: StageOptions,
   ) {
     this.recoveryMs = RECOVERY_MS * patience;
     this.repositoryDir = `${dir}/backups`;
+    this.clientMs = TIMINGS.default!.clientMs * patience;
+    this.awayMs = awayMinutes * 60_000;
   }
 
   static async start(options: StageOptions): Promise<ProductionCluster> {
-    const { dir, metas, replicas, sessionMs } = options;
+    const { dir, metas, replicas, sessionMs, awayMinutes = 0 } = options;
+    const isLasting = awayMinutes > 0;
     Deno.mkdirSync(`${dir}/backups`);
     Deno.writeTextFileSync(`${dir}/backups/pegasus-store`, "");
     Deno.writeTextFileSync(
       `${dir}/stores.toml`,
       `[${REPOSITORY}]\nurl = "file://${dir}/backups"\n`,
     );
-    const store = await TestZooKeeper.start({ tickMs: 2000 });
+    const stores = isLasting
+      ? await TestZooKeeper.ensemble({ tickMs: 2000 })
+      : [await TestZooKeeper.start({ tickMs: 2000 })];
+    const collector = new Collector();
     const west = await Site.create({
       ...{ dir: `${dir}/west`, cluster: "west", metas, replicas, redisTable: WIDE_TABLE },
+      ...isLasting && { env: collector.env, measured: VETERANS, memoryLimitMib: 1024 },
       settings: {
+        ...isLasting && LASTING_SETTINGS,
         "shards": 2,
-        "coordinator": `zookeeper://${store.address}/pegasus/west`,
+        "coordinator": `zookeeper://${stores.map(({ address }) => address)}/pegasus/west`,
         "zookeeper-session": `${sessionMs}ms`,
         "backup-stores": `${dir}/stores.toml`,
       },
@@ -58,8 +88,10 @@ export class ProductionCluster implements RunningCluster {
       ...{ dir: `${dir}/east`, cluster: "east", metas: 1, replicas: 1 },
       settings: { "shards": 1 },
     });
-    const cluster = new ProductionCluster(west, east, store, options);
+    const cluster = new ProductionCluster(west, east, stores, collector, options);
     try {
+      if (isLasting) collector.start();
+      for (const name of isLasting ? west.replicas : []) cluster.#mountDisk(name);
       await Promise.all([west.startAll(), east.startAll()]);
       await cluster.#setUp(options.partitions);
       return cluster;
@@ -67,6 +99,14 @@ export class ProductionCluster implements RunningCluster {
       await cluster.destroy();
       throw error;
     }
+  }
+
+  /** Puts a server's data and logs on a small disk. Its output stays outside, so that it outlasts the run. */
+  #mountDisk(name: string): void {
+    const { dir } = this.west;
+    this.#smallDisks.push(new SmallDisk(`${dir}/${name}`, DISK_MIB));
+    Deno.mkdirSync(`${dir}/${name}.log`);
+    Deno.symlinkSync(`${dir}/${name}.log`, `${dir}/${name}/log`);
   }
 
   async #setUp(widePartitions: number): Promise<void> {
@@ -77,6 +117,8 @@ export class ProductionCluster implements RunningCluster {
       `add_cluster east 2 --self; add_cluster west 1 -m ${west.metaAddresses}`,
       recoveryMs,
     );
+    const bulk = this.awayMs > 0 ? [BULK_TABLE] : [];
+    const tables = [...TABLES, ...bulk];
     await west.must(
       [
         `create ${TABLE} -p ${PARTITIONS} -e redis.types=all`,
@@ -84,8 +126,9 @@ export class ProductionCluster implements RunningCluster {
         `create ${WIDE_TABLE} -p ${widePartitions}`,
         `add_cluster west 1 --self; add_cluster east 2 -m ${east.metaAddresses}`,
         `add_dup ${TABLE} east -r 1 --wait`,
+        ...bulk.map((table) => `create ${table} -p 16; add_dup ${table} east -r 1 --wait`),
         "balance",
-        `add_backup_policy -p ${POLICY} -b ${REPOSITORY} -a ${TABLES} -i 600 -c 3 --archive 1h`,
+        `add_backup_policy -p ${POLICY} -b ${REPOSITORY} -a ${tables} -i 600 -c 3 --archive 1h`,
       ].join("; "),
       recoveryMs,
     );
@@ -148,12 +191,17 @@ export class ProductionCluster implements RunningCluster {
   async end(): Promise<void> {
     await this.west.end();
     await this.east.end();
-    await this.store.destroy();
+    await this.#destroyRest();
   }
 
   async destroy(): Promise<void> {
     await Promise.all([this.west.destroy(), this.east.destroy()]);
-    await this.store.destroy();
+    await this.#destroyRest();
+  }
+
+  async #destroyRest(): Promise<void> {
+    await Promise.all([...this.stores.map((store) => store.destroy()), this.collector.stop()]);
+    for (const disk of this.#smallDisks.splice(0)) disk.unmount();
   }
 }
 

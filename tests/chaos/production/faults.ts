@@ -15,6 +15,9 @@ export interface FaultContext {
   readonly cluster: ProductionCluster;
   readonly workload: Workload;
   readonly chance: Prng;
+  readonly print: (line: string) => void;
+  /** Records a violation that does not end the run. */
+  readonly report: (violation: string) => void;
 }
 
 export interface Fault {
@@ -152,7 +155,7 @@ async function lackOfCpu({ cluster: { west }, chance }: FaultContext): Promise<s
   return `all servers run a tenth of the time for 10 s, and then ${name} stalls for 3 s`;
 }
 
-async function storeRestart({ cluster: { store } }: FaultContext): Promise<string> {
+async function storeRestart({ cluster: { stores: [store] } }: FaultContext): Promise<string> {
   await store.kill();
   await sleep(5000);
   await store.start();

@@ -65,7 +65,7 @@ export class ProductionRecovery implements Recovery {
   }
 
   async afterFault(fault: string): Promise<void> {
-    if (FAULTS[fault]!.isBrief) {
+    if (FAULTS[fault]?.isBrief) {
       const copied = [...(await this.#storedReplicas()).difference(this.#stored)];
       if (copied.length > 0) this.report(`R5: ${fault} caused copies of ${copied.join(", ")}`);
     }

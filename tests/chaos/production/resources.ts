@@ -2,6 +2,7 @@
 // off (R7). See tests/chaos/README.md.
 
 import { readdirSync, statSync } from "node:fs";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { MEMORY_LIMIT_MIB, type Site } from "./site.ts";
 
 const MIB = 1024 * 1024;
@@ -10,7 +11,19 @@ const SAMPLE_MS = 15_000;
 const JUDGED_MINUTES = 60;
 /** The mean of the last quarter of a run may exceed that of the quarter before by this factor, plus the slack. */
 const GROWTH_MAX = 1.1;
-const SLACK = { "resident, MiB": 8, "descriptors": 16, "threads": 2, "disk, MiB": 8 };
+const LIVE_HEAP = "live heap of the main thread, MiB";
+/** It contains no garbage, so it varies less. */
+const LIVE_HEAP_GROWTH_MAX = 1.05;
+const SLACK = {
+  "resident, MiB": 8,
+  "descriptors": 16,
+  "threads": 2,
+  "disk, MiB": 8,
+  [LIVE_HEAP]: 0,
+};
+/** While a party is away, the last quarter of a server's own log may grow at this rate. */
+const OUTPUT = "log output, KiB per minute";
+const OUTPUT_MAX = 100;
 const QUARTERS = 4;
 /** The kernel's record of the highest resident size, which includes peaks between two samples. */
 const PEAK = "peak resident, MiB";
@@ -20,11 +33,14 @@ export type Sample = Readonly<Record<string, number>>;
 
 export class Resources {
   readonly #samples = new Map<string, Sample[]>();
+  readonly #output = new Map<string, { at: number; bytes: number }>();
   readonly #startedAt = performance.now();
   readonly #timer: ReturnType<typeof setInterval>;
+  readonly #limitMib: number;
   readonly #http: Deno.HttpClient;
 
-  constructor(site: Site, names: readonly string[]) {
+  constructor(site: Site, names: readonly string[], sampleMs = SAMPLE_MS) {
+    this.#limitMib = site.memoryLimitMib;
     this.#http = Deno.createHttpClient({ caCerts: [site.ca] });
     for (const name of names) this.#samples.set(name, []);
     this.#timer = setInterval(() => {
@@ -32,7 +48,7 @@ export class Resources {
       for (const name of names) {
         this.#sample(site, name).then((one) => this.#samples.get(name)!.push(one), () => {});
       }
-    }, SAMPLE_MS);
+    }, sampleMs);
   }
 
   stop(): void {
@@ -52,24 +68,35 @@ export class Resources {
     const proc = `/proc/${site.pidOf(name)}`;
     const status = Deno.readTextFileSync(`${proc}/status`);
     const field = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)![1]);
+    const live = site.liveHeapBytesOf(name);
     return {
       "resident, MiB": field("VmRSS") / 1024,
       [PEAK]: field("VmHWM") / 1024,
       "mapped files": field("RssFile") / 1024,
       "heap": metric("pegasus_heap_allocated_bytes"),
       "heap in use": metric("pegasus_heap_used_bytes"),
+      ...live !== undefined && { [LIVE_HEAP]: live / MIB },
       "buffers": metric("pegasus_external_memory_bytes"),
       "descriptors": readdirSync(`${proc}/fd`).length,
       "threads": field("Threads"),
       "disk, MiB": bytesBelow(`${site.dir}/${name}`) / MIB,
+      [OUTPUT]: this.#outputRate(site, name),
     };
   }
 
-  /** The means of each quarter of the run so far, and what is wrong with them. */
-  judge(): { readonly violations: string[]; readonly summary: string[] } {
-    const isLong = performance.now() - this.#startedAt >= JUDGED_MINUTES * 60_000;
+  /** Since the last sample; 0 for the first. */
+  #outputRate(site: Site, name: string): number {
+    const now = { at: performance.now(), bytes: statSync(pathsOf(site.dir, name).outputFile).size };
+    const before = this.#output.get(name);
+    this.#output.set(name, now);
+    return before ? (now.bytes - before.bytes) / 1024 / ((now.at - before.at) / 60_000) : 0;
+  }
+
+  /** The means of each quarter of the run so far, and what is wrong with them. @param isAbsence The run is one lasting fault. */
+  judge(isAbsence = false): { readonly violations: string[]; readonly summary: string[] } {
+    const isLong = isAbsence || performance.now() - this.#startedAt >= JUDGED_MINUTES * 60_000;
     const verdicts = [...this.#samples].map(([name, samples]) =>
-      judgeSamples(name, samples, isLong)
+      judgeSamples(name, samples, isLong, { isAbsence, limitMib: this.#limitMib })
     );
     return {
       violations: verdicts.flatMap(({ violations }) => violations),
@@ -79,7 +106,12 @@ export class Resources {
 }
 
 /** @param isLong The run was long enough for the figures to level off. */
-export function judgeSamples(name: string, samples: readonly Sample[], isLong: boolean) {
+export function judgeSamples(
+  name: string,
+  samples: readonly Sample[],
+  isLong: boolean,
+  { isAbsence = false, limitMib = MEMORY_LIMIT_MIB } = {},
+) {
   if (samples.length < QUARTERS) {
     return { violations: isLong ? [`R7: ${name} has too few samples`] : [], summary: [] };
   }
@@ -91,13 +123,17 @@ export function judgeSamples(name: string, samples: readonly Sample[], isLong: b
       return quarter.reduce((sum, sample) => sum + sample[title], 0) / quarter.length;
     });
     const line = `${name}, ${title}: ${means.map(Math.round).join(", ")}`;
-    if (isLong && means.at(-1)! > GROWTH_MAX * means.at(-2)! + (SLACK[title] ?? Infinity)) {
+    const growthMax = title === LIVE_HEAP ? LIVE_HEAP_GROWTH_MAX : GROWTH_MAX;
+    if (isLong && means.at(-1)! > growthMax * means.at(-2)! + (SLACK[title] ?? Infinity)) {
       violations.push(`R7: the means of the quarters do not level off: ${line}`);
+    }
+    if (isAbsence && title === OUTPUT && means.at(-1)! > OUTPUT_MAX) {
+      violations.push(`R7: too much is logged: ${line}`);
     }
     return `R7 ${line}`;
   });
   const peak = Math.round(Math.max(...samples.map((sample) => sample[PEAK])));
-  if (peak > MEMORY_LIMIT_MIB) violations.push(`R7: ${name} exceeded its limit, with ${peak} MiB`);
+  if (peak > limitMib) violations.push(`R7: ${name} exceeded its limit, with ${peak} MiB`);
   return { violations, summary: [...summary, `R7 ${name}, ${PEAK}: ${peak}`] };
 }
 

@@ -20,7 +20,6 @@ export const MEMORY_LIMIT_MIB = 512;
 /** Small segments and a short retention, so that disk use reaches its steady state within minutes. */
 const SETTINGS = {
   "log-format": "json",
-  "memory-limit": `${MEMORY_LIMIT_MIB}MiB`,
   "shared-log-segment-bytes": "1MiB",
   "private-log-segment-bytes": "64KiB",
   "garbage-keep": "1m",
@@ -34,6 +33,12 @@ export interface SiteOptions {
   readonly settings: Readonly<Record<string, string | number | boolean>>;
   /** The table that the embedded Redis gateways serve. @default there are none */
   readonly redisTable?: string;
+  /** @default MEMORY_LIMIT_MIB */
+  readonly memoryLimitMib?: number;
+  /** Further variables of the servers' environment. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** The servers that measure their live heap. @default none */
+  readonly measured?: readonly string[];
 }
 
 /** The result of a shell process. */
@@ -58,22 +63,26 @@ export class Site extends ProxiedServers {
   readonly name: string;
   /** Every server has this fault injector. */
   readonly disks: FaultyDisk;
+  readonly memoryLimitMib: number;
   readonly ca: string;
   /** The password of the user "admin". */
   readonly password: string;
   readonly httpAddresses: ReadonlyMap<string, string>;
   readonly admin: Cluster["admin"];
   readonly #client: Cluster;
+  readonly #env: SiteOptions["env"];
+  readonly #measured: readonly string[];
   /** By process ID. */
   readonly #redisAddresses = new Map<number, string>();
   readonly #logOffsets = new Map<string, number>();
 
   private constructor({ redisTable, ...options }: SiteOptions, disks: FaultyDisk) {
-    const { dir } = options;
+    const { dir, memoryLimitMib = MEMORY_LIMIT_MIB } = options;
     super({
       ...options,
       settings: {
         ...SETTINGS,
+        "memory-limit": `${memoryLimitMib}MiB`,
         "peer-dir": `${dir}/peers`,
         ...redisTable && { "redis-tables": redisTable, "redis-listen": "127.0.0.1:0" },
         ...options.settings,
@@ -83,6 +92,9 @@ export class Site extends ProxiedServers {
     });
     this.name = options.cluster;
     this.disks = disks;
+    this.memoryLimitMib = memoryLimitMib;
+    this.#env = options.env;
+    this.#measured = options.measured ?? [];
     this.ca = Deno.readTextFileSync(`${dir}/security/ca.pem`);
     this.password = Deno.readTextFileSync(`${dir}/security/admin.password`).trim();
     this.httpAddresses = new Map(this.names.map((name) => [name, reserveAddress()]));
@@ -109,8 +121,27 @@ export class Site extends ProxiedServers {
     ];
   }
 
-  protected override envOf(): Record<string, string> {
-    return this.disks.env;
+  protected override envOf(name: string): Record<string, string> {
+    return { ...this.disks.env, ...this.#env, LIVE_HEAP_FILE: `${this.dir}/${name}.heap` };
+  }
+
+  protected override throughOf(name: string): string[] {
+    if (!this.#measured.includes(name)) return [];
+    // The option must follow "deno run".
+    const script = 'exec "$1" "$2" --preload "$0" "${@:3}"';
+    return ["bash", "-c", script, `${import.meta.dirname}/live_heap.ts`];
+  }
+
+  /** `undefined` if the server does not measure it. */
+  liveHeapBytesOf(name: string): number | undefined {
+    if (!this.#measured.includes(name)) return undefined;
+    return Number(Deno.readTextFileSync(`${this.dir}/${name}.heap`));
+  }
+
+  /** How often the replica servers have logged a text. */
+  countInLogs(text: string): number {
+    const logs = this.replicas.map((name) => pathsOf(this.dir, name).outputFile);
+    return logs.map((path) => Deno.readTextFileSync(path)).join("").split(text).length - 1;
   }
 
   dataDirsOf(name: string): string[] {

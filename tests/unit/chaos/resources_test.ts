@@ -17,3 +17,12 @@ Deno.test("Figures that level off pass, and those that keep growing or exceed th
   const large = samplesOf("peak resident, MiB", (i) => i < 99 ? 100 : 513);
   assert.match(judgeSamples("r1", large, false).violations.join(), /exceeded its limit/);
 });
+
+Deno.test("While a party is away, a slowly growing live heap and a flood of log lines are violations", () => {
+  const violations = (title, valueAt) =>
+    judgeSamples("r1", samplesOf(title, valueAt), true, { isAbsence: true }).violations.join();
+  const [heap, output] = ["live heap of the main thread, MiB", "log output, KiB per minute"];
+  assert.equal(violations(heap, () => 21) + violations(output, (i) => i < 20 ? 500 : 8), "");
+  assert.match(violations(heap, (i) => 21 + i / 5), /do not level off/);
+  assert.match(violations(output, () => 200), /too much is logged/);
+});
