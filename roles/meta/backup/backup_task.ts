@@ -35,6 +35,7 @@ import type { Metrics } from "../../../src/observe/metrics.ts";
 
 /** From one look at the operator's file of stores to the next, ms. */
 const LOOK_MS = 10_000;
+const REOPEN_MS = 600_000;
 const WARN_MS = 5000;
 
 /** Where backups are stored, and how they are made. */
@@ -66,6 +67,7 @@ export class BackupTask implements LeaderTask {
   #isDraining = false;
   #reign: TaskReign | undefined;
   #lookAt = -Infinity;
+  #reopenAt = -Infinity;
   #warnAt = -Infinity;
 
   constructor(host: TaskHost, options: BackupOptions, verify: VerifyBackup, owners: OwnerTask) {
@@ -92,7 +94,9 @@ export class BackupTask implements LeaderTask {
     this.#archives.tick(now);
     if (mono >= this.#lookAt) {
       this.#lookAt = mono + LOOK_MS;
-      void background("list_repositories", () => this.#worker.look());
+      const reopens = mono >= this.#reopenAt;
+      if (reopens) this.#reopenAt = mono + REOPEN_MS;
+      void background("list_repositories", () => this.#worker.look(reopens));
     }
     this.#deliver({ kind: "tick" });
     if (mono < this.#warnAt) return;

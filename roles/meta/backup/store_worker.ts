@@ -1,11 +1,15 @@
 // Does what the core of backups wants done at stores: one operation after its description. Records become text with
 // their hash, and are checked when they come back.
 
-import { withTimeout } from "../../../src/base/async.ts";
 import { errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/backup/io.ts";
 import { readBundleIndex } from "../../../storage/objects/log_bundle.ts";
-import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
+import {
+  inTime,
+  isMissingOrCorrupt,
+  type ObjectStore,
+  StoreProblem,
+} from "../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
 
 /** The stores that the operator has named; asked anew now and then, for the file may change. */
@@ -46,17 +50,30 @@ export class StoreWorker {
     return this.#names;
   }
 
-  /** Looks at the operator's file. @throws {StoreProblem} If it cannot be used */
-  async look(): Promise<void> {
+  /**
+   * Looks at the operator's file.
+   *
+   * @param reopens Opens the repositories again, which costs a request each. A backup, a deletion or a failure also does.
+   * @throws {StoreProblem} If it cannot be used
+   */
+  async look(reopens = true): Promise<void> {
     this.#names = await this.#stores.names();
-    this.#open.clear();
+    if (reopens) this.#open.clear();
   }
 
   /** @throws {StoreProblem} */
   async run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
-    const done = await withTimeout(this.#run(name, what).then((result) => ({ result })), ANSWER_MS);
-    if (done !== undefined) return done.result;
-    throw new StoreProblem("unreachable", `Repository "${name}" is not responding`);
+    if (what.op === "claim") this.#open.delete(name);
+    try {
+      return await inTime(
+        this.#run(name, what),
+        ANSWER_MS,
+        `Repository "${name}" is not responding`,
+      );
+    } catch (error) {
+      if (!isMissingOrCorrupt(error)) this.#open.delete(name);
+      throw error;
+    }
   }
 
   async #run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
