@@ -65,6 +65,11 @@ export class Backups {
     this.#meta = meta;
   }
 
+  /** After a restart of the whole cluster, the first write to a repository waits 40 s for a possible other owner. */
+  get #writeMs(): number {
+    return Math.max(60_000, this.#meta.patience.timeoutMs);
+  }
+
   /**
    * Starts a backup and returns its id. The backup continues in the cluster, even across a meta
    * failover.
@@ -117,7 +122,7 @@ export class Backups {
 
   /** Removes a backup from a repository. */
   async remove(backup: number, store: string): Promise<void> {
-    await this.#meta.change(rpc.RemoveBackup, { backup, store });
+    await this.#meta.change(rpc.RemoveBackup, { backup, store }, this.#writeMs);
   }
 
   /**
@@ -160,16 +165,16 @@ export class Backups {
 
   /** Backs up the cluster metadata now, and returns the time in Unix milliseconds. */
   async saveMetadata(store: string): Promise<number> {
-    return (await this.#meta.change(BackupMetadata, { store })).at;
+    return (await this.#meta.change(BackupMetadata, { store }, this.#writeMs)).at;
   }
 
   /** Makes this cluster the only one that writes to a repository, which locks out its previous writer. */
   async claimRepository(store: string): Promise<void> {
-    await this.#meta.change(ClaimRepository, { store });
+    await this.#meta.change(ClaimRepository, { store }, this.#writeMs);
   }
 
   /** Creates a named restore point across all tables. */
   restorePoint(name: string, store: string): Promise<ResponseOf<typeof rpc.MakeRestorePoint>> {
-    return this.#meta.change(rpc.MakeRestorePoint, { name, store });
+    return this.#meta.change(rpc.MakeRestorePoint, { name, store }, this.#writeMs);
   }
 }

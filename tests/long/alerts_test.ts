@@ -180,9 +180,9 @@ async function loseRepository(west, prometheus, dir, write) {
     return (await prometheus.query("pegasus_archive_lag_seconds > 10")).length > 0;
   }, WAIT);
   const restore = "restore_app orders -b here -n copy --time now --exact";
-  assert.match(await shell(west, restore, 1), /A copy of this cluster wrote/);
+  assert.match(await shell(west, restore, 1), /could mix their rows/);
   await shell(west, "claim_backup_store -b here");
-  assert.match(await shell(west, restore, 1), /A copy of this cluster wrote/);
+  assert.match(await shell(west, restore, 1), /could mix their rows/);
   await shell(west, `backup_app orders -b here; ${restore}`);
   await prometheus.resolves("QuickRepositoryForeign");
 }
