@@ -50,10 +50,14 @@ export class EngineFiles {
       const count = kind === "process" ? batches.length : chance.below(batches.length + 1);
       kept.push(...batches.slice(0, count));
     }
-    // Reopening replays the segments into a table, which is synced.
-    this.#batches = [];
+    this.#batches = kept;
+    this.recover();
+  }
+
+  /** Opening a database replays its segments into a synced table, also if no crash preceded it. */
+  recover(): void {
     this.#segment = 0;
-    this.#compact(kept);
+    this.#compact(this.#batches.splice(0));
   }
 
   /** As a snapshot of its disk has it. */
@@ -119,6 +123,7 @@ export class WholeEngine extends FilelessEngine implements Engine {
     super();
     this.#files = files;
     this.#world = world;
+    files.recover();
     this.#memory.writeNow(files.content);
   }
 
