@@ -1,6 +1,6 @@
 // Maintenance commands of a server, for `remote_command` of the shell: declared once, each answers with text. These
 // are the ones of every process; roles add their own (meta/handlers.ts, replica/shard/remote_commands.ts).
-// docs/operate/monitoring.md, "Maintenance commands".
+// docs/reference/monitoring.md, "Maintenance commands".
 
 import nodeProcess from "node:process";
 import { Err, StoreError } from "../../src/base/errors.ts";

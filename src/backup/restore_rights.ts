@@ -1,6 +1,6 @@
 // The variables of restored tables, and above all their rights. Pure. Invariants: a table is closed to every user until it
 // has its rows; a table that replaces another one has the rights of that one, so that rights which were revoked since the backup
-// do not come back. docs/operate/backup-restore.md, "Properties of a restored table".
+// do not come back. docs/reference/backups.md, "Properties of a restored table".
 
 import { listNames } from "../base/name_list.ts";
 import {

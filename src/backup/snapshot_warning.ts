@@ -1,5 +1,5 @@
 // The warning that every command prints when it lists or reads a backup with `cut: "partition"`.
-// docs/operate/backup-restore.md, "Consistency".
+// docs/reference/backups.md, "Consistency".
 
 /** Explains that a backup is not a consistent snapshot. */
 export function notASnapshot(backup: number): string {

@@ -5,7 +5,7 @@ import { bool, bytes, choice, duration, int, orAuto, path, text } from "./field.
 import { BOTH, EVERY, group } from "./group.ts";
 import { bytesOrAuto } from "./memory_settings.ts";
 
-/** Data that no table needs any more (docs/operate/disks.md, "Retention"). */
+/** Data that no table needs any more (docs/reference/disk-space.md, "Retention"). */
 export const RETENTION = group("Retention", BOTH, {
   retentionMs: duration({
     default: "1d",

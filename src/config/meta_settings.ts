@@ -243,7 +243,7 @@ export const PLACEMENT = group("Placement", ["meta"], {
   }),
 });
 
-/** How the leader watches load and availability (docs/operate/monitoring.md, "Load statistics"). */
+/** How the leader watches load and availability (docs/reference/monitoring.md, "Load statistics"). */
 export const COLLECTOR = group("Load and availability", ["meta"], {
   loadIntervalMs: duration({
     default: "10s",

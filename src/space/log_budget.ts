@@ -1,5 +1,5 @@
 // Divides the disk space for retained log among the replicas on one disk. Log that only saves a copy gives way long before the
-// disk is nearly full, and that of consumers only afterwards. docs/operate/disks.md, "Log budget".
+// disk is nearly full, and that of consumers only afterwards. docs/reference/disk-space.md, "Log budget".
 
 import { fairShare } from "./log_reserve.ts";
 

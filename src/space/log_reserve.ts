@@ -1,6 +1,6 @@
 // How much private log the replicas of a shard keep that neither recovery nor a registered consumer needs. This reserve lets
 // a replica that was away, or a change feed without a name, continue from the log. It is bounded by size for all replicas
-// together, and by age. docs/operate/disks.md, "Retention".
+// together, and by age. docs/reference/disk-space.md, "Retention".
 
 import type { Decree } from "../base/ids.ts";
 

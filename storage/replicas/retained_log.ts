@@ -1,6 +1,6 @@
 // Owns the log that one replica retains beyond what recovery needs. Every reason to retain some is a claim with a purpose, and
 // the server's budget limits each purpose (src/space/log_budget.ts). Invariant: nothing after the durable decree is deleted, and
-// what stays has no gap. docs/operate/disks.md, "Log budget".
+// what stays has no gap. docs/reference/disk-space.md, "Log budget".
 
 import type { Decree } from "../../src/base/ids.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";

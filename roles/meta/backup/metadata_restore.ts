@@ -1,5 +1,5 @@
 // Adds to a cluster what a metadata backup has and the cluster lacks. Nothing that exists is overwritten, so an interrupted or
-// partial restore can be repeated. docs/operate/backup-restore.md, "Cluster metadata".
+// partial restore can be repeated. docs/reference/backups.md, "Metadata backups".
 
 import { isDeepStrictEqual } from "node:util";
 import {

@@ -1,7 +1,7 @@
 // The client that watches the cluster from the leader: writes and reads a row in every partition of the probe table
 // and counts how often that succeeds (`Availability`). Without a table of that name it does nothing; to switch the
 // watch on one creates the table. A standby is silent, and forgets what it saw as leader: it is not what the cluster
-// is like since. docs/operate/monitoring.md, "Availability".
+// is like since. docs/reference/monitoring.md, "Availability".
 
 import { utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
@@ -137,7 +137,7 @@ export class Prober {
 }
 
 // How available the cluster is, seen by a client: every partition of the probe table is written and read every few
-// seconds. Pure half: counts successes in windows. docs/operate/monitoring.md, "Availability".
+// seconds. Pure half: counts successes in windows. docs/reference/monitoring.md, "Availability".
 
 /** Lengths of the windows, seconds. */
 const WINDOWS = { minute: 60, hour: 3600, day: 86_400 } as const;

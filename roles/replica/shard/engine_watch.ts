@@ -1,5 +1,5 @@
 // Adds up the activity of a shard's storage engines, for metrics and for the meta leader. The totals only grow, although an
-// engine's own counters restart when its replica is opened again. docs/operate/monitoring.md, "Storage engine".
+// engine's own counters restart when its replica is opened again. docs/reference/monitoring.md, "Storage engine".
 
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";

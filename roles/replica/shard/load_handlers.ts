@@ -1,5 +1,5 @@
 // What a shard tells of its load: sums of requests by partition, and latencies by table.
-// Asked by the meta leader (roles/meta/watch/collector.ts) and by the shell. List: docs/operate/monitoring.md, "Load statistics".
+// Asked by the meta leader (roles/meta/watch/collector.ts) and by the shell. List: docs/reference/monitoring.md, "Load statistics".
 
 import nodeProcess from "node:process";
 import type { Clock } from "../../../src/base/clock.ts";

@@ -1,4 +1,4 @@
-// Commands that show who retains log on the replica servers. docs/operate/disks.md, "Log budget".
+// Commands that show who retains log on the replica servers. docs/reference/disk-space.md, "Log budget".
 
 import { SUBSCRIPTION } from "../../../src/schema/log_hold.ts";
 import type { Context } from "../context.ts";
@@ -52,7 +52,7 @@ const logHolders: Command = {
   details: [
     "log is the sum over all replicas, and node is the server that has the most of it. The",
     `holders of a table share the same log, so their sizes overlap. ${INCOMPLETE}`,
-    'See docs/operate/disks.md, "Log budget".',
+    'See docs/reference/disk-space.md, "Log budget".',
   ],
   examples: ["log_holders", "log_holders users"],
   positionals: [TABLE],

@@ -1,11 +1,11 @@
-// Commands that back up and restore the cluster metadata. docs/operate/backup-restore.md, "Cluster metadata".
+// Commands that back up and restore the cluster metadata. docs/reference/backups.md, "Metadata backups".
 
 import { type Command, option } from "../declare.ts";
 import { formatSeconds, formatTime } from "../render.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { momentOf } from "./restore.ts";
 
-const SEE = 'See docs/operate/backup-restore.md, "Cluster metadata".';
+const SEE = 'See docs/reference/backups.md, "Metadata backups".';
 
 const backupMetadata: Command = {
   name: "backup_metadata",
@@ -84,7 +84,7 @@ const claimBackupStore: Command = {
   details: [
     "Run it if the cluster that writes there is permanently gone, or is a clone of this one.",
     "That cluster stops writing, and the existing backups remain.",
-    'See docs/operate/backup-restore.md, "Cloning a cluster".',
+    'See docs/reference/backups.md, "Cloning a cluster".',
   ],
   examples: ["claim_backup_store -b local"],
   flags: [STORE],

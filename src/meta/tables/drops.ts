@@ -129,7 +129,7 @@ export function hearLeader(
 }
 
 // The size limit on dropped tables that can still be recalled. Invariant: a recall period ends early only to save a disk that
-// is nearly full, and never in its first hour. docs/operate/disks.md, "Retention".
+// is nearly full, and never in its first hour. docs/reference/disk-space.md, "Retention".
 
 /** A dropped table can be recalled for this long whatever its size. */
 const RECALL_SECONDS_MIN = 3600;

@@ -1,5 +1,5 @@
 // What operators and the meta leader ask replica servers about their load. Codes 150-159. Every shard answers
-// for its own partitions, at its own port. Pages: docs/operate/monitoring.md, "Load statistics".
+// for its own partitions, at its own port. Pages: docs/reference/monitoring.md, "Load statistics".
 
 import {
   bool,

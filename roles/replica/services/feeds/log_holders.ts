@@ -1,5 +1,5 @@
 // Who retains log on the replicas of a shard, for the shell's `log_holders` and `subscriptions` and for metrics.
-// docs/operate/disks.md, "Log budget".
+// docs/reference/disk-space.md, "Log budget".
 
 import { formatPartition } from "../../../../src/base/ids.ts";
 import { isFormer, NOT_BEGUN, SUBSCRIPTION } from "../../../../src/schema/log_hold.ts";

@@ -1,6 +1,6 @@
 // Applies the server's budget for retained log. It renews the claims that save a copy, divides the space of each disk among all
 // claims, and deletes the excess of replicas that will not take a checkpoint soon enough. A nearly full disk takes checkpoints
-// early to free the rest of the log. docs/operate/disks.md, "Log budget".
+// early to free the rest of the log. docs/reference/disk-space.md, "Log budget".
 
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
 import {
