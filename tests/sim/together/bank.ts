@@ -155,6 +155,11 @@ export class Bank {
     if (ends.some((end) => end!.info.partialTransactions)) {
       return coverage.hit(`bank.${kind}.warned`);
     }
+    const [first, second] = ends.map((end) => end!.info).sort((a, b) => a.startedAt - b.startedAt);
+    if (first!.lacksSince > 0 && second!.startedAt > first!.endedAt) {
+      // The first restore reported that the archive ended early, and it may have grown before the second began.
+      return await this.#judgeRestore(kind, when);
+    }
     const rowsOf = (name: string) =>
       ends.flatMap((end) => end!.found).filter(({ sortKey }) => fromUtf8(sortKey) === name);
     const balances = rowsOf("balance");
