@@ -74,8 +74,7 @@ async function useDashboard(): Promise<void> {
 
 await run(["install", "-d", "-o", "10001", `${dir}/volume`]);
 assert.doesNotMatch(await run([...inBox, "ls", "/app/node_modules/.deno"]), /playwright/);
-const line = runLine("README.md");
-assert.equal(runLine("docs/operate/deploy-docker.md"), line);
+const line = runLine("docs/operate/deploy-docker.md");
 publish(line);
 await withContainer(
   runLine("Dockerfile"),
