@@ -1,4 +1,4 @@
-// Builds the Dockerfile with Buildah, and runs the README's container in a network namespace (image/inside.ts).
+// Builds the Dockerfile with Buildah, and runs the manual's container in a network namespace (image/inside.ts).
 
 import assert from "node:assert/strict";
 import { ROOT, run } from "../../roles/tools/package/steps.ts";
@@ -6,7 +6,7 @@ import { hostsForbidden, runInside } from "../support/faults/sandbox.ts";
 import { needs } from "../support/requirements.ts";
 
 Deno.test(
-  "The README's container serves the host's clients, and keeps its data",
+  "The manual's container serves the host's clients, and keeps its data",
   needs("buildah", "namespaces", "redis", "chromium", hostsForbidden),
   async () => {
     const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-image-" }));
