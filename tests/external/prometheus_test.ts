@@ -93,7 +93,7 @@ Deno.test(
       const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
       const [proxyHttp, gatewayHttp] = [0, 1].map(() => `127.0.0.1:${reservePort()}`);
       await using _gateway = await new Front(cluster, [...flags, `--http=${gatewayHttp}`]).start();
-      await using stack = new AsyncDisposableStack();
+      await using stack = new globalThis.AsyncDisposableStack();
       const proxy = new Deno.Command(Deno.execPath(), {
         args: [
           ...["run", "--quiet", "-A", MAIN, "proxy", "--listen=127.0.0.1:0", "--log-level=warn"],

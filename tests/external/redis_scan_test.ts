@@ -170,7 +170,7 @@ async function story(test, cluster, old) {
   const [interrupted, afterSplit] = [await begin(stopped.address), await begin(stopped.address)];
   await test.step("on another gateway", async () => finish(await begin(stopped.address), address));
   await test.step("behind HAProxy", async () => {
-    await using stack = new AsyncDisposableStack();
+    await using stack = new globalThis.AsyncDisposableStack();
     const next = await balancedPool(stack, [address, stopped.address]);
     await checkBalanced(next);
     const load = async (text) => (await next().say(`SCRIPT LOAD ${text}`)).slice(-40);
