@@ -16,7 +16,8 @@ export interface ScanPlace {
 
 /** Consecutive calls of one scan at one gateway. Keys that were read ahead serve only them, because they may predate another scan. */
 export class ScanVisit {
-  readonly id: number = Math.random();
+  static #count = 0;
+  readonly id: number = ++ScanVisit.#count;
   /** The number of keys that it has returned. */
   keys = 0;
 }
