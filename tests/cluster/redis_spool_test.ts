@@ -10,8 +10,8 @@ import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
-/** Both the commands and the replies exceed what the kernel and the gateway buffer. */
-const PAIRS = 80;
+/** The 72 MB exceed the gateway's 16 MiB of commands plus the socket buffers, which Linux grows up to 32 MiB. */
+const PAIRS = 120;
 const PADDING = "p".repeat(600_000);
 const REFUSAL = /^-ERR command not executed: .*redis-spool-bytes-max/;
 
@@ -52,7 +52,7 @@ async function checkProfiles(address, ca) {
   const get = async (path) =>
     await (await fetch(`https://${address}/pprof/${path}`, { client, headers })).text();
   assert.match(await get("profile?seconds=1"), /\(shard-0\).*\(shard-1\).*\(main\)/);
-  assert.ok((await get("heap?thread=shard-1")).includes("shard_worker.ts"));
+  assert.ok((await get("heap?thread=shard-1")).includes("shard/shard_worker."));
 }
 
 Deno.test("Separate and embedded gateways spool the replies of a pipeline over TLS", async () => {
@@ -94,7 +94,7 @@ Deno.test("Separate and embedded gateways spool the replies of a pipeline over T
     )
       .start();
     const executed = await sendThenRead(small.address, ca, "small");
-    assert.ok(executed > 0 && executed < 2 * PAIRS);
+    assert.ok(executed > 0 && executed < 2 * PAIRS, `${executed} commands were executed`);
   });
   Deno.removeSync(dir, { recursive: true });
 });
