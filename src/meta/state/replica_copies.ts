@@ -49,7 +49,7 @@ function waitOfStep(state: PartitionState, action: Action, now: number): Wait {
   if (copy === undefined) return { reason: `${change} of ${node} is proposed` };
   const { phase, bytesAll, bytesDone, bytesPerSecond } = copy;
   if (state.reports.get(node)?.copy?.isStalled) return { reason: `the copy to ${node} is stalled` };
-  const isLog = phase === "log" || priority === CopyPriority.CATCH_UP;
+  const isLog = phase === "queued" ? priority === CopyPriority.CATCH_UP : phase === "log";
   if (phase === "queued" && !isLog) return { reason: `the copy to ${node} is queued` };
   const reason = `${node} is ${isLog ? "catching up from the log" : "receiving a copy"}`;
   if (bytesPerSecond === 0) return { reason };

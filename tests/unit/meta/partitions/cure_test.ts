@@ -868,6 +868,17 @@ Deno.test("A new meta leader adopts a running repair, and moves it elsewhere whe
   assert.ok(w.stored(id).secondaries.includes("n5:1"));
 });
 
+Deno.test("A learner that was expected to need only the log is shown with the copy that it reports", () => {
+  const { w, id, primary, lost, report } = absent(0);
+  w.node(lost).obeys = false;
+  report(lost, { status: "inactive", maxPrepared: 600 });
+  w.ok("updateConfig", w.request(w.stored(id), "DOWNGRADE_TO_INACTIVE", lost, primary));
+  w.run(1000);
+  assert.equal(waitOf(w).reason, `${lost} is catching up from the log`);
+  report(lost, { status: "learner", maxPrepared: 600, copy: COPY });
+  assert.equal(waitOf(w).reason, `${lost} is receiving a copy`);
+});
+
 Deno.test("A repair takes the place of a move, and a new table waits for neither", () => {
   const w = new World(3, { addSecondaryMax: 1, replicaAssignDelayMs: 0 });
   const ids = ["moved", "repaired"].map((name) => w.table(name));
