@@ -21,7 +21,8 @@ export async function stageProgram(
   addon: string | undefined,
 ): Promise<void> {
   Deno.mkdirSync(app, { recursive: true });
-  await run(["cp", "-a", ...PARTS.map((part) => `${root}/${part}`), app]);
+  // A part may be a symbolic link, through which the removals below would reach the original.
+  await run(["cp", "-aH", ...PARTS.map((part) => `${root}/${part}`), app]);
   markCommit(app);
   if (addon !== undefined) {
     Deno.mkdirSync(`${app}/${ADDON_DIRECTORY}`, { recursive: true });
