@@ -1,8 +1,9 @@
 // Gives back what no backup of a store needs any more. Invariants: never while a backup is made there; an object goes when
-// two looks, a day apart by the store's own clock, found that no backup needs it, and another look at the backups finds none
+// two looks, a day apart by the store's own clock (the leader's if the store is full), found that no backup needs it, and another look at the backups finds none
 // that does; a listing is not believed if it lacks a backup that meta knows of; what cannot be read ends the sweep.
 // docs/internals/backup-format.md, "The sweep".
 
+import { deletionTime } from "../base/clock.ts";
 import {
   BACKUP_VERSION,
   type BackupManifest,
@@ -167,7 +168,7 @@ function compare(
   const now = String(Math.floor(s.now.wall)).padStart(13, "0");
   const list = `${LISTS}${now}.${s.reign!.epoch}`;
   const unlessFull = (trouble: Trouble) =>
-    trouble.kind === "full" ? compareInMemory(s, own, useless, done) : failed(trouble);
+    trouble.kind === "full" ? compareWhenFull(s, own, useless, done) : failed(trouble);
   writeLists(
     s,
     { ...own, failed: unlessFull },
@@ -201,6 +202,34 @@ function compare(
         });
       }, failed),
   );
+}
+
+/** A full repository cannot tell the time, so the leader's clock dates the lists, which may be an earlier leader's. */
+function compareWhenFull(
+  s: BackupState,
+  own: Sweep,
+  useless: readonly ListedName[],
+  done: (twice: readonly string[]) => void,
+): void {
+  listAll(s, own.store, LISTS, (lists) => {
+    const old = lists.filter(({ name, modifiedAt }) =>
+      Math.max(modifiedAt, parseInt(name.slice(LISTS.length))) <= deletionTime(s.now) - AGE_MS
+    );
+    const newest = old.at(-1);
+    if (newest === undefined) return compareInMemory(s, own, useless, done);
+    const names = old.map(({ name }) => name).filter((one) =>
+      sweepOf(one) === sweepOf(newest.name)
+    );
+    const stored = { ...own };
+    readLists(s, stored, names, (before) =>
+      compareInMemory(s, own, useless, (twice) => {
+        own.archiveBefore = Math.max(own.archiveBefore, stored.archiveBefore);
+        const listed = useless.filter(({ name, modifiedAt }) =>
+          before.has(name) && modifiedAt <= newest.modifiedAt
+        );
+        done([...new Set([...twice, ...listed.map(({ name }) => name)])]);
+      }));
+  }, own.failed);
 }
 
 /** A full repository takes no list, so the leader remembers what is useless, and measures the day with its own clock. */

@@ -97,7 +97,9 @@ function later(s: BackupState, run: Run, detail: string): void {
 /** A step at the backup store failed: for good, or for now. */
 function troubled(s: BackupState, run: Run, { kind, detail }: Trouble): void {
   note(s, "backupStoreFails", { store: run.record.store, kind, detail });
-  if (kind === "denied" || kind === "wrong") run.ending = { state: "failed", detail };
+  // A running backup holds off the sweep, which a full repository needs to free space.
+  const staysFull = kind === "full" && run.failures + 1 >= ATTEMPTS_MAX;
+  if (kind === "denied" || kind === "wrong" || staysFull) run.ending = { state: "failed", detail };
   else later(s, run, detail);
 }
 

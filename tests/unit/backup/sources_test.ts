@@ -152,3 +152,24 @@ Deno.test("A backup times out after a day without progress, or after a configure
   };
   assert.deepEqual([BACKUP_DEFAULTS.runMaxMs, 5 * HOUR].map(hoursUntilTimeout), [55, 6]);
 });
+
+Deno.test("A backup fails if its repository stays full, so that the sweep can run", () => {
+  const endingAfter = (kind: string, attempts: number) => {
+    const run = newRun(RECORD, 0, 0);
+    const pending = new Map<number, { readonly failed: (trouble: unknown) => void }>();
+    const state = {
+      ...{ settings: BACKUP_DEFAULTS, now: { mono: 0, wall: 0 }, out: [], lastNumber: 0 },
+      view: { unsteady: "" },
+      reign: { removals: new Map(), pending },
+    } as unknown as BackupState;
+    for (let i = 0; i < attempts; i++) {
+      run.nextAt = -Infinity;
+      advance(state, run);
+      [...pending.values()].at(-1)!.failed({ kind, detail: "No space" });
+    }
+    return run.ending;
+  };
+  assert.equal(endingAfter("full", 4), undefined);
+  assert.deepEqual(endingAfter("full", 5), { state: "failed", detail: "No space" });
+  assert.equal(endingAfter("unreachable", 9), undefined);
+});

@@ -1,6 +1,7 @@
 // The sweep of a repository that has more unused SST files than one of its lists holds.
 
 import assert from "node:assert/strict";
+import { manifestName } from "../../../src/backup/shelf.ts";
 import { sweep } from "../../../src/backup/sweep.ts";
 
 const DAY_MS = 86_400_000;
@@ -51,5 +52,20 @@ Deno.test("A sweep frees space in a repository that is too full for its list", (
   add("tables/unused only now"), add("tables/uploaded again", 1);
   assert.deepEqual(sweepAt(objects, 10.5 * DAY_MS, full), [0, ""]);
   assert.deepEqual(sweepAt(objects, 11 * DAY_MS, full), [1, ""]);
+  assert.equal(objects.has("tables/unused"), false);
+});
+
+Deno.test("A new leader frees space in a full repository with an earlier leader's incomplete list", () => {
+  const objects = new Map();
+  const add = (name, modifiedAt = 0, record) => objects.set(name, { name, modifiedAt, record });
+  const names = ["tables/unused", "tables/uploaded again", "tables/ne/needed again"];
+  names.forEach((name) => add(name));
+  assert.deepEqual(sweepAt(objects, 10 * DAY_MS), [0, ""]);
+  add("tables/missing from the list"), add("tables/uploaded again", 10.5 * DAY_MS);
+  add("parts/1", 0, { files: [{ name: "needed again" }], tails: [] });
+  const tables = [{ parts: [{ object: "parts/1" }], id: 1, name: "t" }];
+  add(manifestName(1, 1), 0, { backup: 1, tables, bytes: { all: 0, new: 0 } });
+  assert.deepEqual(sweepAt(objects, 10.9 * DAY_MS, { isFull: true }), [0, ""]);
+  assert.deepEqual(sweepAt(objects, 11 * DAY_MS, { isFull: true }), [1, ""]);
   assert.equal(objects.has("tables/unused"), false);
 });
