@@ -236,7 +236,7 @@ export function pointProblem(
 ): string | undefined {
   if (lacksPartition(then)) {
     return "The restore point was taken during a split and lacks a partition; use another point " +
-      "or an exact time";
+      "or --time with --exact";
   }
   const { cuts } = then;
   const base = manifest.tables.find((table) => isSame(table, then));
@@ -299,6 +299,9 @@ export function chooseBackups(
   );
   if (newest !== undefined) return [newest, ...others];
   const first = Math.min(...holding.map(({ cutAt }) => cutAt));
+  if (backup !== 0) {
+    return `Backup ${backup} is from ${stampOf(first)}, which is after the requested time: omit -t`;
+  }
   return `The oldest backup is from ${stampOf(first)}, which is after the requested time: ` +
     "choose a later --time, or omit it";
 }

@@ -55,7 +55,10 @@ async function story(dir: string, here: TestCluster, west: Cluster, east: Cluste
   );
   await writeOn(writers);
   await load("monday", rowsOf("monday", 0, ROWS), false);
-  await assert.rejects(admin.regions.switchTo(TABLE, "east"), /is being bulk-loaded/);
+  await assert.rejects(
+    admin.regions.switchTo(TABLE, "east"),
+    /is being bulk-loaded.*bulk_load cancel/,
+  );
   await here.kill("r1");
   await here.start("r1");
   await writeOn(writers);

@@ -105,7 +105,8 @@ export class RestoreSources {
     const found = asked.writer === 0
       ? await this.#findUndisputed(asked, cluster, periods)
       : await this.#findOfWriter(asked, cluster, periods);
-    return { ...found, warning: history?.warning || undefined };
+    const warning = [history?.warning, found.warning].filter(Boolean).join(". ");
+    return { ...found, warning: warning || undefined };
   }
 
   async #findUndisputed(
@@ -150,10 +151,13 @@ export class RestoreSources {
       .#find(asked, cluster);
     // An earlier build reads all bundles. It would take the first writer's, and fail where a later one contradicts them.
     const usesArchive = found.request.exact || found.point !== "";
-    if (writer > 1 && usesArchive && (this.#options.view.version ?? 0) < Version.WRITER_CHOICE) {
-      refuse("Not all servers support --writer yet: upgrade them, or choose one backup with -t");
-    }
-    return excluded.length === 0 ? found : { ...found, excluded };
+    const isUnsupported = usesArchive && (this.#options.view.version ?? 0) < Version.WRITER_CHOICE;
+    const steps = "upgrade them, or choose one backup with -t instead of a time or restore point";
+    if (isUnsupported && writer > 1) refuse(`Not all servers support --writer yet: ${steps}`);
+    const warning = isUnsupported && periods.length > 0
+      ? `Not all servers support --writer yet. If the restore fails, ${steps}`
+      : undefined;
+    return excluded.length === 0 ? { ...found, warning } : { ...found, warning, excluded };
   }
 
   async #find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {

@@ -455,7 +455,10 @@ export class RegionDriver {
       throw new StoreError(Err.SERVICE_NOT_ACTIVE, detail);
     }
     if (!loading.has(tableId)) return;
-    refuse(`Table "${name}" is being bulk-loaded: switch when bulk_load has finished`);
+    refuse(
+      `Table "${name}" is being bulk-loaded: switch when the load has finished, or run ` +
+        `bulk_load cancel ${name}`,
+    );
   }
 
   /** Waits a moment for what has just begun, as after another switch. @throws {StoreError} If that does not help */

@@ -63,12 +63,20 @@ export function planRecovery(input: RecoveryInput): RecoveryPlan {
   const lines: string[] = [];
   for (const [node, reason] of failures) {
     if (skipBadNodes) lines.push(`${node} is not responding and is skipped: ${reason}`);
-    else problems.push(`${node} is not responding (${reason}): start it, or skip bad nodes (-b)`);
+    else {
+      problems.push(
+        `${node} is not responding (${reason}): start it, stop any other meta leader that it ` +
+          "follows, or skip bad nodes (-b)",
+      );
+    }
   }
   for (const [node, { isServing, store }] of answers) {
     // A server that came to this store has its lease from its leader, and nothing of the lost tables.
     if (!isServing || own.has(store)) continue;
-    problems.push(`${node} still holds a lease from another meta leader: stop that one, and retry`);
+    problems.push(
+      `${node} still holds a lease from another meta leader: stop that one if it still runs, ` +
+        "and retry when the lease has expired",
+    );
   }
   const store = oneStore(input, problems);
   const tables: RecoveredTable[] = mergeTables(input, problems, lines).map((described) => {

@@ -341,6 +341,7 @@ Deno.test("The backup that is meant is found, or it is said what there is", () =
   assert.equal(choose({ backup: 500 }), "backups/500.2");
   assert.match(choose({ backup: 501 }), /has no backup 501/);
   assert.match(choose({ untilMs: 599 }), /oldest backup is from T600/);
+  assert.match(choose({ backup: 1500, untilMs: 1599 }), /^Backup 1500 is from T1600.*: omit -t$/);
   assert.match(choose({ table: "order" }), /There is no table "order".*available: orders, users/);
   // At a restore point it had another name than in the backup.
   assert.equal(choose({ table: "renamed" }, { id: 3 }), "backups/1500.2");

@@ -182,9 +182,12 @@ Deno.test("planRecovery plans nothing while something is missing or in doubt", (
   const whole = stock("a:1", [copy(1, 1, 1, 1)]);
   const problem = (...args: Parameters<typeof plan>) => plan(...args).problems.join("\n");
   const failures = new Map([["b:1", "no report"]]);
-  assert.match(problem([whole], { failures }), /b:1 is not responding/);
+  assert.match(problem([whole], { failures }), /b:1 is not responding.*stop any other meta leader/);
   assert.equal(problem([whole], { failures, skipBadNodes: true }), "");
-  assert.match(problem([{ ...whole, isServing: true }]), /a:1 still holds a lease/);
+  assert.match(
+    problem([{ ...whole, isServing: true }]),
+    /a:1 still holds a lease.*when the lease has expired/,
+  );
   // A server that came to the empty store has its lease from the leader that plans.
   const fresh = stock("d:1", [], { store: "e", isServing: true, tables: [] });
   assert.equal(problem([whole, fresh], { own: new Set(["e"]) }), "");
