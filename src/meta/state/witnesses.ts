@@ -65,5 +65,6 @@ export function mayServe(
 /** Why an operation has to wait for a server that {@link mayServe} the partition. */
 export function mayServeText(node: NodeId): string {
   return `"${node}" has had no config sync, and may still be serving together with other servers that ` +
-    "cannot reach the meta leader. Retry when it or half of the servers are in contact with the leader";
+    "cannot reach the meta leader. Retry when it or half of the servers are in contact with the leader. " +
+    "If they are permanently lost, start empty servers at new addresses first";
 }

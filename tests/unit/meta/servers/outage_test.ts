@@ -179,6 +179,7 @@ Deno.test("an operator cannot force a primary while the dead one may serve", () 
   const request = { partition: partitionId(id, 0), target: "", node, ...change };
   const refused = w.ask("propose", request)!;
   assert.deepEqual([refused.error, refused.detail.includes(primary)], [Err.BUSY, true]);
+  assert.match(refused.detail, /permanently lost, start empty servers/);
   w.run(2000);
   w.ok("propose", request);
   w.run(3000);
