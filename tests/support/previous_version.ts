@@ -62,6 +62,7 @@ function mainOf(program: string): string {
 /** A server that is stopped and started again by another version, at the same address. */
 export class Server {
   address = reserveAddress();
+  cluster = "upgrade";
   /** Where its data is; it may be moved while the server is stopped. */
   dataDir: string;
   #process: Deno.ChildProcess | undefined;
@@ -89,7 +90,11 @@ export class Server {
 
   /** @param program Directory of the version. */
   async start(program: string, flags: readonly string[]): Promise<void> {
-    const common = [`--config=${this.#dir}/pegasus.toml`, "--cluster=upgrade", "--http=none"];
+    const common = [
+      `--config=${this.#dir}/pegasus.toml`,
+      `--cluster=${this.cluster}`,
+      "--http=none",
+    ];
     const own = [
       `--listen=${this.address}`,
       `--data-dir=${this.dataDir}`,

@@ -45,3 +45,39 @@ export function releasedExamples(): Example[] {
   }
   return [...examples.values()];
 }
+
+/** A complete program of a Markdown page. */
+export interface PageProgram {
+  readonly title: string;
+  readonly source: string;
+}
+
+/** Each distinct code block of a released page that imports the client and opens a cluster. */
+export function releasedPagePrograms(): PageProgram[] {
+  const programs = new Map<string, PageProgram>();
+  for (const commit of RELEASES) {
+    const pages = git("grep", "-lE", "^import .*openCluster", commit, "--", "*.md");
+    for (const page of pages.trim().split("\n")) {
+      for (const [, source] of git("show", page).matchAll(/^```[jt]s\n([^]*?)^```$/gm)) {
+        if (!/^import .*openCluster/m.test(source!) || programs.has(source!)) continue;
+        const title = `${page.replace(/^\w+:(docs\/)?/, "")} of ${commit.slice(0, 8)}`;
+        programs.set(source!, { title, source: source! });
+      }
+    }
+  }
+  return [...programs.values()];
+}
+
+/** The distinct blocks of every released api/admin.ts, each with the method that it shows, in the newest release's order. */
+export function releasedAdminExamples(): { method: string; code: string }[] {
+  const path = "docs/examples/api/admin.ts";
+  const blocks = new Map<string, { method: string; code: string }>();
+  for (const commit of RELEASES.toReversed()) {
+    if (git("ls-tree", commit, path) === "") continue;
+    const text = git("show", `${commit}:${path}`);
+    for (const [, method, code] of text.matchAll(/^\/\/ (\w+\.\w+)\n(\{$[^]*?^\})/gm)) {
+      blocks.set(code!, { method: method!, code: code! });
+    }
+  }
+  return [...blocks.values()];
+}

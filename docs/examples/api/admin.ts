@@ -1,5 +1,5 @@
 // The examples of docs/reference/client-api.md that administer a cluster. Each block is the example of the method that its
-// comment names. They are type-checked but not run, because they need particular servers, repositories and regions.
+// comment names. They need particular servers, repositories and regions, so only their released versions are run.
 
 import type { Admin } from "../../../src/client/mod.ts";
 
@@ -270,6 +270,7 @@ declare const backupId: number, restoreId: number, dupId: number;
 {
   await admin.backups.changePolicy("daily", "add", {
     store: "s3",
+    tables: ["users"],
     intervalSeconds: 86400,
     keepCount: 7,
   });

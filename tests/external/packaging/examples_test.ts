@@ -4,10 +4,16 @@
 // released manual then run against the same cluster, with this version's library.
 
 import assert from "node:assert/strict";
+import { openCluster } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";
 import { npmPackage } from "../../support/npm_package.ts";
 import { releasesMissing } from "../../support/previous_version.ts";
-import { commentedOutput, releasedExamples } from "../../support/released_examples.ts";
+import {
+  commentedOutput,
+  type PageProgram,
+  releasedExamples,
+  releasedPagePrograms,
+} from "../../support/released_examples.ts";
 import { needs } from "../../support/requirements.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
@@ -32,6 +38,24 @@ const EXPECTED: Readonly<Record<string, string>> = {
 /** The examples of the API reference, where a comment after `console.log` is the output. */
 const REFERENCE = Deno.readTextFileSync(`${EXAMPLES}/api/rows.ts`);
 const REFERENCE_OUTPUT = commentedOutput(REFERENCE);
+
+/** The two rows of a scan, as Deno prints their bytes. */
+const SCANNED = [["name", "Ada"], ["visits", "1"]].map((row) =>
+  ["user:1", ...row].map((text) => Deno.inspect(new TextEncoder().encode(text))).join(" ") + "\n"
+).join("");
+
+/** What the programs of the released pages print, with Deno's quotes, by the first release that has each. */
+const PAGE_OUTPUTS: Readonly<Record<string, string>> = {
+  "client.md of 5277a041": SCANNED,
+  "README.md of f7ebad0e": "Ada\n",
+  "client.md of f7ebad0e": `Ada 1n\n${SCANNED}`,
+  "geo.md of f7ebad0e": "",
+  "README.md of 927bf662": '{ name: "Ada" }\n',
+  "develop/client-typescript.md of 927bf662": '{ name: "Ada", born: 1815 }\n',
+  "develop/geospatial.md of 927bf662": "1 284\n",
+  "src/client/README.md of 927bf662": "Hello undefined\n",
+  "develop/spark.md of a939d8bf": '{ name: "user7", score: 3.5, seen: "1970-01-01T00:00:07Z" }\n',
+};
 
 async function run(words: readonly string[], cwd: string, env: Record<string, string> = {}) {
   const [command, ...args] = words;
@@ -94,6 +118,28 @@ function denoProject(dir: string): string {
   return path;
 }
 
+/** Runs a page's program on tables of its own, after the preparations that its page describes. @returns Its output. */
+async function runPageProgram({ title, source }: PageProgram, path: string, meta: string[]) {
+  const suffix = title.replace(/\W/g, "_");
+  let own = source.replace(/"(temp|users|posts|places|places_index)"/g, `"$1_${suffix}"`)
+    .replace(/meta: \[.*?\]/, `meta: ${JSON.stringify(meta)}`)
+    .replace(/"(?:@pegasus|\.\.\/src)\/client(\/geo)?[^"]*"/g, `"${ROOT}/src/client$1/mod.ts"`);
+  if (own.includes("function example(")) own += "await example();\n";
+  else if (!own.includes("cluster.close()")) own += "await cluster.close();\n";
+  await using cluster = openCluster({ meta });
+  for (const [, table] of own.includes("createTable") ? [] : own.matchAll(/table\("(\w+)"/g)) {
+    await cluster.admin.createTable(table!, { partitionCount: 1 });
+  }
+  if (title.includes("spark.md")) {
+    const row = '{"name":"user7","score":3.5,"seen":"1970-01-01T00:00:07Z"}';
+    await cluster.table(`users_${suffix}`).set("7", "", row);
+  }
+  Deno.writeTextFileSync(path, own);
+  return await run([Deno.execPath(), "run", "--quiet", "--no-prompt", "-NE", path], ROOT, {
+    NO_COLOR: "1",
+  });
+}
+
 Deno.test("the examples run on Deno, and on Node.js from the package", async (t) => {
   const names = [...Deno.readDirSync(EXAMPLES)].filter(({ name }) => name.endsWith(".ts"))
     .map(({ name }) => name.replace(/\.ts$/, "")).sort();
@@ -124,6 +170,21 @@ Deno.test("the examples run on Deno, and on Node.js from the package", async (t)
           const deno = [Deno.execPath(), "run", "--quiet", "--no-prompt", "-NE"];
           assert.equal(await run([...deno, `${dir}/released.ts`], ROOT, env), output, title);
         }
+      },
+    });
+    await t.step({
+      name: "the programs in the pages of every released manual print what they printed then",
+      ...needs("git", releasesMissing),
+      async fn() {
+        const outputs = await Promise.all(
+          releasedPagePrograms().map(async (program, i) => {
+            return [
+              program.title,
+              await runPageProgram(program, `${dir}/page${i}.ts`, cluster.metas),
+            ];
+          }),
+        );
+        assert.deepEqual(Object.fromEntries(outputs), PAGE_OUTPUTS);
       },
     });
   });
