@@ -21,7 +21,8 @@ const isEmbedded = scenario !== "zookeeper" && scenario !== "revocation";
 const [init, ...installs] = blocksOf(DEPLOY, "A secure cluster on three machines")[0]!.split("\n");
 await sh(isEmbedded ? blocksOf(DEPLOY, "A cluster without ZooKeeper")[0]! : init!);
 await sh("ssh db2 sysctl -w net.ipv4.ip_local_reserved_ports=9000");
-await sh(installs.slice(0, 3).join("\n"));
+await sh("echo a long password > password");
+await sh(installs.join("\n").replace("--admin", "--admin --password_file password"));
 assert.match(await sh("ssh db2 sysctl -n net.ipv4.ip_local_reserved_ports"), /^9000,34601,/);
 assert.equal(
   await sh("for host in db1 db2 db3; do ssh $host id -u pegasus; done"),
@@ -29,8 +30,7 @@ assert.equal(
 );
 assert.equal((await sh("ssh db1 ls /etc")).includes("pegasus-zookeeper"), !isEmbedded);
 await until('pegasus shell -e "nodes"', /3 alive/);
-await sh("echo a long password > password");
-await sh('pegasus shell -e "create_user root --admin --password_file password; backup_metadata"');
+await sh('pegasus shell -e "backup_metadata"');
 await sh('pegasus shell --timeout 60000 -e "create t -p 4"');
 step("installed");
 
