@@ -32,7 +32,12 @@ export function deviceOf(path: string): number | string {
   }
 }
 
-/** Whether a disk has too little room for new replicas: less than the reserve, and less than a tenth. */
-export function isLow({ totalBytes, freeBytes }: DiskSpace, reserveBytes: number): boolean {
-  return totalBytes > 0 && freeBytes < Math.min(reserveBytes, totalBytes / 10);
+/** The free space beyond the reserve, which is at most a tenth of the disk. It is infinite if the disk's size is unknown. */
+export function bytesBeyond({ totalBytes, freeBytes }: DiskSpace, reserveBytes: number): number {
+  return totalBytes > 0 ? freeBytes - Math.min(reserveBytes, totalBytes / 10) : Infinity;
+}
+
+/** Whether a disk has too little space for new replicas. */
+export function isLow(space: DiskSpace, reserveBytes: number): boolean {
+  return bytesBeyond(space, reserveBytes) < 0;
 }

@@ -11,6 +11,7 @@ import {
 import { BytePace } from "../../src/base/byte_pace.ts";
 import { partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { inspectSlowly } from "../../storage/leveldb/table_run.ts";
+import { diskSpaceOf } from "../../storage/fs/disk_space.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { DirectoryStore, MARK } from "../../storage/objects/directory_store.ts";
 import { SET_FILE } from "../../storage/objects/bulk_set.ts";
@@ -152,3 +153,12 @@ Deno.test("A thread that makes a part anew can be ended at any moment, and the p
 function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
+
+Deno.test("The reserve of a data directory is capped at a tenth of its disk for a part too", async () => {
+  await withSet(async (job, dir, fetch) => {
+    const { totalBytes, freeBytes } = diskSpaceOf(dir);
+    const result = fetch({ ...job, reserveBytes: 2 * totalBytes });
+    if (freeBytes > totalBytes / 10) assert.ok((await result).rows > 200);
+    else await assert.rejects(result, /too little free space/);
+  });
+});

@@ -48,7 +48,7 @@ import {
   replicasDir,
   sharedLogDir,
 } from "../../../storage/replicas/replica_dir.ts";
-import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
+import { bytesBeyond, diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
 import { atEndOfTurn, turnsAreFast } from "../../../src/runtime/event_loop.ts";
 import { openKerberos } from "../../process/kerberos.ts";
 import { type AuditSink, callAudit } from "../../server/audit.ts";
@@ -595,10 +595,7 @@ export class Shard implements ShardLink {
     return {
       paths: () => this.#places.paths,
       dirOf: (partition) => this.#places.locate(partition)?.path,
-      roomOf: (path) => {
-        const { totalBytes, freeBytes } = diskSpaceOf(path);
-        return totalBytes === 0 ? Infinity : freeBytes - Math.min(reserveBytes, totalBytes / 10);
-      },
+      roomOf: (path) => bytesBeyond(diskSpaceOf(path), reserveBytes),
       isLow: (path) =>
         this.#room.fullPaths.includes(path) || isLow(diskSpaceOf(path), reserveBytes),
     };

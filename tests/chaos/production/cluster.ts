@@ -31,7 +31,6 @@ const LASTING_SETTINGS = {
   "beacon-interval": "100ms",
   "rpc-reconnect-max": "50ms",
   "private-log-segment-bytes": "32MiB",
-  "data-dir-reserve-bytes": "16MiB",
   "trace-one-in": 10,
 };
 

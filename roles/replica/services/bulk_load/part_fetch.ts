@@ -9,7 +9,7 @@ import { versionsInTable } from "../../../../storage/leveldb/level_versions.ts";
 import { crc32 } from "../../../../src/base/crc.ts";
 import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
-import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { bytesBeyond, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 import { readVersion } from "../../../../storage/leveldb/level_manifest.ts";
 import { inspectSlowly, RunProblem } from "../../../../storage/leveldb/table_run.ts";
 import type { TableRun } from "../../../../storage/engine/checkpoint.ts";
@@ -158,7 +158,7 @@ export async function fetchPart(
   const store: Reads = { get: (name, range) => endsWith(signal, from.get(name, range)) };
   const { part, parts } = await readPart(job, store);
   // Twice: it may have to be made anew.
-  if (bytesBeyond(job.to, job.reserveBytes) < 2 * part.bytes) {
+  if (bytesBeyond(diskSpaceOf(job.to), job.reserveBytes) < 2 * part.bytes) {
     throw new PartProblem(
       `The disk has too little free space for ${part.bytes} bytes of SST files`,
     );
@@ -214,12 +214,6 @@ async function readPart(
   } catch (error) {
     throw final(error);
   }
-}
-
-/** Returns the free space of a directory's disk beyond a reserve, or Infinity if it is not known. */
-export function bytesBeyond(dir: string, reserveBytes: number): number {
-  const { freeBytes, totalBytes } = diskSpaceOf(dir);
-  return totalBytes > 0 ? freeBytes - reserveBytes : Infinity;
 }
 
 /** What a store says of wrong content does not change. */

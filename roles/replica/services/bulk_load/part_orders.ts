@@ -31,13 +31,8 @@ import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import { CopyRate } from "../../copies/copy_rate.ts";
 import { PartCopies } from "./part_copies.ts";
 import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
-import {
-  bytesBeyond,
-  PartProblem,
-  type PartProgram,
-  type PartProgress,
-  PartThreads,
-} from "./part_fetch.ts";
+import { bytesBeyond, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { PartProblem, type PartProgram, type PartProgress, PartThreads } from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
 import { encodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { EMPTY, fromUtf8, startsWithBytes } from "../../../../src/base/bytes.ts";
@@ -486,7 +481,7 @@ export function startLoads(host: ShardHost): ShardService {
     sendRate: new CopyRate(clock, replication, paces?.copiesSent),
     receiveRate: new CopyRate(clock, replication, paces?.copiesReceived),
     pause: (ms) => host.pause(ms),
-    freeBytes: (dir) => bytesBeyond(dir, replicaServer.dataDirReserveBytes),
+    freeBytes: (dir) => bytesBeyond(diskSpaceOf(dir), replicaServer.dataDirReserveBytes),
   });
   copies.register(host.server);
   const parts = new PartOrders({

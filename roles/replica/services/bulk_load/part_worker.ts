@@ -7,7 +7,8 @@ import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
 import { withoutBundles } from "../../../../storage/objects/writer_history.ts";
 import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
 import { endsWith, serveThread } from "../../../process/thread.ts";
-import { bytesBeyond, fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
+import { bytesBeyond, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { fetchPart, final, type PartPlan, type PartProgram } from "./part_fetch.ts";
 
 /** The readers by repository and cluster, which keep what they have listed for the next part. */
 const archives = new Map<string, ArchiveReader>();
@@ -38,7 +39,7 @@ serveThread(({ stores, bytesPerSecond, paceMemory }: PartPlan): PartProgram => (
       },
       archive,
       signal,
-      freeBytes: () => bytesBeyond(job.to, job.reserveBytes),
+      freeBytes: () => bytesBeyond(diskSpaceOf(job.to), job.reserveBytes),
       pace: (bytes) => pace.take(bytes, Date.now()),
       progress: (done, all) => progress({ done, all, fresh: 0 }),
     }).catch((error) => {
