@@ -6,6 +6,9 @@
 import { stackOf } from "../../src/runtime/stack_trace.ts";
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
+import type { MemoryPlan } from "../../src/base/memory_budget.ts";
+import { threadMemory } from "../../src/runtime/thread_memory.ts";
+import { watchBackgroundThread } from "./memory_pressure.ts";
 import {
   isSameProgram,
   programFingerprint,
@@ -38,7 +41,7 @@ export interface ThreadOptions {
   readonly name: string;
   /** For {@link serveThread}; read when the thread starts. */
   readonly plan: () => unknown;
-  /** Whatever else wants a core comes first, as the event loops that serve. @default false */
+  /** It does background work: it has a low priority, and collects its garbage early near the memory limit. @default false */
   readonly givesWay?: boolean;
   /** Without a call for so long it ends, ms. @default never */
   readonly idleMs?: number;
@@ -112,8 +115,8 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       line.fail(fault);
       return fault;
     };
-    const fingerprint = this.#fingerprint;
-    const begin = { kind: "begin" as const, plan: plan(), givesWay, fingerprint };
+    const [fingerprint, memory] = [this.#fingerprint, threadMemory.plan];
+    const begin = { kind: "begin" as const, plan: plan(), givesWay, fingerprint, memory };
     const worker = new Promise<Worker>((resolve, reject) => {
       const loading = open();
       loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
@@ -190,7 +193,10 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
     if (!isSameProgram(data.fingerprint, programFingerprint())) {
       return plan.reject(new Error(RESTART_NEEDED));
     }
-    if (data.givesWay) giveWay();
+    if (data.givesWay) {
+      giveWay();
+      watchBackgroundThread(data.memory);
+    }
     plan.resolve(data.plan as Plan);
   };
   scope.postMessage({ kind: "loaded", fingerprint: programFingerprint() });
@@ -240,6 +246,7 @@ type ToThread =
     readonly kind: "begin";
     readonly plan: unknown;
     readonly givesWay: boolean;
+    readonly memory: MemoryPlan;
     readonly fingerprint: string;
   }
   | Said;

@@ -28,7 +28,7 @@ import { type HttpOptions, type HttpSide, startHttp } from "./http/main_http.ts"
 import { Lifecycle } from "./lifecycle.ts";
 import { LogFile } from "./log_file.ts";
 import { memoryLimit } from "./memory_limit.ts";
-import { watchMemoryPressure } from "./memory_pressure.ts";
+import { watchMemoryPressure } from "../process/memory_pressure.ts";
 import { absolutePath } from "../process/paths.ts";
 import { runtimeEnvironment } from "../process/runtime_flags.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";

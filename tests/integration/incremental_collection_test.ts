@@ -7,7 +7,7 @@ const urlOf = (path: string) => JSON.stringify(import.meta.resolve(`../../${path
 
 /** After one full collection, it produces too little old garbage for V8 to start another by itself. */
 const PROGRAM = `
-  import { watchMemoryPressure } from ${urlOf("roles/server/memory_pressure.ts")};
+  import { watchMemoryPressure } from ${urlOf("roles/process/memory_pressure.ts")};
   import { threadMemory } from ${urlOf("src/runtime/thread_memory.ts")};
   const limitBytes = 64 * 2 ** 20;
   threadMemory.configure({ limitBytes, threads: 1, kind: "storage" });

@@ -11,7 +11,7 @@ import { type Caller, serveThread } from "../../process/thread.ts";
 import { watchThread } from "../../server/http/process_metrics.ts";
 import { ownProfiler, type Profiler } from "../../server/http/thread_profiler.ts";
 import { watchSuspends } from "../../process/suspend_clock.ts";
-import { watchMemoryPressure } from "../../server/memory_pressure.ts";
+import { watchMemoryPressure } from "../../process/memory_pressure.ts";
 import { LeaseGate } from "../link/control_link.ts";
 import type { ControlProgram, ShardLink, ShardPlan } from "../link/shard_link.ts";
 import { beat, timeIn } from "../link/shared_memory.ts";

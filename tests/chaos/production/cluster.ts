@@ -74,7 +74,7 @@ export class ProductionCluster implements RunningCluster {
     const collector = new Collector();
     const west = await Site.create({
       ...{ dir: `${dir}/west`, cluster: "west", metas, replicas, redisTable: WIDE_TABLE },
-      ...isLasting && { env: collector.env, measured: VETERANS, memoryLimitMib: 1024 },
+      ...isLasting && { env: collector.env, measured: VETERANS },
       settings: {
         ...isLasting && LASTING_SETTINGS,
         "shards": 2,

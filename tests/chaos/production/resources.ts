@@ -36,11 +36,9 @@ export class Resources {
   readonly #output = new Map<string, { at: number; bytes: number }>();
   readonly #startedAt = performance.now();
   readonly #timer: ReturnType<typeof setInterval>;
-  readonly #limitMib: number;
   readonly #http: Deno.HttpClient;
 
   constructor(site: Site, names: readonly string[], sampleMs = SAMPLE_MS) {
-    this.#limitMib = site.memoryLimitMib;
     this.#http = Deno.createHttpClient({ caCerts: [site.ca] });
     for (const name of names) this.#samples.set(name, []);
     this.#timer = setInterval(() => {
@@ -96,7 +94,7 @@ export class Resources {
   judge(isAbsence = false): { readonly violations: string[]; readonly summary: string[] } {
     const isLong = isAbsence || performance.now() - this.#startedAt >= JUDGED_MINUTES * 60_000;
     const verdicts = [...this.#samples].map(([name, samples]) =>
-      judgeSamples(name, samples, isLong, { isAbsence, limitMib: this.#limitMib })
+      judgeSamples(name, samples, isLong, { isAbsence })
     );
     return {
       violations: verdicts.flatMap(({ violations }) => violations),
@@ -110,7 +108,7 @@ export function judgeSamples(
   name: string,
   samples: readonly Sample[],
   isLong: boolean,
-  { isAbsence = false, limitMib = MEMORY_LIMIT_MIB } = {},
+  { isAbsence = false } = {},
 ) {
   if (samples.length < QUARTERS) {
     return { violations: isLong ? [`R7: ${name} has too few samples`] : [], summary: [] };
@@ -133,7 +131,7 @@ export function judgeSamples(
     return `R7 ${line}`;
   });
   const peak = Math.round(Math.max(...samples.map((sample) => sample[PEAK])));
-  if (peak > limitMib) violations.push(`R7: ${name} exceeded its limit, with ${peak} MiB`);
+  if (peak > MEMORY_LIMIT_MIB) violations.push(`R7: ${name} exceeded its limit, with ${peak} MiB`);
   return { violations, summary: [...summary, `R7 ${name}, ${PEAK}: ${peak}`] };
 }
 

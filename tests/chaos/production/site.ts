@@ -33,8 +33,6 @@ export interface SiteOptions {
   readonly settings: Readonly<Record<string, string | number | boolean>>;
   /** The table that the embedded Redis gateways serve. @default there are none */
   readonly redisTable?: string;
-  /** @default MEMORY_LIMIT_MIB */
-  readonly memoryLimitMib?: number;
   /** Further variables of the servers' environment. */
   readonly env?: Readonly<Record<string, string>>;
   /** The servers that measure their live heap. @default none */
@@ -63,7 +61,6 @@ export class Site extends ProxiedServers {
   readonly name: string;
   /** Every server has this fault injector. */
   readonly disks: FaultyDisk;
-  readonly memoryLimitMib: number;
   readonly ca: string;
   /** The password of the user "admin". */
   readonly password: string;
@@ -77,12 +74,12 @@ export class Site extends ProxiedServers {
   readonly #logOffsets = new Map<string, number>();
 
   private constructor({ redisTable, ...options }: SiteOptions, disks: FaultyDisk) {
-    const { dir, memoryLimitMib = MEMORY_LIMIT_MIB } = options;
+    const { dir } = options;
     super({
       ...options,
       settings: {
         ...SETTINGS,
-        "memory-limit": `${memoryLimitMib}MiB`,
+        "memory-limit": `${MEMORY_LIMIT_MIB}MiB`,
         "peer-dir": `${dir}/peers`,
         ...redisTable && { "redis-tables": redisTable, "redis-listen": "127.0.0.1:0" },
         ...options.settings,
@@ -92,7 +89,6 @@ export class Site extends ProxiedServers {
     });
     this.name = options.cluster;
     this.disks = disks;
-    this.memoryLimitMib = memoryLimitMib;
     this.#env = options.env;
     this.#measured = options.measured ?? [];
     this.ca = Deno.readTextFileSync(`${dir}/security/ca.pem`);

@@ -44,14 +44,17 @@ export interface ArchiverOptions extends Pick<ShardHost, "clock" | "logger" | "d
   /** What meta says of a partition's table. */
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly uploads: UploadThread;
+  /** The memory limit of the server, divided by its shards. @default Infinity */
+  readonly memoryBytes?: number;
   /** Whether the meta leader has confirmed that this cluster owns a repository. @default always */
   readonly mayWrite?: (store: string) => boolean;
   /** Whether this server may still say what was committed: no other server leads what it leads. */
   readonly isLeased: (core: Replica["core"]) => boolean;
 }
 
-/** A bundle is closed when it has so many bytes, and collected early when so many were written. */
-const BUNDLE_BYTES = 8 * 1024 * 1024;
+const BUNDLE_BYTES_MAX = 8 * 1024 * 1024;
+/** A bundle is copied several times on its way to the repository, so it has at most this part of the shard's memory. */
+const BUNDLE_PART = 1 / 128;
 const READ_BYTES = 256 * 1024;
 const READ_MUTATIONS = 1000;
 const LOOK_MS = 1000;
@@ -95,6 +98,8 @@ const CLOCK_MS = 2000;
 /** See the file comment. One per shard. */
 export class Archiver {
   readonly #options: ArchiverOptions;
+  /** A bundle is closed when it has this size, and collected early when this much was written. */
+  readonly #bundleBytes: number;
   /** When everything committed was archived last, by partition, monotonic ms. */
   readonly #wholeAt = new Map<PartitionId, number>();
   readonly #writeTimes = new WriteTimes();
@@ -115,6 +120,7 @@ export class Archiver {
 
   constructor(options: ArchiverOptions) {
     this.#options = options;
+    this.#bundleBytes = Math.min(BUNDLE_BYTES_MAX, BUNDLE_PART * (options.memoryBytes ?? Infinity));
     this.#collectAt = options.clock.now().mono + options.intervalMs;
   }
 
@@ -148,7 +154,8 @@ export class Archiver {
     this.#lookAt = mono + LOOK_MS;
     const logBytes = this.#look(mono);
     const isEnding = [...this.#left.keys()].some((partition) => this.#isEnding(partition));
-    const isDue = isEnding || mono >= this.#collectAt || logBytes - this.#logBytes >= BUNDLE_BYTES;
+    const isDue = isEnding || mono >= this.#collectAt ||
+      logBytes - this.#logBytes >= this.#bundleBytes;
     if (!isDue || this.#running !== undefined) return;
     if (this.#wholeAt.size === 0 && !isEnding) return;
     this.#logBytes = logBytes;
@@ -329,7 +336,7 @@ export class Archiver {
       ended.has(partition) || (isLeased(core) && core.readable)
     );
     for (const driver of drivers) {
-      if (writer.bytes >= BUNDLE_BYTES) break;
+      if (writer.bytes >= this.#bundleBytes) break;
       await this.#add(driver, writer, reached);
     }
     const whole = sure.filter((driver) => {
@@ -360,7 +367,7 @@ export class Archiver {
     this.#bytes += body.length;
     for (const [driver, place] of reached) this.#hold(driver, place);
     for (const { partition } of over) ended.get(partition)!.isDone = true;
-    const isMore = writer.bytes >= BUNDLE_BYTES;
+    const isMore = writer.bytes >= this.#bundleBytes;
     return { isMore, whole: whole.map(({ partition }) => partition) };
   }
 
@@ -405,7 +412,7 @@ export class Archiver {
       const details = { partition: name, first: archived + 1, last: from - 1 };
       this.#options.logger.error("The log archive has a gap; only a new backup closes it", details);
     }
-    const room = Math.max(1, BUNDLE_BYTES - writer.bytes);
+    const room = Math.max(1, this.#bundleBytes - writer.bytes);
     const mutations: Mutation[] = [];
     for (let next = from, bytes = 0; next <= committed && bytes < room;) {
       const to = Math.min(committed, next + READ_MUTATIONS - 1);

@@ -4,6 +4,7 @@
 import { BytePace } from "../../../../src/base/byte_pace.ts";
 import { machineWall } from "../../../../src/base/clock.ts";
 import { backupLogBytes } from "../../../../src/config/replica_settings.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { Archiver } from "./archiver.ts";
 import { PartSources } from "./part_sources.ts";
@@ -33,6 +34,7 @@ export function startBackups(host: ShardHost): ShardService {
     shard,
     drivers,
     uploads,
+    memoryBytes: threadMemory.plan.limitBytes / shardCount,
     intervalMs: backupSource.archiveIntervalMs,
     logBytesMax: backupLogBytes(backupSource.backupLogBytesMax),
     tableOf: (partition) => tables.of(partition),

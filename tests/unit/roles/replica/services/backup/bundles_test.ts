@@ -30,8 +30,10 @@ function leader(index: number, log: readonly Mutation[], status = "primary") {
     checkpoints: [],
     firstDecree: 1,
     logBytes: 0,
-    readMutations: (first: number, last: number) =>
-      Promise.resolve(log.slice(first - 1, last).map(encodeMutation)),
+    readMutations: (first: number, last: number, bytesMax: number) =>
+      Promise.resolve(
+        log.slice(first - 1, last).slice(0, Math.ceil(bytesMax / VALUE_BYTES)).map(encodeMutation),
+      ),
   };
   const deliver = ({ hold }: { hold: LogHold }) =>
     void (core.holds = [...withHold(core.holds, hold)]);
@@ -48,7 +50,12 @@ function mutation(
   return { ballot: 3, decree, lastCommitted: decree - 1, timestampUs: decree, body };
 }
 
-function archiverOf(leaders: ReturnType<typeof leader>[], into: MapStore, now): Archiver {
+function archiverOf(
+  leaders: ReturnType<typeof leader>[],
+  into: MapStore,
+  now,
+  memoryBytes?,
+): Archiver {
   const run: UploadThread["program"]["run"] = async (job) => {
     assert(job.kind === "bytes" && job.store === "here");
     await into.put(job.object, job.body, sha256Hex(job.body));
@@ -59,6 +66,7 @@ function archiverOf(leaders: ReturnType<typeof leader>[], into: MapStore, now): 
     logger: SILENT,
     node: "n1:1",
     shard: 0,
+    memoryBytes,
     intervalMs: 1000,
     logBytesMax: 2 ** 30,
     drivers: new Map(leaders.map((one) => [one.partition, one as unknown as ReplicaDriver])),
@@ -69,10 +77,13 @@ function archiverOf(leaders: ReturnType<typeof leader>[], into: MapStore, now): 
 }
 
 /** Collects once, for as long as there is something. @returns Indexes of the bundles, in order */
-async function collect(leaders: ReturnType<typeof leader>[]): Promise<ArchiveIndex[]> {
+async function collect(
+  leaders: ReturnType<typeof leader>[],
+  memoryBytes?,
+): Promise<ArchiveIndex[]> {
   const into = new MapStore();
   const now = { mono: 0, wall: Date.UTC(2026, 11, 22) };
-  const archiver = archiverOf(leaders, into, now);
+  const archiver = archiverOf(leaders, into, now, memoryBytes);
   archiver.tick();
   now.mono = 2000;
   archiver.tick();
@@ -101,6 +112,17 @@ Deno.test("One bundle has all partitions that lead, and a long log makes several
     next = last + 1;
   }
   assert.equal(next, 201);
+});
+
+Deno.test("A shard with little memory writes smaller bundles", async () => {
+  const log = Array.from({ length: 100 }, (_, i) => mutation(i + 1));
+  const leaders = [0, 1].map((index) => leader(index, log, "primary"));
+  const bundles = await collect(leaders, 256 * 2 ** 20);
+  assert.deepEqual(leaders.map(({ core }) => archivedIn(core.holds)), [100, 100]);
+  for (const { sections } of bundles) {
+    const bytes = sections.reduce((sum, { bytes }) => sum + bytes, 0);
+    assert.ok(bytes < 2.5 * 2 ** 20, `${bytes} bytes`);
+  }
 });
 
 Deno.test("Tables from outside are a hole", async () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { V8_FLAGS } from "../../../../roles/process/runtime_flags.ts";
-import { pressureCheck } from "../../../../roles/server/memory_pressure.ts";
+import { pressureCheck } from "../../../../roles/process/memory_pressure.ts";
 import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
 
 const MIB = 2 ** 20;
@@ -95,7 +95,7 @@ Deno.test("memory pressure: a heap with unused space is compacted just below the
 Deno.test("memory pressure: with a server's flags, a compaction lowers the resident size", async () => {
   const urlOf = (path) => JSON.stringify(import.meta.resolve(`../../../../${path}`));
   const program = `
-    import { watchMemoryPressure } from ${urlOf("roles/server/memory_pressure.ts")};
+    import { watchMemoryPressure } from ${urlOf("roles/process/memory_pressure.ts")};
     import { threadMemory } from ${urlOf("src/runtime/thread_memory.ts")};
     // Every fourth object survives, so that few pages become empty.
     let objects = Array.from({ length: 2e6 }, (_, i) => ({ i, j: i, k: i }));
@@ -114,4 +114,37 @@ Deno.test("memory pressure: with a server's flags, a compaction lowers the resid
   }).output();
   const [before, after] = JSON.parse(new TextDecoder().decode(stdout));
   assert.ok(after < before - 16 * MIB, `${before / MIB} MiB before, and ${after / MIB} MiB after`);
+});
+
+Deno.test("memory pressure: a background thread frees its buffers near the limit", async () => {
+  const urlOf = (path) => JSON.stringify(import.meta.resolve(`../../../../${path}`));
+  const worker = `
+    import { serveThread } from ${urlOf("roles/process/thread.ts")};
+    const sleep = (ms) => new Promise((wake) => setTimeout(wake, ms));
+    serveThread(() => ({
+      async keptBytes() {
+        for (let i = 0; i < 6; i++) await sleep(100);
+        const before = Deno.memoryUsage().external;
+        const kept = () => Deno.memoryUsage().external - before;
+        for (let i = 0; i < 3; i++) new Uint8Array(2 ** 22).fill(1);
+        for (let i = 0; i < 50 && kept() > 2 ** 22; i++) await sleep(100);
+        return kept();
+      },
+    }));`;
+  const program = `
+    import { Thread } from ${urlOf("roles/process/thread.ts")};
+    import { threadMemory } from ${urlOf("src/runtime/thread_memory.ts")};
+    threadMemory.configure({ limitBytes: Deno.memoryUsage().rss, threads: 1, kind: "storage" });
+    const url = ${JSON.stringify(`data:text/javascript,${encodeURIComponent(worker)}`)};
+    const open = () => new Worker(url, { type: "module" });
+    const thread = new Thread({ open, name: "tests", plan: () => 0, givesWay: true });
+    console.log(JSON.stringify(await thread.program.keptBytes()));
+    await thread.close();`;
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", program],
+    env: { DENO_V8_FLAGS: V8_FLAGS },
+    stderr: "inherit",
+  }).output();
+  const keptBytes = JSON.parse(new TextDecoder().decode(stdout));
+  assert.ok(keptBytes <= 4 * MIB, `${keptBytes / MIB} MiB`);
 });

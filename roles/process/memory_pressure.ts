@@ -1,8 +1,8 @@
 // Closes the loop between the memory budget and what the process really uses. The budget cannot count garbage, table
-// indexes or the allocator's slack, so each serving thread watches the resident size. Near the limit it shrinks the shares
+// indexes or the allocator's slack, so each thread watches the resident size. Near the limit it shrinks the shares
 // that can shrink, and collects garbage. docs/reference/memory.md, "Memory budget".
 
-import type { MemoryBudget } from "../../src/base/memory_budget.ts";
+import { MemoryBudget, type MemoryPlan } from "../../src/base/memory_budget.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 
@@ -28,6 +28,9 @@ const COMPACTION_FREE_BYTES = 32 * 1024 * 1024;
 /** A heap with less unused space is not worth the pause. */
 const COMPACTION_GAIN_BYTES = 8 * 1024 * 1024;
 const COMPACTION_INTERVAL_MS = 60_000;
+
+/** A background thread has a small heap that is cheap to collect, so it may keep this part of a serving thread's garbage. */
+const BACKGROUND_PART = 1 / 4;
 
 /** What the watcher needs of the runtime. */
 export interface Runtime {
@@ -84,7 +87,7 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
 }
 
 /** Starts the watch of this thread, which lasts as long as the thread. */
-export function watchMemoryPressure(): void {
+export function watchMemoryPressure(budget: MemoryBudget = threadMemory): void {
   // The function exists with the flags of roles/process/runtime_flags.ts.
   const { gc } = globalThis as {
     gc?(options?: { type: "minor" | "major"; flavor?: "last-resort" }): void;
@@ -100,7 +103,7 @@ export function watchMemoryPressure(): void {
   };
   // `gc` is never incremental. The buffer is freed at once, and none of its pages becomes resident.
   const startCollection = (): void => void new ArrayBuffer(TRIGGER_BYTES).transfer(0);
-  threadMemory.checkPressure = pressureCheck(threadMemory, {
+  budget.checkPressure = pressureCheck(budget, {
     now: () => performance.now(),
     memoryUsage: Deno.memoryUsage,
     compact: () => gc?.({ type: "major", flavor: "last-resort" }),
@@ -108,5 +111,10 @@ export function watchMemoryPressure(): void {
     startCollection,
     collectYoung,
   });
-  everyBeat(CHECK_MS, threadMemory.checkPressure);
+  everyBeat(CHECK_MS, budget.checkPressure);
+}
+
+/** The same for a thread without shares. It allocates large buffers but few objects, so V8 would rarely collect them. */
+export function watchBackgroundThread(plan: MemoryPlan): void {
+  watchMemoryPressure(new MemoryBudget({ ...plan, threads: plan.threads / BACKGROUND_PART }));
 }
