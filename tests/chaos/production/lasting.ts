@@ -61,7 +61,7 @@ async function keepAway(given: FaultContext, names: readonly string[]): Promise<
   for (const line of problems) given.report(`R8: without ${names.join(", ")}: ${line}`);
   for (const bringBack of returns.toReversed()) await bringBack();
   // A consumer that was not away has kept its position. R3 checks that for the subscription of the wide table.
-  await waitForPolicy(context, "");
+  await waitForPolicy(context, "its health", ({ healthy }) => healthy);
   return `${names.join(", ")} away for ${awayMs / 60_000} minutes`;
 }
 
@@ -187,22 +187,36 @@ async function abandonSubscription({ cluster: { west, recoveryMs }, bulk }: Cont
 
 /** The archive of the bulk table gets a gap, which the policy must report, and the next backup must close. */
 async function failRepository(context: Context) {
-  const { west, repositoryDir, recoveryMs } = context.cluster;
+  const { west, repositoryDir, recoveryMs, awayMs } = context.cluster;
   west.disks.inject("errors", `${repositoryDir}/*`);
+  const lostAt = Date.now() + NOTICE_MS + awayMs / 2;
   return async () => {
     west.disks.heal();
-    await waitForPolicy(context, `The log archive has a gap: ${BULK_TABLE}`);
+    const healedAt = Date.now();
+    const spansOf = ({ moments }) => moments.find(({ table }) => table === BULK_TABLE).spans;
+    // A scheduled backup that has waited for the repository closes the gap before the policy can report it.
+    const isClosed = (policy) => spansOf(policy).some(({ from }) => from >= healedAt);
+    const policy = await waitForPolicy(
+      context,
+      "a gap",
+      (policy) => policy.problem === `The log archive has a gap: ${BULK_TABLE}` || isClosed(policy),
+    );
+    if (spansOf(policy).some(({ from, until }) => from <= lostAt && lostAt <= until)) {
+      context.report("R8: the backup policy calls a time within the gap restorable");
+    }
     await west.must(`backup_app ${BULK_TABLE} -b ${REPOSITORY}`, recoveryMs);
   };
 }
 
-/** @param problem What the backup policy must report; "" if it must be healthy. */
-async function waitForPolicy({ cluster: { west, recoveryMs } }: Context, problem: string) {
-  let text = "";
-  await waitFor(() => `R8: the backup policy to report "${problem}": ${text}`, async () => {
-    ({ text } = await west.shell(`query_backup_policy -p ${POLICY}`, recoveryMs));
-    return text.includes(problem === "" ? '"healthy":true' : `"problem":"${problem}"`);
+/** @returns The backup policy, once it has the expected state. */
+async function waitForPolicy({ cluster: { west, recoveryMs } }: Context, state: string, hasState) {
+  let policy;
+  await waitForSuccess(`R8: the backup policy to report ${state}`, async () => {
+    [policy] = await west.admin.backups.policies([POLICY]);
+    if (!hasState(policy)) throw new Error(JSON.stringify(policy));
+    return true;
   }, { timeoutMs: recoveryMs, intervalMs: 3000 });
+  return policy;
 }
 
 async function stopCollector({ cluster: { collector } }: Context) {
