@@ -212,7 +212,7 @@ async function failRepository(context: Context) {
 async function waitForPolicy({ cluster: { west, recoveryMs } }: Context, state: string, hasState) {
   let policy;
   await waitForSuccess(`R8: the backup policy to report ${state}`, async () => {
-    [policy] = await west.admin.backups.policies([POLICY]);
+    [policy] = await west.admin.backups.policies([POLICY], 1);
     if (!hasState(policy)) throw new Error(JSON.stringify(policy));
     return true;
   }, { timeoutMs: recoveryMs, intervalMs: 3000 });
