@@ -5,6 +5,7 @@ import { cpSync } from "node:fs";
 
 const ROOT = new URL("../../../../", import.meta.url);
 const COPIED = [
+  "roles/process/memory_pressure.ts",
   "roles/process/thread.ts",
   "storage/fs/program_files.ts",
   "src/base",
