@@ -73,6 +73,8 @@ class CachedSpan extends RowSpan {
 
 /** The spans of all databases of this thread, least recently used first. */
 const spans = new Set<CachedSpan>();
+/** What writes have added to the spans since the last eviction. */
+let addedBytes = 0;
 
 /** There is one per database. */
 export class RowCache implements RowMemory {
@@ -220,12 +222,16 @@ export class RowCache implements RowMemory {
   /** Takes a batch that reads see from now on. */
   apply(batch: WriteBatch): void {
     this.#invalidateRing(batch);
+    const before = memory.usedBytes;
     for (const [span, positions] of this.#spans.changedBy(batch, 0)) {
       if (span.missed !== undefined) {
         for (const i of positions) span.missed.overwrite(batch.at(i).key(), batch.at(i).value());
       } else if (positions.length >= DROPPED_CHANGES_MIN) this.#drop(span);
       else span.update(batch.cursorOver(positions));
     }
+    // Evicting after every write would drop a large span that queued requests need, and the next tick may be many writes away.
+    addedBytes = Math.max(0, addedBytes + memory.usedBytes - before);
+    if (addedBytes > memory.limitBytes) evictRanges();
   }
 
   /** Drops what a batch has changed at an unknown time. */
@@ -283,6 +289,7 @@ export class RowCache implements RowMemory {
 
 /** Evicts unused spans of this thread while they exceed their limit. @param spared A span that stays in any case. */
 export function evictRanges(spared?: object): void {
+  if (spared === undefined) addedBytes = 0;
   if (!memory.isExceeded) return;
   for (const span of spans) {
     if (memory.usedBytes <= EVICTION_TARGET * memory.limitBytes) return;

@@ -57,9 +57,9 @@ const STORIES = {
     const memory = memoryOf(threadMemory);
     let attempts = 0;
     memory.tryLargeRead = () => ++attempts > 1;
-    assert.equal(await redis.eval("return #redis.call('lrange', KEYS[1], 0, -1)", 1, "large"), 70);
-    assert.ok(attempts > 1);
-    delete memory.tryLargeRead;
+    const length = await redis.eval(LIST, 1, "large", -1).finally(() => delete memory.tryLargeRead);
+    assert.equal(length, 70);
+    assert.ok(attempts > 1, `The request asked for the memory ${attempts} times`);
     const across = "return #redis.call('lrange', KEYS[1], 0, -1) + redis.call('llen', KEYS[2])";
     assert.equal(await redis.eval(across, 2, "large", "none"), 70);
     assert.ok(memory.tryLargeRead(this), "both requests have released the memory");

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, equalBytes, successor, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
+import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import type { Entry, LoadedRows } from "../../../../storage/engine/engine.ts";
 import { evictRanges, RowCache } from "../../../../storage/engine/row_cache.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
@@ -227,6 +228,7 @@ Deno.test("Concurrent loads of one long range read it once, and it is evicted af
   // The range exceeds the limit, but a queued request still finds it.
   (await kept.load(wanted)).release();
   assert.equal(reads, 1);
+  kept.apply(WriteBatch.from([{ key: kept.find(wanted).rows[0][0], value: utf8("changed") }]));
   assert.equal(kept.find(wanted).rows.length, count);
   evictRanges();
   assert.equal(kept.find(wanted).rows.length, 0);
@@ -245,6 +247,19 @@ Deno.test("A new collection that is evicted before its first read stays in memor
   );
   await others.close();
   await engine.close();
+});
+
+Deno.test("Writes between two ticks enlarge the cached ranges by at most their limit", () => {
+  const share = threadMemory.caches.rowRanges;
+  const [kept, value] = [cacheOver(), new Uint8Array(1 << 20)];
+  kept.begin(encodeKey(utf8("a"), new Uint8Array()));
+  let peak = 0;
+  for (let i = 0; i < 70; i++) {
+    kept.apply(WriteBatch.from([{ key: rowKey("a", i), value }]));
+    peak = Math.max(peak, share.usedBytes);
+  }
+  kept.forget();
+  assert.ok(peak > value.length && peak <= 2 * share.limitBytes, `The peak is ${peak} bytes`);
 });
 
 Deno.test("A load reads ahead of small rows, but not of large ones", async () => {
