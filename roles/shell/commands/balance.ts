@@ -81,9 +81,8 @@ const balance: Command = {
     await admin.balance("start");
     if (args.has("no_wait")) return context.answer({ started: true }, "OK, started");
     const startedAt = performance.now();
-    const { started, isDone, spaceLimits, remaining, waitsFor } = await watchBalance(context);
-    // A run that was going on has begun some already.
-    const moves = started - (plan.running ? plan.started : 0);
+    const last = await watchBalance(context, plan.running ? plan.started : 0);
+    const { started: moves, isDone, spaceLimits, remaining, waitsFor } = last;
     const seconds = Math.round(performance.now() - startedAt) / 1000;
     context.isNegative = !isDone;
     const text = !isDone && !context.signal.aborted
@@ -239,19 +238,23 @@ function hasCopies({ copies, pendingBytes = 0 }: BalanceState): boolean {
 /**
  * Waits until the cluster is balanced, the run has been stopped, or Ctrl-C is pressed.
  *
- * @returns The last state, with the moves that were started under all meta leaders.
+ * @param before The moves that a running balancer had started before the command.
+ * @returns The last state, with the moves that were started since then under all meta leaders.
  */
-async function watchBalance(context: Context): Promise<BalanceState & { isDone: boolean }> {
+async function watchBalance(
+  context: Context,
+  before: number,
+): Promise<BalanceState & { isDone: boolean }> {
   const startedAt = performance.now();
   let shown = "";
   const showCopies = copyWatcher(context);
   // At level lively the balancer never stops running, and a run that has stopped proves nothing.
   const isDone = ({ moving, waitsFor, remaining }: BalanceState): boolean =>
     moving === 0 && waitsFor === "" && remaining === 0;
-  let [earlier, current, stoppedLooks] = [0, 0, 0];
+  let [earlier, current, stoppedLooks] = [-before, before, 0];
   const look = async (): Promise<BalanceState> => {
     const state = await context.admin.balance("status");
-    // Each meta leader counts from zero.
+    // Each meta leader and each run counts from zero.
     if (state.started < current) earlier += current;
     current = state.started;
     return { ...state, started: earlier + current };

@@ -185,7 +185,7 @@ export function onBalance(
   const level = levelNow(s, reign);
   if (action === "start") {
     if (!allows(level, "steady")) return fail(s, token, Err.STATE_FREEZED, levelText(s, reign));
-    if (!balance.running) balance.started = 0;
+    if (!wantsAll(s, reign)) balance.started = 0;
     balance.running = true;
     balance.avoidsCopies = false;
     balance.nextAt = -Infinity;

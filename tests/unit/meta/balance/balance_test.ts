@@ -67,6 +67,15 @@ Deno.test("MetaCore balances all the time at level lively, and stops below", () 
   for (const counts of shares(w, id, 12).values()) assert.deepEqual(counts, [9, 3]);
 });
 
+Deno.test("MetaCore keeps counting moves when balance starts at level lively", () => {
+  const { w } = grown();
+  w.ok("controlMeta", { level: "lively" });
+  w.run(20_000);
+  const { started } = balance(w, "status");
+  assert.ok(started > 0);
+  assert.equal(balance(w, "start").started, started);
+});
+
 Deno.test("MetaCore waits with moves while a partition is not healthy", () => {
   const { w } = grown();
   w.node("n1:1").up = false;

@@ -54,6 +54,26 @@ virtualTest("a balance that is interrupted does not say that shares are equal", 
   assert.deepEqual([moves, done], [1, false]);
 });
 
+virtualTest("balance counts only the moves that start after the command", async () => {
+  const cases = [
+    { title: "the earlier run continues", counts: [4, 5], moves: 2 },
+    { title: "the earlier run has just ended", counts: [0], moves: 0 },
+    { title: "the meta leader changes at once", counts: [1, 2], moves: 2 },
+    { title: "the meta leader changes later", counts: [5, 1], moves: 3 },
+  ];
+  for (const { title, counts, moves } of cases) {
+    const { fake, runner, printed } = openRunner(true);
+    const state = { running: true, waitsFor: "", next: [], remaining: 0, isMore: false };
+    fake.fault = ({ name, request }) => {
+      if (name !== "balance") return undefined;
+      const started = request.action === "status" ? counts.shift() : 3;
+      return { answer: { ...state, started, moving: counts.length, spaceLimits: [] } };
+    };
+    assert.equal(await runner.run("balance", false), 0, title);
+    assert.equal(JSON.parse(printed.out).moves, moves, title);
+  }
+});
+
 virtualTest("a move that is interrupted does not say that it is made", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("balance -g 1.3 -p move_pri -f n1:1 -t n2:1", false), 1);
