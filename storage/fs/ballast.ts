@@ -7,6 +7,8 @@ import { appendFileSync, rmSync, statSync, truncateSync } from "node:fs";
 
 /** One step takes a few milliseconds. */
 const STEP_BYTES = 2 * 1024 * 1024;
+/** Deno's `appendFileSync` ignores the umask, so its default would let every user write to the file. */
+const OWN_FILE = { mode: 0o600 };
 
 /** The ballast of one disk. Several threads may shrink it, but only one grows it. */
 export interface Ballast {
@@ -36,7 +38,7 @@ export class BallastFile implements Ballast {
     const missing = Math.min(STEP_BYTES, Math.floor(bytes) - this.bytes);
     try {
       // A file system that compresses would store zeros in no space.
-      if (missing > 0) appendFileSync(this.#path, randomBytes(missing));
+      if (missing > 0) appendFileSync(this.#path, randomBytes(missing), OWN_FILE);
     } catch {
       // The next step tries again.
     }
