@@ -758,11 +758,12 @@ function isEndangered(c: CureContext, config: PartitionConfig): boolean {
 
 /** Whether a server can catch up without a snapshot. That is assumed until the primary has reported where its log starts. */
 export function needsOnlyLog({ config, reports }: PartitionState, node: NodeId): boolean {
-  const { status, copy, maxPrepared = 0 } = reports.get(node) ?? {};
+  const { status, copy, committed = 0, maxPrepared = 0 } = reports.get(node) ?? {};
   if (status === "error" || maxPrepared === 0 || (copy !== undefined && copy.phase !== "log")) {
     return false;
   }
-  return maxPrepared + 1 >= (reports.get(config.primary)?.logStart ?? 0);
+  // A learner discards the mutations that it has only prepared. One without any committed mutation has none to compare.
+  return Math.max(committed, 1) + 1 >= (reports.get(config.primary)?.logStart ?? 0);
 }
 
 /** Whether a partition is still getting its first members, and so has nothing to copy or to lose. */

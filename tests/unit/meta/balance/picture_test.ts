@@ -160,13 +160,13 @@ Deno.test("The planner prefers a former member only while it can catch up from t
   w.run(20_000);
   w.node(former).up = true;
   w.run(3000);
-  const preferred = (maxPrepared) => {
+  const preferred = (committed) => {
     const { ballot } = w.stored(id);
     const leading = { status: "primary", maxPrepared: 900, logStart: 500 };
     w.node(primary).reports.set(partition, w.report(partition, ballot, leading));
     const { reports } = w.node(former);
-    if (maxPrepared === undefined) reports.delete(partition);
-    else reports.set(partition, w.report(partition, ballot, { maxPrepared }));
+    if (committed === undefined) reports.delete(partition);
+    else reports.set(partition, w.report(partition, ballot, { committed, maxPrepared: 600 }));
     for (const name of [primary, former]) w.sync(w.node(name));
     const now = { mono: w.mono, wall: w.wall };
     const state = { now, settings: META_DEFAULTS, reservations: w.core.reservations };

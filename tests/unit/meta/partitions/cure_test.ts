@@ -806,7 +806,7 @@ Deno.test("MetaCore waits out a reboot for a large replica, unless writes have s
 });
 
 Deno.test("MetaCore abandons a copy for a returning member only if the log still reaches it", () => {
-  for (const maxPrepared of [499, 498]) {
+  for (const committed of [499, 498]) {
     const { w, primary, lost, spare, report } = absent(1, { replicaAssignDelayMs: 20_000 });
     w.run(15_000);
     w.node(primary).obeys = false;
@@ -817,15 +817,24 @@ Deno.test("MetaCore abandons a copy for a returning member only if the log still
     assert.deepEqual(shown, { partition: shown!.partition, from: primary, to: spare, ...copy });
     w.node(lost).up = true;
     w.run(1000);
-    report(lost, { maxPrepared, bytes: 8e9 });
+    report(lost, { committed, maxPrepared: 503, bytes: 8e9 });
     w.run(3000);
     w.node(spare).obeys = false;
     w.node(primary).obeys = true;
     w.run(2000);
-    const expected = maxPrepared === 499
+    const expected = committed === 499
       ? [`ADD_SECONDARY_FOR_LB ${lost} 0`, `DOWNGRADE_TO_INACTIVE ${spare}`]
       : [`ADD_SECONDARY ${spare} 2`, `ADD_SECONDARY ${spare} 2`];
     assert.deepEqual(lastProposals(w, 2), expected);
+  }
+});
+
+Deno.test("MetaCore waits for a lost member if another server has only prepared what the log starts with", () => {
+  for (const committed of [499, 498]) {
+    const { w, id, spare, report } = absent(1);
+    report(spare, { committed, maxPrepared: 503, bytes: 8e9 });
+    w.run(15_000);
+    assert.equal(w.stored(id).secondaries.includes(spare), committed === 499);
   }
 });
 
@@ -871,11 +880,11 @@ Deno.test("A new meta leader adopts a running repair, and moves it elsewhere whe
 Deno.test("A learner that was expected to need only the log is shown with the copy that it reports", () => {
   const { w, id, primary, lost, report } = absent(0);
   w.node(lost).obeys = false;
-  report(lost, { status: "inactive", maxPrepared: 600 });
+  report(lost, { status: "inactive", committed: 600, maxPrepared: 600 });
   w.ok("updateConfig", w.request(w.stored(id), "DOWNGRADE_TO_INACTIVE", lost, primary));
   w.run(1000);
   assert.equal(waitOf(w).reason, `${lost} is catching up from the log`);
-  report(lost, { status: "learner", maxPrepared: 600, copy: COPY });
+  report(lost, { status: "learner", committed: 600, maxPrepared: 600, copy: COPY });
   assert.equal(waitOf(w).reason, `${lost} is receiving a copy`);
 });
 
