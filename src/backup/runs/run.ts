@@ -3,6 +3,7 @@
 // record says. docs/internals/backup-format.md, "Making a backup".
 
 import { formatPartition, NO_NODE, partitionId, type TableId } from "../../base/ids.ts";
+import { isMember } from "../../meta/state/config_change.ts";
 import {
   BACKUP_VERSION,
   type BackupManifest,
@@ -34,6 +35,8 @@ const PLANNED_MAX = 1000;
 const ATTEMPTS_MAX = 5;
 /** Cuts that may become useless because a source was lost after them, before each partition gets a moment of its own. */
 const ROUNDS_MAX = 3;
+/** How often the cut is postponed for sources that have moved. Without a limit, a long rebalancing would hold off every backup. */
+const POSTPONEMENTS_MAX = 10;
 /** Pauses after a cut that was void, ms; after the last one each partition gets a moment of its own. */
 const CUT_PAUSES_MS = [1000, 5000, 30_000];
 /** Sources that are gone are not waited for, ms. */
@@ -166,7 +169,23 @@ function copy(s: BackupState, run: Run): void {
   const isDone = ({ state }: Part) => state === "copied" || state === "finished";
   if (run.ending !== undefined || ![...run.parts.values()].every(isDone)) return;
   if (successors.length > 0) run.detail = "a restore is replacing one of its tables";
-  else if (haveJustCopied(s, run)) cut(s, run);
+  else if (!replaceMovedSources(s, run) && haveJustCopied(s, run)) cut(s, run);
+}
+
+/**
+ * A source that is no longer a member cannot reach the cut. It is replaced only now, because it may rejoin during the uploads.
+ *
+ * @returns Whether there was one.
+ */
+function replaceMovedSources(s: BackupState, run: Run): boolean {
+  if (run.postponements >= POSTPONEMENTS_MAX) return false;
+  const moved = [...run.parts.values()].filter(({ partition, node, state }) => {
+    const config = s.view.config(partition);
+    return state === "copied" && config !== undefined && !isMember(config, node);
+  });
+  for (const part of moved) lose(s, run, part, `${part.node} is no longer a member`);
+  if (moved.length > 0) run.postponements++;
+  return moved.length > 0;
 }
 
 /** Gives every partition a source. @returns True while that is being stored */

@@ -70,6 +70,8 @@ export interface Run {
   copiedSince: number | undefined;
   /** Cuts in a row that were void. */
   voids: number;
+  /** How often the cut has waited for new sources of partitions that had moved. */
+  postponements: number;
   /** When this leader took it up, monotonic ms. */
   readonly since: number;
   /** When a source last reported more uploaded bytes, monotonic ms. */
@@ -108,6 +110,7 @@ export function newRun(record: RunRecord, version: number, since: number): Run {
     nextAt: -Infinity,
     copiedSince: undefined,
     voids: 0,
+    postponements: 0,
     since,
     advancedAt: since,
     progress: 0,

@@ -169,6 +169,16 @@ export class SimServers {
     partition.ballot++;
   }
 
+  /** Moves a member's replica to a live server that has none, if there is one. */
+  move(partition: SimPartition, from: NodeId): void {
+    const members = [partition.primary, ...partition.secondaries];
+    const to = [...this.nodes.keys()].find((node) => this.isAlive(node) && !members.includes(node));
+    if (to === undefined) return;
+    if (partition.primary === from) partition.primary = to;
+    partition.secondaries = partition.secondaries.map((node) => node === from ? to : node);
+    partition.ballot++;
+  }
+
   hold(node: NodeId, request: RequestOf<typeof HoldWrites>): ResponseOf<typeof HoldWrites> {
     const held = request.partitions.flatMap((id) => {
       const partition = this.partitions.get(id);
@@ -217,9 +227,14 @@ export class SimServers {
       if ((copy?.attempt ?? 0) <= order.attempt) copies.delete(key);
       return progressOf(undefined);
     }
-    const isMember = partition !== undefined &&
-      [partition.primary, ...partition.secondaries].includes(node);
-    if (!isMember) return { kind: "OBJECT_NOT_FOUND", detail: "there is no such replica" };
+    if (partition === undefined) {
+      return { kind: "OBJECT_NOT_FOUND", detail: "there is no such replica" };
+    }
+    // A former member continues its uploads, but can neither begin a copy nor reach the cut.
+    const needsReplica = copy?.attempt !== order.attempt ||
+      (order.step === "finish" && copy.step === "copied");
+    const isMember = [partition.primary, ...partition.secondaries].includes(node);
+    if (needsReplica && !isMember) return progressOf(undefined);
     // A question that comes late.
     if (copy !== undefined && copy.attempt > order.attempt) return progressOf(undefined);
     if (copy?.attempt === order.attempt) {

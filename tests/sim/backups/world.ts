@@ -38,6 +38,7 @@ export class BackupWorld {
   readonly trace: string[] = [];
   readonly #chance: Chance;
   readonly #what: Prng;
+  readonly #moves: Prng;
   readonly #clocks = new SimClocks(this.time);
   readonly #tree = new SimTree();
   readonly #needs: Needs;
@@ -57,6 +58,7 @@ export class BackupWorld {
   constructor(seed: string) {
     this.#chance = new Chance(seed);
     this.#what = this.#chance.stream("what");
+    this.#moves = this.#chance.stream("moves");
     this.#isExact = this.#chance.stream("exact").chance(0.5);
     this.#hasSteps = !this.#isExact && this.#chance.stream("steps").chance(0.6);
     const skew = () =>
@@ -216,6 +218,9 @@ export class BackupWorld {
       const all = [...this.servers.partitions.values()];
       const some = all[this.#what.below(Math.max(1, all.length))];
       if (some !== undefined) this.servers.lead(some);
+      for (const partition of all.filter(() => this.#moves.chance(0.3))) {
+        this.servers.move(partition, this.#moves.pick(partition.secondaries));
+      }
     },
     () => {
       if (!this.#what.chance(0.2)) return;

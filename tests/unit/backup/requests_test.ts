@@ -127,6 +127,70 @@ Deno.test("A part that an earlier leader had finished is not taken for that of t
   assert.equal(lab.list().length, 1);
 });
 
+/** Backs up on four servers, and calls `meddle` with the sources that have copied until the backup has ended. */
+function backUpWhile(consistent, meddle) {
+  const lab = new Lab();
+  lab.servers.nodes.set("s4", { alive: true, copies: new Map() });
+  lab.servers.createTable(24);
+  for (let i = 0; i < 3000; i++) lab.servers.write();
+  lab.pass(SOON);
+  lab.leader.ask("startBackup", { tables: [], store: "store", consistent });
+  const end = lab.time.now + 30 * MINUTE;
+  while (!lab.notes.includes("backupDone") && !lab.notes.includes("backupFailed")) {
+    assert(lab.time.now < end, "the backup does not end");
+    const [run] = lab.leader.core.reign.runs.values();
+    const parts = run?.phase === "copying" ? [...run.parts.values()] : [];
+    const copied = parts.filter(({ state }) => state === "copied");
+    const move = ({ partition, node }) =>
+      lab.servers.move(lab.servers.partitions.get(partition), node);
+    if (copied.length < parts.length) meddle(copied, move, lab);
+    lab.pass(5);
+  }
+  const restarts = lab.notes.filter((event) => event === "backupSource").length;
+  return { cuts: lab.list().map(({ cut }) => cut), restarts };
+}
+
+Deno.test("A backup stays consistent if the balancer moves many of its sources before the cut", () => {
+  for (const consistent of [true, false]) {
+    const moved = new Set();
+    const result = backUpWhile(consistent, (copied, move) => {
+      for (const part of copied) {
+        if (moved.size < 20 && !moved.has(part)) move(part), moved.add(part);
+      }
+    });
+    assert.deepEqual(result, { cuts: ["all"], restarts: 20 });
+  }
+});
+
+Deno.test("A source that leaves and rejoins during the uploads keeps its copy", () => {
+  let [away, hasReturned] = [undefined, false];
+  const result = backUpWhile(true, (copied, move, lab) => {
+    if (away === undefined && copied.length > 0) {
+      const partition = lab.servers.partitions.get(copied[0].partition);
+      away = { partition, primary: partition.primary, secondaries: partition.secondaries };
+      move(copied[0]);
+    } else if (copied.length > 12 && !hasReturned) {
+      const { partition, ...members } = away;
+      Object.assign(partition, members);
+      hasReturned = true;
+    }
+  });
+  assert.deepEqual({ ...result, hasReturned }, { cuts: ["all"], restarts: 0, hasReturned: true });
+});
+
+Deno.test("A backup ends although the balancer moves another source before every cut", () => {
+  const moved = [];
+  const { cuts } = backUpWhile(false, (copied, move) => {
+    if (moved.length > 0 && moved.at(-1).attempt === moved.at(-1).part.attempt) return;
+    const part = copied.find((one) => !moved.some(({ part }) => part === one));
+    if (part === undefined) return;
+    moved.push({ part, attempt: part.attempt });
+    move(part);
+  });
+  assert.deepEqual(cuts, ["partition"]);
+  assert.ok(moved.length > 10 && moved.length < 20, `${moved.length} sources were moved`);
+});
+
 Deno.test("What cannot be backed up is refused before anything begins", () => {
   const lab = new Lab();
   assert.throws(() => lab.backup(["none"]), coded("OBJECT_NOT_FOUND", '"none"'));
