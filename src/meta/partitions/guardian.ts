@@ -618,10 +618,12 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     const until = newest.at + assignDelayMs(c, config, newest, bytes);
     return { kind: "wait", reason: `${node} is expected back`, until };
   }
-  for (const { node } of [...dropped].reverse()) {
-    if (usable(node) && isTrusted(node)) return propose(node);
-  }
   const until = sharedOutageEnd(c, p);
+  for (const { node, at } of [...dropped].reverse()) {
+    // A server that left before the outage needs a snapshot like any other.
+    const waits = until > c.now && c.now - at >= SHARED_OUTAGE_MS;
+    if (!waits && usable(node) && isTrusted(node)) return propose(node);
+  }
   if (until > c.now) return { kind: "wait", reason: "the lost members are expected back", until };
   const node = chooseNewMember(c, table, p, config) ??
     c.detector.nodes.find((state) =>

@@ -778,8 +778,9 @@ function absent(count: number, settings = {}) {
   return { w, id, primary, lost: secondaries[0]!, spare, report };
 }
 
-Deno.test("MetaCore waits 10 s for two members whose disks have failed together", () => {
-  const { w, id, primary, spare } = absent(0);
+function waitsForSharedOutage(hasOutdatedReplica) {
+  const { w, id, primary, spare, report } = absent(0);
+  if (hasOutdatedReplica) report(spare, { committed: 100, maxPrepared: 100, bytes: 8e9 });
   for (const name of w.stored(id).secondaries) {
     const disk = { tag: "data", path: "/data", totalBytes: 1e12, freeBytes: 1e12, replicas: 0 };
     w.node(name).disks = [{ ...disk, primaries: 0, state: "bad" }];
@@ -791,7 +792,13 @@ Deno.test("MetaCore waits 10 s for two members whose disks have failed together"
   assert.deepEqual(w.stored(id).secondaries, []);
   w.run(4000);
   assert.deepEqual(w.stored(id).secondaries, [spare]);
-});
+}
+
+Deno.test("MetaCore waits 10 s for two members whose disks have failed together", () =>
+  waitsForSharedOutage(false));
+
+Deno.test("MetaCore waits for them too if another server has an outdated replica", () =>
+  waitsForSharedOutage(true));
 
 Deno.test("MetaCore waits out a reboot for a large replica, unless writes have stopped", () => {
   const one = absent(1);
