@@ -27,7 +27,9 @@ const TRIGGER_BYTES = 128 * 1024 * 1024;
 const COMPACTION_FREE_BYTES = 32 * 1024 * 1024;
 /** A heap with less unused space is not worth the pause. */
 const COMPACTION_GAIN_BYTES = 8 * 1024 * 1024;
-const COMPACTION_INTERVAL_MS = 60_000;
+/** The young generation regrows within seconds, so compactions repeat as often as they take this part of the thread's time. */
+const COMPACTION_TIME_PART = 1 / 50;
+const COMPACTION_INTERVAL_MS = { min: 1000, max: 60_000 } as const;
 
 /** A background thread has a small heap that is cheap to collect, so it may keep this part of a serving thread's garbage. */
 const BACKGROUND_PART = 1 / 4;
@@ -53,7 +55,7 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
   let liveBytes = Infinity;
   /** Their size when the last collection started, if it was incremental. */
   let startedAtBytes = Infinity;
-  let compactedAt = -Infinity;
+  let nextCompactionAt = -Infinity;
   return () => {
     const { rss, heapTotal, heapUsed, external } = runtime.memoryUsage();
     const { limitBytes, threads } = budget.plan;
@@ -62,10 +64,14 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): () => voi
     if (rss < PRESSURE_PART * limitBytes) return;
     if (
       limitBytes - rss < COMPACTION_FREE_BYTES && heapTotal - heapUsed >= COMPACTION_GAIN_BYTES &&
-      runtime.now() - compactedAt >= COMPACTION_INTERVAL_MS
+      runtime.now() >= nextCompactionAt
     ) {
-      compactedAt = runtime.now();
-      return runtime.compact();
+      const startedAt = runtime.now();
+      runtime.compact();
+      const { min, max } = COMPACTION_INTERVAL_MS;
+      const intervalMs = (runtime.now() - startedAt) / COMPACTION_TIME_PART;
+      nextCompactionAt = startedAt + Math.min(max, Math.max(min, intervalMs));
+      return;
     }
     const garbageMax = GARBAGE_PART * limitBytes / threads;
     if (heapUsed + external - liveBytes < garbageMax) return;

@@ -12,10 +12,10 @@ function processAt(mebibytes, { areBuffersYoung = false, keepsUp = false } = {})
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
   const usage = { rss: mebibytes * MIB, heapTotal: 70 * MIB, heapUsed: 50 * MIB, external: 0 };
   const counts = { readings: 0, collections: 0, incremental: 0, compactions: 0 };
-  const clock = { ms: 0 };
+  const clock = { ms: 0, compactionMs: 0 };
   budget.checkPressure = pressureCheck(budget, {
     now: () => clock.ms,
-    compact: () => counts.compactions++,
+    compact: () => (counts.compactions++, clock.ms += clock.compactionMs),
     memoryUsage: () => (counts.readings++, usage),
     collectGarbage: () => (counts.collections++, usage.external = 0),
     startCollection: () => (counts.incremental++, keepsUp && (usage.external = 0)),
@@ -78,7 +78,7 @@ Deno.test("memory pressure: small allocations rarely read the resident size", ()
   assert.equal(processAt(400).allocate(5000, 1000).readings, 3);
 });
 
-Deno.test("memory pressure: a heap with unused space is compacted just below the limit, once a minute", () => {
+Deno.test("memory pressure: a heap with unused space is compacted just below the limit, as often as is cheap", () => {
   const { budget, usage, counts, clock } = processAt(479);
   const compactionsAt = (seconds) => {
     clock.ms = seconds * 1000;
@@ -87,9 +87,14 @@ Deno.test("memory pressure: a heap with unused space is compacted just below the
   };
   assert.equal(compactionsAt(0), 0);
   usage.rss = 481 * MIB;
-  assert.deepEqual([1, 60, 61].map(compactionsAt), [1, 1, 2]);
+  clock.compactionMs = 2000;
+  assert.deepEqual([1, 60].map(compactionsAt), [1, 1]);
+  clock.compactionMs = 100;
+  assert.deepEqual([61, 65.9].map(compactionsAt), [2, 2]);
+  clock.compactionMs = 1;
+  assert.deepEqual([66, 66.9, 67].map(compactionsAt), [3, 3, 4]);
   usage.heapTotal = usage.heapUsed + 7 * MIB;
-  assert.equal(compactionsAt(200), 2);
+  assert.equal(compactionsAt(200), 4);
 });
 
 Deno.test("memory pressure: with a server's flags, a compaction lowers the resident size", async () => {
