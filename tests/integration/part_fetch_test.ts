@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { PartAdmission } from "../../roles/replica/services/bulk_load/part_admission.ts";
 import {
   fetchPart,
   type PartJob,
@@ -118,6 +119,34 @@ Deno.test("Whatever is wrong with a part is told with the name of its file, and 
     Deno.removeSync(table);
     await refused(job, /\.ldb/);
     await refused({ ...job, index: 1, folder: "none" }, /none/);
+  });
+});
+
+Deno.test("Near the memory limit, two shards never have a thread at the same time", async () => {
+  await withSet(async (job, dir) => {
+    Deno.writeTextFileSync(`${dir}/stores.toml`, `[shelf]\nurl = "file://${dir}"\n`);
+    const [RealWorker, counts] = [Worker, { live: 0, peak: 0, started: 0 }];
+    globalThis.Worker = class extends RealWorker {
+      constructor(...args) {
+        super(...args);
+        counts.started++;
+        counts.peak = Math.max(counts.peak, ++counts.live);
+      }
+      terminate() {
+        counts.live--;
+        super.terminate();
+      }
+    };
+    using _restore = { [Symbol.dispose]: () => globalThis.Worker = RealWorker };
+    const plan = { stores: `${dir}/stores.toml`, bytesPerSecond: 1e9 };
+    const counter = new SharedArrayBuffer(4);
+    await Promise.all([0, 1].map((shard) => {
+      const to = `${dir}/shard${shard}`;
+      Deno.mkdirSync(to);
+      const threads = new PartThreads(plan, new PartAdmission(() => 40 * 2 ** 20, counter));
+      return threads.fetch({ ...job, to }, { signal: new AbortController().signal, progress() {} });
+    }));
+    assert.deepEqual(counts, { live: 0, peak: 1, started: 2 });
   });
 });
 

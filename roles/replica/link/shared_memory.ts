@@ -33,6 +33,8 @@ export interface ServerPaces {
   readonly sweeps: SharedArrayBuffer;
   readonly rules: SharedArrayBuffer;
   readonly splitCleanups: SharedArrayBuffer;
+  /** Not a rate, but the count of a `PartAdmission`. */
+  readonly runningParts: SharedArrayBuffer;
 }
 
 /** Creates them, once for each server. */
@@ -47,6 +49,7 @@ export function makePaces(): ServerPaces {
     sweeps: paceMemory(),
     rules: paceMemory(),
     splitCleanups: paceMemory(),
+    runningParts: new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT),
   };
 }
 

@@ -26,6 +26,7 @@ import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
 import { ownsKey } from "../../../../src/schema/key_format.ts";
 import type { RestoredPart } from "../../../../src/schema/messages/part_rpc.ts";
 import type { DatabaseJob } from "../restore/restored_database.ts";
+import { PartAdmission } from "./part_admission.ts";
 import type { RedisTarget } from "./redis_check.ts";
 import { importUnchanged } from "../../../../storage/fs/program_files.ts";
 
@@ -90,28 +91,42 @@ const THREAD_IDLE_MS = 60_000;
  */
 export class PartThreads {
   readonly #plan: PartPlan;
-  readonly #all: Thread<PartProgram>[] = [];
+  readonly #admission: PartAdmission;
+  readonly #all = new Set<Thread<PartProgram>>();
   readonly #free: Thread<PartProgram>[] = [];
 
-  constructor(plan: PartPlan) {
+  constructor(plan: PartPlan, admission: PartAdmission = new PartAdmission(() => Infinity)) {
     this.#plan = plan;
+    this.#admission = admission;
   }
 
-  readonly fetch: FetchPart = (job, context) => this.#run((program) => program.fetch(job, context));
+  readonly fetch: FetchPart = (job, context) =>
+    this.#run(context, (program) => program.fetch(job, context));
   readonly restore: PartProgram["restore"] = (job, context) =>
-    this.#run((program) => program.restore(job, context));
+    this.#run(context, (program) => program.restore(job, context));
 
-  async #run<T>(call: (program: PartProgram) => Promise<T>): Promise<T> {
-    const thread = this.#free.pop() ?? this.#open();
-    try {
-      return await call(thread.program);
-    } finally {
-      this.#free.push(thread);
-    }
+  #run<T>(
+    { signal, progress }: CallContext<PartProgress>,
+    call: (program: PartProgram) => Promise<T>,
+  ): Promise<T> {
+    // A part that reports nothing counts as stalled.
+    const onWait = (): void => progress({ done: 0, all: 0, fresh: 0 });
+    return this.#admission.run(signal, onWait, async () => {
+      const thread = this.#free.pop() ?? this.#open();
+      try {
+        return await call(thread.program);
+      } finally {
+        if (this.#admission.hasSpareMemory) this.#free.push(thread);
+        else {
+          this.#all.delete(thread);
+          await thread.close();
+        }
+      }
+    });
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#all.map((thread) => thread.close()));
+    await Promise.all([...this.#all].map((thread) => thread.close()));
   }
 
   #open(): Thread<PartProgram> {
@@ -123,7 +138,7 @@ export class PartThreads {
       givesWay: true,
       idleMs: THREAD_IDLE_MS,
     });
-    this.#all.push(thread);
+    this.#all.add(thread);
     return thread;
   }
 }

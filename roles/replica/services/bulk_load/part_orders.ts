@@ -29,6 +29,7 @@ import type { ShardHost, ShardService } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import { CopyRate } from "../../copies/copy_rate.ts";
+import { PartAdmission } from "./part_admission.ts";
 import { PartCopies } from "./part_copies.ts";
 import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
 import { bytesBeyond, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
@@ -52,16 +53,12 @@ export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger">, 
   readonly copied: (bytes: number) => void;
   readonly files: Files;
   readonly copies: Pick<PartCopies, "pull">;
-  /** The distance of the resident size from the memory limit, in bytes. @default Infinity */
-  readonly freeMemory?: () => number;
 }
 
 /** Parts of one bulk load or restore that a shard reads from a repository at a time, and as many from other members. */
 const FETCHES_MAX = 2;
 /** The same for all of them together. The spare place lets a small one pass a large one. */
 const ALL_FETCHES_MAX = 3;
-/** Each part from a repository needs a thread of about 25 MiB, so a shard reads one at a time while less memory is free. */
-const FREE_MEMORY_MIN = 128 * 1024 * 1024;
 /** Pause after one that failed and may succeed, ms. */
 const RETRY_MS = 2000;
 /** A part that meta does not ask about is not wanted any more, ms. */
@@ -384,12 +381,10 @@ export class PartOrders {
   readonly #startNext = (): void => {
     const { jobs } = this.#orders;
     const running = jobs.filter(({ isRunning }) => isRunning);
-    const lacksMemory = (this.#options.freeMemory?.() ?? Infinity) < FREE_MEMORY_MIN;
     const [next] = jobs.filter(({ isQueued }) => isQueued).flatMap((copy) => {
       const alike = running.filter(({ isFromMember }) => isFromMember === copy.isFromMember);
       const own = alike.filter(({ task }) => task === copy.task);
-      const alikeMax = lacksMemory && !copy.isFromMember ? 1 : ALL_FETCHES_MAX;
-      const mayStart = alike.length < alikeMax && own.length < FETCHES_MAX &&
+      const mayStart = alike.length < ALL_FETCHES_MAX && own.length < FETCHES_MAX &&
         !own.some(({ isDownloading }) => isDownloading);
       return mayStart ? [{ copy, places: own.length }] : [];
     }).sort((a, b) => a.places - b.places || b.copy.task - a.copy.task);
@@ -468,11 +463,12 @@ export function startLoads(host: ShardHost): ShardService {
   const { clock, logger, drivers, metrics, settings: { backup, backupSource, replicaServer } } =
     host;
   const bytesPerSecond = backupSource.backupBytesPerSecond;
+  const freeBytes = (): number => threadMemory.plan.limitBytes - Deno.memoryUsage().rss;
   const threads = new PartThreads({
     stores: backup.stores,
     bytesPerSecond,
     paceMemory: host.paces?.bulkLoads,
-  });
+  }, new PartAdmission(freeBytes, host.paces?.runningParts));
   const { client, paces, settings: { replication } } = host;
   const copies = new PartCopies({
     client,
@@ -492,7 +488,6 @@ export function startLoads(host: ShardHost): ShardService {
     reserveBytes: replicaServer.dataDirReserveBytes,
     driver: (partition) => drivers.get(partition),
     drivers: () => drivers.values(),
-    freeMemory: () => threadMemory.plan.limitBytes - Deno.memoryUsage().rss,
     fetch: threads.fetch,
     restore: threads.restore,
     copied: (bytes) => metrics.loads.bytes.child().add(bytes),

@@ -102,7 +102,7 @@ Deno.test("A shard downloads one part of a backup while it verifies another, and
 });
 
 /** A shard with four partitions, whose builds never end by themselves. */
-function shardOfRestores(freeMemory = () => Infinity) {
+function shardOfRestores() {
   const time = { mono: 0, wall: 0 };
   const started = [];
   const drivers = [0, 1, 2, 3].map((partition) => ({
@@ -113,7 +113,6 @@ function shardOfRestores(freeMemory = () => Infinity) {
     ...{ clock: { now: () => time }, files: new MemoryFiles(), copied() {}, logger: { warn() {} } },
     driver: (partition) => drivers[partition],
     drivers: () => [],
-    freeMemory,
     restore: ({ index }, context) =>
       new Promise((_, reject) => started.push({ index, reject, ...context })),
   });
@@ -134,17 +133,6 @@ Deno.test("A small restore does not wait for the parts of a large one", async ()
   await ask(2, 100);
   await ask(3, 200);
   assert.deepEqual(started.map(({ index }) => index), [0, 1, 3]);
-});
-
-Deno.test("Near the memory limit, a shard builds one part at a time", async () => {
-  const { started, ask } = shardOfRestores(() => 60 * 2 ** 20);
-  for (const partition of [0, 1]) await ask(partition, 100);
-  started[0].progress({ done: 5, all: 10 });
-  assert.equal((await ask(2, 200)).detail, "queued");
-  assert.deepEqual(started.map(({ index }) => index), [0]);
-  started[0].reject(new Error("failed"));
-  await ask(1, 100);
-  assert.deepEqual(started.map(({ index }) => index), [0, 2]);
 });
 
 Deno.test("A build without progress fails and frees its place, even if its thread never returns", async () => {
