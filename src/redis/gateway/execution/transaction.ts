@@ -10,10 +10,11 @@ import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOf, keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { ListingsNeeded } from "../../evaluator/commands/scripts/listings.ts";
+import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { failureReply } from "../errors.ts";
-import type { Keyspace, Suspend } from "../host.ts";
+import type { Keyspace, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { GroupCommit } from "./group_commit.ts";
+import { GroupCommit, type GroupReplies } from "./group_commit.ts";
 import {
   ABANDONED,
   areColocated,
@@ -27,6 +28,8 @@ import { runKeyByKey } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */
 const SHARED_ARGUMENTS_MAX = 2000;
+/** Below this many writes in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
+const CONCURRENT_WRITES_MIN = 64;
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -83,29 +86,54 @@ function runsKeyByKey(
 /** A group does not wait for a busy key, because the commands on its other keys would queue behind it. */
 const refuseToWait: Suspend = () => Promise.reject(new StoreError(Err.KEY_BUSY));
 
+function commitByKeys(
+  keyspace: Keyspace,
+  calls: readonly CommandCall[],
+  members: number,
+): Promise<GroupReplies> {
+  return keyspace.transact(calls, [], refuseToWait).catch((error) => {
+    const isBusy = hasCode(error, Err.KEY_BUSY);
+    if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
+    throw error;
+  });
+}
+
+/** Makes a single attempt, so that a locked key does not hold up commands that have only their partitions in common with it. */
+function commitByPartitions(
+  keyspace: Keyspace,
+  calls: readonly CommandCall[],
+): Promise<GroupReplies> {
+  return keyspace.tryTransact(calls).catch((error) => {
+    const isBusy = error instanceof KeyBusy || hasCode(error, Err.KEY_BUSY, Err.CONFLICT);
+    if (isBusy || maySucceedApart(error)) return undefined;
+    throw error;
+  });
+}
+
 /** Reads do not join writes, so that they cannot fail with them. */
 const groupsOf = memoize((keyspace: Keyspace) => {
   const newGroups = (): GroupCommit =>
-    new GroupCommit((calls, members) =>
-      keyspace.transact(calls, [], refuseToWait).catch((error) => {
-        const isBusy = hasCode(error, Err.KEY_BUSY);
-        if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
-        throw error;
-      })
+    new GroupCommit((calls, members, kind) =>
+      kind === "name" ? commitByKeys(keyspace, calls, members) : commitByPartitions(keyspace, calls)
     );
   return { reads: newGroups(), writes: newGroups() };
 });
+
+/** A group name for the set of partitions that the keys are in. Its first character occurs in the name of no key. */
+function nameOfPartitions(parts: Parts, keys: readonly Uint8Array[]): string {
+  return `\u0100${[...new Set(keys.map((key) => parts.of(key)))].sort((a, b) => a - b)}`;
+}
 
 /** See the file comment. */
 export class TransactionBatch {
   readonly #target: Target;
   readonly #commands: PendingCommand[] = [];
-  readonly #policy: RedisPolicy;
+  readonly #parts: Parts;
   #keys = 0;
   #bytes = 0;
 
-  constructor(target: Target, policy: RedisPolicy) {
-    this.#policy = policy;
+  constructor(target: Target, parts: Parts) {
+    this.#parts = parts;
     this.#target = target;
   }
 
@@ -138,7 +166,7 @@ export class TransactionBatch {
         }
         return;
       }
-      if (runsKeyByKey(commands[0]!, error, this.#policy)) {
+      if (runsKeyByKey(commands[0]!, error, this.#parts.policy)) {
         return await runKeyByKey(this.#target, commands[0]!);
       }
       if (isTooLarge(commands[0]!.command, error)) {
@@ -161,8 +189,14 @@ export class TransactionBatch {
         command.joining !== "never" && args.length <= SHARED_ARGUMENTS_MAX
       )
     ) {
-      const names = commands.flatMap(({ command, args }) => keysOf(command, args).map(latin));
-      const replies = await groupsOf(keyspace)[isWrite ? "writes" : "reads"].run(names, calls);
+      const keys = commands.flatMap(({ command, args }) => keysOf(command, args));
+      const groups = groupsOf(keyspace)[isWrite ? "writes" : "reads"];
+      const names = keys.map(latin);
+      let replies: GroupReplies;
+      if (isWrite && groups.members >= CONCURRENT_WRITES_MIN) {
+        replies = await groups.run(names, calls, nameOfPartitions(this.#parts, keys));
+      }
+      replies ??= await groups.run(names, calls);
       if (replies !== undefined) return replies;
     }
     return (await keyspace.transact(calls, [], suspend))!;
