@@ -1,8 +1,10 @@
 // Delays the response to a change of users or permissions until the live servers enforce it. They keep serving without a meta
 // leader, so a change that only the leader knows would have no effect after its crash. docs/internals/meta.md, "Users".
 
+import { withTimeout } from "../../src/base/async.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { listNames } from "../../src/base/name_list.ts";
+import type { Coordinator } from "../../src/coordination/coordinator.ts";
 import type { FailureDetector } from "../../src/meta/state/failure_detector.ts";
 import type { MetaRequest } from "../../src/meta/state/io.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
@@ -26,6 +28,7 @@ export interface AccessChange {
 
 /** What the barrier needs of the meta server. */
 export interface BarrierHost extends Pick<TaskHost, "core" | "client" | "clock" | "pause"> {
+  readonly coordinator: Pick<Coordinator, "candidates">;
   readonly self: string;
   readonly heartbeatMs: number;
   /** Backs up the users, so that a restore does not undo a revocation. */
@@ -89,7 +92,7 @@ export function whenEnforced(
 
 /** Makes all servers reload. Returns the replica servers that may be serving and have not confirmed it within `waitMs`. */
 export async function syncAccess(
-  { core, client, clock, pause, self, heartbeatMs }: Omit<BarrierHost, "backUp">,
+  { core, coordinator, client, clock, pause, self, heartbeatMs }: Omit<BarrierHost, "backUp">,
   scope: AccessChange["scope"],
   waitMs: number = ATTEMPT_MS,
 ): Promise<string[]> {
@@ -117,9 +120,18 @@ export async function syncAccess(
     return true;
   };
   // A standby reads the store by itself every second, so one attempt is enough.
-  const standbys = scope === "users" ? core.metaServers.filter((one) => one !== self) : [];
+  const askStandbys = async (): Promise<void> => {
+    // The core's list is polled, so it lacks a standby that has just started.
+    const queued = coordinator.candidates?.().catch(() => undefined);
+    const metas = (queued && await withTimeout(queued, Math.min(ATTEMPT_MS, leftMs()))) ??
+      core.metaServers;
+    await Promise.all(metas.filter((one) => one !== self).map(ask));
+  };
   const nodes = Array.from(reign.detector.nodes, ({ node }) => node);
-  const [confirmed] = await Promise.all([Promise.all(nodes.map(confirm)), ...standbys.map(ask)]);
+  const [confirmed] = await Promise.all([
+    Promise.all(nodes.map(confirm)),
+    scope === "users" && askStandbys(),
+  ]);
   const cutOff = mayServeWithoutLeader(reign.detector);
   return nodes.filter((node, i) => !confirmed[i] || cutOff.has(node));
 }

@@ -7,7 +7,7 @@ import { World } from "../../meta/world.ts";
 
 /** Server r2 fails with `code`, and is declared dead at `deadAt` on a simulated clock. */
 function respond(
-  { code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true, heartbeatMs = 1000, real },
+  { code = Err.TIMEOUT, deadAt = Infinity, mayRevoke = true, heartbeatMs = 1000, real, candidates },
 ) {
   let mono = 0;
   const asked = new Set();
@@ -20,6 +20,7 @@ function respond(
   };
   const host = {
     core: { reign: { detector }, metaServers: ["m1", "m2"] },
+    coordinator: { candidates },
     client: { call },
     clock: { now: () => ({ mono }) },
     pause: async (ms) => void (mono += ms),
@@ -40,6 +41,14 @@ Deno.test("a revocation that a live server does not confirm is not acknowledged"
   assert.match(detail, /is stored, but r2 may not enforce it/);
   assert.deepEqual(asked, ["r1", "r2", "m2"]);
   assert.equal((await respond({ mayRevoke: false })).error, Err.OK);
+});
+
+Deno.test("a change of users reaches a standby that the leader has not listed yet", async () => {
+  const askedWith = async (candidates) => (await respond({ mayRevoke: false, candidates })).asked;
+  const joined = await askedWith(() => Promise.resolve(["m1", "m2", "m3"]));
+  assert.deepEqual(joined, ["r1", "r2", "m2", "m3"]);
+  const unreadable = await askedWith(() => Promise.reject(new Error("connection lost")));
+  assert.deepEqual(unreadable, ["r1", "r2", "m2"]);
 });
 
 Deno.test("a revocation waits until a silent server is dead, and two heartbeats for an earlier build", async () => {
