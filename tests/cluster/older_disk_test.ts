@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
+import { sleep } from "../../src/base/async.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Writer } from "../support/writer.ts";
 
@@ -19,8 +20,12 @@ async function goBack(
   const dir = `${cluster.dir}/${server}/data`;
   cpSync(dir, `${cluster.dir}/older`, { recursive: true });
   await cluster.start(server);
+  // An incarnation is the start time in seconds, or its predecessor plus one. A copy that starts with the same
+  // incarnation exits and must be restarted (§12.2), but no real disk is rolled back that quickly.
+  const incarnationPassed = sleep(2000);
   await cluster.waitForTable("t", 3);
   await writer.more(300);
+  await incarnationPassed;
   await writer.stop();
   await end();
   Deno.removeSync(dir, { recursive: true });
