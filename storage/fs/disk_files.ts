@@ -12,7 +12,7 @@ import {
   isDamaged,
   RAISE_FILE_LIMIT,
 } from "../../src/base/files.ts";
-import { parentOf } from "./durable_dir.ts";
+import { parentOf, requireDataDir } from "./durable_dir.ts";
 import { evictFromPageCache } from "./page_cache.ts";
 
 const LOCK_NAME = "LOCK";
@@ -86,8 +86,11 @@ export const diskFiles: Files = {
     }
   },
 
-  makeDir: (path) =>
-    attempt("make", path, () => Deno.mkdirSync(path, { recursive: true, ...OWN_DIR })),
+  makeDir(path) {
+    const dataDir = dataDirOf(path);
+    if (dataDir !== undefined) requireDataDir(diskFiles, dataDir);
+    attempt("make", path, () => Deno.mkdirSync(path, { recursive: true, ...OWN_DIR }));
+  },
 
   rename: (from, to) => attempt("rename", from, () => Deno.renameSync(from, to)),
 
@@ -165,9 +168,14 @@ function lockExclusively(file: Deno.FsFile): boolean {
 const SYNCS_PER_DISK = 16;
 const syncs = new Map<string, Semaphore>();
 
+/** Returns the data directory of a path that is a replica's directory or lies within one. */
+function dataDirOf(path: string): string | undefined {
+  return /^.+(?=\/replicas\/\d+\.\d+(\.[a-z]|\/|$))/.exec(path)?.[0];
+}
+
 /** Returns the limit that the replicas of a data directory share, if the path belongs to one. */
 function syncsOf(path: string): Semaphore | undefined {
-  const dataDir = /^.*(?=\/replicas\/\d)/.exec(path)?.[0];
+  const dataDir = dataDirOf(path);
   if (dataDir === undefined) return undefined;
   if (!syncs.has(dataDir)) syncs.set(dataDir, new Semaphore(SYNCS_PER_DISK));
   return syncs.get(dataDir);

@@ -3,7 +3,7 @@
 // returns, no part of the path can vanish. docs/internals/storage.md, "Directories".
 
 import { assert } from "../../src/base/assert.ts";
-import type { Files } from "../../src/base/files.ts";
+import { type Files, FilesError } from "../../src/base/files.ts";
 
 /** The directory a path is in; "/" for the root's children. */
 export function parentOf(path: string): string {
@@ -25,4 +25,14 @@ export async function makeDirDurable(files: Files, path: string): Promise<void> 
   if (changed.length === 0) return await files.syncDir(parentOf(path));
   files.makeDir(path);
   for (const parent of changed.reverse()) await files.syncDir(parent);
+}
+
+/**
+ * Call this before creating a directory in a data directory. Otherwise, a data directory whose disk has disappeared would
+ * be created again on the file system of its parent.
+ *
+ * @throws {FilesError} `notFound`
+ */
+export function requireDataDir(files: Files, dataDir: string): void {
+  if (!files.exists(dataDir)) throw new FilesError("notFound", `"${dataDir}" is gone`);
 }

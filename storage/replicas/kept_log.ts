@@ -10,7 +10,7 @@ import { type Files, isNoFile } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId, tableOf } from "../../src/base/ids.ts";
 import { readTable, tableValue } from "../../src/schema/table_record.ts";
 import { type ReplicaReport, replicaReport, type TableInfo } from "../../src/schema/types.ts";
-import { makeDirDurable } from "../fs/durable_dir.ts";
+import { makeDirDurable, requireDataDir } from "../fs/durable_dir.ts";
 import type { LogRecord, PrivateLog } from "../wal/log.ts";
 import { SegmentKind } from "../wal/log_format.ts";
 import { listSegments, readLog, readOldSegment, segmentPath } from "../wal/log_segments.ts";
@@ -54,6 +54,7 @@ export async function keepLogs(
   timestamp: number,
 ): Promise<{ readonly kept: KeptLog[]; readonly bytes: number }> {
   const dirs = [...new Set(lost.map(({ dataDir }) => replicasDir(dataDir)))];
+  for (const { dataDir } of lost) requireDataDir(files, dataDir);
   // A new data directory has none yet.
   for (const dir of dirs) await makeDirDurable(files, dir);
   const copies = lost.map((one) => new Copying(files, one, timestamp));

@@ -7,7 +7,7 @@ import { type FileHandle, type Files, FilesError } from "../../src/base/files.ts
 import type { PartitionId } from "../../src/base/ids.ts";
 import type { SnapshotFile } from "../../src/schema/messages/replica_rpc.ts";
 import { EngineError } from "../engine/engine.ts";
-import { makeDirDurable } from "../fs/durable_dir.ts";
+import { makeDirDurable, requireDataDir } from "../fs/durable_dir.ts";
 import { LINK_SUFFIX } from "../leveldb/table_links.ts";
 import { isPart, ReplicaDir, replicaPath, replicasDir } from "./replica_dir.ts";
 import type { SnapshotDir } from "./snapshot_dir.ts";
@@ -115,10 +115,7 @@ export class ReplicaCopier {
   /** Gives the copy the subdirectories of the source. @returns Their names, that of the engine first. */
   async #prepare(source: ReplicaDir): Promise<string[]> {
     const files = this.#files;
-    // On a disk that is gone, the directories would be created below the mount point.
-    if (!files.exists(this.dirs.to)) {
-      throw new FilesError("notFound", `"${this.dirs.to}" is gone`);
-    }
+    requireDataDir(files, this.dirs.to);
     if (this.#copied.size === 0) await files.discard(this.#unborn);
     const older = [source.olderLogPath].filter((path) => files.exists(path));
     const subs = [source.enginePath, source.logPath, ...older].map((path) =>

@@ -15,6 +15,7 @@ import {
   readSessions,
 } from "../rows/apply.ts";
 import { EngineError, isShortOfRoom, type ReplicaEngine } from "../engine/engine.ts";
+import { requireDataDir } from "../fs/durable_dir.ts";
 import type { PrivateLog } from "../wal/log.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
 import { dropKept, type GivenUp, keepLogs, type KeptLog } from "./kept_log.ts";
@@ -92,6 +93,7 @@ export class StoredReplicas implements ReplicaStores {
       await this.moveAside(partition, "err");
     }
     const { path: dataDir } = disks.choose(partition);
+    requireDataDir(files, dataDir);
     const maxReplicaCount = table?.maxReplicaCount ?? REPLICA_COUNT_UNKNOWN;
     // At once: others are placed meanwhile.
     disks.put(partition, dataDir);

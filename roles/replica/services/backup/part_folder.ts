@@ -11,6 +11,7 @@ import {
 } from "../../../../src/base/ids.ts";
 import type { ObjectRef } from "../../../../src/schema/backup_records.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
+import { requireDataDir } from "../../../../storage/fs/durable_dir.ts";
 import type { Database } from "../../../../storage/engine/engine.ts";
 import { readApplied, readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
 import { readLevelTable, tableFileName } from "../../../../storage/leveldb/level_manifest.ts";
@@ -84,12 +85,14 @@ export function forgetNames(dataDir: string, isHere: (partition: PartitionId) =>
 /** See the file comment. */
 export class PartFolder {
   readonly path: string;
+  readonly #dataDir: string;
   readonly #parent: string;
   readonly #known: string;
 
   constructor({ dataDir, backup, partition }: FolderName) {
     const root = rootOf(dataDir);
     const name = formatPartition(partition);
+    this.#dataDir = dataDir;
     this.#parent = `${root}/${backup}`;
     this.path = `${this.#parent}/${name}`;
     this.#known = `${root}/known/${name}`;
@@ -106,6 +109,7 @@ export class PartFolder {
     { attempt, store }: Pick<FrozenPart, "attempt" | "store">,
   ): Promise<FrozenPart> {
     await this.clear();
+    requireDataDir(diskFiles, this.#dataDir);
     diskFiles.makeDir(this.path);
     const checkpoint = await engine.checkpoint(this.path);
     const { version, version: { lastSequence, nextFile } } = checkpoint;
@@ -187,6 +191,7 @@ export class PartFolder {
 
   /** Remembers the names for the next backup. */
   remember(names: ReadonlyMap<string, string>): void {
+    requireDataDir(diskFiles, this.#dataDir);
     diskFiles.makeDir(this.#known.slice(0, this.#known.lastIndexOf("/")));
     const lines = [...names].map(([file, name]) => `${file} ${name}\n`);
     // One that was torn by a crash has no whole names at its end, and costs some reading.

@@ -16,7 +16,7 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
-import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
+import { makeDirDurable, requireDataDir } from "../../../../storage/fs/durable_dir.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { type Json, jsonBytes, jsonText } from "../../../rows/json_values.ts";
 
@@ -40,6 +40,7 @@ export async function setAside(
 ): Promise<string> {
   const folder = `${dir}/${FOLDER}`;
   const path = `${folder}/${formatPartition(partition)}.jsonl`;
+  requireDataDir(diskFiles, dir);
   await makeDirDurable(diskFiles, folder);
   const file = diskFiles.open(path, "create");
   try {
