@@ -47,6 +47,7 @@ import { WriteBarrier } from "../calls/write_order.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 import {
   checkBounds,
+  coordinateAtLowest,
   extraMsOf,
   type Group,
   groupsOf,
@@ -85,6 +86,11 @@ export interface Timing {
   readonly deadline: number;
   /** There will be no second attempt, so the first one waits for locks at the servers. */
   readonly triesOnce?: boolean;
+  /**
+   * An earlier deadline for the participants. The commit then takes two rounds and its coordinator is the lowest partition, so no
+   * other partition can leave the outcome unknown. A small transaction does not wait for locks.
+   */
+  readonly prepareDeadline?: number | undefined;
   /** A higher size limit than the usual one. */
   readonly bytesMax?: number;
   /** After an abort, no lock or commit is sent or retried. The servers resolve a commit that was sent in part. */
@@ -115,6 +121,7 @@ interface Attempt extends CommitHooks {
   /** How much longer than usual its locks last, ms. */
   extraMs: number;
   readonly wait: LockWait | undefined;
+  readonly prepareDeadline: number | undefined;
   readonly bytesMax: number | undefined;
   readonly signal: AbortSignal | undefined;
   /** See {@link Transactor.commitHeld}. */
@@ -235,7 +242,7 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    { startedAt, deadline, triesOnce = false, bytesMax, signal }: Timing,
+    { startedAt, deadline, triesOnce = false, prepareDeadline, bytesMax, signal }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
@@ -250,9 +257,13 @@ export class Transactor {
       isWide = !isSmall || [...routes.values()].every((map) => this.takesBatches(map));
       const groups = groupsOf(keyed, routes, isWide, locksFirst);
       if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes, false));
+      if (prepareDeadline !== undefined) coordinateAtLowest(groups);
       const extraMs = Math.ceil(hooks.workMs ?? 0) + (isSmall ? 0 : attempt * sizeMsOf(plain));
       // Sending a large transaction again would cost more than waiting.
-      const serversWait = isWide && (!isSmall || triesOnce || attempt > OPTIMISTIC_ATTEMPTS_MAX);
+      const isPatient = triesOnce
+        ? prepareDeadline === undefined
+        : attempt > OPTIMISTIC_ATTEMPTS_MAX;
+      const serversWait = isWide && (!isSmall || isPatient);
       const since = Math.max(0, Math.round(this.wall() - (this.now() - startedAt)));
       const wait = serversWait ? { since, waitMs: HOLD_MS + extraMs } : undefined;
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);
@@ -261,7 +272,15 @@ export class Transactor {
       if (commit.protocol === "twoPhase") {
         await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax, signal };
+      const state = {
+        commit,
+        isWide,
+        extraMs: 2 * extraMs,
+        wait,
+        prepareDeadline,
+        bytesMax,
+        signal,
+      };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
       const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
@@ -359,8 +378,9 @@ export class Transactor {
   }
 
   /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
-  #lock({ commit, isWide, extraMs, wait, signal }: Attempt, group: Group): StepCall {
-    const { name, protocol, options: { deadline } } = commit;
+  #lock(attempt: Attempt, group: Group): StepCall {
+    const { commit: { name, protocol, options }, isWide, extraMs, wait, signal } = attempt;
+    const deadline = Math.min(options.deadline, attempt.prepareDeadline ?? Infinity);
     const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
       this.#call(
         group.table,

@@ -10,8 +10,8 @@ const GROUP_BYTES_MAX = 1024 * 1024;
 /** The result of a transaction; `undefined` if nothing was done, and each connection has to run its commands itself. */
 export type GroupReplies = readonly Reply[] | undefined;
 
-/** What the members of a group have in common: a name such as a key, or only their set of partitions. */
-export type GroupKind = "name" | "partitions";
+/** What the members of a group have in common: a name such as a key, or only their coordinator partition. */
+export type GroupKind = "name" | "coordinator";
 
 type Commit = (
   calls: readonly CommandCall[],
@@ -25,8 +25,8 @@ class Group {
   readonly calls: CommandCall[] = [];
   readonly names = new Set<string>();
   readonly replies = Promise.withResolvers<GroupReplies>();
-  /** The groups that wait for this one. The kinds never mix, because a common key may bring in further partitions. */
-  readonly next: Record<GroupKind, Group | undefined> = { name: undefined, partitions: undefined };
+  /** The groups that wait for this one. The kinds never mix, because a member with a common key may not need the coordinator. */
+  readonly next: Record<GroupKind, Group | undefined> = { name: undefined, coordinator: undefined };
   members = 0;
   arguments = 0;
   bytes = 0;
@@ -60,20 +60,20 @@ export class GroupCommit {
   /**
    * Starts at once, unless a running group has one of the `names`.
    *
-   * @param partitions The name of the commands' set of partitions. It counts as a further name if no other one is in use.
+   * @param coordinator The name of a partition that the commands need. It counts as a further name if no other one is in use.
    * @throws What the commit throws
    */
   async run(
     names: readonly string[],
     calls: readonly CommandCall[],
-    partitions?: string,
+    coordinator?: string,
   ): Promise<GroupReplies> {
     let taken = names.find((name) => this.#groups.has(name));
     let kind: GroupKind = "name";
-    if (taken === undefined && partitions !== undefined) {
-      kind = "partitions";
-      names = [...names, partitions];
-      if (this.#groups.has(partitions)) taken = partitions;
+    if (taken === undefined && coordinator !== undefined) {
+      kind = "coordinator";
+      names = [...names, coordinator];
+      if (this.#groups.has(coordinator)) taken = coordinator;
     }
     let group = taken === undefined ? new Group(kind) : this.#groups.get(taken)!;
     while (!group.isOpen || group.kind !== kind) group = group.next[kind] ??= new Group(kind);

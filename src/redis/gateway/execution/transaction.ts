@@ -10,11 +10,11 @@ import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOf, keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { ListingsNeeded } from "../../evaluator/commands/scripts/listings.ts";
-import { KeyBusy } from "../../evaluator/formats/marks.ts";
 import { failureReply } from "../errors.ts";
 import type { Keyspace, Parts, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { GroupCommit, type GroupReplies } from "./group_commit.ts";
+import { OptionalCommits } from "./optional_commits.ts";
 import {
   ABANDONED,
   areColocated,
@@ -30,6 +30,8 @@ import { runKeyByKey } from "./scatter.ts";
 const SHARED_ARGUMENTS_MAX = 2000;
 /** Below this many writes in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
 const CONCURRENT_WRITES_MIN = 64;
+/** How long a partition or a locked key may delay the writes that share a transaction with it and do not need it. */
+const PREPARE_MS = 500;
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -98,30 +100,21 @@ function commitByKeys(
   });
 }
 
-/** Makes a single attempt, so that a locked key does not hold up commands that have only their partitions in common with it. */
-function commitByPartitions(
-  keyspace: Keyspace,
-  calls: readonly CommandCall[],
-): Promise<GroupReplies> {
-  return keyspace.tryTransact(calls).catch((error) => {
-    const isBusy = error instanceof KeyBusy || hasCode(error, Err.KEY_BUSY, Err.CONFLICT);
-    if (isBusy || maySucceedApart(error)) return undefined;
-    throw error;
-  });
-}
-
 /** Reads do not join writes, so that they cannot fail with them. */
 const groupsOf = memoize((keyspace: Keyspace) => {
+  const unrelated = new OptionalCommits();
   const newGroups = (): GroupCommit =>
     new GroupCommit((calls, members, kind) =>
-      kind === "name" ? commitByKeys(keyspace, calls, members) : commitByPartitions(keyspace, calls)
+      kind === "name"
+        ? commitByKeys(keyspace, calls, members)
+        : unrelated.run(() => keyspace.tryTransact(calls, PREPARE_MS))
     );
-  return { reads: newGroups(), writes: newGroups() };
+  return { reads: newGroups(), writes: newGroups(), unrelated };
 });
 
-/** A group name for the set of partitions that the keys are in. Its first character occurs in the name of no key. */
-function nameOfPartitions(parts: Parts, keys: readonly Uint8Array[]): string {
-  return `\u0100${[...new Set(keys.map((key) => parts.of(key)))].sort((a, b) => a - b)}`;
+/** A group name for the lowest partition of the keys. Its first character occurs in the name of no key. */
+function nameOfCoordinator(parts: Parts, keys: readonly Uint8Array[]): string {
+  return `\u0100${keys.reduce((lowest, key) => Math.min(lowest, parts.of(key)), Infinity)}`;
 }
 
 /** See the file comment. */
@@ -190,11 +183,12 @@ export class TransactionBatch {
       )
     ) {
       const keys = commands.flatMap(({ command, args }) => keysOf(command, args));
-      const groups = groupsOf(keyspace)[isWrite ? "writes" : "reads"];
+      const { reads, writes, unrelated } = groupsOf(keyspace);
+      const groups = isWrite ? writes : reads;
       const names = keys.map(latin);
       let replies: GroupReplies;
-      if (isWrite && groups.members >= CONCURRENT_WRITES_MIN) {
-        replies = await groups.run(names, calls, nameOfPartitions(this.#parts, keys));
+      if (isWrite && groups.members >= CONCURRENT_WRITES_MIN && !unrelated.isPaused) {
+        replies = await groups.run(names, calls, nameOfCoordinator(this.#parts, keys));
       }
       replies ??= await groups.run(names, calls);
       if (replies !== undefined) return replies;

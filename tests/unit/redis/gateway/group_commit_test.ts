@@ -8,7 +8,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { Talk } from "./talk.ts";
 
 /** A gateway with `count` stuck writes to partitions "c" and "d". `fail` returns the error of an attempt, if it has one. */
-async function gateway(count, fail = () => undefined) {
+async function gateway(count, fail = () => undefined, attemptMs = 1) {
   const { host } = new Talk();
   const [table] = host.tables;
   const transact = table.transact.bind(table);
@@ -19,14 +19,15 @@ async function gateway(count, fail = () => undefined) {
     if (keys[0].startsWith("stuck")) await unstuck.promise;
     else {
       attempts.push(keys.join(" ") + suffix);
-      await sleep(1);
+      await sleep(keys.length > 1 ? attemptMs : 1);
       const error = fail(keys);
       if (error !== undefined) throw error;
     }
     return transact(calls);
   };
   table.transact = (calls) => attempt(calls, "");
-  table.tryTransact = (calls) => attempt(calls, ", once");
+  table.tryTransact = (calls, prepareMs) =>
+    attempt(calls, prepareMs > 0 ? ", once" : ", unlimited");
   const send = (...lines) => Promise.all(lines.map((line) => new Talk(host).say(line)));
   const stuck = send(...Array.from({ length: count }, (_, i) => `MSET stuck${i}c 1 stuck${i}d 1`));
   await sleep(1);
@@ -34,20 +35,20 @@ async function gateway(count, fail = () => undefined) {
   return { send, attempts, finish };
 }
 
-const WRITES = ["MSET 1a 1 1b 1", "MSET 2b 2 2a 2", "MSET 3a 3 3b 3", "MSET 4a 4 4c 4"];
+const WRITES = ["MSET 1a 1 1b 1", "MSET 2b 2 2a 2", "MSET 3a 3 3c 3", "MSET 4b 4 4c 4"];
 
 Deno.test("A few unrelated writes do not wait for each other", async () => {
   const { send, attempts, finish } = await gateway(50);
   assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
-  assert.deepEqual(attempts, ["1a", "2b", "3a", "4a"]);
+  assert.deepEqual(attempts, ["1a", "2b", "3a", "4b"]);
   await finish();
 });
 
-Deno.test("Many concurrent writes share a transaction if they have the same partitions", async () => {
+Deno.test("Many concurrent writes share a transaction if their lowest partition is the same", async () => {
   const { send, attempts, finish } = await gateway(64);
   assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
-  assert.deepEqual(attempts.splice(0), ["1a, once", "4a, once", "2b 3a, once"]);
-  assert.deepEqual(await send("DEL 1a xb", "DEL 2a 2b", "DEL ya yb", "DEL za 3b"), [
+  assert.deepEqual(attempts.splice(0), ["1a, once", "4b, once", "2b 3a, once"]);
+  assert.deepEqual(await send("DEL 1a xb", "DEL 2a 2b", "DEL ya yb", "DEL za 3c"), [
     ":1",
     ":2",
     ":0",
@@ -56,7 +57,7 @@ Deno.test("Many concurrent writes share a transaction if they have the same part
   assert.deepEqual(attempts.splice(0), ["1a, once", "2a ya za, once"]);
   await finish();
   await send(...WRITES);
-  assert.deepEqual(attempts, ["1a", "2b", "3a", "4a"]);
+  assert.deepEqual(attempts, ["1a", "2b", "3a", "4b"]);
 });
 
 Deno.test("A locked key fails only the write that names it", async () => {
@@ -64,7 +65,7 @@ Deno.test("A locked key fails only the write that names it", async () => {
   const { send, attempts, finish } = await gateway(64, locked);
   const replies = await send(...WRITES);
   assert.deepEqual(replies.map((reply) => reply.split(" ")[0]), ["+OK", "-TRYAGAIN", "+OK", "+OK"]);
-  assert.deepEqual(attempts, ["1a, once", "4a, once", "2b 3a, once", "2b", "3a"]);
+  assert.deepEqual(attempts, ["1a, once", "4b, once", "2b 3a, once", "2b", "3a"]);
   await finish();
 });
 
@@ -73,13 +74,23 @@ Deno.test("A shared transaction that may have committed is not repeated", async 
   const { send, attempts, finish } = await gateway(64, timeout);
   const replies = await send(...WRITES);
   assert.deepEqual(replies.map((one) => one.split(" ")[0]), ["+OK", "-UNKNOWN", "-UNKNOWN", "+OK"]);
-  assert.deepEqual(attempts, ["1a, once", "4a, once", "2b 3a, once"]);
+  assert.deepEqual(attempts, ["1a, once", "4b, once", "2b 3a, once"]);
   await finish();
 });
 
-Deno.test("A write that joins by a key does not bring its partitions to unrelated writes", async () => {
+Deno.test("A write that joins by a key does not join the writes of that key's coordinator", async () => {
   const { send, attempts, finish } = await gateway(64);
   await send("MSET 1a 1 1b 1", "MSET 2a 2 2b 2", "MSET 5c 5 1a 5", "MSET 3a 3 3b 3");
   assert.deepEqual(attempts, ["1a, once", "5c", "2a 3a, once"]);
+  await finish();
+});
+
+Deno.test("After a shared transaction has failed, writes run separately for a while", async () => {
+  const slow = (keys) => keys.length > 1 ? new StoreError(Err.CANCELLED) : undefined;
+  const { send, attempts, finish } = await gateway(64, slow, 500);
+  assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
+  attempts.length = 0;
+  await send(...WRITES);
+  assert.deepEqual(attempts, ["1a", "2b", "3a", "4b"]);
   await finish();
 });
