@@ -10,8 +10,9 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
 const PARTITIONS = 16;
 const CLIENTS = 200;
+const KEYS = 5;
 
-/** Every write has three new keys. The `spared` clients use only the partitions for which `isSpared` is true. */
+/** Every write has new keys. The `spared` clients use only the partitions for which `isSpared` is true. */
 class Writers {
   writes = [];
   done = { spared: 0, others: 0 };
@@ -24,7 +25,10 @@ class Writers {
       using client = await RawClient.connect(address);
       const kind = i % 2 === 0 ? "spared" : "others";
       while (!this.#isOver) {
-        const keys = [1, 2, 3].map(() => this.#key(kind === "spared" ? isSpared : () => true));
+        const keys = Array.from(
+          { length: KEYS },
+          () => this.#key(kind === "spared" ? isSpared : () => true),
+        );
         const reply = await client.say(`MSET ${keys.map((key) => `${key} v`).join(" ")}`);
         this.writes.push({ kind, keys, reply });
         this.done[kind]++;
@@ -71,11 +75,11 @@ Deno.test("A hung server fails no MSET that only shares a transaction with its p
       .start();
     const writers = new Writers(front.address, isSpared);
     try {
-      // Separate transactions would need nearly three lock requests for each command.
+      // Separate transactions would need more than four lock requests for each command.
       await waitFor("the commands share no transactions", async () => {
         const [locks, commands] = [await lockRequests(cluster), writers.writes.length];
         await writers.more("others", 300);
-        return await lockRequests(cluster) - locks < 2 * (writers.writes.length - commands);
+        return await lockRequests(cluster) - locks < 3 * (writers.writes.length - commands);
       });
       Deno.kill(cluster.pidOf("r2"), "SIGSTOP");
       try {
@@ -98,7 +102,7 @@ Deno.test("A hung server fails no MSET that only shares a transaction with its p
         `:${acknowledged.length}`,
       );
       for (const { keys, reply } of batch.filter(({ reply }) => reply !== "+OK")) {
-        const expected = reply.startsWith("-UNKNOWN") ? /^:[03]$/ : /^:0$/;
+        const expected = reply.startsWith("-UNKNOWN") ? new RegExp(`^:(0|${KEYS})$`) : /^:0$/;
         assert.match(await client.say(`EXISTS ${keys.join(" ")}`), expected, reply);
       }
     }

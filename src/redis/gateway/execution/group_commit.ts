@@ -57,6 +57,11 @@ export class GroupCommit {
     return this.#members;
   }
 
+  /** The distinct names of all running and waiting groups. */
+  get names(): number {
+    return this.#groups.size;
+  }
+
   /**
    * Starts at once, unless a running group has one of the `names`.
    *

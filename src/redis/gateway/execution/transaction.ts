@@ -28,8 +28,9 @@ import { runKeyByKey } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */
 const SHARED_ARGUMENTS_MAX = 2000;
-/** Below this many writes in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
+/** With fewer writes or keys in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
 const CONCURRENT_WRITES_MIN = 64;
+const CONCURRENT_KEYS_MIN = 640;
 /** How long a partition or a locked key may delay the writes that share a transaction with it and do not need it. */
 const PREPARE_MS = 500;
 
@@ -187,7 +188,8 @@ export class TransactionBatch {
       const groups = isWrite ? writes : reads;
       const names = keys.map(latin);
       let replies: GroupReplies;
-      if (isWrite && groups.members >= CONCURRENT_WRITES_MIN && !unrelated.isPaused) {
+      const isBusy = writes.members >= CONCURRENT_WRITES_MIN && writes.names >= CONCURRENT_KEYS_MIN;
+      if (isWrite && isBusy && !unrelated.isPaused) {
         replies = await groups.run(names, calls, nameOfCoordinator(this.#parts, keys));
       }
       replies ??= await groups.run(names, calls);

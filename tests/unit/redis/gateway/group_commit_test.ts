@@ -8,7 +8,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { Talk } from "./talk.ts";
 
 /** A gateway with `count` stuck writes to partitions "c" and "d". `fail` returns the error of an attempt, if it has one. */
-async function gateway(count, fail = () => undefined, attemptMs = 1) {
+async function gateway(count, fail = () => undefined, { attemptMs = 1, stuckKeys = 10 } = {}) {
   const { host } = new Talk();
   const [table] = host.tables;
   const transact = table.transact.bind(table);
@@ -29,7 +29,9 @@ async function gateway(count, fail = () => undefined, attemptMs = 1) {
   table.tryTransact = (calls, prepareMs) =>
     attempt(calls, prepareMs > 0 ? ", once" : ", unlimited");
   const send = (...lines) => Promise.all(lines.map((line) => new Talk(host).say(line)));
-  const stuck = send(...Array.from({ length: count }, (_, i) => `MSET stuck${i}c 1 stuck${i}d 1`));
+  const pairsOf = (i) =>
+    Array.from({ length: stuckKeys }, (_, j) => `stuck${i}.${j}${"cd"[j % 2]} 1`);
+  const stuck = send(...Array.from({ length: count }, (_, i) => `MSET ${pairsOf(i).join(" ")}`));
   await sleep(1);
   const finish = () => (unstuck.resolve(), stuck);
   return { send, attempts, finish };
@@ -37,11 +39,13 @@ async function gateway(count, fail = () => undefined, attemptMs = 1) {
 
 const WRITES = ["MSET 1a 1 1b 1", "MSET 2b 2 2a 2", "MSET 3a 3 3c 3", "MSET 4b 4 4c 4"];
 
-Deno.test("A few unrelated writes do not wait for each other", async () => {
-  const { send, attempts, finish } = await gateway(50);
-  assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
-  assert.deepEqual(attempts, ["1a", "2b", "3a", "4b"]);
-  await finish();
+Deno.test("Unrelated writes do not wait for each other while few writes or few keys are in progress", async () => {
+  for (const [count, stuckKeys] of [[50, 20], [200, 2]]) {
+    const { send, attempts, finish } = await gateway(count, undefined, { stuckKeys });
+    assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
+    assert.deepEqual(attempts, ["1a", "2b", "3a", "4b"]);
+    await finish();
+  }
 });
 
 Deno.test("Many concurrent writes share a transaction if their lowest partition is the same", async () => {
@@ -87,7 +91,7 @@ Deno.test("A write that joins by a key does not join the writes of that key's co
 
 Deno.test("After a shared transaction has failed, writes run separately for a while", async () => {
   const slow = (keys) => keys.length > 1 ? new StoreError(Err.CANCELLED) : undefined;
-  const { send, attempts, finish } = await gateway(64, slow, 500);
+  const { send, attempts, finish } = await gateway(64, slow, { attemptMs: 500 });
   assert.deepEqual(await send(...WRITES), Array(4).fill("+OK"));
   attempts.length = 0;
   await send(...WRITES);
