@@ -272,15 +272,10 @@ export class Transactor {
       if (commit.protocol === "twoPhase") {
         await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      const state = {
-        commit,
-        isWide,
-        extraMs: 2 * extraMs,
-        wait,
-        prepareDeadline,
-        bytesMax,
-        signal,
-      };
+      // A lock asks for the outcome after a second, which would abort the commit while slow participants still have time.
+      const prepareMs = prepareDeadline === undefined ? 0 : prepareDeadline - startedAt;
+      const lockMs = Math.max(2 * extraMs, Math.ceil(prepareMs / 2));
+      const state = { commit, isWide, extraMs: lockMs, wait, prepareDeadline, bytesMax, signal };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
       const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));

@@ -31,8 +31,11 @@ const SHARED_ARGUMENTS_MAX = 2000;
 /** With fewer writes or keys in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
 const CONCURRENT_WRITES_MIN = 64;
 const CONCURRENT_KEYS_MIN = 640;
-/** How long a partition or a locked key may delay the writes that share a transaction with it and do not need it. */
-const PREPARE_MS = 500;
+/**
+ * How long a partition may delay the writes that share a transaction with it and do not need it. Servers that are only overloaded
+ * must be able to respond in this time, because separate transactions would multiply their load.
+ */
+const PREPARE_MS = 2000;
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {

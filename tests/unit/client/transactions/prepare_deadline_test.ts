@@ -6,7 +6,8 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import { partitionIndexOf } from "../../../../src/schema/key_format.ts";
 import { failure, sleep, text, withSimulatedCluster } from "./simulated_cluster.ts";
 
-const PREPARE_MS = 500;
+const PREPARE_MS = 2000;
+const SHORT_MS = 500;
 const keyIn = (index, prefix) =>
   Array.from({ length: 50 }, (_, i) => `${prefix}${i}`)
     .find((key) => partitionIndexOf(utf8(key), EMPTY, 2) === index);
@@ -34,7 +35,7 @@ for (const command of ["MSET", "DEL"]) {
       );
       assert.equal(error.outcome, "not done");
       assert.equal(await valueOf(other, LOW), "old");
-      assert.ok(performance.now() - startedAt < 2 * PREPARE_MS);
+      assert.ok(performance.now() - startedAt < 1.2 * PREPARE_MS);
       healed.resolve();
       await sleep(5000);
       assert.deepEqual([await valueOf(other, LOW), await valueOf(other, HIGH)], ["old", "old"]);
@@ -49,9 +50,23 @@ Deno.test("The lowest partition coordinates, and may take longer than the partic
     intercept(({ name, partition }) => {
       if (name !== "transaction_commit") return undefined;
       commits.push(partition);
-      return sleep(1.5 * PREPARE_MS);
+      return sleep(1.5 * SHORT_MS);
     });
-    await mset(client, "new");
+    const calls = [{ name: "mset", args: [HIGH, "new", LOW, "new"].map(utf8) }];
+    await client.table("a").structuresApart(calls, [], undefined, true, SHORT_MS);
     assert.deepEqual([...new Set(commits)], [partitionId(1, 0)]);
     assert.deepEqual([await valueOf(other, LOW), await valueOf(other, HIGH)], ["new", "new"]);
+  }));
+
+Deno.test("The lock of a fast participant lasts until a slow one has responded", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    await other.admin.createTable("c", { partitionCount: 4, replicaCount: 2 });
+    const args = Array.from({ length: 40 }, (_, i) => [`key ${i}`, "new"]).flat().map(utf8);
+    const recovered = sleep(0.8 * PREPARE_MS);
+    intercept(({ name, partition }) =>
+      name === "transaction_lock" && partition === partitionId(3, 3) ? recovered : undefined
+    );
+    await client.table("c")
+      .structuresApart([{ name: "mset", args }], [], undefined, true, PREPARE_MS);
+    assert.equal(text(await other.table("c").get("key 0", "")), "new");
   }));
