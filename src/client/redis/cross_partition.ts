@@ -271,7 +271,9 @@ export class ApartCommands {
         startedAt,
         deadline: usualDeadline + extraMs,
         triesOnce,
-        prepareDeadline: prepareMs === undefined ? undefined : startedAt + prepareMs + extraMs,
+        prepareDeadline: prepareMs === undefined
+          ? undefined
+          : Math.min(startedAt + prepareMs, usualDeadline) + extraMs,
         extra: { ms: 0, isPaged: false, needsMemory: false },
       };
       const same = {

@@ -70,3 +70,14 @@ Deno.test("The lock of a fast participant lasts until a slow one has responded",
       .structuresApart([{ name: "mset", args }], [], undefined, true, PREPARE_MS);
     assert.equal(text(await other.table("c").get("key 0", "")), "new");
   }));
+
+Deno.test("A shorter timeout takes precedence over the time that the participants get", () =>
+  withSimulatedCluster(async ({ client, intercept }) => {
+    await mset(client, "old");
+    intercept(({ partition }) => partition === partitionId(1, 1) ? "lost" : undefined);
+    const calls = [{ name: "del", args: [HIGH, LOW].map(utf8) }];
+    const startedAt = performance.now();
+    const options = { timeoutMs: SHORT_MS };
+    await failure(client.table("a").structuresApart(calls, [], options, true, PREPARE_MS));
+    assert.ok(performance.now() - startedAt < 2 * SHORT_MS);
+  }));
