@@ -175,7 +175,7 @@ function dataDirOf(path: string): string | undefined {
 
 /** Returns the limit that the replicas of a data directory share, if the path belongs to one. */
 function syncsOf(path: string): Semaphore | undefined {
-  const dataDir = dataDirOf(path);
+  const dataDir = /^.*(?=\/replicas\/\d)/.exec(path)?.[0];
   if (dataDir === undefined) return undefined;
   if (!syncs.has(dataDir)) syncs.set(dataDir, new Semaphore(SYNCS_PER_DISK));
   return syncs.get(dataDir);
