@@ -576,7 +576,6 @@ export class WholeProcess implements SimProcess, WholeHome {
     });
     const pause = (ms: number) => this.#pause("pause", ms);
     registerStructures(server, inbox);
-    answerProbes({ server, storage: { incarnation } });
     const services = this.#startServices(inbox, { ...common, server, pause });
     [this.#inbox, this.#control, this.#services] = [inbox, control, services];
     const parts = { ...common, inbox, server, pause, process: this, files: this.#files };
@@ -650,6 +649,7 @@ export class WholeProcess implements SimProcess, WholeHome {
         draw.pick([0, 500, 1e6]),
       );
     const all = [
+      (host: ShardHost) => answerProbes({ ...host, storage: { incarnation: this.#incarnation } }),
       startSweeper,
       startCompactions,
       startForeignRows,

@@ -9,6 +9,7 @@ import type { RpcClient } from "../../../src/rpc/contract.ts";
 import {
   type DiskSpaceLevel,
   type HealthReport,
+  LAG_FACTOR,
   Probe,
   type ProbeOrder,
 } from "../../../src/schema/messages/health_rpc.ts";
@@ -219,7 +220,7 @@ export class HealthProbes {
       if (response.incarnation !== link.incarnation) link.bestMs = Infinity;
       link.incarnation = response.incarnation;
       link.bestMs = Math.min(link.bestMs, now - startedAt);
-      const delayMs = now - startedAt - link.bestMs;
+      const delayMs = Math.max(0, now - startedAt - link.bestMs - LAG_FACTOR * response.lagMs);
       link.add(delayMs);
       if (delayMs >= ALERT_DELAY_MS) this.#alertUntil = now + ALERT_ROUNDS * timeoutMs;
     });

@@ -6,6 +6,7 @@ import type { NodeId } from "../../base/ids.ts";
 import {
   type Degradation,
   type HealthReport,
+  LAG_FACTOR,
   PROBED_PEERS_MAX,
 } from "../../schema/messages/health_rpc.ts";
 import type { MetaSettings } from "./io.ts";
@@ -21,8 +22,6 @@ const DOWN_ROUNDS = 3;
 const HEALTHY_ROUNDS = 1;
 /** A server is slow only at this multiple of its peers' median. */
 const PEER_FACTOR = 4;
-/** An operation waits for the event loop about this many times, so that multiple of the lag is not the disk's or the link's. */
-const LAG_FACTOR = 3;
 /** The disk of a server that has more work than its peers is slow only at this multiple of the floor. */
 const BUSY_DISK_FACTOR = 10;
 /** A server with this much CPU time per shard lags because of its load. */

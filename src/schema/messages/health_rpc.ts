@@ -19,13 +19,21 @@ import { defineRpc } from "./rpc.ts";
 /** The most peers that one server probes. */
 export const PROBED_PEERS_MAX = 8;
 
+/** An operation waits for an event loop about this many times, so that multiple of the lag is not the disk's or the link's. */
+export const LAG_FACTOR = 3;
+
 /** One replica server to another. Both directions carry more than one Ethernet frame, unlike a heartbeat. */
 export const Probe = defineRpc({
   code: 240,
   name: "probe",
   access: "server",
   request: { padding: bytes },
-  response: { incarnation: u53, padding: bytes },
+  response: {
+    incarnation: u53,
+    padding: bytes,
+    /** The longest recent lag of the responding shard's event loop. Earlier builds do not send it. */
+    lagMs: withDefault(u53, 0),
+  },
 });
 
 /** Free space on a server's fullest disk. `full` refuses writes, and `scarce` is close to that. */
@@ -46,7 +54,7 @@ export const healthReport = struct({
   links: list(
     struct({
       node: str,
-      /** Mean round-trip time above the best one of this link. A failed probe counts as its timeout. */
+      /** Mean round-trip time that neither distance nor the peer's shard explains. A failed probe counts as its timeout. */
       delayMs: u32,
       /** The longest of those times. */
       worstMs: u32,
