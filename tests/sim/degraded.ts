@@ -23,6 +23,8 @@ const VICTIM = "r1:1";
 const RECOVERY_MS = 10_000;
 /** The time that the cluster has to route around a fault. */
 const REACTION_MS = 15_000;
+/** Delayed probes do not count for this long after a server's start, unlike failed ones. */
+const WARM_UP_MS = 30_000;
 
 /** The running process of a machine. */
 export const processOf = ({ process }: Machine) => process as WholeProcess;
@@ -181,7 +183,7 @@ async function checkTrailing(
 /** The fault is routed around in time and for as long as it lasts, and its server returns afterwards. */
 export function checkFault(fault: Condition, servers: number, seed: string): Promise<void> {
   return run(seed, servers, async (env, machines, runFor, history) => {
-    await runFor(10_000);
+    await runFor(fault === FAULTS["10 % packet loss"] ? WARM_UP_MS : 10_000);
     const healthyMs = writeLatency(history, 3000);
     const end = fault(env, machines);
     await runFor(REACTION_MS);
