@@ -587,8 +587,11 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   const mayReturn = (node: NodeId): boolean =>
     c.isExcluded(node) && isNeeded(c, config, node) && isAvailable(c, node) &&
     mayJoin(c, config, node) && hasSpace(node);
-  const returned = dropped.findLast(({ node }) =>
-    needsOnlyLog(p, node) && usable(node) && isTrusted(node)
+  // Until a new primary reports where its log starts, a server that left before the latest fault may need a snapshot.
+  const isLogKnown = p.reports.get(config.primary)?.logStart !== undefined;
+  const returned = dropped.findLast(({ node, at }) =>
+    (isLogKnown || at >= newest!.at - SHARED_OUTAGE_MS) && needsOnlyLog(p, node) &&
+    usable(node) && isTrusted(node)
   );
   if (returned !== undefined) return propose(returned.node);
   // Writes have stopped, and a slow server that has the data ends that sooner than a rebuild.

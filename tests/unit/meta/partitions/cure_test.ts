@@ -778,8 +778,9 @@ function absent(count: number, settings = {}) {
   return { w, id, primary, lost: secondaries[0]!, spare, report };
 }
 
-function waitsForSharedOutage(hasOutdatedReplica) {
+function waitsForSharedOutage(hasOutdatedReplica, logStart) {
   const { w, id, primary, spare, report } = absent(0);
+  report(primary, { status: "primary", bytes: 8e9, logStart });
   if (hasOutdatedReplica) report(spare, { committed: 100, maxPrepared: 100, bytes: 8e9 });
   for (const name of w.stored(id).secondaries) {
     const disk = { tag: "data", path: "/data", totalBytes: 1e12, freeBytes: 1e12, replicas: 0 };
@@ -795,10 +796,24 @@ function waitsForSharedOutage(hasOutdatedReplica) {
 }
 
 Deno.test("MetaCore waits 10 s for two members whose disks have failed together", () =>
-  waitsForSharedOutage(false));
+  waitsForSharedOutage(false, 500));
 
 Deno.test("MetaCore waits for them too if another server has an outdated replica", () =>
-  waitsForSharedOutage(true));
+  waitsForSharedOutage(true, 500));
+
+Deno.test("MetaCore waits for them too if the primary has not reported where its log starts", () =>
+  waitsForSharedOutage(true, undefined));
+
+Deno.test("MetaCore prefers an older replica to a lost member only after the primary has reported its log", () => {
+  const { w, id, primary, spare, report } = absent(1);
+  report(primary, { status: "primary", bytes: 8e9 });
+  report(spare, { committed: 499, maxPrepared: 503, bytes: 8e9 });
+  w.run(15_000);
+  assert.equal(w.stored(id).secondaries.length, 1);
+  report(primary, { status: "primary", bytes: 8e9, logStart: 500 });
+  w.run(2000);
+  assert.ok(w.stored(id).secondaries.includes(spare));
+});
 
 Deno.test("MetaCore waits out a reboot for a large replica, unless writes have stopped", () => {
   const one = absent(1);
