@@ -162,6 +162,7 @@ export type BackupNote =
   | "restorePoint"
   | "archiveGap"
   | "backupSweep"
+  | "retentionDeferred"
   | "backupStoreFails";
 
 /** Settings of backups. All times in ms. */

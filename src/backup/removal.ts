@@ -129,7 +129,7 @@ export function unlessPinned(
 export function retain(s: BackupState, store: string): void {
   forgetFailed(s);
   const failed = ({ kind, detail }: Trouble) =>
-    note(s, "backupStoreFails", { store, kind, detail });
+    note(s, kind === "held" ? "retentionDeferred" : "backupStoreFails", { store, kind, detail });
   lookAt(s, store, (shelf) => {
     for (const { record } of s.reign!.policies.values()) {
       if (record.store !== store || record.retentionPaused === true) continue;

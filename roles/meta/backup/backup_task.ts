@@ -281,6 +281,7 @@ const NOTES: Readonly<Record<BackupNote, readonly [LogLevel, string]>> = {
   restorePoint: ["info", "Restore point created"],
   archiveGap: ["error", "The log archive has a gap; the next backup closes it"],
   backupSweep: ["info", "Backup repository swept"],
+  retentionDeferred: ["info", "Expired backups are kept until a restore has finished"],
   backupStoreFails: ["warn", "Backup repository operation failed"],
 };
 

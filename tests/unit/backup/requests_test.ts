@@ -705,6 +705,21 @@ Deno.test("Nothing is removed while a restore reads, and a table of an old name 
   assert.throws(remove, coded("OBJECT_NOT_FOUND"));
 });
 
+Deno.test("Retention waits for a restore without reporting a repository failure", () => {
+  const lab = new Lab();
+  const add = { ...CHANGE, name: "p", action: "add" as const, store: "store", tables: [] };
+  lab.ask("changeBackupPolicy", { ...add, intervalSeconds: 3600, keepCount: 1 });
+  lab.pass(90 * MINUTE);
+  const record = { version: 1, requires: [], until: lab.time.now + 180 * MINUTE };
+  lab.store.run({ op: "put", name: "pins/1", record }, () => {}, assert.fail);
+  lab.pass(170 * MINUTE);
+  assert.ok(lab.list().length >= 3);
+  assert.ok(!lab.notes.includes("backupStoreFails"));
+  assert.ok(lab.notes.includes("retentionDeferred"));
+  lab.pass(80 * MINUTE);
+  assert.equal(lab.list().length, 1);
+});
+
 Deno.test("A restore point is one moment of every partition", () => {
   const lab = new Lab();
   const { partitions } = lab.ask("makeRestorePoint", { name: "before", store: "store" });
