@@ -16,7 +16,7 @@ import type { MetricRegistry } from "../../src/observe/metric.ts";
 import type { METRICS } from "../../src/observe/metrics.ts";
 import type { ReplicaSettings } from "../../src/replication/io.ts";
 import { NODE_DEFAULTS } from "../../src/replication/node/node_io.ts";
-import { everyBeat } from "../../src/runtime/beat.ts";
+import { BEAT_MS, everyBeat } from "../../src/runtime/beat.ts";
 import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { OPEN, type SecurityOptions, serverDialSecurity } from "../../src/rpc/identity/security.ts";
@@ -26,6 +26,7 @@ import type { ReplicaReport } from "../../src/schema/types.ts";
 import { keepAsideLogs } from "../../storage/replicas/aside_log.ts";
 import { type DataDir, DataDirs } from "../../storage/replicas/data_dir.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { importUnchanged } from "../../storage/fs/program_files.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
 import { OTHER_DIRS } from "../../storage/replicas/new_dir.ts";
 import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
@@ -54,9 +55,9 @@ import type {
 import type { RunningServices } from "./service.ts";
 import { type AskMeta, leaderless } from "./services/maintenance/leaderless.ts";
 import { NodeDriver } from "./control/node_driver.ts";
-import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";
 import type { Profiler } from "../server/http/thread_profiler.ts";
+import type { Shard } from "./shard/shard.ts";
 import { startShardThread } from "./control/shard_thread.ts";
 import { makeMemory, makePaces, timeIn, Watch } from "./link/shared_memory.ts";
 
@@ -182,6 +183,8 @@ class ReplicaServer implements RunningReplica {
   readonly #syncProbe: SyncProbe;
   readonly #hungDisks: HungDisks;
   readonly #shards: ShardLink[] = [];
+  /** The only shard, if it runs in this thread. */
+  #ownShard: Shard | undefined;
   readonly #paces = makePaces();
   readonly #memory: SharedArrayBuffer;
   readonly #lease: LeaseGate;
@@ -234,8 +237,7 @@ class ReplicaServer implements RunningReplica {
   }
 
   get #shard(): Shard {
-    const [first] = this.#shards;
-    if (first instanceof Shard) return first;
+    if (this.#ownShard !== undefined) return this.#ownShard;
     throw new Error("The replicas are in the shard threads");
   }
 
@@ -298,9 +300,11 @@ class ReplicaServer implements RunningReplica {
     };
     const remote: RunRemote = (command, args) => this.#remote(command, args);
     if (this.#shardCount === 1) {
+      // The modules of a shard take about 20 MiB in every thread that loads them.
+      const { Shard } = await importUnchanged(() => import("./shard/shard.ts"));
       const lease = this.#lease;
       const own = { files, clock: this.clock, logger, lease, registry, report, audit, remote };
-      return new Shard(plan, { ...own, beat() {} });
+      return this.#ownShard = new Shard(plan, { ...own, beat() {} });
     }
     const onFault = (error: Error) => this.#onFault(error);
     const own = { plan, memory: this.#memory, logger, report, audit, remote };
@@ -461,8 +465,8 @@ class ReplicaServer implements RunningReplica {
   #startTicking(control: NodeDriver): void {
     const watch = this.#shardCount === 1 ? undefined : new Watch(this.#memory);
     let ticks = 0;
-    this.#stopTicking = everyBeat(TICK_MS, () => {
-      if (++ticks % (DISK_CHECK_MS / TICK_MS) === 0) this.#hungDisks.check();
+    this.#stopTicking = everyBeat(BEAT_MS, () => {
+      if (++ticks % (DISK_CHECK_MS / BEAT_MS) === 0) this.#hungDisks.check();
       const health = watch?.look(this.#hungDisks.evidence !== undefined) ?? { kind: "well" };
       if (health.kind === "well") {
         this.#trouble = "";

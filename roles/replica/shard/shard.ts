@@ -104,7 +104,7 @@ export interface ShardSurroundings {
 }
 
 /** Every replica lives by this beat. */
-export const TICK_MS = BEAT_MS;
+const TICK_MS = BEAT_MS;
 /** Between two writes of what meta says of tables, which no request waits for. */
 const REST_MS = 10;
 /** What a checkpoint writes besides table files: the manifest and the end of the private log. */
