@@ -43,8 +43,8 @@ export interface ThreadOptions {
   readonly plan: () => unknown;
   /** It does background work: it has a low priority, and collects its garbage early near the memory limit. @default false */
   readonly givesWay?: boolean;
-  /** Without a call for so long it ends, ms. @default never */
-  readonly idleMs?: number;
+  /** The idle timeout, in ms. It is read whenever the last call ends. @default The thread never exits by itself */
+  readonly idleMs?: () => number;
   /** What the thread may call in this process. @default nothing */
   readonly host?: object;
   /** Hears why the thread failed; there is no other one. @default The next call starts another one */
@@ -144,7 +144,7 @@ export class Thread<P extends Program<P>> implements Caller<P> {
   #rest(): void {
     const { idleMs } = this.#options;
     if (idleMs === undefined) return;
-    this.#idle = setTimeout(() => void this.#end(), idleMs);
+    this.#idle = setTimeout(() => void this.#end(), idleMs());
     // It keeps no process alive.
     Deno.unrefTimer(this.#idle as unknown as number);
   }

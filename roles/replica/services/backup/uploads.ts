@@ -89,7 +89,7 @@ export function uploadThread(plan: UploadPlan): UploadThread {
     name: "backups",
     plan: () => plan,
     givesWay: true,
-    idleMs: IDLE_MS,
+    idleMs: () => IDLE_MS,
   });
 }
 

@@ -136,7 +136,7 @@ export class PartThreads {
       name: "parts",
       plan: () => this.#plan,
       givesWay: true,
-      idleMs: THREAD_IDLE_MS,
+      idleMs: () => THREAD_IDLE_MS,
     });
     this.#all.add(thread);
     return thread;

@@ -6,7 +6,6 @@ import { Err } from "../../../../src/base/errors.ts";
 import type { Files } from "../../../../src/base/files.ts";
 import { formatPartition, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
-import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import {
   InstallPart,
@@ -29,7 +28,7 @@ import type { ShardHost, ShardService } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import { CopyRate } from "../../copies/copy_rate.ts";
-import { PartAdmission } from "./part_admission.ts";
+import { freeMemoryBytes, PartAdmission } from "./part_admission.ts";
 import { PartCopies } from "./part_copies.ts";
 import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
 import { bytesBeyond, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
@@ -463,12 +462,11 @@ export function startLoads(host: ShardHost): ShardService {
   const { clock, logger, drivers, metrics, settings: { backup, backupSource, replicaServer } } =
     host;
   const bytesPerSecond = backupSource.backupBytesPerSecond;
-  const freeBytes = (): number => threadMemory.plan.limitBytes - Deno.memoryUsage().rss;
   const threads = new PartThreads({
     stores: backup.stores,
     bytesPerSecond,
     paceMemory: host.paces?.bulkLoads,
-  }, new PartAdmission(freeBytes, host.paces?.runningParts));
+  }, new PartAdmission(freeMemoryBytes, host.paces?.runningParts));
   const { client, paces, settings: { replication } } = host;
   const copies = new PartCopies({
     client,

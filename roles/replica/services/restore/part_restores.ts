@@ -13,6 +13,7 @@ import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
 import { type Running, Thread } from "../../../process/thread.ts";
 import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
+import { freeMemoryBytes, hasMemoryFor } from "../bulk_load/part_admission.ts";
 import type { PartProgress } from "./part_work.ts";
 import type { RestorePlan, RestoreProgram } from "./restore_worker.ts";
 
@@ -35,8 +36,11 @@ const PARTS_MAX = 2;
 /** A part that is not asked about is given up: meta counts on it (src/backup/restore.ts). One that ended is forgotten. */
 const IDLE_MS = 30_000;
 const ENDED_MS = 300_000;
-/** An idle thread is ended after so long. */
-const THREAD_IDLE_MS = 60_000;
+
+/** The idle timeout of the thread. Near the memory limit it only bridges the gap between two parts, to leave room for a thread of another kind. */
+export function restoreIdleMs(freeBytes: number): number {
+  return hasMemoryFor(1, freeBytes) ? 60_000 : 1000;
+}
 
 /** The thread of a server's restores. @param plan Certificates change while a server runs */
 function restoreThread(plan: () => RestorePlan): Running<RestoreProgram> {
@@ -45,7 +49,7 @@ function restoreThread(plan: () => RestorePlan): Running<RestoreProgram> {
       type: "module",
       name: "restores",
     });
-  const idleMs = THREAD_IDLE_MS;
+  const idleMs = (): number => restoreIdleMs(freeMemoryBytes());
   return new Thread({ open, name: "restores", plan, givesWay: true, idleMs });
 }
 

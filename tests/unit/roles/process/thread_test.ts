@@ -71,7 +71,7 @@ Deno.test({
 });
 
 Deno.test("An idle thread ends, and the next call starts another one", async () => {
-  const { thread, program, opened } = open({ idleMs: 1 });
+  const { thread, program, opened } = open({ idleMs: () => 1 });
   await program.add(1, 2);
   const end = performance.now() + 20_000;
   while (opened.workers === 1 && performance.now() < end) {

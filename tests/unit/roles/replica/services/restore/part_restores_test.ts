@@ -5,7 +5,10 @@ import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { RestorePartition } from "../../../../../../src/schema/messages/backup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { DirectoryStore, MARK } from "../../../../../../storage/objects/directory_store.ts";
-import { PartRestores } from "../../../../../../roles/replica/services/restore/part_restores.ts";
+import {
+  PartRestores,
+  restoreIdleMs,
+} from "../../../../../../roles/replica/services/restore/part_restores.ts";
 import { mutationOf, storePart } from "../../../../storage/objects/part_fixture.ts";
 import { withCluster } from "../../group_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
@@ -102,4 +105,10 @@ Deno.test("Parts without progress fail and free their places, even if their thre
   started[1].progress({ rows: 1 });
   assert.deepEqual(after(10), ["failed", "working", "working"]);
   assert.deepEqual(started.map(({ signal }) => signal.aborted), [true, false, false]);
+});
+
+Deno.test("An idle restore thread exits early if the memory does not cover another thread", () => {
+  assert.equal(restoreIdleMs(64 << 20), 60_000);
+  assert.equal(restoreIdleMs(63 << 20), 1000);
+  assert.equal(restoreIdleMs(-1), 1000);
 });
