@@ -2,23 +2,9 @@
 // and further ones only if the free memory covers all of them. docs/reference/memory.md, "Memory outside the budget".
 
 import { sleep } from "../../../../src/base/async.ts";
-import { threadMemory } from "../../../../src/runtime/thread_memory.ts";
+import { hasMemoryFor } from "../../../process/free_memory.ts";
 
-const MIB = 1024 * 1024;
-/** A working thread, with its young generation and buffers. */
-const THREAD_BYTES = 48 * MIB;
-const MARGIN_BYTES = 16 * MIB;
 const POLL_MS = 100;
-
-/** The distance of the resident size from the memory limit. */
-export function freeMemoryBytes(): number {
-  return threadMemory.plan.limitBytes - Deno.memoryUsage().rss;
-}
-
-/** Whether the free memory covers this number of further threads. */
-export function hasMemoryFor(threads: number, freeBytes: number): boolean {
-  return freeBytes >= threads * THREAD_BYTES + MARGIN_BYTES;
-}
 
 /** There is one per shard. */
 export class PartAdmission {

@@ -13,7 +13,7 @@ import { isAccessFailure } from "../../../../storage/objects/object_store.ts";
 import { type Running, Thread } from "../../../process/thread.ts";
 import { type Job, OrderTable, STALL_MS, STALLED } from "../../orders.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
-import { freeMemoryBytes, hasMemoryFor } from "../bulk_load/part_admission.ts";
+import { freeMemoryBytes, hasMemoryFor } from "../../../process/free_memory.ts";
 import type { PartProgress } from "./part_work.ts";
 import type { RestorePlan, RestoreProgram } from "./restore_worker.ts";
 
