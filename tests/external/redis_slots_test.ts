@@ -332,6 +332,21 @@ async function oversees(ada: RawClient, promote: () => Promise<void>): Promise<v
   assert.equal(await ada.say("CONFIG RESETSTAT"), "+OK");
 }
 
+/** Reads the keys until the gateway closes the connection, which it may do at any time. Every reply must be a refusal. */
+async function isRefusedUntilClosed(client: RawClient, keys: readonly string[]): Promise<void> {
+  await waitFor("the gateway to close the connection", async () => {
+    for (const key of keys) {
+      const reply = await client.say(`GET ${key}`).catch((error) => {
+        // A command that arrives during the close makes the kernel reset the connection.
+        assert.match(String(error), /closed the connection|ConnectionReset|BrokenPipe/);
+      });
+      if (reply === undefined) return true;
+      assert.match(reply, /^-NOAUTH/, `GET ${key}: ${reply}`);
+    }
+    return false;
+  });
+}
+
 Deno.test("the fronts in shards let in who may, over TLS, and to what he may do", async () => {
   const dir = await Deno.makeTempDir();
   try {
@@ -393,10 +408,14 @@ Deno.test("the fronts in shards let in who may, over TLS, and to what he may do"
       assert.equal(await listener.hear(), "*3 $7 message $4 news $5 quiet");
       await oversees(ada, () => admin.admin.users.grant("ada", ["admin"]));
       await admin.admin.users.setPassword("ada", "another password");
-      for (const key of keys) await becomes(/^-NOAUTH/, () => ada.say(`GET ${key}`));
+      await isRefusedUntilClosed(ada, keys);
       let end = "";
       listener.hear().then(() => end = "heard", () => end = "cut off");
       await becomes(/cut off/, () => Promise.resolve(end));
+      using again = await connect(any);
+      assert.match(await again.say(`AUTH "${PASSWORD}"`), /^-WRONGPASS/);
+      assert.equal(await again.say('AUTH "another password"'), "+OK");
+      assert.equal(await again.say("GET k0"), "$1 1");
     });
   } finally {
     await Deno.remove(dir, { recursive: true });
