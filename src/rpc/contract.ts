@@ -37,6 +37,10 @@ export interface IncomingCall<A> {
   readonly traceId?: string;
   /** For traces: so long a throttle made it wait, ms. */
   throttledMs?: number;
+  /** For traces: how long a write waited for the rows that it reads, in ms. */
+  loadedMs?: number;
+  /** For traces: the last refusal was internal. The server loads the missing rows and evaluates the write again. */
+  isRetried?: boolean;
   /** For traces: what is asked for. Kept until the answer. */
   subject?: unknown;
   /** Absent for calls that the server makes up itself. */

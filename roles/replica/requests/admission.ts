@@ -339,13 +339,15 @@ export class Admission {
     if (missing !== undefined) {
       const token: WriteCall = withReply(call, {
         reply: (response) => {
+          token.isRetried = false;
           missing.release();
           call.reply(response);
         },
-        fail: (code, detail) =>
-          code === Err.TRY_AGAIN && !missing.isEmpty
-            ? this.load(partition, pending)
-            : pending.fail(code, detail),
+        fail: (code, detail) => {
+          token.isRetried = code === Err.TRY_AGAIN && !missing.isEmpty;
+          if (token.isRetried) this.load(partition, pending);
+          else pending.fail(code, detail);
+        },
       });
       request = { ...request, token };
     }
@@ -433,7 +435,10 @@ export class Admission {
       const fetching = fetchCold(engine, () => specOf(request.op).reads(request.op, readsOld));
       if (fetching !== undefined) return this.retryAfter(fetching, pending);
     }
-    if (this.#host.traces?.isOn === true) call.subject = request.op;
+    if (this.#host.traces?.isOn === true) {
+      call.subject = request.op;
+      if (pending.loadedFrom !== undefined) call.loadedMs = now.mono - pending.loadedFrom;
+    }
     driver.deliver({ kind: "write", request });
     this.#host.touch(driver);
   }

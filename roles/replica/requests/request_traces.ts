@@ -91,16 +91,17 @@ export class RequestTraces implements WriteTraces, Timing {
     if (!this.isOn) return;
     const call = token as IncomingCall<never>;
     const { readAt } = call;
-    if (readAt === undefined) return;
+    if (readAt === undefined || call.isRetried === true) return;
     const isSlow = now - readAt >= this.#slowMsOf(guard.envs.slowReadMs);
     if (!isSlow && !this.#isChosen(call.trace)) return;
-    const { throttledMs = 0, subject } = call;
+    const { throttledMs = 0, loadedMs, subject } = call;
     const preparedAt = times?.preparedAt ?? now;
     const loggedAt = preparedAt + (times?.loggedUs ?? 0) / 1000;
     const asked = {
       readAt,
       endAt: now,
       throttledMs,
+      loadedMs,
       self: this.#options.node,
       busyWith: longTurns.between(readAt, preparedAt),
       loggedWith: longTurns.between(preparedAt, loggedAt),

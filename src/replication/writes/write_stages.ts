@@ -10,6 +10,8 @@ export interface WriteAsked {
   readonly endAt: number;
   /** So long the limits of its table made it wait, ms. */
   readonly throttledMs: number;
+  /** How long it waited for the rows that it reads, in ms. */
+  readonly loadedMs?: number | undefined;
   /** Name of the server that leads. */
   readonly self: string;
   /** What held its thread while the write waited for a turn, if that is known. */
@@ -26,17 +28,19 @@ const WAITS: Readonly<Record<Exclude<WriteWait["reason"], "window">, string>> = 
 
 /** Stages of a write. @param times Absent: it never became a mutation. */
 export function writeStages(asked: WriteAsked, times: MutationTimes | undefined): Stage[] {
-  const { readAt, endAt, throttledMs, self } = asked;
+  const { readAt, endAt, throttledMs, loadedMs = 0, self } = asked;
   const stages: Stage[] = [];
   addStage(stages, "throttle", 0, throttledMs, "the table's rate limit");
+  addStage(stages, "engine", throttledMs, loadedMs, `the storage engine of ${self}`);
+  const admitted = throttledMs + loadedMs;
   if (times === undefined) {
-    const restMs = endAt - readAt - throttledMs;
-    addStage(stages, "queue", throttledMs, restMs, "the partition, which did not accept it");
+    const restMs = endAt - readAt - admitted;
+    addStage(stages, "queue", admitted, restMs, "the partition, which did not accept it");
     return stages;
   }
   const first = times.earlier ?? times;
   const formed = first.preparedAt - readAt;
-  addStage(stages, "queue", throttledMs, formed - throttledMs, queueCause(first.wait, asked));
+  addStage(stages, "queue", admitted, formed - admitted, queueCause(first.wait, asked));
   if (times.earlier !== undefined) {
     const ms = times.preparedAt - first.preparedAt;
     const cause = first.missed === ""

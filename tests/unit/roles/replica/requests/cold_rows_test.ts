@@ -19,7 +19,9 @@ import { hashKeyFor } from "../../../../../src/redis/evaluator/formats/heads.ts"
 import { decodeReply } from "../../../../../src/redis/evaluator/values/reply.ts";
 import { respOf } from "../../../redis/evaluator/resp.ts";
 import { key } from "../reads_fixture.ts";
-import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+import { LeadShard, NO_TRACES, NODE, WRITE_HEAD } from "../shard_fixture.ts";
+import { slowQuery } from "../../../../../roles/cluster/slow_requests.ts";
+import { reasonOf } from "../../../../../src/observe/trace/stage.ts";
 import { putGetHead } from "../../../../support/point_gets.ts";
 
 /** Rows are on the disk until a test lets the disk answer. */
@@ -45,9 +47,10 @@ class ColdEngine extends MemoryEngine {
 
 async function start(
   envs: Readonly<Record<string, string>> = {},
+  traces = NO_TRACES,
 ): Promise<{ shard: LeadShard; engine: ColdEngine }> {
   const engine = new ColdEngine();
-  const shard = await LeadShard.start({ engine, envs });
+  const shard = await LeadShard.start({ engine, envs, traces });
   for (const [name, value] of [["a", "1"], ["b", "22"]]) {
     await shard.must(Put, {
       ...WRITE_HEAD,
@@ -235,4 +238,42 @@ Deno.test("A script ends although the rows that it needs from disk depend on the
     assert.equal(respOf(decodeReply(answer.response!.result!)!, 2), `*1\r\n${expected}\r\n`, body);
     await shard.close();
   }
+});
+
+Deno.test("A write that waits for rows has one trace, with its outcome and the storage engine as the reason", async () => {
+  const { shard, engine } = await start({ "redis.types": "all" }, {
+    slowRequestMs: 100,
+    traceOneIn: 1,
+  });
+  const command = (name, ...words) => ({
+    ...{ mayPublish: false, scripts: [], watched: [], ...WRITE_HEAD },
+    keys: [encodeKey(hashKeyFor(utf8("z")), EMPTY)],
+    commands: [{ name, args: ["z", ...words].map(utf8) }],
+  });
+  const tracesOf = (name) =>
+    shard.inbox.traces.list(slowQuery({ all: true }), () => true).requests
+      .filter(({ operation }) => operation === name)
+      .map(({ error, stages }) => [error, reasonOf(stages)]);
+  const expected = [[Err.OK, `waited 300 ms for the storage engine of ${NODE}`]];
+
+  // The row of an increment is known before its evaluation.
+  const incr = shard.call(Incr, { ...WRITE_HEAD, key: key("h", "a"), increment: 5n, expireTs: 0 });
+  shard.pass(300);
+  await engine.answer();
+  await shard.settle(() => incr.error !== undefined);
+  assert.deepEqual(tracesOf("incr"), expected);
+
+  // The first evaluation of a pop only finds out which range it needs.
+  engine.isBeyondMemory = false;
+  await shard.must(Structure, command("zadd", "1", "a", "2", "b"));
+  engine.kept = new RowCache({ range: (options) => engine.range(options) });
+  const load = engine.kept.load.bind(engine.kept);
+  engine.kept.load = async (...args) => {
+    const loaded = await load(...args);
+    shard.pass(300);
+    return loaded;
+  };
+  await shard.must(Structure, command("zpopmin"));
+  assert.deepEqual(tracesOf("zpopmin"), expected);
+  await shard.close();
 });
