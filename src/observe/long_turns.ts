@@ -6,6 +6,8 @@
 const LONG_MS = 10;
 /** The longest one of so long counts, ms. */
 export const REMEMBERED_MS = 60_000;
+/** A request is traced when it completes, so further long turns may follow the one that delayed it. */
+const NEWEST_MAX = 32;
 
 /** Work that held the thread without a pause. */
 export interface LongTurn {
@@ -20,8 +22,8 @@ export interface LongTurn {
 export class LongTurns {
   /** By kind, as declared: a caller cannot make one up. */
   readonly #longest = new Map<string, LongTurn>();
-  /** The newest one of any kind: the longest may be from before a request came. */
-  #last: LongTurn | undefined;
+  /** The newest turns of any kind, oldest first. The longest turn may have ended before a request arrived. */
+  readonly #newest: LongTurn[] = [];
 
   /**
    * Some work is over for this turn.
@@ -38,14 +40,14 @@ export class LongTurns {
     if (known === undefined || known.ms <= ms || now - known.endAt > REMEMBERED_MS) {
       this.#longest.set(kind, turn);
     }
-    this.#last = turn;
+    if (this.#newest.push(turn) > NEWEST_MAX) this.#newest.shift();
   }
 
   /** What a request waited for that was there at `since` and had its turn at `now`, if it held the thread for most of the time. */
   between(since: number, now: number): string | undefined {
     let culprit: LongTurn | undefined;
-    for (const turn of [...this.#longest.values(), this.#last]) {
-      if (turn === undefined || turn.endAt <= since || turn.endAt - turn.ms >= now) continue;
+    for (const turn of [...this.#longest.values(), ...this.#newest]) {
+      if (turn.endAt <= since || turn.endAt - turn.ms >= now) continue;
       if (culprit === undefined || turn.ms > culprit.ms) culprit = turn;
     }
     return culprit !== undefined && culprit.ms >= (now - since) / 2 ? culprit.about : undefined;

@@ -25,3 +25,15 @@ Deno.test("LongTurns names what a request waited for, unless other things took m
   assert.equal(turns.between(2000, 3000), undefined);
   assert.equal(turns.between(1100, 9000), undefined);
 });
+
+Deno.test("LongTurns names a repeated command that is neither the longest nor the newest turn", () => {
+  const turns = new LongTurns();
+  turns.took("structure", 0, 900, () => "the first command");
+  for (let i = 1; i <= 50; i++) {
+    const start = 1000 * i;
+    turns.took("structure", start, start + 300, () => `command ${i}`);
+    turns.took("apply", start + 310, start + 400);
+    turns.took("upkeep", start + 400, start + 420);
+    assert.equal(turns.between(start + 100, start + 310), `command ${i}`);
+  }
+});
