@@ -347,6 +347,19 @@ async function isRefusedUntilClosed(client: RawClient, keys: readonly string[]):
   });
 }
 
+async function isClosedWithoutMessage(listener: RawClient): Promise<void> {
+  let end = "";
+  listener.hear().then(() => end = "heard", () => end = "cut off");
+  await becomes(/cut off/, () => Promise.resolve(end));
+}
+
+async function needsNewPassword(connection: RawClient): Promise<void> {
+  using client = connection;
+  assert.match(await client.say(`AUTH "${PASSWORD}"`), /^-WRONGPASS/);
+  assert.equal(await client.say('AUTH "another password"'), "+OK");
+  assert.equal(await client.say("GET k0"), "$1 1");
+}
+
 Deno.test("the fronts in shards let in who may, over TLS, and to what he may do", async () => {
   const dir = await Deno.makeTempDir();
   try {
@@ -409,13 +422,8 @@ Deno.test("the fronts in shards let in who may, over TLS, and to what he may do"
       await oversees(ada, () => admin.admin.users.grant("ada", ["admin"]));
       await admin.admin.users.setPassword("ada", "another password");
       await isRefusedUntilClosed(ada, keys);
-      let end = "";
-      listener.hear().then(() => end = "heard", () => end = "cut off");
-      await becomes(/cut off/, () => Promise.resolve(end));
-      using again = await connect(any);
-      assert.match(await again.say(`AUTH "${PASSWORD}"`), /^-WRONGPASS/);
-      assert.equal(await again.say('AUTH "another password"'), "+OK");
-      assert.equal(await again.say("GET k0"), "$1 1");
+      await isClosedWithoutMessage(listener);
+      await needsNewPassword(await connect(any));
     });
   } finally {
     await Deno.remove(dir, { recursive: true });
