@@ -5,6 +5,7 @@
 import type { Decree } from "../../src/base/ids.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
+import type { PartitionConfig } from "../../src/schema/types.ts";
 import type { LogBytes, LogDemand, LogPurpose } from "../../src/space/log_budget.ts";
 import { learnerLogBytes } from "../../src/space/log_reserve.ts";
 import type { PrivateLog } from "../wal/log.ts";
@@ -26,6 +27,12 @@ interface Logs {
   readonly saved: readonly LogHold[];
 }
 
+/** The log for a member that has left is kept for so long, and up to this multiple of `private-log-reserve-bytes`. */
+const ABSENCE_MS = 30 * 60_000;
+const ABSENCE_RESERVES = 16;
+/** For this long, even a log that is larger than the data stays, because the meta leader chooses a learner by its start. */
+const LEARNER_CHOICE_MS = 60_000;
+
 /** The name of the claim that a replica starts with, until the server has divided its budget. */
 export const RESERVE = "reserve";
 
@@ -38,6 +45,8 @@ export class RetainedLog {
   readonly #claims = new Map<string, LogClaim>();
   readonly #logs: () => Logs;
   readonly #reserveBytesMax: number;
+  /** Since when the partition has lacked a member, monotonic ms. */
+  #shortSince: number | undefined;
 
   /** @param reserveBytesMax The setting `private-log-reserve-bytes`. */
   constructor(logs: () => Logs, reserveBytesMax: number) {
@@ -68,6 +77,25 @@ export class RetainedLog {
     },
   ): void {
     this.claim("learners", "learner", core.learnersNeedFrom ?? Infinity, learnerLogBytes(bytes));
+  }
+
+  /** Every member keeps the log for one that is away, because any of them may be the primary when it returns. */
+  claimForAbsent(
+    { core: { config }, bytes }: {
+      readonly core: { readonly config?: PartitionConfig | undefined };
+      readonly bytes: number;
+    },
+    now: number,
+  ): void {
+    if (config !== undefined) {
+      const isShort = config.secondaries.length + 1 < config.maxReplicaCount;
+      const hasLost = isShort && config.lastDrops.length > 0;
+      this.#shortSince = hasLost ? this.#shortSince ?? now : undefined;
+    }
+    const shortMs = now - (this.#shortSince ?? -Infinity);
+    const wanted = Math.max(bytes, shortMs < LEARNER_CHOICE_MS ? this.#reserveBytesMax : 0);
+    const bytesMax = Math.min(wanted, ABSENCE_RESERVES * this.#reserveBytesMax);
+    this.claim("absent member", "absent", 1, shortMs < ABSENCE_MS ? bytesMax : 0);
   }
 
   /** Log is deleted in whole segments, so a small reserve or share needs segments of at most this size. */

@@ -644,6 +644,7 @@ export class ReplicaDriver implements Replica {
     if (this.#flushRefused || !this.#hasSpaceForCheckpoint()) return this.deliver(event);
     const savedBytes = this.replayBytes;
     this.store.retained.claimForLearners(this);
+    this.store.retained.claimForAbsent(this, this.#host.clock.now().mono);
     try {
       const at = { ...effect, timestampUs: this.core.timestampOf?.(effect.decree) };
       const written = await this.store.checkpoint(at, () => this.core.holds ?? []);

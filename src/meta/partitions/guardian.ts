@@ -587,8 +587,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   const mayReturn = (node: NodeId): boolean =>
     c.isExcluded(node) && isNeeded(c, config, node) && isAvailable(c, node) &&
     mayJoin(c, config, node) && hasSpace(node);
-  // Until a new primary reports where its log starts, a server that left before the latest fault may need a snapshot.
-  const isLogKnown = p.reports.get(config.primary)?.logStart !== undefined;
+  const isLogKnown = knowsLogStart(c, p, bytes);
   const returned = dropped.findLast(({ node, at }) =>
     (isLogKnown || at >= newest!.at - SHARED_OUTAGE_MS) && needsOnlyLog(p, node) &&
     usable(node) && isTrusted(node)
@@ -634,6 +633,18 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     )?.node;
   if (node !== undefined) return propose(node);
   return noServer(c, "no other server can accept a replica", bytes, qualifies);
+}
+
+/**
+ * Whether the primary's report tells if a server that left before the latest fault needs a snapshot. The log may have been
+ * shortened since a report of an earlier ballot, so a partition that can wait for its lost member waits for a new report.
+ */
+function knowsLogStart(c: CureContext, p: PartitionState, bytes: number): boolean {
+  const { config, dropped, reports } = p;
+  const [report, newest] = [reports.get(config.primary), dropped.at(-1)];
+  if (report?.logStart === undefined) return false;
+  return report.ballot >= config.ballot || newest === undefined ||
+    c.detector.isAlive(newest.node) || isUrgent(c, config, newest, bytes);
 }
 
 /**

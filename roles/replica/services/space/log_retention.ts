@@ -33,9 +33,6 @@ const EXCESS_BYTES_MIN = 1024 * 1024;
 const TRIM_PAUSE_MS = 60_000;
 /** Checkpoints that one check starts at most on a nearly full disk. */
 const CHECKPOINTS_MAX = 2;
-/** The log for a member that has left is kept for so long, and up to this multiple of `private-log-reserve-bytes`. */
-const ABSENCE_MS = 30 * 60_000;
-const ABSENCE_RESERVES = 16;
 /** Consumers lose log only after a disk has been nearly full for so long, in which every shard has made several checks. */
 const CONSUMER_GRACE_MS = 2000;
 /** Once this part of the headroom is used, one check of every shard is enough. */
@@ -57,8 +54,6 @@ interface Tracked {
   emptyWrite: Decree;
   /** The size of its log at the last check. */
   logBytes: number;
-  /** Since when the partition has lacked a member, monotonic ms. */
-  shortSince?: number | undefined;
 }
 
 /** One disk, as the replicas of this shard use it. */
@@ -114,7 +109,7 @@ export function startLogRetention(host: Host): ShardService {
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
         store.retained.claimForLearners(driver);
-        claimForAbsent(host, driver, one, now);
+        store.retained.claimForAbsent(driver, now);
         claimReserve(host, driver, one, bytesMax, now);
         return { driver, one, disk: diskOf(driver), demand: store.retained.demand(holds) };
       });
@@ -231,23 +226,6 @@ function track({ core: { committed }, store: { logBytes } }: Replica, now: numbe
   const [ages, recentAges] = [new DecreeAges(), new DecreeAges()];
   const untrimmed = { trimmedAt: -Infinity, emptyWrite: -1 };
   return { ages, recentAges, committed, logBytes, changedAt: now, ...untrimmed };
-}
-
-/** Every member keeps the log for one that is away, because any of them may be the primary when it returns. */
-function claimForAbsent(
-  host: Host,
-  { core, store, bytes }: Replica,
-  one: Tracked,
-  now: number,
-): void {
-  const { config } = core;
-  if (config !== undefined) {
-    const isShort = config.secondaries.length + 1 < config.maxReplicaCount;
-    one.shortSince = isShort && config.lastDrops.length > 0 ? one.shortSince ?? now : undefined;
-  }
-  const isKept = now - (one.shortSince ?? -Infinity) < ABSENCE_MS;
-  const bytesMax = Math.min(bytes, ABSENCE_RESERVES * host.settings.logs.privateLogReserveBytes);
-  store.retained.claim("absent member", "absent", 1, isKept ? bytesMax : 0);
 }
 
 /** The largest reserve per replica with which the shard stays within its part of the server's budget. */

@@ -810,9 +810,18 @@ Deno.test("MetaCore prefers an older replica to a lost member only after the pri
   report(spare, { committed: 499, maxPrepared: 503, bytes: 8e9 });
   w.run(15_000);
   assert.equal(w.stored(id).secondaries.length, 1);
-  report(primary, { status: "primary", bytes: 8e9, logStart: 500 });
+  report(primary, { status: "primary", bytes: 8e9, logStart: 500, ballot: w.stored(id).ballot });
   w.run(2000);
   assert.ok(w.stored(id).secondaries.includes(spare));
+});
+
+Deno.test("MetaCore copies no snapshot because of a log start that was reported before the loss", () => {
+  const { w, id, primary, spare, report } = absent(1);
+  report(spare, { committed: 499, maxPrepared: 503, bytes: 8e9 });
+  w.run(15_000);
+  report(primary, { status: "primary", bytes: 8e9, logStart: 600, ballot: w.stored(id).ballot });
+  w.run(15_000);
+  assert.equal(w.stored(id).secondaries.length, 1);
 });
 
 Deno.test("MetaCore waits out a reboot for a large replica, unless writes have stopped", () => {
@@ -853,9 +862,11 @@ Deno.test("MetaCore abandons a copy for a returning member only if the log still
 
 Deno.test("MetaCore waits for a lost member if another server has only prepared what the log starts with", () => {
   for (const committed of [499, 498]) {
-    const { w, id, spare, report } = absent(1);
+    const { w, id, primary, spare, report } = absent(1);
     report(spare, { committed, maxPrepared: 503, bytes: 8e9 });
-    w.run(15_000);
+    w.run(13_000);
+    report(primary, { status: "primary", bytes: 8e9, logStart: 500, ballot: w.stored(id).ballot });
+    w.run(2000);
     assert.equal(w.stored(id).secondaries.includes(spare), committed === 499);
   }
 });

@@ -5,6 +5,7 @@ import { Err } from "../../../../../src/base/errors.ts";
 import { FilesError } from "../../../../../src/base/files.ts";
 import type { ReplicaEffect } from "../../../../../src/replication/io.ts";
 import { EngineError } from "../../../../../storage/engine/engine.ts";
+import { RetainedLog } from "../../../../../storage/replicas/retained_log.ts";
 import type { InstalledImage } from "../../../../../storage/rows/image.ts";
 import { KEY, mutation, turn, World } from "./driver_world.ts";
 
@@ -267,4 +268,17 @@ Deno.test("ReplicaDriver reports a second snapshot for one catch-up as a restart
   world.do({ kind: "note", event: "learned", details: {} });
   copy();
   assert.deepEqual(noted, ["copyRestarted", "learned"]);
+});
+
+Deno.test("ReplicaDriver claims the log for a lost member before a checkpoint can delete it", async () => {
+  const world = new World();
+  const log = { bytes: 500, recentBytes: () => 0, coveringBytes: (_, max) => Math.min(500, max) };
+  const logs = { log, older: world.store.older, saved: [] };
+  world.store.retained = new RetainedLog(() => logs, 1000);
+  world.core.config = { secondaries: ["b"], maxReplicaCount: 3, lastDrops: ["c"] };
+  let holders;
+  world.store.checkpoint = () => Promise.resolve(!!(holders = world.store.retained.holders([])));
+  world.do({ kind: "checkpoint", attempt: 1, decree: 7, ballot: 1, holds: [] });
+  await world.until("checkpointed");
+  assert.deepEqual(holders, [{ name: "absent member", bytes: 500 }]);
 });

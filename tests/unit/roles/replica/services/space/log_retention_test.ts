@@ -107,6 +107,13 @@ Deno.test("A partition keeps more log while a member is away, for at most half a
   ]);
 });
 
+Deno.test("A log that is larger than the data stays for a minute after the loss of a member", () => {
+  const { drivers: [{ core, store }], after } = shard(2, 10);
+  core.config = { secondaries: ["b"], maxReplicaCount: 3, lastDrops: ["c"] };
+  const kept = [0, 58, 4].map((seconds) => (after(seconds), store.kept("absent")));
+  assert.deepEqual(kept, [10, 10, 2]);
+});
+
 Deno.test("As a disk fills, log that saves a copy goes first, and that of consumers last, with a warning", () => {
   const { drivers, after, disk, warnings, calls } = shard(8000, 100);
   for (const { core } of drivers) {
