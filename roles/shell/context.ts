@@ -220,6 +220,23 @@ export class Context {
     });
   }
 
+  /**
+   * Sends an idempotent change to the meta leader, and retries it if its outcome is unknown, as after a failover. If the
+   * retries fail too, it throws the first error, because the first attempt may have been applied.
+   */
+  async ensure<T>(change: () => Promise<T>): Promise<T> {
+    try {
+      return await change();
+    } catch (error) {
+      const isUnknown = error instanceof StoreError && error.outcome === "unknown";
+      if (!isUnknown || this.signal.aborted) throw error;
+      return await this.look(change).catch((retryError: Error) => {
+        if (!this.signal.aborted) this.warn(`The retry failed too. ${retryError.message}`);
+        throw error;
+      });
+    }
+  }
+
   /** Repeats {@link look} until `isDone` accepts a result, or until Ctrl-C. @returns The last result. */
   async poll<T>(ask: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> {
     for (let round = 0;; round++) {

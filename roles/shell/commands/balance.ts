@@ -68,7 +68,7 @@ const balance: Command = {
     if (ONE_MOVE.some((name) => args.text(name) !== undefined)) return await moveOne(context, args);
     if (args.has("stop")) {
       if (args.has("dry_run")) throw new UsageProblem("Choose one of --stop and --dry_run");
-      await admin.balance("stop");
+      await context.ensure(() => admin.balance("stop"));
       return context.answer("OK", "OK, stopped");
     }
     const plan = await admin.balance("plan");
@@ -78,7 +78,7 @@ const balance: Command = {
     }
     const shown = planText(context, plan, shares);
     if (!context.json) context.answer([], shown);
-    await admin.balance("start");
+    await context.ensure(() => admin.balance("start"));
     if (args.has("no_wait")) return context.answer({ started: true }, "OK, started");
     const startedAt = performance.now();
     const last = await watchBalance(context, plan.running ? plan.started : 0);
@@ -298,7 +298,7 @@ const drain: Command = {
   flags: [NO_WAIT],
   async run(context, args) {
     const node = args.needText("node");
-    const drained = await context.admin.drain(node, true);
+    const drained = await context.ensure(() => context.admin.drain(node, true));
     if (args.has("no_wait")) return context.answer({ node }, `OK, ${node} is being drained`);
     const { replicas, primaries, waitsFor } = await watchDrain(context, node);
     context.isNegative = replicas > 0;
@@ -400,7 +400,7 @@ const undrain: Command = {
   positionals: [NODE],
   async run(context, args) {
     const node = args.needText("node");
-    const drained = await context.admin.drain(node, false);
+    const drained = await context.ensure(() => context.admin.drain(node, false));
     context.answer({ node, drained }, `OK; "balance" moves replicas to it`);
   },
 };

@@ -17,7 +17,7 @@ const exclude: Command = {
   positionals: [NODE],
   async run(context, args) {
     const node = args.needText("node");
-    await context.admin.exclude(node, true);
+    await context.ensure(() => context.admin.exclude(node, true));
     context.answer({ node }, `OK, ${node} is excluded; "nodes" shows the progress`);
   },
 };
@@ -35,7 +35,7 @@ const readmit: Command = {
   positionals: [NODE],
   async run(context, args) {
     const node = args.needText("node");
-    await context.admin.exclude(node, false);
+    await context.ensure(() => context.admin.exclude(node, false));
     context.answer({ node }, `OK, ${node} is not excluded`);
   },
 };

@@ -264,7 +264,7 @@ const blackList: Command = {
     if ((action === "show") !== (node === "")) {
       throw new UsageProblem("Expected black_list, black_list add NODE or black_list remove NODE");
     }
-    const nodes = await context.admin.blackList(action, node);
+    const nodes = await context.ensure(() => context.admin.blackList(action, node));
     context.answer(nodes, nodes.length === 0 ? "The blacklist is empty" : nodes.join("\n"));
   },
 };
