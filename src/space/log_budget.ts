@@ -31,6 +31,8 @@ export interface LogSpace {
 
 /** Consumers can always keep this part of the headroom, and so can the newest segments of all logs. */
 const HEADROOM_PART = 1 / 8;
+/** The part of the spare space for the shared logs. */
+const SHARED_PART = 1 / 4;
 /** The bounds of {@link tailBytesOf}. */
 const [TAIL_BYTES_MIN, TAIL_BYTES_MAX] = [4 * 1024, 1024 * 1024];
 
@@ -47,6 +49,17 @@ export function marginOf(logBytesPerSecond: number, headroomBytes: number): numb
 export function tailBytesOf({ headroomBytes, shards }: LogSpace, replicas: number): number {
   const share = HEADROOM_PART * headroomBytes / shards / replicas;
   return Math.max(TAIL_BYTES_MIN, Math.min(TAIL_BYTES_MAX, share));
+}
+
+/**
+ * By how much a shard's shared log may grow before its segments are deleted. It repeats the private logs, so it must give way
+ * before consumers do.
+ */
+export function sharedLogBudgetOf(
+  { spareBytes, headroomBytes }: Pick<LogSpace, "spareBytes" | "headroomBytes">,
+  shards: number,
+): number {
+  return Math.max(SHARED_PART * spareBytes, HEADROOM_PART * headroomBytes) / shards;
 }
 
 /**

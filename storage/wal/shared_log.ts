@@ -21,7 +21,7 @@ import type { LogDamage, LogRecord, SharedLog } from "./log.ts";
 
 /** Default of {@link SharedLogOptions.segmentBytes}. */
 const SHARED_SEGMENT_BYTES = 64 * 1024 * 1024;
-/** The segment size on a nearly full disk, because the current segment cannot be deleted. */
+/** A lack of space does not make segments smaller than this. */
 const SCARCE_SEGMENT_BYTES = 2 * 1024 * 1024;
 
 export interface SharedLogOptions {
@@ -36,8 +36,8 @@ export interface SharedLogOptions {
   readonly fsync: "group" | "none";
   /** A segment that has reached this size is followed by a new one. @default 64 MiB */
   readonly segmentBytes?: number;
-  /** Whether the disk is nearly full. @default Never */
-  readonly isScarce?: (() => boolean) | undefined;
+  /** The size that the disk can spare for the current segment, which cannot be deleted. @default Unlimited */
+  readonly spareBytes?: (() => number) | undefined;
   /**
    * Shards of this process; recovery uses it to skip logs that cannot concern a shard. @default 1
    */
@@ -133,7 +133,7 @@ class GroupLog implements SharedLog {
   readonly #shardCount: number;
   readonly #fsync: boolean;
   readonly #segmentBytes: number;
-  readonly #isScarce: (() => boolean) | undefined;
+  readonly #spareBytes: () => number;
   readonly #groups: GroupObserver | undefined;
   readonly #pause: (ms: number) => Promise<void>;
   readonly #sync: GroupSync;
@@ -182,7 +182,7 @@ class GroupLog implements SharedLog {
     this.#fsync = options.fsync === "group";
     this.#segmentBytes = options.segmentBytes ?? SHARED_SEGMENT_BYTES;
     this.#extent = new Extent(this.#segmentBytes);
-    this.#isScarce = options.isScarce;
+    this.#spareBytes = options.spareBytes ?? (() => Infinity);
     this.#groups = options.groups;
     this.#pause = options.pause ?? ((ms) => new Promise((resolve) => setTimeout(resolve, ms)));
     this.#old = contents.segments.map(({ path, bytes }) => ({
@@ -263,7 +263,7 @@ class GroupLog implements SharedLog {
     this.#end += bytes;
     this.#queue.clear();
     const full = segment.size >= this.#segmentBytes ||
-      (segment.size >= SCARCE_SEGMENT_BYTES && this.#isScarce?.() === true);
+      (segment.size >= SCARCE_SEGMENT_BYTES && segment.size >= this.#spareBytes());
     // Decided before the first wait: what is appended from here on is queued for the next segment,
     // and must not be counted to this one, or the next table would promise records that are not
     // written yet.

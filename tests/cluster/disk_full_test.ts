@@ -2,7 +2,7 @@
 // reads go on, and when there is room again everything goes on by itself. docs/internals/storage.md, "Full disks".
 
 import assert from "node:assert/strict";
-import { inParallel } from "../../src/base/async.ts";
+import { inParallel, sleep } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
@@ -29,6 +29,12 @@ Deno.test(
   "A server starts on a disk that is full to the last byte, and goes on when there is room",
   needs(smallDiskMissing),
   startFull,
+);
+
+Deno.test(
+  "The shared log gives way before it fills a disk, without waiting for the sync interval",
+  needs(smallDiskMissing),
+  sharedLogGivesWay,
 );
 
 Deno.test(
@@ -71,6 +77,21 @@ async function withDisks(
       const losses = /.*(Replica condemned|(Replica|is) quarantined|Shared log failed).*/g;
       assert.deepEqual([name, ...cluster.outputOf(name).match(losses) ?? []], [name]);
     }
+  });
+}
+
+/** Within one interval, the overwrites add up to the size of the disk. */
+async function sharedLogGivesWay(): Promise<void> {
+  const settings = { "private-log-sync-interval": "1m", "data-dir-reserve-bytes": "0B" };
+  await withCluster({ replicas: 1, smallDisks: { r1: 128 }, settings }, async (cluster) => {
+    await cluster.createTable("t", 4, 1);
+    await using client = openCluster({ meta: cluster.metas });
+    const value = crypto.getRandomValues(new Uint8Array(50_000));
+    for (let i = 0; i < 2500; i++) {
+      await client.table("t").set(`k${i % 20}`, "", value);
+      if (i % 5 === 0) await sleep(20);
+    }
+    assert.doesNotMatch(cluster.outputOf("r1"), /Out of disk space/);
   });
 }
 

@@ -22,6 +22,7 @@ import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { acceptSecurity, serverDialSecurity } from "../../../src/rpc/identity/security.ts";
 import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
+import { sharedLogBudgetOf } from "../../../src/space/log_budget.ts";
 import { COMMIT } from "../../process/commit.ts";
 import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
 import { LEVEL_FORMAT } from "../../../storage/leveldb/level_format.ts";
@@ -312,7 +313,7 @@ export class Shard implements ShardLink {
       incarnation: storage.incarnation,
       fsync: logs.fsync,
       sharedSegmentBytes: logs.sharedLogSegmentBytes,
-      isScarce: () => logRoom.isScarce,
+      spareBytes: () => logRoom.isScarce ? 0 : sharedLogBudgetOf(logRoom, shardCount),
       privateSegmentBytes: logs.privateLogSegmentBytes,
       inlineSyncMsMax: INLINE_SYNC_MS_MAX,
       keptBytesMax: keptLogBytes(),
@@ -655,17 +656,28 @@ export class Shard implements ShardLink {
     );
     let syncing = Promise.resolve();
     let busy = false;
-    const stopSyncing = everyBeat(this.#plan.settings.logs.privateLogSyncIntervalMs, () => {
+    const { settings, storage, shardCount } = this.#plan;
+    const [sharedLog, logRoom] = [this.#sharedLog!, this.#room.of(storage.logDir)];
+    // Only growth counts, because a failed replica can keep segments from being deleted.
+    let keptBytes = 0;
+    const sync = (): void => {
       // One round at a time, however long the disk takes.
       if (busy) return;
       busy = true;
       syncing = syncLogs().catch((error) => {
         logger.error("Background sync of the logs failed", { error: String(error) });
-      }).finally(() => busy = false);
-    });
+      }).finally(() => [busy, keptBytes] = [false, sharedLog.bytes]);
+    };
+    stops.push(
+      everyBeat(settings.logs.privateLogSyncIntervalMs, sync),
+      // Fast writes could fill a nearly full disk within one interval.
+      everyBeat(TICK_MS, () => {
+        if (!sharedLog.hasOld) return;
+        if (sharedLog.bytes - keptBytes >= sharedLogBudgetOf(logRoom, shardCount)) sync();
+      }),
+    );
     return async () => {
       for (const stop of stops) stop();
-      stopSyncing();
       await syncing;
     };
   }

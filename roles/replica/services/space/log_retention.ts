@@ -25,6 +25,8 @@ import {
 const CHECK_MS = 2000;
 /** The distance of checks while a disk is nearly full, because writes can use up the rest within seconds. */
 const SCARCE_CHECK_MS = 500;
+/** How soon the start of a shortage is noticed while writes are fast enough to outrun the headroom. */
+const BURST_LOOK_MS = 100;
 /** Replicas that one check trims at most; each takes some syncs. */
 const TRIMS_MAX = 16;
 /** A smaller excess is not worth trimming. */
@@ -91,13 +93,15 @@ export function startLogRetention(host: Host): ShardService {
     if (!disks.has(store.disk?.device)) disks.set(store.disk?.device, newDisk());
     return disks.get(store.disk?.device)!;
   };
+  const isBurst = (): boolean =>
+    host.drivers.values().some((driver) => diskOf(driver).marginBytes > 0);
   let [lookAt, checkAt] = [0, 0];
   return {
     tick() {
       const now = host.clock.now().mono;
       if (now < lookAt) return;
-      lookAt = now + SCARCE_CHECK_MS;
       const isAmple = !host.drivers.values().some((driver) => isScarce(driver, diskOf(driver)));
+      lookAt = now + (isAmple && isBurst() ? BURST_LOOK_MS : SCARCE_CHECK_MS);
       if (now < checkAt && isAmple) return;
       // The check after a shortage lifts the limits.
       checkAt = isAmple ? now + CHECK_MS : now;

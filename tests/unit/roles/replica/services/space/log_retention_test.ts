@@ -278,3 +278,15 @@ Deno.test("Writes that would outrun the headroom start the deletion early", asyn
     await pass(0.5);
   }
 });
+
+Deno.test("During fast writes, the start of a shortage is noticed within a tenth of a second", () => {
+  const { drivers, after, disk } = shard(1000);
+  const { demand } = RetainedLog.prototype;
+  after(0);
+  for (const { store: { retained } } of drivers) {
+    retained.demand = (holds) => ({ ...demand.call(retained, holds), total: 128 * MIB });
+  }
+  assert.deepEqual([after(2), after(0.5)], [64, 64]);
+  disk.spareBytes = -1;
+  assert.equal(after(0.1), 0);
+});
