@@ -64,7 +64,9 @@ interface Disk {
   rate: number;
   /** It is treated as nearly full this many bytes early. */
   marginBytes: number;
-  /** Since when it has been treated so, monotonic ms. */
+  /** Its spare space at the last check. */
+  spareBytes: number;
+  /** Since when it has been treated as nearly full, monotonic ms. */
   scarceSince: number | undefined;
   /** The size from which the newest segment of a log is deleted too; Infinity unless it is nearly full. */
   tailBytes: number;
@@ -93,16 +95,17 @@ export function startLogRetention(host: Host): ShardService {
     if (!disks.has(store.disk?.device)) disks.set(store.disk?.device, newDisk());
     return disks.get(store.disk?.device)!;
   };
-  const isBurst = (): boolean =>
-    host.drivers.values().some((driver) => diskOf(driver).marginBytes > 0);
+  const any = (test: (driver: Replica, disk: Disk) => boolean): boolean =>
+    host.drivers.values().some((driver) => test(driver, diskOf(driver)));
   let [lookAt, checkAt] = [0, 0];
   return {
     tick() {
       const now = host.clock.now().mono;
       if (now < lookAt) return;
-      const isAmple = !host.drivers.values().some((driver) => isScarce(driver, diskOf(driver)));
-      lookAt = now + (isAmple && isBurst() ? BURST_LOOK_MS : SCARCE_CHECK_MS);
-      if (now < checkAt && isAmple) return;
+      const isAmple = !any(isScarce);
+      const isBurst = any((_, { marginBytes }) => marginBytes > 0);
+      lookAt = now + (isAmple && isBurst ? BURST_LOOK_MS : SCARCE_CHECK_MS);
+      if (now < checkAt && isAmple && !any(isFillingFast)) return;
       // The check after a shortage lifts the limits.
       checkAt = isAmple ? now + CHECK_MS : now;
       const drivers = [...host.drivers.values()].filter(({ closed }) => !closed);
@@ -128,11 +131,16 @@ export function startLogRetention(host: Host): ShardService {
 
 function newDisk(): Disk {
   const times = { scarceSince: undefined, checkedAt: -Infinity, warnedAt: -Infinity };
-  return { rate: 0, marginBytes: 0, tailBytes: Infinity, ...times };
+  return { rate: 0, marginBytes: 0, spareBytes: -Infinity, tailBytes: Infinity, ...times };
 }
 
 function isScarce({ store }: Replica, { marginBytes }: Disk): boolean {
   return store.isScarce || (store.disk?.spareBytes ?? Infinity) < marginBytes;
+}
+
+/** Whether the disk has lost more than its headroom since the last check, so that the write rate must be measured again. */
+function isFillingFast({ store: { disk } }: Replica, { spareBytes }: Disk): boolean {
+  return disk !== undefined && spareBytes - disk.spareBytes > disk.headroomBytes;
 }
 
 /** Updates what is known of a disk. @returns Its space, with the margin counted as headroom. */
@@ -150,8 +158,8 @@ function measure(host: Host, disk: Disk, entries: readonly Entry[], now: number)
   disk.marginBytes = marginOf(disk.rate * host.shardCount, headroom);
   const isShort = entries.some(({ driver }) => isScarce(driver, disk));
   disk.scarceSince = isShort ? disk.scarceSince ?? now : undefined;
-  const spareBytes = Math.min(...places.map((place) => place?.spareBytes ?? Infinity)) -
-    disk.marginBytes;
+  disk.spareBytes = Math.min(...places.map((place) => place?.spareBytes ?? Infinity));
+  const spareBytes = disk.spareBytes - disk.marginBytes;
   const headroomBytes = headroom + disk.marginBytes;
   // A single refused write makes the shortage infinite for a second, which must not cost a consumer its position.
   const isUrgent = disk.marginBytes > 0 || -spareBytes > URGENT_PART * headroomBytes;

@@ -290,3 +290,14 @@ Deno.test("During fast writes, the start of a shortage is noticed within a tenth
   disk.spareBytes = -1;
   assert.equal(after(0.1), 0);
 });
+
+Deno.test("A burst that starts between two checks is measured before the disk is nearly full", async () => {
+  const { drivers, disk, write, pass } = await realShard(2, 6.5 * MIB, 2 * MIB);
+  for (const { core } of drivers) core.holds.push(heldFrom("feed/absent", 1));
+  await pass(0.5);
+  for (let round = 0; round < 10; round++) {
+    for (const driver of drivers) await write(driver, 1_200_000);
+    assert(disk.spareBytes > -disk.headroomBytes, `The disk is full in round ${round}`);
+    await pass(0.5);
+  }
+});
