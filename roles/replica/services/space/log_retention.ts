@@ -35,6 +35,8 @@ const EXCESS_BYTES_MIN = 1024 * 1024;
 const TRIM_PAUSE_MS = 60_000;
 /** Checkpoints that one check starts at most on a nearly full disk. */
 const CHECKPOINTS_MAX = 2;
+/** The same while writes could outrun the headroom, because log that waits for a checkpoint cannot be deleted. */
+const BURST_CHECKPOINTS_MAX = 8;
 /** Consumers lose log only after a disk has been nearly full for so long, in which every shard has made several checks. */
 const CONSUMER_GRACE_MS = 2000;
 /** Once this part of the headroom is used, one check of every shard is enough. */
@@ -228,7 +230,8 @@ function deleteExcess(host: Host, entries: readonly Entry[], now: number): void 
     const isScarce = disk.scarceSince !== undefined;
     const isIdle = durable === committed && one.changedAt < now;
     const isDue = isOverBudget || (isIdle && (isScarce || now - one.trimmedAt >= pauseMs));
-    if (isScarce && durable < committed && checkpoints++ < CHECKPOINTS_MAX) {
+    const checkpointsMax = disk.marginBytes > 0 ? BURST_CHECKPOINTS_MAX : CHECKPOINTS_MAX;
+    if (isScarce && durable < committed && checkpoints++ < checkpointsMax) {
       driver.deliver({ kind: "checkpointDue" });
     } else if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, disk.tailBytes, now);
   }

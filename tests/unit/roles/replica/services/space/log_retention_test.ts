@@ -301,3 +301,12 @@ Deno.test("A burst that starts between two checks is measured before the disk is
     await pass(0.5);
   }
 });
+
+Deno.test("Checkpoints keep up with fast writes to many replicas of a nearly full disk", async () => {
+  const { drivers, disk, write, pass } = await realShard(8, 24 * MIB, 12 * MIB);
+  for (let round = 0; round < 12; round++) {
+    await pass(0.5);
+    for (const driver of drivers) await write(driver, 1_500_000);
+    assert(disk.spareBytes > -disk.headroomBytes, `The disk is full in round ${round}`);
+  }
+});
