@@ -84,6 +84,10 @@ Deno.test("ZooKeeperCoordinator with a hung member", needs("zookeeper"), async (
 
     await t.step("writes resume after the ensemble's own leader hangs", async () => {
       hung.thaw();
+      // A member that is still rejoining would wait `initLimit` for the hung leader, and ZooKeeper's election backoff would
+      // then leave the ensemble without a quorum for up to a minute more. A write through the member shows that it has rejoined.
+      await using third = candidate("third", () => [hung]);
+      await third.writes("/rejoined");
       await leader.freeze();
       await first.writes("/after");
       await waitFor(
