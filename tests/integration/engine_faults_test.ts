@@ -16,6 +16,18 @@ import { waitFor } from "../support/wait.ts";
 
 const put = (engine) => engine.write(WriteBatch.from([{ key: keyOf(0), value: Uint8Array.of(1) }]));
 
+/** The IDs of this process's threads whose names start with a prefix. */
+function threadsNamed(prefix) {
+  return readdirSync("/proc/self/task").filter((id) => {
+    try {
+      return Deno.readTextFileSync(`/proc/self/task/${id}/comm`).startsWith(prefix);
+    } catch {
+      // The thread has exited since the listing.
+      return false;
+    }
+  });
+}
+
 async function readErrors(faults) {
   await using level = await CorruptibleLevel.create({ valueBytes: 1000 });
   await level.engine.close();
@@ -88,10 +100,30 @@ async function priorities() {
   setPriority(19);
   await using level = await CorruptibleLevel.create();
   await level.compact();
-  const threads = readdirSync("/proc/self/task")
-    .filter((id) => Deno.readTextFileSync(`/proc/self/task/${id}/comm`).startsWith("engine-"));
+  const threads = threadsNamed("engine-");
   assert(threads.length >= 4);
   for (const id of threads) assert.equal(getPriority(Number(id)), usual);
+}
+
+async function idleThreads(faults) {
+  const usual = getPriority();
+  setPriority(19);
+  await using level = await CorruptibleLevel.create();
+  await level.engine.close();
+  const engine = level.engine = await openLevelEngine(level.dir, { cacheBytes: 0 });
+  for (let burst = 0; burst < 2; burst++) {
+    faults.inject("hung", level.path);
+    const reads = Array.from({ length: 32 }, () => engine.range({}).next(1));
+    await waitFor("the pool to grow", () => threadsNamed("engine-read").length === 32);
+    for (const id of threadsNamed("engine-read")) assert.equal(getPriority(Number(id)), usual);
+    faults.heal();
+    for (const rows of await Promise.all(reads)) assert.equal(rows.length, 1);
+    // Occasional reads must not keep the surplus threads alive.
+    await waitFor("the pool to shrink", async () => {
+      await engine.range({}).next(1);
+      return threadsNamed("engine-read").length <= 2;
+    });
+  }
 }
 
 async function backupThreads() {
@@ -110,6 +142,7 @@ const STORIES = [
   ["A read error is no corruption with the published addon", readErrors, "published"],
   ["A hung disk leaves threads of every pool to the other disks", hungDisk, "built"],
   ["The engine's threads do not inherit the priority of a caller", priorities, "built"],
+  ["The engine's threads exit after a burst, and start again for the next", idleThreads, "built"],
   ["Backup threads that have ended keep no descriptors", backupThreads, "built"],
 ];
 

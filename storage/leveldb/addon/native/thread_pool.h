@@ -5,11 +5,13 @@
 
 #include <pthread.h>
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <functional>
 #include <list>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <vector>
 
@@ -17,8 +19,9 @@
 
 namespace pegasus {
 
-// Runs jobs in their order of arrival. Threads start on demand and never exit. Each disk may run a
-// few jobs even while the pool is at its limit, so a hung disk cannot stop the others.
+// Runs jobs in their order of arrival. Threads start on demand, and idle ones exit except for the
+// last. Each disk may run a few jobs even while the pool is at its limit, so a hung disk cannot
+// stop the others.
 class ThreadPool {
  public:
   using Job = std::function<void()>;
@@ -40,7 +43,7 @@ class ThreadPool {
     Admit(&lane);
     if (!idle_.empty()) {
       // The most recently used thread has the warmest caches and allocator arena.
-      Sleeper* sleeper = idle_.back();
+      const std::shared_ptr<Sleeper> sleeper = std::move(idle_.back());
       idle_.pop_back();
       sleeper->is_woken = true;
       lock.unlock();
@@ -79,10 +82,13 @@ class ThreadPool {
     std::list<Entry> queue;
     size_t running = 0;
   };
+  // It is shared, because it is signalled outside the lock and its thread may have exited by then.
   struct Sleeper {
     std::condition_variable signal;
     bool is_woken;
   };
+
+  static constexpr std::chrono::seconds kIdleTimeout{10};
 
   bool MayRun(const Lane& lane) const { return running_ < limit_ || lane.running < reserved_; }
 
@@ -108,7 +114,10 @@ class ThreadPool {
 
   void StartThread() {
     pthread_t thread;
-    const auto work = [](void* pool) -> void* { static_cast<ThreadPool*>(pool)->Work(); };
+    const auto work = [](void* pool) -> void* {
+      static_cast<ThreadPool*>(pool)->Work();
+      return nullptr;
+    };
     if (pthread_create(&thread, nullptr, work, this) == 0) return;
     std::lock_guard lock(mutex_);
     if (--threads_ > 0) return;
@@ -116,15 +125,26 @@ class ThreadPool {
     abort();
   }
 
-  [[noreturn]] void Work() {
+  // Waits to be woken. Returns false if the thread has left the pool and must exit.
+  bool Sleep(const std::shared_ptr<Sleeper>& self, std::unique_lock<std::mutex>& lock) {
+    self->is_woken = false;
+    idle_.push_back(self);
+    while (!self->signal.wait_for(lock, kIdleTimeout, [&] { return self->is_woken; })) {
+      if (idle_.size() == 1 || !admitted_.empty()) continue;
+      idle_.erase(std::find(idle_.begin(), idle_.end(), self));
+      threads_--;
+      return false;
+    }
+    return true;
+  }
+
+  void Work() {
+    pthread_detach(pthread_self());
     pthread_setname_np(pthread_self(), name_);
     std::unique_lock lock(mutex_);
-    for (Sleeper self;;) {
+    for (const auto self = std::make_shared<Sleeper>();;) {
       while (admitted_.empty()) {
-        self.is_woken = false;
-        idle_.push_back(&self);
-        // A wait without a timeout needs a newer libstdc++ than RHEL 9 has.
-        while (!self.is_woken) self.signal.wait_for(lock, std::chrono::hours(1));
+        if (!Sleep(self, lock)) return;
       }
       Entry entry = std::move(admitted_.front());
       admitted_.pop_front();
@@ -143,7 +163,7 @@ class ThreadPool {
   std::map<const Disk*, Lane> lanes_;
   // These count as running, and wait only for a thread to wake up.
   std::list<Entry> admitted_;
-  std::vector<Sleeper*> idle_;
+  std::vector<std::shared_ptr<Sleeper>> idle_;
   uint64_t arrivals_ = 0;
   size_t threads_ = 0, running_ = 0, limit_ = 1;
 };
