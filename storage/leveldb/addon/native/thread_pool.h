@@ -129,6 +129,7 @@ class ThreadPool {
   bool Sleep(const std::shared_ptr<Sleeper>& self, std::unique_lock<std::mutex>& lock) {
     self->is_woken = false;
     idle_.push_back(self);
+    // The last thread polls too: a wait without a timeout needs a newer libstdc++ than RHEL 9 has.
     while (!self->signal.wait_for(lock, kIdleTimeout, [&] { return self->is_woken; })) {
       if (idle_.size() == 1 || !admitted_.empty()) continue;
       idle_.erase(std::find(idle_.begin(), idle_.end(), self));
