@@ -17,6 +17,7 @@ import * as rpc from "../schema/messages/meta_rpc.ts";
 import * as operator from "../schema/messages/operator_rpc.ts";
 import * as part from "../schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../schema/messages/rpc.ts";
+import { minMembers } from "../schema/partition_config.ts";
 import type { ConfigChange, TableInfo, TableStatus } from "../schema/types.ts";
 import { abortable, toSignal } from "./abort.ts";
 import { Backups } from "./backups.ts";
@@ -32,10 +33,12 @@ import { Users } from "./users.ts";
 /** How often a table that is being created is looked at, ms. */
 const POLL_MS = 100;
 const CREATE_MS = 60_000;
+/** The wait for secondaries ends when no further partition has become writable for this long. */
+const QUORUM_STALL_MS = 10_000;
 
 /** Options of the calls that wait until a table is ready. */
 interface ReadyOptions {
-  /** How long to wait until every partition has a primary, in milliseconds. @default 60000 */
+  /** How long to wait until the table is ready, in milliseconds. @default 60000 */
   readonly timeoutMs?: number;
   /** Called whenever the number of ready partitions changes. */
   readonly onProgress?: (ready: number, total: number) => void;
@@ -196,8 +199,11 @@ export class Admin {
   }
 
   /**
-   * Creates a table, waits until every partition has a primary, and returns the table's id. It
-   * also succeeds if the table exists with the same options.
+   * Creates a table, waits until it is ready, and returns the table's id. It also succeeds if the
+   * table exists with the same options.
+   *
+   * Every partition must get a primary. The call then waits for the secondaries that writes need,
+   * but succeeds without them at the timeout, or after 10 seconds without progress.
    *
    * @throws {StoreError} With the outcome "unknown" if the table was created but is not known to
    * be ready.
@@ -219,21 +225,23 @@ export class Admin {
     return tableId;
   }
 
-  /** Waits until every partition of a table has a primary. */
+  /** Waits until every partition of a table has a primary, and then for its secondaries. */
   async #becomesReady(
     { name, partitionCount: total }: Pick<TableInfo, "name" | "partitionCount">,
     what: string,
     deadline: number,
     onProgress: ReadyOptions["onProgress"],
   ): Promise<void> {
+    const failed = (error: unknown): never => {
+      throw partlyDone(`Table "${name}" was ${what}`, error);
+    };
     let known = -1;
     for (;;) {
-      const ready = await this.#readyPartitions(name, deadline).catch((error: unknown) => {
-        throw partlyDone(`Table "${name}" was ${what}`, error);
-      });
+      const routes = await this.#routesOf(name, deadline).catch(failed);
+      const ready = routes === undefined ? 0 : readyCount(updateRoutes(undefined, routes));
       if (ready !== known) onProgress?.(ready, total);
       known = ready;
-      if (ready >= total) return;
+      if (ready >= total) return await this.#waitForQuorums(name, routes, deadline).catch(failed);
       if (this.#clock.now().mono >= deadline) {
         throw new StoreError(
           Err.TIMEOUT,
@@ -246,16 +254,51 @@ export class Admin {
     }
   }
 
-  async #readyPartitions(name: string, deadline: number): Promise<number> {
+  /**
+   * A new partition starts with a primary alone and refuses writes until a majority has joined. Only an abort fails this
+   * wait: the table may be an existing one with servers down, or `min-replica-count` may allow writes without a majority.
+   */
+  async #waitForQuorums(
+    name: string,
+    routes: RouteAnswer | undefined,
+    deadline: number,
+  ): Promise<void> {
+    let fewest = Infinity;
+    let waitUntil = deadline;
+    while (routes !== undefined) {
+      const lacking = routes.partitions.filter(({ secondaries, maxReplicaCount }) =>
+        secondaries.length + 1 < minMembers(maxReplicaCount)
+      ).length;
+      const now = this.#clock.now().mono;
+      if (lacking < fewest) {
+        waitUntil = Math.min(deadline, now + QUORUM_STALL_MS);
+      }
+      fewest = Math.min(fewest, lacking);
+      if (lacking === 0 || now >= waitUntil) {
+        return;
+      }
+      await sleep(POLL_MS);
+      routes = await this.#routesOf(name, waitUntil).catch((error: unknown) => {
+        if (
+          error instanceof StoreError && this.#meta.patience.signal?.aborted !== true
+        ) {
+          return undefined;
+        }
+        throw error;
+      });
+    }
+  }
+
+  /** @returns `undefined` while the table is being created. */
+  async #routesOf(name: string, deadline: number): Promise<RouteAnswer | undefined> {
     // Meta may be away for a while: the table is there, and nothing else tells what becomes of it.
     const timeoutMs = Math.max(this.#meta.patience.timeoutMs, deadline - this.#clock.now().mono);
     const request = { table: name, indices: [], known: undefined };
     try {
-      const answer = await this.#meta.ask(rpc.QueryConfig, request, { timeoutMs });
-      return readyCount(updateRoutes(undefined, answer));
+      return await this.#meta.ask(rpc.QueryConfig, request, { timeoutMs });
     } catch (error) {
       const isEarly = error instanceof StoreError && error.code === Err.BUSY_CREATING;
-      if (isEarly) return 0;
+      if (isEarly) return undefined;
       throw error;
     }
   }
@@ -283,8 +326,8 @@ export class Admin {
   }
 
   /**
-   * Recovers a dropped table and waits until every partition has a primary. `newName` defaults to
-   * its old name.
+   * Recovers a dropped table and waits until it is ready, as `createTable` does. `newName`
+   * defaults to its old name.
    */
   async recallTable(
     tableId: TableId,

@@ -28,6 +28,8 @@ export class FakePartition {
   readonly scans = new Map<number, FakeRow[]>();
   decree = 0;
   primary = "n1:1";
+  /** By default, the other two servers. */
+  secondaries: string[] | undefined;
   ballot = 1;
 
   /** Living rows in key order. */

@@ -24,6 +24,7 @@ export function answerMeta(cluster: FakeCluster, { address, name, request }: See
       const table = cluster.table(request.name);
       if (table !== undefined && !request.successIfExists) throw new Refusal(Err.APP_EXIST);
       const made = table ?? cluster.addTable(request.name, request.partitionCount);
+      if (table === undefined) made.replicaCount = request.maxReplicaCount;
       for (const [key, value] of request.envs) made.envs.set(key, value);
       return { tableId: made.tableId };
     }
@@ -131,7 +132,7 @@ function routes({ store, clusterVersion }: FakeCluster, table: FakeTable) {
       partition: partitionId(table.tableId, index),
       ballot: p.ballot,
       primary: p.primary,
-      secondaries: ["n1:1", "n2:1", "n3:1"].filter((n) => n !== p.primary),
+      secondaries: p.secondaries ?? ["n1:1", "n2:1", "n3:1"].filter((n) => n !== p.primary),
       lastDrops: [],
       maxReplicaCount: table.replicaCount,
       committedHint: 0,
