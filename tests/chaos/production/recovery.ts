@@ -27,6 +27,17 @@ const ROWS_CHECKED = 500;
 /** The rate limits allow this many equal warnings of one server at once, and then this many per minute. */
 const WARNINGS_BURST = 20;
 const WARNINGS_PER_MINUTE = 6;
+/** The bound of a read on a busy machine, before `patience` multiplies it. It equals the p99 bound of planned faults. */
+const BUSY_READ_MS = 500;
+
+/**
+ * Whether a warning of a healthy cluster violates R6. Servers warn of every read that takes 100 ms, and on a busy machine a
+ * thread can wait longer than that for the CPU.
+ */
+export function isUnexpected({ message, line }: Warning, patience: number): boolean {
+  if (message !== "Slow read" || patience <= 1) return true;
+  return JSON.parse(line).ms >= patience * BUSY_READ_MS;
+}
 
 export class ProductionRecovery implements Recovery {
   readonly #cluster: ProductionCluster;
@@ -218,7 +229,9 @@ export class ProductionRecovery implements Recovery {
 
   /** R6. */
   #expectNoWarning(when: string): void {
-    const byMessage = Map.groupBy(this.#takeWarnings(), ({ message }) => message);
+    const { patience } = this.#options;
+    const warnings = this.#takeWarnings().filter((one) => isUnexpected(one, patience));
+    const byMessage = Map.groupBy(warnings, ({ message }) => message);
     for (const [first, ...others] of byMessage.values()) {
       const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
       this.report(`R6: ${first.server} warned ${when}: ${first.line}${more}`);
