@@ -1,7 +1,7 @@
 // Performs the effects of BackupCore: calls to replica servers, operations at stores, nodes of meta's store.
 
 import type { Now } from "../../../src/base/clock.ts";
-import { Err, StoreError } from "../../../src/base/errors.ts";
+import { Err, errorName, StoreError } from "../../../src/base/errors.ts";
 import { background } from "../../../src/observe/background.ts";
 import type { StoredNode } from "../../../src/coordination/coordinator.ts";
 import { BackupCore } from "../../../src/backup/backup.ts";
@@ -252,7 +252,8 @@ export class BackupTask implements LeaderTask {
       : { action: "set" as const, set: new Map([[key, value]]), keys: [] };
     const { error, detail } = await this.#host.ask("updateTableEnvs", { table, ...change });
     if (error === Err.OK) return;
-    this.#host.logger.warn("Cannot change a table setting yet", { table, key, detail });
+    const fields = { table, key, detail: detail || errorName(error) };
+    this.#host.logger.warn("Cannot change a table setting yet", fields);
   }
 
   /** After an open outcome the core begins anew. */

@@ -632,7 +632,9 @@ export class NodeDriver {
     const number = ++this.#usersAsked;
     client.start(to, SyncUsers, request, settings.configSyncTimeoutMs, (error, answer, detail) => {
       // The next config sync asks again.
-      if (error !== Err.OK) logger.warn("Cannot load the users", { reason: detail });
+      if (error !== Err.OK) {
+        logger.warn("Cannot load the users", { reason: detail || errorName(error) });
+      }
       const access = answer?.access;
       if (access !== undefined && !this.#stopped && number > this.#usersApplied) {
         this.#usersApplied = number;

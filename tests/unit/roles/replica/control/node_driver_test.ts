@@ -29,6 +29,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     done: Done,
   ) => void calls.push({ rpc, request, done, timeoutMs });
   const lines: string[] = [];
+  const logFields = [];
   const commands: ShardCommand[] = [];
   /** What a command takes. */
   const commandMs = { each: 0 };
@@ -39,7 +40,10 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     ...{ clock, lease, time: clusterTime, asksForUsers, labels: new Map() },
     client: { start, send: start } as unknown as RpcClient,
     settings: { ...NODE_DEFAULTS, leaseMs, beaconIntervalMs: Math.min(1000, leaseMs / 5) },
-    logger: loggerOf((level, message) => lines.push(`${level} ${message}`)),
+    logger: loggerOf((level, message, fields) => {
+      lines.push(`${level} ${message}`);
+      logFields.push(fields);
+    }),
     disks: () => disks as DiskInfo[],
     onOutlived: () => {},
     command: (_shard, command) => {
@@ -85,7 +89,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     shardTurns();
   };
   const all = { time, driver, lease, disks, shard, shardTurns, sync, connect, lines, call };
-  return { ...all, commands, commandMs };
+  return { ...all, commands, commandMs, logFields };
 }
 
 const ACK = {
@@ -232,6 +236,13 @@ Deno.test("NodeDriver does not serve before it has loaded the users", () => {
   assert.deepEqual([driver.state, lease.held], ["connecting", false]);
   call(SyncUsers).done(Err.OK, { access: { version: 1, digest: "a", users: [] } }, "");
   assert.deepEqual([driver.state, commands[0].kind], ["connected", "access"]);
+});
+
+Deno.test("NodeDriver logs the error name when a request for the users times out", () => {
+  const { connect, call, lines, logFields } = fixture(undefined, undefined, true);
+  connect();
+  call(SyncUsers).done(Err.TIMEOUT, undefined, "");
+  assert.deepEqual(logFields[lines.indexOf("warn Cannot load the users")], { reason: "TIMEOUT" });
 });
 
 Deno.test("NodeDriver stops serving while its tentative time is disputed", () => {
