@@ -16,6 +16,17 @@ import { NodeDriver } from "../../../../../roles/replica/control/node_driver.ts"
 
 type Done = CallDone<unknown>;
 
+/** Returns a logger that records each line and, at the same index, its fields. */
+function recordingLogger() {
+  const lines = [];
+  const logFields = [];
+  const logger = loggerOf((level, message, fields) => {
+    lines.push(`${level} ${message}`);
+    logFields.push(fields);
+  });
+  return { logger, lines, logFields };
+}
+
 /** What a control part works with: clocks that move by hand, a meta whose answers the test gives, one shard. */
 function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, asksForUsers = false) {
   const time = { mono: 0, wall: 1_000_000 };
@@ -28,8 +39,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     timeoutMs: number,
     done: Done,
   ) => void calls.push({ rpc, request, done, timeoutMs });
-  const lines: string[] = [];
-  const logFields = [];
+  const { logger, lines, logFields } = recordingLogger();
   const commands: ShardCommand[] = [];
   /** What a command takes. */
   const commandMs = { each: 0 };
@@ -40,10 +50,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime, ask
     ...{ clock, lease, time: clusterTime, asksForUsers, labels: new Map() },
     client: { start, send: start } as unknown as RpcClient,
     settings: { ...NODE_DEFAULTS, leaseMs, beaconIntervalMs: Math.min(1000, leaseMs / 5) },
-    logger: loggerOf((level, message, fields) => {
-      lines.push(`${level} ${message}`);
-      logFields.push(fields);
-    }),
+    logger,
     disks: () => disks as DiskInfo[],
     onOutlived: () => {},
     command: (_shard, command) => {
