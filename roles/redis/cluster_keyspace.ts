@@ -268,17 +268,14 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return true;
   }
 
-  async tryTransact(
-    calls: readonly CommandCall[],
-    prepareMs?: number,
-  ): Promise<readonly Reply[] | undefined> {
+  async tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
     const { hasTransactions, limitsRequests } = routes.redisPolicy ?? LEGACY_POLICY;
     // A partition without a primary would keep the keys of the other partitions locked.
     if (!hasTransactions || limitsRequests || readyCount(routes) < routes.partitionCount) {
       return undefined;
     }
-    const replies = await this.rows.structuresApart(calls, [], undefined, true, prepareMs);
+    const replies = await this.rows.structuresApart(calls, [], undefined, true);
     if (this.#shard !== undefined) this.#wroteKeys(routes, calls.flatMap(keysOfCall));
     return replies;
   }

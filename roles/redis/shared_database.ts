@@ -114,8 +114,8 @@ export class SharedDatabase implements Keyspace {
     return this.base.snapshot(keys.map((key) => this.#name(key)), withOthers);
   }
 
-  tryTransact(calls: readonly CommandCall[], prepareMs?: number): Replies {
-    return this.base.tryTransact(this.#calls(calls), prepareMs);
+  tryTransact(calls: readonly CommandCall[]): Replies {
+    return this.base.tryTransact(this.#calls(calls));
   }
 
   transactAcross(

@@ -608,7 +608,6 @@ export class Table extends StructureTable {
    * @param watched Keys of Redis that must be as {@link watchStructure} saw them.
    * @param options `timeoutMs` is the deadline of all tries.
    * @param triesOnce The first conflict fails the commands with CONFLICT.
-   * @param prepareMs With `triesOnce`, the timeout of all partitions but the lowest. They cannot leave the outcome unknown.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError} INVALID_DATA if it is more than a transaction may be, as not done
    * @internal
@@ -618,7 +617,6 @@ export class Table extends StructureTable {
     watched: readonly TableWatch<Table>[] = [],
     options?: Pick<CallOptions, "timeoutMs">,
     triesOnce = false,
-    prepareMs?: number,
   ): Promise<readonly Reply[] | undefined> {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
@@ -638,7 +636,7 @@ export class Table extends StructureTable {
     });
     const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
     return await withRedis((redis) =>
-      this.#apart(redis).run(this.#state, placed, seen, deadline, triesOnce, prepareMs)
+      this.#apart(redis).run(this.#state, placed, seen, deadline, triesOnce)
     );
   }
 

@@ -11,7 +11,7 @@ for (
     ["memory", "YCSB B", "redis", "etcd"],
     ["applications", "bullmq", "redis"],
     ["redis", "`MSET`", "redis", "kvrocks"],
-    ["mset", "64 \\| 1,000", "redis", "kvrocks"],
+    ["mset", "1,000", "redis", "kvrocks"],
   ]
 ) {
   Deno.test(

@@ -35,7 +35,6 @@ import { FIRST_ROWS } from "./row_pages.ts";
 import { accessOf, type TableAccess } from "./table_access.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraTimeoutMs } from "../transactions/groups.ts";
-import { notCommitted } from "../transactions/scope.ts";
 import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
@@ -180,10 +179,9 @@ type TryState = Pick<
   | "reads"
 >;
 
-function timingOf(own: Try): Timing {
-  const { startedAt, deadline, triesOnce = false, prepareDeadline, extra, rows } = own;
+function timingOf({ startedAt, deadline, triesOnce = false, extra, rows }: Try): Timing {
   const bytesMax = rows.memory.limits.changedBytes;
-  return { startedAt, deadline: deadline + extra.ms, triesOnce, prepareDeadline, bytesMax };
+  return { startedAt, deadline: deadline + extra.ms, triesOnce, bytesMax };
 }
 
 function isWrite({ calls }: Pick<Try, "calls">): boolean {
@@ -247,7 +245,6 @@ export class ApartCommands {
    * @param watched Keys that must be as they were seen.
    * @param usualDeadline Monotonic ms. Large commands get more time.
    * @param triesOnce The first conflict fails the commands with CONFLICT.
-   * @param prepareMs The time until {@link Timing.prepareDeadline}, which also applies to reads. Large commands get more.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError}
    */
@@ -257,7 +254,6 @@ export class ApartCommands {
     watched: readonly TableWatch[],
     usualDeadline: number,
     triesOnce = false,
-    prepareMs?: number,
   ): Promise<readonly Reply[] | undefined> {
     const startedAt = this.#transactor.now();
     const tables = await TableSet.load(table, [...calls, ...watched], usualDeadline);
@@ -271,9 +267,6 @@ export class ApartCommands {
         startedAt,
         deadline: usualDeadline + extraMs,
         triesOnce,
-        prepareDeadline: prepareMs === undefined
-          ? undefined
-          : Math.min(startedAt + prepareMs, usualDeadline) + extraMs,
         extra: { ms: 0, isPaged: false, needsMemory: false },
       };
       const same = {
@@ -389,12 +382,7 @@ export class ApartCommands {
   }
 
   async #try(own: Try): Promise<readonly Reply[] | undefined | typeof CONFLICT> {
-    let done: Evaluated | undefined | typeof CONFLICT;
-    try {
-      done = await this.#evaluate(own);
-    } catch (error) {
-      throw own.prepareDeadline === undefined ? error : notCommitted(error);
-    }
+    const done = await this.#evaluate(own);
     if (done === undefined || done === CONFLICT) return done;
     return await this.#store(own, done.changed) ? done.replies : CONFLICT;
   }
@@ -528,7 +516,7 @@ export class ApartCommands {
     });
     let isSame = true;
     own.reads += await fetchRows(this.#transactor, queries, {
-      deadline: () => own.prepareDeadline ?? own.deadline + extra.ms,
+      deadline: () => own.deadline + extra.ms,
       onRows: (query, found) => rows.take(query.key, query.wanted, found),
       onPage: (query, found, versions, formerVersion) => {
         const { key, table } = query;

@@ -105,13 +105,6 @@ export function groupsOf(
   });
 }
 
-/** Makes the lowest partition the coordinator. Marking it as busy selects the commit in two rounds. */
-export function coordinateAtLowest(groups: Group[]): void {
-  const lowest = groups.reduce((a, b) => b.index < a.index ? b : a);
-  groups.splice(groups.indexOf(lowest), 1);
-  groups.unshift({ ...lowest, isBusy: true });
-}
-
 /**
  * The groups for parts that were computed under locks. A lock that is still needed keeps its name and all its hash keys, and if
  * `isWide`, it takes the new hash keys of its partition too.

@@ -47,7 +47,6 @@ import { WriteBarrier } from "../calls/write_order.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 import {
   checkBounds,
-  coordinateAtLowest,
   extraMsOf,
   type Group,
   groupsOf,
@@ -86,11 +85,6 @@ export interface Timing {
   readonly deadline: number;
   /** There will be no second attempt, so the first one waits for locks at the servers. */
   readonly triesOnce?: boolean;
-  /**
-   * An earlier deadline for the participants. The commit then takes two rounds and its coordinator is the lowest partition, so no
-   * other partition can leave the outcome unknown. A small transaction does not wait for locks.
-   */
-  readonly prepareDeadline?: number | undefined;
   /** A higher size limit than the usual one. */
   readonly bytesMax?: number;
   /** After an abort, no lock or commit is sent or retried. The servers resolve a commit that was sent in part. */
@@ -121,7 +115,6 @@ interface Attempt extends CommitHooks {
   /** How much longer than usual its locks last, ms. */
   extraMs: number;
   readonly wait: LockWait | undefined;
-  readonly prepareDeadline: number | undefined;
   readonly bytesMax: number | undefined;
   readonly signal: AbortSignal | undefined;
   /** See {@link Transactor.commitHeld}. */
@@ -242,7 +235,7 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    { startedAt, deadline, triesOnce = false, prepareDeadline, bytesMax, signal }: Timing,
+    { startedAt, deadline, triesOnce = false, bytesMax, signal }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
@@ -257,13 +250,9 @@ export class Transactor {
       isWide = !isSmall || [...routes.values()].every((map) => this.takesBatches(map));
       const groups = groupsOf(keyed, routes, isWide, locksFirst);
       if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes, false));
-      if (prepareDeadline !== undefined) coordinateAtLowest(groups);
       const extraMs = Math.ceil(hooks.workMs ?? 0) + (isSmall ? 0 : attempt * sizeMsOf(plain));
       // Sending a large transaction again would cost more than waiting.
-      const isPatient = triesOnce
-        ? prepareDeadline === undefined
-        : attempt > OPTIMISTIC_ATTEMPTS_MAX;
-      const serversWait = isWide && (!isSmall || isPatient);
+      const serversWait = isWide && (!isSmall || triesOnce || attempt > OPTIMISTIC_ATTEMPTS_MAX);
       const since = Math.max(0, Math.round(this.wall() - (this.now() - startedAt)));
       const wait = serversWait ? { since, waitMs: HOLD_MS + extraMs } : undefined;
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);
@@ -272,10 +261,7 @@ export class Transactor {
       if (commit.protocol === "twoPhase") {
         await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      // A lock asks for the outcome after a second, which would abort the commit while slow participants still have time.
-      const prepareMs = prepareDeadline === undefined ? 0 : prepareDeadline - startedAt;
-      const lockMs = Math.max(2 * extraMs, Math.ceil(prepareMs / 2));
-      const state = { commit, isWide, extraMs: lockMs, wait, prepareDeadline, bytesMax, signal };
+      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax, signal };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
       const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
@@ -373,9 +359,8 @@ export class Transactor {
   }
 
   /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
-  #lock(attempt: Attempt, group: Group): StepCall {
-    const { commit: { name, protocol, options }, isWide, extraMs, wait, signal } = attempt;
-    const deadline = Math.min(options.deadline, attempt.prepareDeadline ?? Infinity);
+  #lock({ commit, isWide, extraMs, wait, signal }: Attempt, group: Group): StepCall {
+    const { name, protocol, options: { deadline } } = commit;
     const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
       this.#call(
         group.table,

@@ -175,15 +175,10 @@ export interface Keyspace {
   /**
    * One attempt of {@link transact}, for commands that can also run without a transaction.
    *
-   * @param prepareMs If given, only the lowest partition of the keys can leave the outcome unknown. Any other partition that
-   *   has not responded after about this long fails the attempt as not done.
    * @returns `undefined` if the table is not suited to that at present.
    * @throws {StoreError} Also CONFLICT
    */
-  tryTransact(
-    calls: readonly CommandCall[],
-    prepareMs?: number,
-  ): Promise<readonly Reply[] | undefined>;
+  tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined>;
   /** The same for commands in any databases of this user. @throws {StoreError} As {@link transact} does */
   transactAcross(
     calls: readonly DatabaseCall[],

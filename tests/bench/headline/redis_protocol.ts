@@ -2,20 +2,16 @@
 
 import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts";
 import { freePorts } from "../../../roles/tools/bench/peers/processes.ts";
-import { frontTables } from "../../../roles/tools/onebox/redis_front.ts";
-import { openCluster } from "../../../src/client/mod.ts";
 import { cpuUs } from "../cpu_time.ts";
 import { median } from "../median.ts";
 import { Onebox } from "../onebox.ts";
 import { startSyncingRedis } from "../queues/round.ts";
-import { alternate, type Extent, PARTITIONS, printHeader, printRow, spread } from "./rounds.ts";
+import { alternate, type Extent, printHeader, printRow, spread } from "./rounds.ts";
 
 /** The default tests that read or write data. Kvrocks does not finish `ZPOPMIN`, and `SPOP` would soon find its set empty. */
 const TESTS = ["set", "get", "incr", "lpush", "rpop", "sadd", "hset", "zadd", "lrange_100", "mset"];
 const REQUESTS = 20_000;
 const MSET_CLIENTS = [10, 50, 500, 1000];
-/** The partitions of the Redis table that a onebox creates. */
-const DEFAULT_PARTITIONS = 8;
 
 interface Server {
   readonly address: string;
@@ -45,13 +41,12 @@ async function runTest(server: Server, test: string, requests: number, flags: st
   return { rate: Number(rate), p99Ms: Number(p99Ms), cpuUs: used } satisfies Round;
 }
 
-async function startPegasus(stack: AsyncDisposableStack, isEmbedded: boolean) {
+async function startPegasus(stack: AsyncDisposableStack, isEmbedded: boolean): Promise<Server> {
   const [separate, embedded] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const settings = isEmbedded ? [`redis-listen = "${embedded}"`, 'redis-tables = ["redis"]'] : [];
   const onebox = stack.use(await Onebox.start(["--replicas", "1", "--redis", separate!], settings));
   const pids = [...onebox.pidsOf("replica"), ...onebox.pidsOf("redis")];
-  const { meta } = onebox;
-  return isEmbedded ? { address: embedded!, meta } : { address: separate!, pids, meta };
+  return isEmbedded ? { address: embedded! } : { address: separate!, pids };
 }
 
 /** Starts Kvrocks and Redis. */
@@ -101,39 +96,18 @@ export async function measureRedisProtocol(extent: Extent): Promise<void> {
   }
 }
 
-/** A onebox whose Redis table has {@link PARTITIONS} partitions instead of the default number. */
-async function startWithManyPartitions(stack: AsyncDisposableStack): Promise<Server> {
-  const { meta, ...server } = await startPegasus(stack, false);
-  await using cluster = openCluster({ meta: [meta] });
-  await cluster.admin.dropTable("redis");
-  const envs = Object.fromEntries(frontTables('redis-tables = ["redis"]').get("redis")!);
-  await cluster.admin.createTable("redis", { partitionCount: PARTITIONS, replicaCount: 1, envs });
-  return server;
-}
-
-/** `MSET` of ten keys that almost never conflict, as the number of clients grows. Each round has every combination. */
+/** `MSET` of ten keys that almost never conflict, as the number of clients grows. */
 export async function measureMset(extent: Extent): Promise<void> {
   await using stack = new globalThis.AsyncDisposableStack();
-  const own = [await startPegasus(stack, false), await startWithManyPartitions(stack)];
-  const servers = [...own, ...await startPeers(stack, extent.signal)];
+  const servers = [await startPegasus(stack, false), ...await startPeers(stack, extent.signal)];
   const requests = Math.ceil(REQUESTS * extent.scale / 2);
-  const cases = MSET_CLIENTS.flatMap((clients) => servers.map((server) => ({ server, clients })));
-  const all = await alternate(
-    cases,
-    extent,
-    ({ server, clients }) =>
-      runTest(server, "mset", Math.max(requests, clients), `-r 1000000000 -c ${clients}`),
-  );
-  const cpuColumns = ["Replica server, µs", "Gateway, µs"];
-  printHeader([], ["Partitions", "Clients", "pegasus", ...PEER_COLUMNS, ...cpuColumns]);
-  for (const [i, partitions] of [DEFAULT_PARTITIONS, PARTITIONS].entries()) {
-    for (const clients of MSET_CLIENTS) {
-      const rounds = all.map((round) => {
-        const results = round.filter((_, at) => cases[at]!.clients === clients);
-        return [results[i]!, ...results.slice(own.length)];
-      });
-      const used = [0, 1].map((at) => whole(median(rounds.map(([first]) => first!.cpuUs[at]!))));
-      printRow(whole(partitions), whole(clients), ...cellsOf(rounds), ...used);
-    }
+  await runTest(servers[0]!, "mset", requests, "-r 1000000000");
+  printHeader([], ["Clients", "pegasus", ...PEER_COLUMNS, "Replica server, µs", "Gateway, µs"]);
+  for (const clients of MSET_CLIENTS) {
+    const flags = `-r 1000000000 -c ${clients}`;
+    const count = Math.max(requests, clients);
+    const rounds = await alternate(servers, extent, (one) => runTest(one, "mset", count, flags));
+    const used = [0, 1].map((i) => whole(median(rounds.map(([own]) => own!.cpuUs[i]!))));
+    printRow(whole(clients), ...cellsOf(rounds), ...used);
   }
 }

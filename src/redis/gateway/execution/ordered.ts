@@ -124,8 +124,8 @@ export class OrderedBatch {
     return done;
   }
 
-  async #runTransaction(kind: Step["plan"]["kind"], parts: Parts): Promise<number> {
-    const batch = new TransactionBatch(this.#target, parts);
+  async #runTransaction(kind: Step["plan"]["kind"], { policy }: Parts): Promise<number> {
+    const batch = new TransactionBatch(this.#target, policy);
     const { length } = this.#takeWhile((step) =>
       step.plan.kind === kind && batch.add(step, keyCountOf(step.plan))
     );

@@ -11,10 +11,9 @@ import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOf, keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { ListingsNeeded } from "../../evaluator/commands/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
-import type { Keyspace, Parts, Suspend } from "../host.ts";
+import type { Keyspace, Suspend } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { GroupCommit, type GroupReplies } from "./group_commit.ts";
-import { OptionalCommits } from "./optional_commits.ts";
+import { GroupCommit } from "./group_commit.ts";
 import {
   ABANDONED,
   areColocated,
@@ -28,14 +27,6 @@ import { runKeyByKey } from "./scatter.ts";
 
 /** A command with more arguments does not share a transaction with other connections. */
 const SHARED_ARGUMENTS_MAX = 2000;
-/** With fewer writes or keys in progress, waiting for an unrelated transaction would add more latency than sharing saves. */
-const CONCURRENT_WRITES_MIN = 64;
-const CONCURRENT_KEYS_MIN = 640;
-/**
- * How long a partition may delay the writes that share a transaction with it and do not need it. Servers that are only overloaded
- * must be able to respond in this time, because separate transactions would multiply their load.
- */
-const PREPARE_MS = 2000;
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -92,45 +83,29 @@ function runsKeyByKey(
 /** A group does not wait for a busy key, because the commands on its other keys would queue behind it. */
 const refuseToWait: Suspend = () => Promise.reject(new StoreError(Err.KEY_BUSY));
 
-function commitByKeys(
-  keyspace: Keyspace,
-  calls: readonly CommandCall[],
-  members: number,
-): Promise<GroupReplies> {
-  return keyspace.transact(calls, [], refuseToWait).catch((error) => {
-    const isBusy = hasCode(error, Err.KEY_BUSY);
-    if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
-    throw error;
-  });
-}
-
 /** Reads do not join writes, so that they cannot fail with them. */
 const groupsOf = memoize((keyspace: Keyspace) => {
-  const unrelated = new OptionalCommits();
   const newGroups = (): GroupCommit =>
-    new GroupCommit((calls, members, kind) =>
-      kind === "name"
-        ? commitByKeys(keyspace, calls, members)
-        : unrelated.run(() => keyspace.tryTransact(calls, PREPARE_MS))
+    new GroupCommit((calls, members) =>
+      keyspace.transact(calls, [], refuseToWait).catch((error) => {
+        const isBusy = hasCode(error, Err.KEY_BUSY);
+        if (isBusy || (members > 1 && maySucceedApart(error))) return undefined;
+        throw error;
+      })
     );
-  return { reads: newGroups(), writes: newGroups(), unrelated };
+  return { reads: newGroups(), writes: newGroups() };
 });
-
-/** A group name for the lowest partition of the keys. Its first character occurs in the name of no key. */
-function nameOfCoordinator(parts: Parts, keys: readonly Uint8Array[]): string {
-  return `\u0100${keys.reduce((lowest, key) => Math.min(lowest, parts.of(key)), Infinity)}`;
-}
 
 /** See the file comment. */
 export class TransactionBatch {
   readonly #target: Target;
   readonly #commands: PendingCommand[] = [];
-  readonly #parts: Parts;
+  readonly #policy: RedisPolicy;
   #keys = 0;
   #bytes = 0;
 
-  constructor(target: Target, parts: Parts) {
-    this.#parts = parts;
+  constructor(target: Target, policy: RedisPolicy) {
+    this.#policy = policy;
     this.#target = target;
   }
 
@@ -163,7 +138,7 @@ export class TransactionBatch {
         }
         return;
       }
-      if (runsKeyByKey(commands[0]!, error, this.#parts.policy)) {
+      if (runsKeyByKey(commands[0]!, error, this.#policy)) {
         return await runKeyByKey(this.#target, commands[0]!);
       }
       if (isTooLarge(commands[0]!.command, error)) {
@@ -186,16 +161,8 @@ export class TransactionBatch {
         command.joining !== "never" && args.length <= SHARED_ARGUMENTS_MAX
       )
     ) {
-      const keys = commands.flatMap(({ command, args }) => keysOf(command, args));
-      const { reads, writes, unrelated } = groupsOf(keyspace);
-      const groups = isWrite ? writes : reads;
-      const names = keys.map(latin);
-      let replies: GroupReplies;
-      const isBusy = writes.members >= CONCURRENT_WRITES_MIN && writes.names >= CONCURRENT_KEYS_MIN;
-      if (isWrite && isBusy && !unrelated.isPaused) {
-        replies = await groups.run(names, calls, nameOfCoordinator(this.#parts, keys));
-      }
-      replies ??= await groups.run(names, calls);
+      const names = commands.flatMap(({ command, args }) => keysOf(command, args).map(latin));
+      const replies = await groupsOf(keyspace)[isWrite ? "writes" : "reads"].run(names, calls);
       if (replies !== undefined) return replies;
     }
     return (await keyspace.transact(calls, [], suspend))!;

@@ -44,7 +44,6 @@ export interface Request {
   readonly name: string;
   /** "a" or "b"; `undefined` for requests to meta. */
   readonly table: string | undefined;
-  readonly partition: number | undefined;
 }
 
 function interceptor(network: Network): Simulated["intercept"] {
@@ -54,7 +53,7 @@ function interceptor(network: Network): Simulated["intercept"] {
       if (from !== "client:1") return send(from, to, envelope);
       const { partition } = envelope.body as { partition?: number };
       const table = partition === undefined ? undefined : TABLES[tableOf(partition) - 1];
-      const error = decide({ name: envelope.rpc.name, table, partition });
+      const error = decide({ name: envelope.rpc.name, table });
       if (error === undefined) send(from, to, envelope);
       else if (error instanceof Promise) void error.then(() => send(from, to, envelope));
       else if (error !== "lost") {
