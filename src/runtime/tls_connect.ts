@@ -1,7 +1,7 @@
 // Outgoing TLS connections of node:tls. Deno 2.9 never frees a TLS socket whose TCP connection was not established (22 kB for
 // each refused, unresolvable or cancelled attempt), so the TLS socket is created only after the TCP socket has connected.
 
-import type net from "node:net";
+import net from "node:net";
 import tls from "node:tls";
 
 /** `host` or `servername` is the name that the server's certificate must contain. */
@@ -17,7 +17,9 @@ export function startTls(
   options: TlsOptions,
 ): tls.TLSSocket | undefined {
   try {
-    return tls.connect({ ...options, socket });
+    // Node.js sends no server name (SNI) by default. An IP address must not be sent as one.
+    const name = net.isIP(options.host) === 0 ? { servername: options.host } : {};
+    return tls.connect({ ...name, ...options, socket });
   } catch (error) {
     socket.destroy(error as Error);
     return undefined;
