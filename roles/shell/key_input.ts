@@ -18,6 +18,12 @@ const CTRL_C = "\x03";
 const TOKENS = /([^\0-\x08\n-\x1f\x7f]+)|\x1b(?:\[[0-?]*[ -/]*[@-~]|O?[ -~])?|./gs;
 // deno-lint-ignore no-control-regex
 const PLAIN_LINE = /^([^\0-\x08\n-\x1f\x7f]*)[\r\n]+$/;
+/** A terminal encloses a paste in these if a program has left bracketed paste on. Readline would insert a "~" for each. */
+// deno-lint-ignore no-control-regex
+const PASTE_MARKERS = /\x1b\[20[01]~/g;
+/** A marker, or the start of one whose rest is in the next chunk. */
+// deno-lint-ignore no-control-regex
+const MARKER_START = /\x1b\[20[01]|\x1b(\[(20?)?)?$/;
 const AFTER_LINE_END = /(?<=\n|\r(?!\n))/;
 
 /** Emits "data" for readline's key decoder, and "keypress" for pasted text. */
@@ -35,7 +41,7 @@ export class KeyInput extends Stream implements Disposable {
 
   readonly #receive = (chunk: Uint8Array): void => {
     const text = this.#decoder.decode(chunk, { stream: true });
-    if (this.#pending === "" && text.length < PASTE_CHARACTERS_MIN) {
+    if (this.#pending === "" && text.length < PASTE_CHARACTERS_MIN && !MARKER_START.test(text)) {
       return void this.emit("data", text);
     }
     this.#pending += text;
@@ -51,7 +57,7 @@ export class KeyInput extends Stream implements Disposable {
   };
 
   #deliver(): void {
-    const lines = this.#pending.split(AFTER_LINE_END);
+    const lines = this.#pending.replace(PASTE_MARKERS, "").split(AFTER_LINE_END);
     this.#pending = "";
     let plain: string[] = [];
     for (const [i, line] of lines.entries()) {

@@ -144,6 +144,23 @@ Deno.test("Typing continues after a paste, and the history recalls a whole state
   });
 });
 
+Deno.test("The markers of a bracketed paste are not part of the command", async () => {
+  await inDir(async (dir) => {
+    const terminal = new Conversation(dir, SHELL);
+    const values = ["short", "long".repeat(40)];
+    for (const value of values) {
+      await terminal.sees("pegasus> ");
+      await terminal.type(`set h s \x1b[200~${value}\x1b[201~ --help\r`);
+      await terminal.sees("Common options");
+    }
+    await terminal.sees("pegasus> ");
+    await terminal.type("\x04");
+    assert.equal(await terminal.ends(), 0);
+    const lines = values.map((value) => `set h s ${value} --help\n`);
+    assert.equal(Deno.readTextFileSync(`${dir}/history`), lines.join(""));
+  });
+});
+
 Deno.test("Long output waits for a key, and what is typed then is no command", async () => {
   await inDir(async (dir) => {
     Deno.writeTextFileSync(`${dir}/long name.txt`, "");
