@@ -42,9 +42,11 @@ const CHECKSUM_BYTES = 8;
 const CHECKSUM_VERSION_MIN = 5;
 const ARRAY_TYPE = 28;
 
-/** Lower bytes are the types of values. */
+/** Lower bytes are the types of values, except for two records of Redis Enterprise. */
 const OPCODE_MIN = 128;
 const OPCODE = {
+  enterpriseLru: 107,
+  enterpriseSlot: 121,
   slotInfo: 244,
   library: 245,
   moduleData: 247,
@@ -301,7 +303,13 @@ export class RdbFile {
 
   /** Skips a record that holds no data. @returns False if the byte is the type of a value */
   #skipRecord(reader: FileReader, opcode: number): boolean {
-    const counts = { [OPCODE.idle]: 1, [OPCODE.sizes]: 2, [OPCODE.slotInfo]: 3 }[opcode];
+    const counts = {
+      [OPCODE.enterpriseLru]: 1,
+      [OPCODE.enterpriseSlot]: 1,
+      [OPCODE.idle]: 1,
+      [OPCODE.sizes]: 2,
+      [OPCODE.slotInfo]: 3,
+    }[opcode];
     if (counts !== undefined) { for (let i = 0; i < counts; i++) reader.bigCount(); }
     else if (opcode === OPCODE.frequency) reader.byte();
     else if (opcode === OPCODE.moduleData) this.#skipModuleData(reader);

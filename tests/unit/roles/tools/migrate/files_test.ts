@@ -169,3 +169,24 @@ Deno.test("migrate: module data outside of keys is a failure, unless it is empty
     assert.match(String(await withValues(values)), /^0 k=v,data outside of keys/);
   }
 });
+
+Deno.test("migrate: the LRU and slot records of Redis Enterprise are skipped", async () => {
+  const string = (key, value) => [0, 1, ...utf8(key), 1, ...utf8(value)];
+  const records = [
+    121,
+    0x41,
+    0,
+    107,
+    0,
+    ...string("a", "1"),
+    107,
+    0x80,
+    0,
+    1,
+    2,
+    3,
+    ...string("b", "2"),
+  ];
+  const file = Uint8Array.of(...utf8("REDIS0011"), 254, 0, ...records, 255, ...new Uint8Array(8));
+  assert.deepEqual(await read({ "dump.rdb": file }), ["0 a=1", "0 b=2"]);
+});
