@@ -5,6 +5,7 @@ import { basename, dirname } from "node:path";
 import type { PlacedFile } from "./fields.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { commonFolder, type FolderColumn, folderColumns } from "./folder_columns.ts";
+import { LAKE_DIRECTORIES, refuseLakeTable } from "./lake_tables.ts";
 
 /** A file to be read. */
 export interface FoundFile {
@@ -37,11 +38,15 @@ export function inputFiles(inputs: readonly string[], takesUnfinished: boolean):
   const folder = commonFolder(roots);
   for (const [i, input] of inputs.entries()) {
     const files: FoundFile[] = [];
+    const directories: string[] = [];
     try {
-      collect(roots[i]!, folder, files);
+      collect(roots[i]!, folder, files, directories);
     } catch (error) {
       throw fileProblem("read", `"${input}"`, error);
     }
+    // The input may be one partition of a table. A file that is named explicitly is always read.
+    for (let dir = directories[0] ?? "/"; dir !== "/";) directories.push(dir = dirname(dir));
+    directories.flatMap(lakeMetadataIn).forEach(refuseLakeTable);
     if (files.length === 0) throw new Error(`There is no file in "${input}"`);
     for (const file of files) found.set(file.path, file);
     const lost = takesUnfinished ? undefined : files.find(({ path }) => isUnfinished(path));
@@ -64,14 +69,27 @@ export function unfinishedProblem(input: string, path: string): Error {
   );
 }
 
-function collect(path: string, folder: string, files: FoundFile[]): void {
+function collect(path: string, folder: string, files: FoundFile[], directories: string[]): void {
   const { isDirectory, size } = Deno.statSync(path);
   if (!isDirectory) return void files.push({ path, size, columns: folderColumns(folder, path) });
+  directories.push(path);
   const names = [...Deno.readDirSync(path)].map(({ name }) => name);
   // What begins so belongs to the programs that write the files.
   for (const name of names.filter((name) => !/^[._]/.test(name)).sort()) {
-    collect(`${path === "/" ? "" : path}/${name}`, folder, files);
+    collect(`${path === "/" ? "" : path}/${name}`, folder, files, directories);
   }
+}
+
+function lakeMetadataIn(directory: string): string[] {
+  return LAKE_DIRECTORIES.map((name) => `${directory}/${name}`).flatMap((path) => {
+    try {
+      return [...Deno.readDirSync(path)].map(({ name }) => `${path}/${name}`);
+    } catch (error) {
+      // A table's metadata counts even if it cannot be listed.
+      const isHidden = error instanceof Deno.errors.PermissionDenied && existsSync(path);
+      return isHidden ? [`${path}/*`] : [];
+    }
+  });
 }
 
 /** Whether a job wrote the file, and no folder around it says that the job has ended. */

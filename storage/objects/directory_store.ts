@@ -140,6 +140,8 @@ export class DirectoryStore implements ObjectStore {
         .map(({ name, isDirectory }) => ({ name: folder + name + (isDirectory ? "/" : "") }));
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) return [];
+      // An object is not a directory, so no names start with its own and a slash.
+      if (error instanceof Deno.errors.NotADirectory && folder !== "") return [];
       throw toProblem("list", path, error);
     }
   }

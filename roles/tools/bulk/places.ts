@@ -12,6 +12,7 @@ import { sha256Hex } from "../../../storage/objects/record_text.ts";
 import { openStore, SETS_FOLDER } from "../../process/backup_stores.ts";
 import { commonFolder, folderColumns } from "../../rows/folder_columns.ts";
 import { DONE, type FoundFile, isJobFile, unfinishedProblem } from "../../rows/input_files.ts";
+import { LAKE_DIRECTORIES, refuseLakeTable } from "../../rows/lake_tables.ts";
 
 /** A folder of a store, for any thread. */
 export interface StoreFolder {
@@ -95,8 +96,9 @@ export async function storeFiles(
   const found = await Array.fromAsync(store.list(rest === "" ? "" : `${rest}/`));
   if (found.length === 0 && rest !== "" && await isFile(store, rest)) {
     found.push(...await Array.fromAsync(store.list(rest)));
-  }
+  } else await refuseLakeTableAround(store, from);
   for (const object of found) {
+    refuseLakeTable(`${name}/${top}/${object.name}`);
     const parts = object.name.slice(rest.length).split("/");
     if (parts.at(-1) === DONE) markers.add(object.name);
     // What begins so belongs to the programs that write the files.
@@ -123,6 +125,24 @@ export async function storeFiles(
     throw unfinishedProblem(path, file.path);
   }
   return files;
+}
+
+/** The input may be one partition of a table. */
+async function refuseLakeTableAround(store: ObjectStore, from: StoreFolder): Promise<void> {
+  for (let folder = from.rest; folder !== "";) {
+    folder = folderOf(folder);
+    for (const directory of LAKE_DIRECTORIES) {
+      const prefix = `${folder === "" ? "" : `${folder}/`}${directory}/`;
+      try {
+        for await (const { name } of store.list(prefix)) {
+          refuseLakeTable(`${from.store}/${from.top}/${name}`);
+        }
+      } catch (error) {
+        // The credentials may cover only the input.
+        if (!(error instanceof StoreProblem) || error.kind !== "denied") throw error;
+      }
+    }
+  }
 }
 
 function folderOf(name: string): string {

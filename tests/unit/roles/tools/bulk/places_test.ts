@@ -180,3 +180,32 @@ Deno.test("the user who made a set is told the command that loads it", () =>
     assert.match(hint(output, ""), /name for ".*\/store": bulk_load start TABLE REPOSITORY\/x$/);
     assert.match(hint(`${dir}/work`, ""), /move the directory into "bulk" of a repository/);
   }));
+
+Deno.test("The directory of a Delta Lake, Hudi or Iceberg table is refused, also from above or below", async () => {
+  const markers = {
+    "Delta Lake": "_delta_log/00000000000000000000.json",
+    Hudi: ".hoodie/hoodie.properties",
+    Iceberg: "metadata/00001-a.metadata.json",
+    "": "metadata/notes.json",
+  };
+  for (const [format, marker] of Object.entries(markers)) {
+    await withStore(async (dir, file) => {
+      const table = `${dir}/store/features/t`;
+      for (const name of [marker, "data/day=1/part-0.parquet"]) {
+        await Deno.mkdir(`${table}/${name}`.replace(/[^/]*$/, ""), { recursive: true });
+        await Deno.writeTextFile(`${table}/${name}`, "x");
+      }
+      const finders = [
+        async (path) => inputFiles([`${dir}/store/${path}`], true),
+        (path) => storeFiles(`east/${path}`, file, true),
+      ];
+      for (const find of finders) {
+        for (const path of ["features", "features/t", "features/t/data/day=1"]) {
+          if (format === "") assert.ok((await find(path)).length > 0);
+          else await assert.rejects(find(path), new RegExp(`features/t" is an? ${format} table`));
+        }
+        assert.equal((await find("features/t/data/day=1/part-0.parquet")).length, 1);
+      }
+    });
+  }
+});
