@@ -10,7 +10,7 @@ import type { LogCallback } from "../../src/observe/logger.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { absolutePath } from "../process/paths.ts";
-import { readNamed } from "../process/saved_text.ts";
+import { readCredential } from "../process/saved_text.ts";
 
 /**
  * @param lives Tells of the ends of other meta servers. @default the end of a session is waited for
@@ -44,7 +44,7 @@ export async function openCoordinator(
 /** @throws {Error} If a file cannot be used. */
 function zooKeeperSecurity(settings: Settings["metaServer"]): ZkSecurity {
   const read = (path: string, flag: string) =>
-    readNamed(path, `the --zookeeper-${flag} file "${path}"`);
+    readCredential(path, `the --zookeeper-${flag} file "${path}"`);
   const credentials = read(settings.zookeeperAuthFile, "auth-file").trim();
   if (settings.zookeeperAuthFile !== "" && !/^[^\s:]+:.+$/.test(credentials)) {
     throw new Error(`Cannot use "${settings.zookeeperAuthFile}": expected one line USER:PASSWORD`);

@@ -6,7 +6,7 @@ import { type AnySetting, keyOf, path, text } from "../../src/config/field.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import type { ClientSecurityOptions } from "../../src/client/mod.ts";
 import { processEnvironment } from "./environment.ts";
-import { readNamed } from "./saved_text.ts";
+import { readCredential } from "./saved_text.ts";
 import { readSecret } from "./security.ts";
 import { readTls } from "./tls_files.ts";
 
@@ -126,7 +126,7 @@ async function readCredentials(
 
 /** The password in a file, without the line end and empty lines behind it. @throws {Error} If there is none. */
 export function readPassword(path: string): string {
-  const password = readNamed(path, `the password file "${path}"`).replace(/[\r\n]\s*$/, "");
+  const password = readCredential(path, `the password file "${path}"`).replace(/[\r\n]\s*$/, "");
   if (password !== "") return password;
   throw new Error(`The password file "${path}" is empty`);
 }

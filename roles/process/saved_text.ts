@@ -1,50 +1,57 @@
-// Text as it was saved: UTF-8, with or without a byte-order mark, or UTF-16 as Windows writes it. Every file that
-// people write for the product is read here.
+// Decodes the text files that people write for the product: UTF-8, or UTF-16 with a byte-order mark, as Excel and PowerShell
+// save it. The only importer of @exodus/bytes, which reads the mark.
 
+import { getBOMEncoding, legacyHookDecode } from "@exodus/bytes/encoding";
 import { fileProblem } from "./file_problem.ts";
 
-/** How the first bytes of a file say that the others are to be read. */
-export interface Saved {
-  /** A label of TextDecoder. */
-  readonly encoding: "utf-8" | "utf-16le" | "utf-16be";
-  /** Bytes of the mark in front of the text. */
-  readonly markBytes: number;
-}
-
-/** Looks at a mark; without one, at the zero bytes that UTF-16 has beside every letter of ASCII. */
-export function savedAs(head: Uint8Array): Saved {
-  const [a = 0, b = 0, c = 0, d = 0] = head;
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: "utf-8", markBytes: 3 };
-  if (a === 0xff && b === 0xfe) return { encoding: "utf-16le", markBytes: 2 };
-  if (a === 0xfe && b === 0xff) return { encoding: "utf-16be", markBytes: 2 };
-  const isLetter = (byte: number) => byte >= 9 && byte < 0x7f;
-  if (isLetter(a) && b === 0 && isLetter(c) && d === 0) {
-    return { encoding: "utf-16le", markBytes: 0 };
-  }
-  if (a === 0 && isLetter(b) && c === 0 && isLetter(d)) {
-    return { encoding: "utf-16be", markBytes: 0 };
-  }
-  return { encoding: "utf-8", markBytes: 0 };
-}
-
 /**
- * The text of a whole file.
+ * A decoder that drops the byte-order mark and throws at invalid bytes.
  *
- * @param isStrict What is no text is refused; otherwise it reads as U+FFFD, as in the comments of old files.
- * @throws {TypeError} If it is refused
+ * @param head The first bytes of the text.
+ * @param encoding Applies if there is no mark.
  */
-export function textOf(bytes: Uint8Array, isStrict = false): string {
-  const { encoding, markBytes } = savedAs(bytes);
-  const decoder = new TextDecoder(encoding, { fatal: isStrict, ignoreBOM: true });
-  return decoder.decode(bytes.subarray(markBytes));
+export function decoderFor(head: Uint8Array, encoding = "utf-8"): TextDecoder {
+  return new TextDecoder(getBOMEncoding(head) ?? encoding, { fatal: true });
 }
 
-/** {@link textOf} a file, with \n at the end of each line that old Macs end with \r. @throws {Error} If it cannot be read */
+/** UTF-16 without a byte-order mark is often valid UTF-8, with a NUL beside every ASCII character. */
+export const HAS_NUL = "contains NUL bytes, like UTF-16 without a byte-order mark";
+
+/** The text of a whole file. @throws {Error} With the remedy, if the bytes are not text */
+export function textOf(bytes: Uint8Array, name = "The text"): string {
+  let text: string;
+  try {
+    text = decoderFor(bytes).decode(bytes);
+  } catch {
+    throw new Error(`${name} is not UTF-8: save it as UTF-8`);
+  }
+  if (text.includes("\0")) throw new Error(`${name} ${HAS_NUL}: save it as UTF-8`);
+  return text;
+}
+
+/** A carriage return alone ends a line too. */
+const LONE_CR = /\r(?!\n)/g;
+
+/** {@link textOf} a file. @throws {Error} If it cannot be read, or is not text */
 export function readText(path: string): string {
-  return textOf(Deno.readFileSync(path)).replace(/\r(?!\n)/g, "\n");
+  return textOf(Deno.readFileSync(path), `"${path}"`).replace(LONE_CR, "\n");
 }
 
-/** {@link readText} of a file that a setting names; "" if the path is. @param what As for {@link fileProblem} */
+/** Like {@link textOf}, but invalid bytes become U+FFFD: a secret may be binary, and a PEM file may have comments in any encoding. */
+export function lenientTextOf(bytes: Uint8Array): string {
+  return legacyHookDecode(bytes).replace(LONE_CR, "\n");
+}
+
+/** {@link lenientTextOf} a file that a setting names; "" if the path is empty. @param what As for {@link fileProblem} */
+export function readCredential(path: string, what: string): string {
+  try {
+    return path === "" ? "" : lenientTextOf(Deno.readFileSync(path));
+  } catch (error) {
+    throw fileProblem("read", what, error);
+  }
+}
+
+/** {@link readText} of a file that a setting names; "" if the path is empty. @param what As for {@link fileProblem} */
 export function readNamed(path: string, what: string): string {
   try {
     return path === "" ? "" : readText(path);

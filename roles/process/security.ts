@@ -7,14 +7,14 @@ import type { TlsMaterial } from "../../src/rpc/identity/certificates.ts";
 import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
 import { canAskForCertificates } from "../../src/rpc/tcp_transport.ts";
 import { readKerberos } from "./kerberos.ts";
-import { readNamed } from "./saved_text.ts";
+import { readCredential } from "./saved_text.ts";
 
 /** Secrets and tokens shorter than this can be guessed. */
 const SECRET_CHARACTERS_MIN = 16;
 
 /** The secret in a file, without the line's end. @throws {Error} If it is missing or too short. */
 export function readSecret(path: string, setting: string): string {
-  const secret = readNamed(path, `the file "${path}" of --${setting}`).trim();
+  const secret = readCredential(path, `the file "${path}" of --${setting}`).trim();
   if (secret.length >= SECRET_CHARACTERS_MIN) return secret;
   throw new Error(
     `The file "${path}" of --${setting} holds ${secret.length} characters: expected ` +

@@ -9,7 +9,7 @@ import {
 } from "../../src/rpc/identity/certificates.ts";
 import { fileProblem } from "./file_problem.ts";
 import { readRevocations } from "./revocations.ts";
-import { textOf } from "./saved_text.ts";
+import { lenientTextOf } from "./saved_text.ts";
 
 /** Names of files; "" = none. */
 export interface TlsFiles {
@@ -54,7 +54,7 @@ export async function tlsTexts(files: TlsFiles): Promise<TlsTexts> {
   for (const { name, setting, what } of PARTS) {
     const path = files[name] ?? "";
     if (path === "") continue;
-    texts[name] = await Deno.readFile(path).then((bytes) => textOf(bytes), (error) => {
+    texts[name] = await Deno.readFile(path).then(lenientTextOf, (error) => {
       throw fileProblem("read", `the file "${path}" of --${setting}`, error);
     });
     if (texts[name].includes("-----BEGIN ")) continue;

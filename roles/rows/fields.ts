@@ -2,6 +2,7 @@
 // where the file has a key column of its own.
 
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
+import { instantOf, timestampOf } from "../process/timestamp_text.ts";
 import type { FolderColumn } from "./folder_columns.ts";
 import { fromBase64 } from "./json_values.ts";
 import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
@@ -78,11 +79,52 @@ function fieldOf(name: string): string {
 /** Stands for the name of a column that is left out. */
 export const NO_FIELD = "\0";
 
-/** The same where some fields have other names in the file, and some are left out. */
-export function fieldNamed(name: string, { renamed, ignored = [] }: FieldOptions): string {
-  if (ignored.some((other) => isSameName(other, name))) return NO_FIELD;
-  const field = fieldOf(name);
-  return renamed?.get(field) ?? field;
+/**
+ * The names of a file's columns as {@link rowsOf} takes them: {@link NO_FIELD} for those that are ignored, and without a key
+ * column the fields that they mean. An option that names a column exactly applies to no other spelling.
+ */
+export function fieldsNamed(names: readonly string[], options: FieldOptions): string[] {
+  const { key, renamed, ignored = [] } = options;
+  const trimmed = names.map((name) => name.trim());
+  const skipped = ignored.flatMap((name) => columnsCalled(trimmed, name));
+  return trimmed.map((name, at) => {
+    if (skipped.includes(at)) return NO_FIELD;
+    const field = key === undefined ? fieldOf(name) : name;
+    return key === undefined ? renamed?.get(field) ?? field : field;
+  });
+}
+
+/** The indexes of the columns with exactly this name, or else of those with another spelling of it. */
+function columnsCalled(names: readonly string[], wanted: string): number[] {
+  const isExact = names.includes(wanted);
+  const found: number[] = [];
+  for (const [at, name] of names.entries()) {
+    if (isExact ? name === wanted : isSameName(name, wanted)) found.push(at);
+  }
+  return found;
+}
+
+/** The index of the column that `--key` names, or -1. @throws {Error} If it is ambiguous, or two cells would be the same row */
+export function keyColumn(names: readonly string[], key: string): number {
+  const seen = new Set<string>();
+  for (const name of names) {
+    if (seen.has(name)) {
+      const flag = name === key
+        ? ""
+        : `, or skip both with --ignore_columns ${JSON.stringify(name)}`;
+      throw new Error(`Column "${name}" appears twice: rename one${flag}`);
+    }
+    if (name !== "" && name !== NO_FIELD) seen.add(name);
+  }
+  const [at = -1, other] = columnsCalled(names, key);
+  if (other === undefined) return at;
+  throw new Error(`--key "${key}" may be "${names[at]}" or "${names[other]}": use the exact name`);
+}
+
+/** The indexes of the columns that hold keys. @param names As {@link fieldsNamed} gives them */
+export function keyColumns(names: readonly string[], { key }: FieldOptions): number[] {
+  if (key !== undefined) return [keyColumn(names, key)];
+  return names.flatMap((name, at) => name === "hash_key" || name === "sort_key" ? [at] : []);
 }
 
 /**
@@ -102,7 +144,7 @@ export function renamesOf(pairs: readonly string[]): ReadonlyMap<string, string>
   }));
 }
 
-/** The error for columns of `--columns` that a record lacks, if there are any. @param names As {@link fieldNamed} gives them */
+/** The error for columns of `--columns` that a record lacks, if there are any. @param names As {@link fieldsNamed} gives them */
 export function absentColumns(
   names: readonly string[],
   { renamed }: FieldOptions,
@@ -138,7 +180,7 @@ export function isSameName(one: string, other: string): boolean {
 /**
  * Rows of the fields of a record: one, or with a key column any number of one hash key.
  *
- * @param names As {@link fieldOf} gives them.
+ * @param names As {@link fieldsNamed} gives them.
  * @throws {Error} That says what is wrong with them
  */
 export function rowsOf(
@@ -146,14 +188,14 @@ export function rowsOf(
   cells: readonly Cell[],
   options: FieldOptions,
 ): FileRow[] {
-  const { key, ignored, isVersioned = false } = options;
+  const { key, isVersioned = false } = options;
   const columns = missingColumns(names, options);
   if (columns.length > 0) {
     const all = [...columns.map(([name]) => name), ...names];
     const values = [...columns.map(([, value]) => value), ...cells];
     return rowsOf(all, values, { ...options, folderColumns: [] });
   }
-  if (key !== undefined) return cellRows(names, cells, key, ignored ?? []);
+  if (key !== undefined) return cellRows(names, cells, key);
   const isKnown = (name = "") => KNOWN.has(name) || (isVersioned && name === VERSION);
   const found = new Map<string, string | Uint8Array>();
   for (const [i, cell] of cells.entries()) {
@@ -193,19 +235,19 @@ export function missingColumns(
   names: readonly string[],
   options: FieldOptions,
 ): readonly FolderColumn[] {
-  const { folderColumns = [], key } = options;
+  const { folderColumns = [] } = options;
   if (folderColumns.length === 0) return [];
-  return folderColumns.flatMap(([name, value]): FolderColumn[] => {
-    const field = key === undefined ? fieldNamed(name, options) : name;
+  const fields = fieldsNamed(folderColumns.map(([name]) => name), options);
+  return fields.flatMap((field, at): FolderColumn[] => {
     const isThere = field === NO_FIELD || names.some((other) => isSameName(other, field));
-    return isThere ? [] : [[field, value]];
+    return isThere ? [] : [[field, folderColumns[at]![1]]];
   });
 }
 
 /** Numbers as they are, moments as Unix milliseconds. @throws {Error} If it is neither */
 export function versionOf(cell: Cell): number {
   const text = typeof cell === "string" ? cell.trim() : "";
-  const version = MOMENT.test(text) ? Date.parse(text.replace(" ", "T")) : Number(text);
+  const version = millisecondsOf(text) ?? Number(text);
   if (text !== "" && Number.isFinite(version) && Math.abs(version) <= Number.MAX_SAFE_INTEGER) {
     return version;
   }
@@ -251,9 +293,8 @@ function cellRows(
   names: readonly string[],
   cells: readonly Cell[],
   key: string,
-  ignored: readonly string[],
 ): FileRow[] {
-  const at = names.findIndex((name) => isSameName(name, key));
+  const at = keyColumn(names, key);
   const hashKey = cells[at];
   if (hashKey === undefined || hashKey.length === 0) {
     throw new Error(`The key column "${key}" is empty`);
@@ -261,9 +302,7 @@ function cellRows(
   const rows: FileRow[] = [];
   for (const [i, cell] of cells.entries()) {
     const name = names[i] ?? "";
-    if (i === at || cell === undefined || ignored.some((other) => isSameName(other, name))) {
-      continue;
-    }
+    if (i === at || cell === undefined) continue;
     if (name === NO_FIELD || (name === "" && cell === "")) continue;
     if (name === "") throw new Error(`Field ${i + 1} has no name but is not empty`);
     rows.push({
@@ -283,27 +322,41 @@ export function lifeOf(ttl: Cell, end: Cell): { readonly ttl: number; readonly e
   return { ttl: expiresAt > 0 ? 0 : ttlOf(ttl), expiresAt };
 }
 
+/** As a TTL this is 31 years, and as a Unix time the year 2001. DynamoDB calls an expiry time "ttl". */
+const UNIX_TIME_MIN = 1_000_000_000;
+
 function ttlOf(cell: Cell): number {
   if (cell === undefined || cell === "") return 0;
   const ttl = typeof cell === "string" ? Number(cell) : NaN;
   // full_scan -d writes -1 for a row without an end.
-  if (Number.isInteger(ttl) && ttl >= -1 && ttl <= 0x7fffffff) return Math.max(0, ttl);
-  throw new Error(`The ttl is ${JSON.stringify(cell)}, expected seconds in 0..2147483647`);
+  if (Number.isInteger(ttl) && ttl >= -1 && ttl < UNIX_TIME_MIN) return Math.max(0, ttl);
+  const hint = ttl >= UNIX_TIME_MIN
+    ? ": a Unix time belongs in expires_at, so rename the column or add --columns ttl=expires_at"
+    : "";
+  throw new Error(
+    `The ttl is ${JSON.stringify(cell)}, expected seconds in 0..${UNIX_TIME_MIN - 1}${hint}`,
+  );
 }
 
-const MOMENT = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?\s?(Z|[+-]\d\d:?\d\d)$/i;
+/** Unix milliseconds of a timestamp with a time zone; NaN if it does not exist, and `undefined` for any other text. */
+function millisecondsOf(text: string): number | undefined {
+  const timestamp = timestampOf(text);
+  if (timestamp?.zone === undefined) return undefined;
+  const instant = instantOf(timestamp);
+  return typeof instant === "string" ? NaN : instant;
+}
 
 function momentOf(cell: Cell): number {
-  if (cell === undefined || cell === "" || cell === "0") return 0;
+  // PostgreSQL and DuckDB write "infinity" for never.
+  if (cell === undefined || cell === "" || cell === "0" || cell === "infinity") return 0;
   const text = typeof cell === "string" ? cell.trim() : "";
-  const seconds = MOMENT.test(text)
-    ? Math.ceil(Date.parse(text.replace(" ", "T")) / 1000)
-    : Number(text);
+  const ms = millisecondsOf(text);
+  const seconds = ms === undefined ? Number(text) : Math.ceil(ms / 1000);
   if (
     Number.isInteger(seconds) && seconds > 0 && seconds <= EPOCH_2016_SECONDS + EXPIRE_TS_MAX
   ) return seconds;
-  throw new Error(
-    `expires_at is ${JSON.stringify(cell)}, expected Unix seconds, or a timestamp with a time ` +
-      "zone such as 2030-01-31T12:00:00Z",
-  );
+  const cause = Number.isNaN(ms)
+    ? "but there is no such date, time or time zone"
+    : "expected Unix seconds, or a timestamp with a time zone such as 2030-01-31T12:00:00Z";
+  throw new Error(`expires_at is ${JSON.stringify(cell)}, ${cause}`);
 }

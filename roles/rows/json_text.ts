@@ -2,9 +2,9 @@
 // parses; here the text is cut into objects, so that the size of a file does not matter.
 
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
-import { type Cell, fieldNamed, type FieldOptions, type FileRow, isSameName } from "./fields.ts";
+import { type Cell, type FieldOptions, fieldsNamed, type FileRow, keyColumns } from "./fields.ts";
 import { fromBase64 } from "./json_values.ts";
-import { LINE_BYTES_MAX, linesOf, type TextSource } from "./text_source.ts";
+import { LINE_LENGTH_MAX, linesOf, type TextSource } from "./text_source.ts";
 
 /** The text of one object, or why there is none, with the line it begins on. */
 export interface JsonPart {
@@ -15,16 +15,16 @@ export interface JsonPart {
 
 /**
  * Whether a text begins with an object, in arrays or not, or one of its first lines does. No line of CSV begins so: the
- * quote would stand inside of a field.
+ * quote would stand inside of a field. A tab before the brace may be a separator.
  */
 export function looksLikeJson(text: string): boolean {
   return /^(\{\s*["}]|\]\s*$)/.test(text.replace(/^[\s[]+/, "")) ||
-    text.split("\n", LINES_SEEN).some((line) => /^\s*\{\s*"(?!")/.test(line));
+    text.split("\n", LINES_SEEN).some((line) => /^ *\{\s*"(?!")/.test(line));
 }
 
 /** Objects of a text, as many at a time as it brings. */
 export function jsonParts(source: TextSource): AsyncGenerator<readonly JsonPart[], void> {
-  const begin = new TextDecoder(source.encoding).decode(source.head).trimStart();
+  const begin = source.head.trimStart();
   const isLines = !begin.startsWith("[") && begin.split("\n", LINES_SEEN).some(isObject);
   return isLines ? byLine(source) : byBraces(source);
 }
@@ -52,19 +52,8 @@ async function* byLine(source: TextSource): AsyncGenerator<readonly JsonPart[], 
 }
 
 async function* byBraces(source: TextSource): AsyncGenerator<readonly JsonPart[], void> {
-  const decoder = new TextDecoder(source.encoding, { fatal: true, ignoreBOM: true });
-  const decode = (chunk?: Uint8Array) => {
-    try {
-      return decoder.decode(chunk, { stream: chunk !== undefined });
-    } catch {
-      throw new Error(
-        `The input is not valid ${source.encoding}; specify another encoding with --encoding`,
-      );
-    }
-  };
   const cutter = new ObjectCutter();
-  for await (const chunk of source.chunks) yield [...cutter.take(decode(chunk))];
-  yield [...cutter.take(decode())];
+  for await (const chunk of source.chunks) yield [...cutter.take(chunk)];
   const { line, missing } = cutter;
   if (missing !== "") yield [{ line, text: "", problem: missing }];
 }
@@ -112,7 +101,7 @@ class ObjectCutter {
       }
     }
     if (this.#depth > 0) this.#held += piece.slice(from);
-    if (this.#held.length > LINE_BYTES_MAX) {
+    if (this.#held.length > LINE_LENGTH_MAX) {
       throw new Error(
         `The object in line ${this.line} is larger than any row: rows must not be nested in ` +
           "another object",
@@ -192,14 +181,11 @@ export function jsonFields(
       typeof cell === "number" ? rawJSON(context!.source) : cell;
     value = JSON.parse(text, asWritten);
   }
-  const { key } = options;
   const fields = Object.entries(value as Record<string, unknown>);
-  const names = fields.map(([name]) => key === undefined ? fieldNamed(name, options) : name.trim());
-  const isKey = (name: string): boolean =>
-    key === undefined ? /^(hash|sort)_key$/.test(name) : isSameName(name, key);
+  const names = fieldsNamed(fields.map(([name]) => name), options);
   const cells = fields.map(([name, cell], i) => {
     if (!isNested(cell)) return cellOf(name, cell);
-    if (!isKey(names[i]!)) return JSON.stringify(cell);
+    if (!keyColumns(names, options).includes(i)) return JSON.stringify(cell);
     throw new Error(`Field "${name}" is an object or array, which cannot be a key`);
   });
   return { names, cells };

@@ -19,6 +19,11 @@ export type Library = Pick<
   "gzipSync" | "gunzipSync" | "brotliDecompressSync" | "zstdCompressSync" | "zstdDecompressSync"
 >;
 
+/** Unlike gzip, zstd writes no checksum unless it is asked to. */
+export const ZSTD_CHECKSUM: zlib.ZstdOptions = {
+  params: { [zlib.constants.ZSTD_c_checksumFlag]: 1 },
+};
+
 const bytesOf = (change: (bytes: Uint8Array) => Uint8Array): Change => (bytes) =>
   new Uint8Array(change(bytes));
 
@@ -34,7 +39,7 @@ export function parquetCodecs(library: Library = zlib): ParquetCodecs {
   }
   return {
     written: "ZSTD",
-    compressors: { ZSTD: bytesOf(library.zstdCompressSync) },
+    compressors: { ZSTD: bytesOf((bytes) => library.zstdCompressSync(bytes, ZSTD_CHECKSUM)) },
     decompressors: { ZSTD: bytesOf(library.zstdDecompressSync), ...others },
   };
 }

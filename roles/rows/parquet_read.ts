@@ -15,13 +15,15 @@ import {
   absentColumns,
   absentKey,
   type Cell,
-  fieldNamed,
   type FieldOptions,
+  fieldsNamed,
   type FileRecord,
   type FileRow,
   isSameName,
+  keyColumns,
   lifeOf,
   missingColumns,
+  NO_FIELD,
   type PlacedFile,
   rowsOf,
   uselessColumns,
@@ -30,6 +32,7 @@ import {
 } from "./fields.ts";
 import { decompressLz4, decompressLz4Raw } from "./lz4.ts";
 import { cellReader, keyReader, momentsOf, type ReadCell } from "./parquet_cells.ts";
+import { BLANK_CHECKSUM, verifyChecksum } from "./parquet_checksum.ts";
 import { parquetCodecs } from "./parquet_codecs.ts";
 
 /** See the file comment. */
@@ -82,6 +85,12 @@ export async function openParquet(
   };
   const metadata = await metadataOf(file, buffer);
   const columns = columnsOf(metadata, options);
+  const checksum = metadata.key_value_metadata?.find(({ key }) => key === BLANK_CHECKSUM.key)
+    ?.value;
+  // Programs that rewrite a file copy its metadata. Of several shares, the first verifies the whole file.
+  if (checksum !== undefined && metadata.created_by === "pegasus" && !options.share?.index) {
+    await verifyChecksum(file, checksum);
+  }
   const stored = columns.filter(({ isGiven }) => isGiven !== true).map(({ name }) => name);
   const scan = await parquetScan({
     file: buffer,
@@ -219,17 +228,18 @@ function isRowNumber({ name, type }: SchemaElement): boolean {
 
 /** The columns that make rows. @throws {Error} If some cannot be read, or mean nothing */
 function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions): Column[] {
-  const { key, ignored = [], isVersioned = false } = options;
+  const { key, isVersioned = false } = options;
   const fields = isVersioned ? [...FIELDS, VERSION] : FIELDS;
   const stored = topLevel(schema);
-  const given = missingColumns(stored.map(({ name }) => fieldNamed(name, options)), options);
+  const storedNames = fieldsNamed(stored.map(({ name }) => name), options);
+  const given = missingColumns(storedNames, options);
+  const allNames = [...storedNames, ...given.map(([name]) => name)];
+  const keys = keyColumns(allNames, options);
   const columns: Column[] = [];
   const useless: { name: string; what: string }[] = [];
-  const add = (element: SchemaElement, read: ReadCell | string, isGiven: boolean) => {
-    const { name } = element;
-    const isLeftOut = ignored.some((other) => isSameName(other, name)) || isRowNumber(element);
-    if (!isGiven && isLeftOut) return;
-    const named = key === undefined && !isGiven ? fieldNamed(name, options) : name;
+  const add = (element: SchemaElement, read: ReadCell | string, at: number) => {
+    const [{ name }, named, isGiven] = [element, allNames[at]!, at >= stored.length];
+    if (named === NO_FIELD || isRowNumber(element)) return;
     if (named === LEFT_OUT && momentsOf(element) !== undefined) return;
     const field = key === undefined && named === END_TOO ? END : named;
     if (key === undefined && !fields.includes(field)) {
@@ -246,16 +256,16 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
     if (columns.some((other) => other.field === field)) {
       return void useless.push({ name, what: `another "${field}"` });
     }
-    const isKey = key === undefined ? /^(hash|sort)_key$/.test(field) : isSameName(name, key);
-    const readCell = isKey ? keyReader(element, name, read) : read;
+    const readCell = keys.includes(at) ? keyReader(element, name, read) : read;
     columns.push({ name, field, element, read: readCell, isGiven });
   };
-  for (const element of stored) add(element, cellReader(element), false);
-  for (const [name, value] of given) add({ name, type: "BYTE_ARRAY" }, () => value, true);
+  stored.forEach((element, at) => add(element, cellReader(element), at));
+  given.forEach(([name, value], i) =>
+    add({ name, type: "BYTE_ARRAY" }, () => value, stored.length + i)
+  );
   if (useless.length > 0) {
-    const names = [...stored.map(({ name }) => name), ...given.map(([name]) => name)];
-    const fields = names.map((name) => fieldNamed(name, options));
-    throw absentColumns(fields, options) ?? (key === undefined ? absentKey(fields) : undefined) ??
+    throw absentColumns(allNames, options) ??
+      (key === undefined ? absentKey(allNames) : undefined) ??
       uselessColumns(useless);
   }
   const has = (wanted: string) => columns.some(({ field }) => isSameName(field, wanted));

@@ -3,7 +3,9 @@
 // the encodings that came later are read wrongly by some. docs/develop/import-export.md, "Parquet".
 
 import { ByteWriter, ParquetWriter } from "hyparquet-writer";
+import { crc32 } from "../../src/base/crc.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
+import { BLANK_CHECKSUM, sealFooter } from "./parquet_checksum.ts";
 import { parquetCodecs } from "./parquet_codecs.ts";
 
 /** A row as a table has it. */
@@ -79,6 +81,8 @@ export class ParquetFile {
   readonly #parquet: ParquetWriter;
   readonly #isText: boolean;
   #group = newGroup();
+  /** Of the bytes that have been handed out. */
+  #crc = 0;
 
   /** @param write Takes the bytes of the file in their order; they are the writer's own again afterwards. */
   constructor(write: (bytes: Uint8Array) => Promise<void>, options: ParquetOptions = {}) {
@@ -91,7 +95,10 @@ export class ParquetFile {
       codec: written,
       compressors,
       createdBy: "pegasus",
-      kvMetadata: about.map(([name, value]) => ({ key: `pegasus.${name}`, value })),
+      kvMetadata: [
+        ...about.map(([name, value]) => ({ key: `pegasus.${name}`, value })),
+        BLANK_CHECKSUM,
+      ],
     });
   }
 
@@ -108,6 +115,7 @@ export class ParquetFile {
   async finish(): Promise<void> {
     if (this.#group.ends.length > 0) await this.#endGroup();
     this.#parquet.finish();
+    sealFooter(this.#bytes.getBytes(), this.#crc);
     await this.#flush();
   }
 
@@ -141,7 +149,9 @@ export class ParquetFile {
 
   /** Hands out what is written; `offset` of the library's writer goes on, its place in memory begins again. */
   async #flush(): Promise<void> {
-    await this.#write(this.#bytes.getBytes());
+    const bytes = this.#bytes.getBytes();
+    this.#crc = crc32(bytes, this.#crc);
+    await this.#write(bytes);
     this.#bytes.index = 0;
   }
 }

@@ -3,26 +3,28 @@
 // without a word.
 
 import { messageOf } from "../../src/base/errors.ts";
-import { type CsvLayout, csvLayout, type CsvOptions } from "./csv_layout.ts";
-import { CsvRecord } from "./csv_record.ts";
+import {
+  ambiguityOf,
+  type CsvLayout,
+  csvLayout,
+  type CsvOptions,
+  lacksSpace,
+} from "./csv_layout.ts";
+import { csvRecords, unescaped } from "./csv_records.ts";
 import {
   checkFolderColumns,
   type FieldOptions,
   type FileRecord,
   type FileRow,
   isSameName,
+  keyColumns,
   type PlacedFile,
   rowsOf,
 } from "./fields.ts";
 import { jsonFields, jsonParts, looksLikeJson, plainRow } from "./json_text.ts";
 import { ldbRecords, looksLikeLdb } from "./ldb_rows.ts";
-import {
-  linesOf,
-  OPEN_FIELD_MAX,
-  openText,
-  type TextLine,
-  type TextSource,
-} from "./text_source.ts";
+import { openText, type TextSource } from "./text_source.ts";
+import { CSV_HEAD } from "./write_rows.ts";
 
 /** Formats that are written, too, by name. */
 export const FORMATS = ["jsonl", "csv", "parquet"] as const;
@@ -65,14 +67,14 @@ export async function openRows(
   }
   checkFolderColumns(options);
   const source = await openText(chunks, options.encoding);
-  const begin = new TextDecoder(source.encoding).decode(source.head);
-  const found = looksLikeJson(begin) ? "jsonl" : looksLikeLdb(begin) ? "ldb" : "csv";
+  const { head } = source;
+  const found = looksLikeJson(head) ? "jsonl" : looksLikeLdb(head) ? "ldb" : "csv";
   const format = options.format ?? found;
   if (format === "parquet") throw new Error("The input is not a Parquet file, or is a pipe");
   if (format === "ldb") return rowFile(ldbRecords(source), "line");
   if (format === "jsonl") return rowFile(jsonRecords(source, options), "line");
   const layout = csvLayout(source, options);
-  return rowFile(csvRecords(source, layout, options), "line", layout.notes);
+  return rowFile(csvRows(source, layout, options), "line", layout.notes);
 }
 
 function rowFile(
@@ -126,93 +128,54 @@ async function* jsonRecords(
   }
 }
 
-async function* csvRecords(
-  source: TextSource,
-  layout: CsvLayout,
-  options: FieldOptions,
-): AsyncGenerator<readonly FileRecord[], void> {
-  yield layout.lost.map(({ line, problem }) => badRecord(line, problem));
-  const reader = new CsvReader(layout, options);
-  let line = 0;
-  for await (const lines of linesOf(source)) {
-    const records: FileRecord[] = [];
-    for (const read of lines) {
-      if (++line <= layout.headLine) continue;
-      const record = reader.take(read, line);
-      if (record !== undefined) records.push(record);
-      if (reader.openLength > OPEN_FIELD_MAX) break;
-    }
-    yield records;
-    if (reader.openLength > OPEN_FIELD_MAX) break;
-  }
-  if (reader.openLength < 0) return;
-  const extent = line > reader.line ? "; nothing from this line onward was stored" : "";
-  yield [badRecord(reader.line, `A closing quote is missing${extent}`)];
-}
-
 /** As spreadsheets save long numbers: 2.4848E+17 stands for each of a million identifiers. */
 const SHORTENED = /^-?\d([.,]\d+)?E\+\d\d$/;
 
-/** Makes records of the lines of a CSV file. */
-class CsvReader {
-  /** Where the record that is read began. */
-  line = 0;
-  readonly #layout: CsvLayout;
-  readonly #options: FieldOptions;
-  /** Where keys stand. */
-  readonly #keys: readonly number[];
-  #record: CsvRecord;
-  #problem = "";
-
-  constructor(layout: CsvLayout, options: FieldOptions) {
-    this.#layout = layout;
-    this.#options = options;
-    const { key } = options;
-    const isKey = (name: string) =>
-      key === undefined ? /^(hash|sort)_key$/.test(name) : isSameName(name, key);
-    this.#keys = layout.names.flatMap((name, at) => isKey(name) ? [at] : []);
-    this.#record = new CsvRecord(layout.style);
-  }
-
-  /** Characters of a field that has not ended; below 0: none is open. */
-  get openLength(): number {
-    return this.#record.isOpen ? this.#record.openLength : -1;
-  }
-
-  /** @returns The record that ends with this line, if one does */
-  take({ text, problem }: TextLine, line: number): FileRecord | undefined {
-    if (!this.#record.isOpen) {
-      if (text.trim() === "" && problem === "") return undefined;
-      this.line = line;
-    }
-    this.#problem ||= problem;
-    this.#record.take(text);
-    if (this.#record.isOpen) return undefined;
-    const { fields, problem: flaw } = this.#record;
-    const extent = line > this.line ? ` (the record continues to line ${line})` : "";
-    const bad = this.#problem || flaw;
-    this.#record = new CsvRecord(this.#layout.style);
-    this.#problem = "";
-    if (bad !== "") return badRecord(this.line, bad + extent);
-    const { names } = this.#layout;
-    if (this.#isNoRow(fields)) return undefined;
-    const short = this.#keys.map((at) => fields[at] ?? "").find((key) => SHORTENED.test(key));
-    if (short !== undefined) {
-      return badRecord(
-        this.line,
-        `The key ${short} has lost its last digits in a spreadsheet: format the column as text ` +
-          "there",
+async function* csvRows(
+  source: TextSource,
+  layout: CsvLayout,
+  options: CsvOptions,
+): AsyncGenerator<readonly FileRecord[], void> {
+  const { style, names, head, headLine, lost } = layout;
+  yield lost.map(({ line, problem }) => badRecord(line, problem));
+  // Excel would have saved an export with \r\n.
+  const isExport = source.head.startsWith(`${CSV_HEAD.replaceAll(",", style.separator)}\n`);
+  const suspectKeys = isExport ? [] : keyColumns(names, options);
+  const read = (fields: readonly string[]): FileRow[] => {
+    if (lacksSpace(fields, head.length || 3, style)) {
+      throw new Error(
+        `Fields are separated by "${style.separator}" in the first lines, but not here`,
       );
     }
-    return recordOf(this.line, () => rowsOf(names, fields, this.#options));
+    for (const at of suspectKeys) {
+      if (!SHORTENED.test(fields[at] ?? "")) continue;
+      throw new Error(
+        `The key ${fields[at]} has lost its last digits in a spreadsheet: format the column as ` +
+          "text there. If the key is right, import it from JSON",
+      );
+    }
+    return rowsOf(names, style.dialect === "postgres" ? fields.map(unescaped) : fields, options);
+  };
+  for await (const batch of csvRecords(source.chunks, style)) {
+    const records: FileRecord[] = [];
+    for (const record of batch) {
+      const { line, fields, problem } = record;
+      if (line <= headLine) continue;
+      const ambiguity = ambiguityOf(record, style, options);
+      if (ambiguity !== undefined) {
+        yield records;
+        throw new Error(`${ambiguity}. Then read the whole file again`);
+      }
+      if (problem !== "") records.push(badRecord(line, problem));
+      else if (!isNoRow(fields, layout)) records.push(recordOf(line, () => read(fields)));
+    }
+    yield records;
   }
+}
 
-  /** An empty row of a spreadsheet, or the head line of a file that was put behind another one. */
-  #isNoRow(fields: readonly string[]): boolean {
-    const { names, head } = this.#layout;
-    // In a file that export wrote, all fields are empty for the row whose keys and value are.
-    if (fields.every((field) => field.trim() === "")) return !names.includes("hash_key_base64");
-    return head.length > 0 && fields.length === head.length &&
-      fields.every((field, i) => isSameName(field, head[i]!));
-  }
+/** An empty row of a spreadsheet, or the head line of a file that was put behind another one. */
+function isNoRow(fields: readonly string[], { names, head }: CsvLayout): boolean {
+  // In a file that export wrote, all fields are empty for the row whose keys and value are.
+  if (fields.every((field) => field.trim() === "")) return !names.includes("hash_key_base64");
+  return fields.length === head.length && fields.every((field, i) => isSameName(field, head[i]!));
 }

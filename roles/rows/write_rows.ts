@@ -3,16 +3,18 @@
 
 import { type Json, jsonBytes, jsonText, toBase64 } from "./json_values.ts";
 import type { FileRow } from "./fields.ts";
-import type { Format } from "./read_rows.ts";
 
 /** Columns of a CSV file. Bytes that are not text, or would not stay what they are, stand in the first three. */
 export const CSV_HEAD =
   "hash_key_base64,sort_key_base64,value_base64,hash_key,sort_key,value,ttl,expires_at";
 
+/** Text that readers of tab-separated files do not agree on. */
+const NOT_LITERAL = /^"|^\\N$|[\t\n]/;
+
 /** One row as a line, without the line end. */
 export function writeRow(
   row: FileRow,
-  format: Exclude<Format, "parquet">,
+  format: "jsonl" | "csv",
   separator = ",",
 ): string {
   const { hashKey, sortKey, value, ttl, expiresAt } = row;
@@ -28,7 +30,9 @@ export function writeRow(
   }
   const cells = [hashKey, sortKey, value].map((bytes) => {
     const plain = jsonBytes(bytes);
-    return typeof plain === "string" && !isChanged(plain) ? ["", plain] : [toBase64(bytes), ""];
+    const isText = typeof plain === "string" && !isChanged(plain) &&
+      !(separator === "\t" && NOT_LITERAL.test(plain));
+    return isText ? ["", plain] : [toBase64(bytes), ""];
   });
   const fields = [
     ...cells.map((cell) => cell[0]!),
@@ -36,6 +40,7 @@ export function writeRow(
     ttl > 0 ? String(ttl) : "",
     expiresAt > 0 ? String(expiresAt) : "",
   ];
+  if (separator === "\t") return fields.join(separator);
   return fields.map((text) => /[",;\t\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
     .join(separator);
 }

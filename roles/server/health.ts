@@ -7,7 +7,7 @@ import { bool, duration, text, type Values } from "../../src/config/field.ts";
 import { fromEnvironment } from "../../src/config/environment.ts";
 import { refuseWords, runCommand, UsageError } from "../process/command_line.ts";
 import { processEnvironment } from "../process/environment.ts";
-import { readNamed } from "../process/saved_text.ts";
+import { readCredential } from "../process/saved_text.ts";
 
 /** The flags of `pegasus health`. */
 export const FLAGS = {
@@ -80,7 +80,7 @@ async function check(flags: Values<typeof FLAGS>, words: readonly string[]): Pro
   const { http, live, timeout, "tls-ca": file } = flags;
   let authority: string;
   try {
-    authority = readNamed(file, `the --tls-ca file "${file}"`);
+    authority = readCredential(file, `the --tls-ca file "${file}"`);
   } catch (error) {
     throw new UsageError(messageOf(error));
   }

@@ -35,7 +35,7 @@ import { exposures, loadSecurity, looseMode } from "../process/security.ts";
 import { watchSuspends } from "../process/suspend_clock.ts";
 import { COMMIT } from "../process/commit.ts";
 import { VERSION } from "../process/version.ts";
-import { readText } from "../process/saved_text.ts";
+import { readCredential, readText } from "../process/saved_text.ts";
 
 /** What a server role is started with. */
 export interface ServerProcess {
@@ -211,7 +211,8 @@ async function openHttp(
   const { settings } = parts.live;
   const { http: listen, adminTokenFile } = settings.process;
   if (listen === "none") return undefined;
-  const adminToken = adminTokenFile === "" ? "" : readText(adminTokenFile).trim();
+  const adminToken = readCredential(adminTokenFile, `the admin token file "${adminTokenFile}"`)
+    .trim();
   if (adminTokenFile !== "" && adminToken === "") {
     throw new Error(`The admin token file "${adminTokenFile}" is empty`);
   }

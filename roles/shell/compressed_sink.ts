@@ -2,11 +2,14 @@
 
 import { finished } from "node:stream/promises";
 import * as zlib from "node:zlib";
+import { ZSTD_CHECKSUM } from "../rows/parquet_codecs.ts";
 import type { TextSink } from "./io.ts";
 
 /** Wraps a sink. It holds no more than the compressed form of one write. */
 export function compressedSink(sink: TextSink, compression: "gzip" | "zstd"): TextSink {
-  const stream = compression === "gzip" ? zlib.createGzip() : zlib.createZstdCompress();
+  const stream = compression === "gzip"
+    ? zlib.createGzip()
+    : zlib.createZstdCompress(ZSTD_CHECKSUM);
   const chunks: Uint8Array[] = [];
   stream.on("data", (chunk) => chunks.push(chunk));
   const ended = finished(stream);

@@ -1,6 +1,6 @@
 // The prompt's history. It holds whole statements rather than the lines that were typed, and so no passwords or confirmations.
 
-import { readText } from "../process/saved_text.ts";
+import { lenientTextOf } from "../process/saved_text.ts";
 import { environment } from "./io.ts";
 import { asOneLine } from "./words.ts";
 
@@ -45,7 +45,9 @@ function historyPath(): string | undefined {
 function readHistory(path: string | undefined): string[] {
   try {
     if (path === undefined) return [];
-    const lines = readText(path).split(/\r?\n/).filter((line) => line !== "");
+    const lines = lenientTextOf(Deno.readFileSync(path)).split(/\r?\n/).filter((line) =>
+      line !== ""
+    );
     const kept = [...new Set(lines.reverse())].slice(0, HISTORY_LINES_MAX);
     // Lines are only appended, so the file has to be made short again.
     if (lines.length > 2 * HISTORY_LINES_MAX) writeHistory(path, kept.toReversed());

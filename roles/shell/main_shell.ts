@@ -93,9 +93,9 @@ export async function runShell(
     if (!io.inputIsTerminal) {
       let script: string;
       try {
-        script = textOf(await io.readInput(), true);
-      } catch {
-        io.err("The script is not UTF-8; write bytes as \\xHH\n");
+        script = textOf(await io.readInput(), "The script");
+      } catch (error) {
+        io.err(`${messageOf(error)}, and write other bytes as \\xHH\n`);
         return STATUS_USAGE;
       }
       return await runScript(runner, io, [script].values(), flags.keepGoing);

@@ -2,18 +2,19 @@
 // Invariant: exactly the commands before the first error are released, however the pipe divides the input into chunks.
 
 import { fileProblem } from "../process/file_problem.ts";
-import { savedAs } from "../process/saved_text.ts";
+import { decoderFor, HAS_NUL } from "../process/saved_text.ts";
 import { atLine, completePart, countLineEnds, SyntaxProblem } from "./words.ts";
 
 /** Four times the largest write, in which every byte is escaped. */
 const PENDING_CHARACTERS_MAX = 16 * 1024 * 1024;
-/** As many bytes as it takes to recognize the encoding. */
-const HEAD_BYTES = 4;
+/** As many bytes as it takes to read a byte-order mark. */
+const HEAD_BYTES = 3;
 
 /** The text of a chunk. If it is not valid, this is the text before the invalid line, and nothing follows. */
 interface Decoded {
   readonly text: string;
-  readonly isValid: boolean;
+  /** "" = none. */
+  readonly problem: string;
 }
 
 /** The input that has not been released yet. */
@@ -44,15 +45,16 @@ class PendingText {
 /** Yields the commands of a script. @throws {SyntaxProblem} At a syntax error, or if the input is unreadable or not text */
 export async function* commandBatches(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const pending = new PendingText();
-  for await (const { text, isValid } of decoded(chunks)) {
+  for await (const { text, problem } of decoded(chunks)) {
     pending.text += text;
     if (/[\r\n]/.test(text)) {
       const rest = text.length - 1 - Math.max(text.lastIndexOf("\n"), text.lastIndexOf("\r"));
       yield* pending.release(pending.text.length - rest, false);
     }
     const { length } = pending.text;
-    if (!isValid) {
-      throw atLine(pending.lineAt(length), "The script is not UTF-8; write bytes as \\xHH");
+    if (problem !== "") {
+      const remedy = "save it as UTF-8, and write other bytes as \\xHH";
+      throw atLine(pending.lineAt(length), `The script ${problem}: ${remedy}`);
     }
     if (length > PENDING_CHARACTERS_MAX) {
       throw atLine(
@@ -68,13 +70,17 @@ async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Decod
   let head = new Uint8Array(0);
   let decoder: TextDecoder | undefined;
   const decode = (bytes: Uint8Array, isLast: boolean): Decoded => {
-    decoder ??= new TextDecoder(savedAs(bytes).encoding, { fatal: true });
+    decoder ??= decoderFor(bytes);
     let text = "";
     try {
-      for (const line of linesOf(bytes)) text += decoder.decode(line, { stream: true });
-      return { text: isLast ? text + decoder.decode() : text, isValid: true };
+      for (const line of linesOf(bytes)) {
+        const part = decoder.decode(line, { stream: true });
+        if (part.includes("\0")) return { text, problem: HAS_NUL };
+        text += part;
+      }
+      return { text: isLast ? text + decoder.decode() : text, problem: "" };
     } catch {
-      return { text, isValid: false };
+      return { text, problem: "is not UTF-8" };
     }
   };
   try {

@@ -4,6 +4,7 @@
 import { counted } from "../../../src/base/format.ts";
 import { Err, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { BatchRow, Table } from "../../../src/client/mod.ts";
+import { type Dialect, DIALECTS } from "../../rows/csv_records.ts";
 import { type FileRecord, type FileRow, type PlacedFile, renamesOf } from "../../rows/fields.ts";
 import { readAhead } from "../../rows/read_ahead.ts";
 import { openRows, READ_FORMATS, type ReadFormat, type ReadOptions } from "../../rows/read_rows.ts";
@@ -114,11 +115,12 @@ export const IMPORT_COMMAND: Command = {
     'binary data is written as {"base64":"..."}.',
     "CSV input has the columns hash_key,sort_key,value,ttl: in any order with a header line, or in",
     "this order without one. A title may precede them. Fields are separated by commas, semicolons,",
-    "tabs or |. With --key, a file with other columns is imported as one row per cell.",
+    "tabs or |. Text between tabs is literal, unless --dialect specifies quotes or escapes.",
+    "With --key, a file with other columns is imported as one row per cell.",
     "Parquet input has the same columns, as text or binary, and expire_ts as export writes it. A",
     "subdirectory such as day=2026-01-01 adds the column day to its files.",
-    "JSON and CSV may be compressed with gzip or zstd. The format, the compression and UTF-16 are",
-    "detected from the content.",
+    "JSON and CSV may be compressed with gzip or zstd. The format and the compression are",
+    "detected from the content. Invalid bytes in the text stop the import.",
     "Rows expire at expires_at, as export writes it, or after ttl seconds. Other rows never",
     "expire.",
     "An invalid line is reported with its number, and the other lines are still imported. If",
@@ -134,6 +136,7 @@ export const IMPORT_COMMAND: Command = {
     "import rows.csv -c 32 --stop_on_error",
     "import customers.csv --key id  # (101, name) => Ada, (101, email) => ada@example.org, ...",
     "import features.parquet --columns user_id=hash_key,features=value",
+    "import copy.tsv --dialect postgres",
     "import old.csv --encoding windows-1252 --ignore_columns remarks",
   ],
   positionals: [
@@ -147,17 +150,25 @@ export const IMPORT_COMMAND: Command = {
       default: "detected from the content",
     }),
     option("--encoding", "text", "Text encoding, such as windows-1252 or gb18030", {
-      default: "UTF-8, or UTF-16 if detected",
+      default: "UTF-8, or UTF-16 with a byte-order mark",
     }),
     option("--separator", "text", "CSV field separator, such as ',' or \\t", {
       default: "detected from the first lines",
+    }),
+    option("--dialect", "text", "How CSV fields are quoted or escaped; plain is literal text", {
+      choices: DIALECTS,
+      default: "plain between tabs, otherwise csv",
     }),
     option(
       "-k, --key",
       "text",
       "Column that holds the hash key; every other cell becomes a row, with its column name as sort key",
     ),
-    option("--no_header", "bool", "Treat the first line as data, not as a header"),
+    option(
+      "--no_header",
+      "bool",
+      "Treat the first line as data; two columns are hash_key and value",
+    ),
     option("--columns", "text", "Map the file's column names, as in user=hash_key,features=value"),
     option("--ignore_columns", "text", "Comma-separated columns to skip; may be repeated"),
     option(
@@ -264,6 +275,8 @@ async function importFile(
     source.file === undefined ? undefined : countingFile(source.file, state),
   );
   state.unit = unit;
+  // Verifying the checksum of a Parquet file is no progress.
+  if (unit === "row") state.position = 0;
   for (const note of notes) context.note(state.file === "" ? note : `"${path}": ${note}`);
   const stopOnError = args.has("stop_on_error");
   const endless = args.has("default_ttl") ? 0 : ENDLESS;
@@ -372,6 +385,7 @@ function readOptions(args: Args): ReadOptions {
     format: args.text("format") as ReadFormat | undefined,
     encoding,
     separator,
+    dialect: args.text("dialect") as Dialect | undefined,
     key: args.text("key"),
     hasNoHead: args.has("no_header"),
     ignored: listed("ignore_columns"),

@@ -352,17 +352,17 @@ class Notes {
 
   /** @throws {UsageProblem} If the file is something else */
   static async read(context: Context, path: string, cluster: string): Promise<Notes> {
-    let text = "";
+    let pieces: Uint8Array[] = [];
     try {
-      const { chunks } = await context.io.openFile(path);
-      text = textOf(concatBytes(await Array.fromAsync(chunks)));
+      pieces = await Array.fromAsync((await context.io.openFile(path)).chunks);
     } catch (error) {
       if (error instanceof StoreError) throw error;
       // There is none yet; whether it can be made shows when it is written.
     }
-    if (text === "") return new Notes(context, path, { cluster, tables: {} });
+    const bytes = concatBytes(pieces);
+    if (bytes.length === 0) return new Notes(context, path, { cluster, tables: {} });
     try {
-      const notes: NotesFile = JSON.parse(text);
+      const notes: NotesFile = JSON.parse(textOf(bytes));
       if (notes.cluster === cluster && notes.tables !== undefined) {
         return new Notes(context, path, notes);
       }

@@ -360,9 +360,9 @@ async function hashKeysOf(context: Context, path: string | undefined): Promise<U
   const bytes = concatBytes(await Array.fromAsync(chunks));
   let lines: string[];
   try {
-    lines = savedText(bytes, true).split(/\r\n?|\n/);
-  } catch {
-    throw new UsageProblem(`"${path}" is neither UTF-8 nor UTF-16: save it as UTF-8`);
+    lines = savedText(bytes, `"${path}"`).split(/\r\n?|\n/);
+  } catch (error) {
+    throw new UsageProblem((error as Error).message);
   }
   const keys = [...new Set(lines.filter((line) => line !== ""))];
   if (keys.length === 0) throw new Error(`There is no hash key in "${path}"`);

@@ -27,7 +27,7 @@ export const SOURCE_COMMAND: Command = {
       throw fileProblem("read", `"${path}"`, error);
     });
     try {
-      context.script = parseLine(textOf(concatBytes(pieces), true));
+      context.script = parseLine(textOf(concatBytes(pieces)));
     } catch (error) {
       throw new UsageProblem(`Cannot run "${path}": ${messageOf(error)}`);
     }

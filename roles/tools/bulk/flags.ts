@@ -11,6 +11,7 @@ import {
 } from "../../../src/config/field.ts";
 import { readFlags } from "../../../src/config/flags.ts";
 import { flagLines } from "../../../src/config/help.ts";
+import { DIALECTS } from "../../rows/csv_records.ts";
 import { renamesOf } from "../../rows/fields.ts";
 import { isLocal, setFolder } from "./places.ts";
 import { READ_FORMATS, type ReadOptions } from "../../rows/read_rows.ts";
@@ -62,9 +63,18 @@ export const FLAGS = {
     default: "",
     doc: "CSV field separator; detected if not given",
   }),
+  dialect: choice(["auto", ...DIALECTS], {
+    default: "auto",
+    doc: "How CSV fields are quoted or escaped; auto is plain between tabs, and otherwise csv",
+  }),
+  "no-header": bool({
+    default: false,
+    doc: "Treat the first line as data; two columns are hash_key and value",
+  }),
   encoding: text({
     default: "",
-    doc: "Text encoding, such as windows-1252; UTF encodings are detected",
+    doc:
+      "Text encoding, such as windows-1252; the default is UTF-8, or UTF-16 with a byte-order mark",
   }),
   ttl: int({
     default: 0,
@@ -160,6 +170,8 @@ export function readMakeFlags(
       partitions,
       read: {
         ...read,
+        dialect: DIALECTS.find((name) => name === valueOf("dialect")),
+        hasNoHead: valueOf("no-header"),
         ignored: listed(valueOf("ignore-columns")),
         isVersioned: duplicates === "newest",
       },

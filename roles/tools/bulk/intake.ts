@@ -81,6 +81,8 @@ export class Intake {
       { ...this.#plan.read, share: input, folderColumns: input.columns },
       file,
     );
+    // Verifying the checksum of a Parquet file is no progress.
+    if (unit === "row") position = 0;
     const problems: { line: number; problem: string }[] = [];
     let rows = 0;
     const take = (record: FileRecord) => {

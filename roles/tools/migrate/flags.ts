@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { bool, path, text, type Values } from "../../../src/config/field.ts";
 import { UsageError } from "../../process/command_line.ts";
-import { readNamed } from "../../process/saved_text.ts";
+import { readCredential } from "../../process/saved_text.ts";
 import type { Endpoint } from "./connection.ts";
 
 export const FLAGS = {
@@ -72,12 +72,12 @@ export function endpointOf(flags: Flags, side: "from" | "to"): Endpoint {
   const file = flags[`${side}-password-file`];
   const password = file === ""
     ? decoded(url.password)
-    : readNamed(file, "the password file").replace(/\r?\n$/, "");
+    : readCredential(file, "the password file").replace(/\r?\n$/, "");
   if (url.username !== "" && password === "") {
     throw invalid(`the user has no password; use --${side}-password-file`);
   }
   const port = Number(url.port || DEFAULT_PORT);
-  const pem = (path: string, what: string) => path === "" ? undefined : readNamed(path, what);
+  const pem = (path: string, what: string) => path === "" ? undefined : readCredential(path, what);
   const tls = {
     ca: pem(flags["tls-ca"], "the CA file"),
     cert: pem(side === "from" ? flags["tls-cert"] : "", "the certificate file"),

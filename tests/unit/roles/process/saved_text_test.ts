@@ -26,7 +26,7 @@ function reading<T>(bytes: Uint8Array, read: (path: string) => T): T {
 function forms(text: string): Uint8Array[] {
   const marked = `\ufeff${text}`;
   const ends = ["\n", "\r\n", "\r"].map((end) => utf8(text.replaceAll("\n", end)));
-  return [...ends, utf8(marked), utf16(marked), utf16(marked, true), utf16(text)];
+  return [...ends, utf8(marked), utf16(marked), utf16(marked, true)];
 }
 
 Deno.test("settings, names of clusters, passwords and secrets are read however they were saved", () => {
@@ -54,12 +54,20 @@ function problemsOf(bytes: Uint8Array): string {
   return loaded.kind === "invalid" ? loaded.problems.join("\n") : loaded.kind;
 }
 
-Deno.test("a setting is refused if its bytes are no text, and a comment is not", () => {
-  assert.equal(problemsOf(latin1('# K\xf6ln\nlog-level = "warn"\n')), "settings");
+Deno.test("A settings file in another encoding is refused with the remedy", () => {
+  const text = 'data-dir = "/data/M\xfcller"\n';
+  assert.match(problemsOf(latin1(text)), /is not UTF-8: save it as UTF-8$/);
   assert.match(
-    problemsOf(latin1('data-dir = "/data/M\xfcller"\n')),
-    /^Invalid value for "data-dir" .* expected UTF-8 text: save the file as UTF-8/,
+    problemsOf(utf16('log-level = "warn"')),
+    /without a byte-order mark: save it as UTF-8$/,
   );
+});
+
+Deno.test("A binary secret keeps the value that servers derive from it", () => {
+  const bytes = latin1("\x80\0\rabc\xff0123456789abcdef\n");
+  const secret = "\ufffd\0\nabc\ufffd0123456789abcdef";
+  assert.equal(reading(bytes, (path) => readSecret(path, "cluster-secret-file")), secret);
+  assert.equal(reading(bytes, readPassword), secret);
 });
 
 Deno.test("a character of a settings file that only looks right is named", () => {

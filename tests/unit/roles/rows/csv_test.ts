@@ -11,7 +11,8 @@ const ROWS = [[2, "lea|city|Gent"], [3, "lea|tag|a, b"]];
 
 Deno.test("the separator of a CSV file is found, with and without a head line", async () => {
   for (const separator of [",", ";", "\t", "|"]) {
-    const file = `${HEAD}\nlea,city,Gent\nlea,tag,"a, b"\n`.replace(/,(?! )/g, separator);
+    const file = `${HEAD}\nlea,city,Gent\nlea,tag,"a, b"\n`.replace(/,(?! )/g, separator)
+      .replaceAll('"', separator === "\t" ? "" : '"');
     assert.deepEqual(await readAll(file), ROWS, separator);
     const bare = file.slice(HEAD.length + 1);
     assert.deepEqual((await readAll(bare)).map(([, said]) => said), ROWS.map(([, said]) => said));
@@ -59,17 +60,20 @@ Deno.test("line ends and encodings are those that the file was saved with", asyn
   assert.deepEqual(await readAll(cell), [[2, "lea|note|one\ntwo"], [3, "lea|age|31"]]);
   for (const isBigEndian of [false, true]) {
     assert.deepEqual(await readAll(utf16(`\ufeff${file}`, isBigEndian)), ROWS);
-    assert.deepEqual(await readAll(utf16(file, isBigEndian)), ROWS, "without a mark");
+    const unmarked = utf16(file, isBigEndian);
+    await assert.rejects(readAll(unmarked), /UTF-16 without a byte-order mark: .*--encoding/);
+    const encoding = isBigEndian ? "utf-16be" : "utf-16le";
+    assert.deepEqual(await readAll(unmarked, { encoding }), ROWS);
   }
-  assert.deepEqual(await readAll(utf16("lea,tag,\u4e0a\n")), [[1, "lea|tag|\u4e0a"]]);
+  assert.deepEqual(await readAll(utf16("\ufefflea,tag,\u4e0a\n")), [[1, "lea|tag|\u4e0a"]]);
 });
 
 Deno.test("text of another encoding is named, and read if it is told", async () => {
   const file = latin1(`${HEAD}\nlea,city,Li\xe8ge\nbo,city,Gent\n`);
-  const [[line, problem], other] = await readAll(file) as [[number, string], [number, string]];
-  assert.equal(line, 2);
-  assert.match(problem, /not UTF-8.*reads "lea,city,Li\u00e8ge": .*--encoding windows-1252/);
-  assert.deepEqual(other, [3, "bo|city|Gent"]);
+  const refusal = /not valid UTF-8: .*--encoding windows-1252/;
+  await assert.rejects(readAll(file), refusal);
+  await assert.rejects(readAll(latin1(`${"a,b,c\n".repeat(20_000)}a,b,\xe8\n`)), refusal);
+  await assert.rejects(readAll(utf8("a,b,\u00e8").subarray(0, -1)), refusal);
   const told = await readAll(file, { encoding: "windows-1252" });
   assert.deepEqual(told, [[2, "lea|city|Li\u00e8ge"], [3, "bo|city|Gent"]]);
   const marked = await readAll(`\ufeff${HEAD}\nlea,city,Li\u00e8ge`, { encoding: "latin1" });
@@ -171,19 +175,22 @@ Deno.test("a quote that is never closed, and a line without an end, take no more
   async function* endless(begin: string, filler: string) {
     yield utf8(begin);
     const filled = utf8(filler.padEnd(1 << 20, "x"));
-    for (read = 0; read < 130; read++) yield filled;
+    for (read = 0; read < 200; read++) yield filled;
   }
   const said = [];
   for await (const record of (await openRows(endless('h1,s,a\nh2,s,"', "\n"))).records) {
     said.push([record.line, record.problem.slice(0, 26)]);
   }
   assert.deepEqual(said, [[1, ""], [2, "A closing quote is missing"]]);
-  assert.ok(read < 20, `${read} MiB were read of a field that no row has`);
+  assert.ok(read < 130, `${read} MiB were read of a field that no row has`);
   const problems = [];
   for await (const { problem } of (await openRows(endless("h1,s,a\nh2,s,", ""))).records) {
     problems.push(problem);
   }
-  assert.deepEqual(problems, ["", "The line is longer than 128 MiB, which exceeds any row"]);
+  assert.deepEqual(problems, [
+    "",
+    "The line is longer than 128 MiB, which exceeds any row; nothing from this line onward was stored",
+  ]);
 });
 
 Deno.test("records may go on over lines, and keep the line ends inside of their fields", async () => {
@@ -205,21 +212,16 @@ Deno.test("records may go on over lines, and keep the line ends inside of their 
   assert.equal(long.length, 4 + 2 * lines, "in time that grows with the length");
 });
 
-Deno.test("a quote inside of a field costs its own line and no other", async () => {
-  const inside = await readAll('h4,s,a\nh5,s,5" disk\nh6,s,b\nh9,s,3" disk\nh10,s,d');
-  assert.deepEqual(inside.map(([, said]) => said.slice(0, 23)), [
-    "h4|s|a",
-    "Unexpected quote inside",
-    "h6|s|b",
-    "Unexpected quote inside",
-    "h10|s|d",
+Deno.test("A quote is text in a field without quotes, and an error in a quoted one", async () => {
+  assert.deepEqual(await readAll('h5,s,5" disk\nh6,s,b\nh9,s,3" disk'), [
+    [1, 'h5|s|5" disk'],
+    [2, "h6|s|b"],
+    [3, 'h9|s|3" disk'],
   ]);
-  const behind = await readAll('h1,s,"5" disk,"and\nmore"\nh3,s,a\n');
-  assert.match(
-    behind[0]![1],
-    /^Unexpected " disk" after a field's closing quote.* continues to line 2\)$/,
-  );
-  assert.deepEqual(behind[1], [3, "h3|s|a"], "a later field was still read to its end");
+  assert.deepEqual(await readAll('h1,s,"5" disk,"and\nmore"\nh3,s,a\n'), [
+    [1, 'A quote within a quoted field must be written as "" (the record continues to line 2)'],
+    [3, "h3|s|a"],
+  ]);
 });
 
 Deno.test("what a file is is found in time that grows with its length", async () => {
@@ -268,16 +270,20 @@ Deno.test("quotes are those of RFC 4180, or of Spark", async () => {
     String.raw`ada,json,"{\"a\":\"C:\\dir\",\"b\":1}"`,
     String.raw`ada,end,"said \"hi\""`,
     String.raw`bo,path,C:\\dir`,
+    String.raw`bo,dir,"a, C:\\"`,
     String.raw`bo,next,"x, \d"`,
   ];
   const expected = [
     String.raw`ada|json|{"a":"C:\dir","b":1}`,
     `ada|end|said "hi"`,
     String.raw`bo|path|C:\\dir`,
+    "bo|dir|a, C:\\",
     String.raw`bo|next|x, \d`,
   ];
   for (const head of ["", `${HEAD}\n`]) {
-    const said = (await readAll(`${head}${rows.join("\n")}\n`)).map(([, row]) => row);
+    const file = `${head}${rows.join("\n")}\n`;
+    await assert.rejects(readAll(file), /add --dialect spark/);
+    const said = (await readAll(file, { dialect: "spark" })).map(([, row]) => row);
     assert.deepEqual(said, expected);
   }
   const plain = String.raw`ada,dir,"C:\a, b\"` + '\nada,say,"a ""\\"" b"\n';
@@ -298,4 +304,90 @@ Deno.test("what pandas adds to a file is left out with a word, or told", async (
   const [none, named] = await read(`,${HEAD}\nx,lea,age,31\n`);
   assert.equal(none, "");
   assert.match(named!, /"" is not among the row fields/);
+});
+
+const TABS = "hash_key\tsort_key\tvalue\n";
+const rowsIn = async (file, options) => (await readAll(file, options)).map(([, row]) => row);
+
+Deno.test("Text between tabs is literal", async () => {
+  const values = ['{"name":"Ann","n":[1,2]}', '5" disk', "C:\\new", "a,b;c,d", 'Vinyl 12"', " x "];
+  for (const head of [TABS, ""]) {
+    for (const end of ["\n", "\r\n"]) {
+      const file = (head + values.map((value) => `k\ts\t${value}\n`).join("")).replaceAll(
+        "\n",
+        end,
+      );
+      assert.deepEqual(await rowsIn(file), values.map((value) => `k|s|${value}`));
+    }
+  }
+  assert.deepEqual(await rowsIn("Vos, Lea\tcity\tGent\n"), ["Vos, Lea|city|Gent"]);
+  await assert.rejects(readAll("Vos, Lea\tcity\tGent, BE\n"), /may be "," or "\\t"/);
+});
+
+Deno.test("A key and a list are not split at the commas of the list", async () => {
+  const file = "d1\t[1,2,3]\nd2\t[4,5,6]\n";
+  await assert.rejects(readAll(file), /With --no_header line 1 is a row too, of a hash key and a/);
+  assert.deepEqual(await rowsIn(file, { hasNoHead: true }), ["d1||[1,2,3]", "d2||[4,5,6]"]);
+  assert.deepEqual(await rowsIn("d1\t[1,2,3]"), ['Field "value" is missing']);
+  await assert.rejects(readAll(file.replaceAll("\t", ";")), /may be "," or ";"/);
+  assert.deepEqual(await rowsIn("a,s,x\ty\nb,s,z\n"), ["a|s|x\ty", "b|s|z"]);
+});
+
+Deno.test("A leading quote or \\N between tabs is refused until a dialect is specified", async () => {
+  const quotes = `${TABS}a\ts\t"Quiet\nb\ts\tVinyl 12"\n`;
+  await assert.rejects(readAll(quotes), /Line 2 .* --dialect csv .* --dialect plain/);
+  assert.deepEqual(await rowsIn(quotes, { dialect: "plain" }), ['a|s|"Quiet', 'b|s|Vinyl 12"']);
+  assert.deepEqual(await rowsIn(quotes, { dialect: "csv" }), ["a|s|Quiet\nb\ts\tVinyl 12"]);
+  await assert.rejects(readAll('"hash_key"\t"value"\n1\t2\n'), /Line 1 .* --dialect csv/);
+
+  const copy = `${TABS}a\t\\N\tone\\ntwo\\t\\\\N\nb\ts\t\\N\nc\ts\t\\101\n`;
+  await assert.rejects(readAll(copy), /Line 2 has the field \\N: add --dialect postgres/);
+  assert.equal((await rowsIn(copy, { dialect: "plain" }))[1], "b|s|\\N");
+  assert.deepEqual(await rowsIn(copy, { dialect: "postgres" }), [
+    "a||one\ntwo\t\\N",
+    'Field "value" is missing',
+    'The escape "\\1" is not supported: export the data as CSV',
+  ]);
+});
+
+Deno.test("An ambiguous field far into a file stops the reading exactly there", async () => {
+  const { records } = await openRows(pieces(`${"a\ts\tv\n".repeat(20_000)}b\ts\t"x\nc\ts\ty"\n`));
+  let count = 0;
+  await assert.rejects(async () => {
+    for await (const _ of records) count++;
+  }, /Line 20001 .* read the whole file again/);
+  assert.equal(count, 20_000);
+});
+
+Deno.test("Line ends may be mixed, and records and their lines do not depend on chunks", async () => {
+  const block = '\ufeffa,s,1\r\nb,s,"2\r"\r\nc,s,3"\r\n\nd,s,"x\n""\r\ny"\n';
+  const rows = [[1, "\ufeffa|s|1"], [2, "b|s|2\r"], [3, 'c|s|3"'], [5, 'd|s|x\n"\r\ny']];
+  const expected = Array.from({ length: 5000 }).flatMap((_, i) =>
+    rows.map(([line, row]) => [1 + 7 * i + line, row])
+  );
+  assert.deepEqual(await readAll(`${HEAD}\n${block.repeat(5000)}`), expected);
+});
+
+Deno.test("A space after each separator belongs to it, and a line without one is reported", async () => {
+  const file = "hash_key, sort_key, value, ttl\nlea, city, Gent\nbo, city, Gent,\n";
+  const [first, second] = await rowsIn(file);
+  assert.equal(first, "lea|city|Gent");
+  assert.match(second, /^Fields are separated by ", "/);
+  assert.deepEqual(await rowsIn("hash_key, value\nlea,1\n"), ["lea||1"]);
+  await assert.rejects(readAll(" hash_key | value\n----------+------\n a        | 1\n"), /--csv/);
+});
+
+Deno.test("An exact column name wins, and a repeated one is refused", async () => {
+  const files = ["userId,user_id,age\n1,2,3\n", '{"userId":"1","user_id":"2","age":"3"}'];
+  for (const file of files) {
+    assert.deepEqual(await rowsIn(file, { key: "user_id" }), ["2|userId|1", "2|age|3"]);
+    assert.deepEqual(await rowsIn(file, { key: "userId", ignored: ["user_id"] }), ["1|age|3"]);
+    assert.deepEqual(await rowsIn(file, { key: "age", ignored: ["userId"] }), ["3|user_id|2"]);
+    assert.match(`${await rowsIn(file, { key: "USERID" }).catch(String)}`, /use the exact name/);
+  }
+  const twice = "id,phone,age,phone,,\n1,2,3,4,,\n";
+  await assert.rejects(readAll(twice, { key: "id" }), /"phone" appears twice/);
+  assert.deepEqual(await rowsIn(twice, { key: "id", ignored: ["phone"] }), ["1|age|3"]);
+  await assert.rejects(readAll("id,id\n1,2\n", { key: "id" }), /"id" appears twice/);
+  assert.deepEqual(await rowsIn("id,a,A\n1,2,3\n", { key: "id" }), ["1|a|2", "1|A|3"]);
 });

@@ -28,7 +28,7 @@ Deno.test("JSON may be an array, or objects over several lines, in any encoding"
   const rows = ["a", "b{"].map((value) => ({ hashKey: "h", sort_key: `"${value}\\`, value }));
   const wanted = ['h|"a\\|a', 'h|"b{\\|b{'];
   for (const text of [JSON.stringify(rows), JSON.stringify(rows, null, 2)]) {
-    const arrays = [text, `\n ${text}`, utf16(text), text.slice(1, -1)];
+    const arrays = [text, `\n ${text}`, utf16(`\ufeff${text}`), text.slice(1, -1)];
     for (const file of arrays) {
       assert.deepEqual((await readAll(file)).map(([, said]) => said), wanted);
     }
@@ -63,10 +63,10 @@ Deno.test("numbers are stored as they are written, and other objects with a key 
 Deno.test("only the mark that begins a file is none of its text, and bytes that are no text are named", async () => {
   const row = (value: string) => `{"hash_key":"h","value":"${value}"}\n`;
   assert.deepEqual(await readAll(`\ufeff${row("\ufeffa")}`), [[1, "h||\ufeffa"]]);
-  const old = await readAll(latin1(row("gr\xf6\xdfe") + row("a")));
-  assert.match(old[0]![1], /not UTF-8.*gr\u00f6\u00dfe/);
-  assert.deepEqual(old[1], [2, "h||a"]);
-  await assert.rejects(readAll(latin1(`[${row("gr\xf6\xdfe")}]`)), /not valid utf-8; .*--encoding/);
+  for (const text of [row("gr\xf6\xdfe"), `[${row("gr\xf6\xdfe")}]`]) {
+    await assert.rejects(readAll(latin1(text)), /not valid UTF-8: .*--encoding/);
+    assert.deepEqual(await readAll(latin1(text), { encoding: "latin1" }), [[1, "h||größe"]]);
+  }
 });
 
 Deno.test("A nested value is stored as its JSON with every digit, but cannot be a key", () => {

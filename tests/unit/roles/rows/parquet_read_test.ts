@@ -68,7 +68,7 @@ Deno.test("a row with a null or an impossible life is told by number and column,
   const lives: Columns = { name: "ttl", data: [60, -5], type: "INT32" };
   assert.deepEqual(await read(fileOf(KEYS, VALUES, lives)), [
     "a||1|60",
-    '2: The ttl is "-5", expected seconds in 0..2147483647',
+    '2: The ttl is "-5", expected seconds in 0..999999999',
   ]);
 });
 

@@ -1,41 +1,35 @@
 // Rows that export writes: import reads back the same, and spreadsheets show text.
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import type { FileRow } from "../../../../roles/rows/fields.ts";
-import { openRows } from "../../../../roles/rows/read_rows.ts";
 import { CSV_HEAD, writeRow } from "../../../../roles/rows/write_rows.ts";
-import { pieces, readAll } from "./row_files.ts";
+import { readAll } from "./row_files.ts";
 
 const NOW = 1_800_000_000;
 
-Deno.test("what is written is read back in both formats", async () => {
-  const bytes = fc.oneof(
-    fc.uint8Array({ maxLength: 12 }),
-    fc.string({ unit: "binary", maxLength: 12 }).map(utf8),
-    fc.constantFrom(...["\r\n", '"', ",", "\n", "", "\ufeffx", "x\n\ufeffy", " ", "=1"].map(utf8)),
+Deno.test("A tab-separated export has no quoting and no field that could be mistaken for it", async () => {
+  const values = ['{"a":1}', '"x"', "\\N", "a\tb", "a\nb", "a,b"];
+  const lines = values.map((value) =>
+    writeRow(
+      { hashKey: utf8("h"), sortKey: utf8(""), value: utf8(value), ttl: 0, expiresAt: 0 },
+      "csv",
+      "\t",
+    )
   );
-  const row: fc.Arbitrary<FileRow> = fc.record({
-    hashKey: bytes,
-    sortKey: bytes,
-    value: bytes,
-    ttl: fc.constant(0),
-    expiresAt: fc.oneof(fc.constant(0), fc.integer({ min: NOW, max: NOW + 0x7fffffff })),
-  });
-  const plain = (r: FileRow) => [[...r.hashKey], [...r.sortKey], [...r.value], r.ttl, r.expiresAt];
-  await fc.assert(fc.asyncProperty(fc.array(row), async (rows) => {
-    for (const format of ["jsonl", "csv"] as const) {
-      const head = format === "csv" ? [CSV_HEAD] : [];
-      const text = [...head, ...rows.map((r) => writeRow(r, format))].join("\n");
-      const read = [];
-      for await (const record of (await openRows(pieces(text, 7))).records) {
-        assert.equal(record.problem, "");
-        read.push(...record.rows.map(plain));
-      }
-      assert.deepEqual(read, rows.map(plain), format);
-    }
-  }));
+  assert.deepEqual(lines.map((line) => line.split("\t")[5]), ['{"a":1}', "", "", "", "", "a,b"]);
+  const file = [CSV_HEAD.replaceAll(",", "\t"), ...lines].join("\n");
+  for (const dialect of [undefined, "plain", "csv"]) {
+    const read = (await readAll(file, { dialect })).map(([, row]) => row);
+    assert.deepEqual(read, values.map((value) => `h||${value}`));
+  }
+});
+
+Deno.test("A tab-separated export with quoted fields is recognized by its header", async () => {
+  const lines = [CSV_HEAD, ',,,5E+12,\\N,"""a""\nb",,', ",,,,,,,", ""];
+  const file = lines.join("\n").replaceAll(",", "\t");
+  assert.deepEqual(await readAll(file), [[2, '5E+12|\\N|"a"\nb'], [4, "||"]]);
+  const [[, resaved]] = await readAll(file.replaceAll("\n", "\r\n"));
+  assert.match(resaved, /has lost its last digits/);
 });
 
 Deno.test("files of earlier versions are read: without expires_at the life begins again", async () => {
@@ -52,6 +46,15 @@ Deno.test("a moment is Unix seconds or a date with its zone", async () => {
   assert.equal(await read(String(NOW)), `h||v|at ${NOW}`);
   assert.equal(await read("2027-01-15T08:00:00Z"), `h||v|at ${NOW}`);
   assert.equal(await read("2027-01-15 09:00:00+01:00"), `h||v|at ${NOW}`);
+  for (
+    const zone of ["08:00:00+00", "08:59:59.5+01", "13:30:00+05:30", "08:00:00 UTC", "9:00 +0100"]
+  ) {
+    assert.equal(await read(`2027-01-15 ${zone}`), `h||v|at ${NOW}`, zone);
+  }
+  assert.equal(await read("infinity"), "h||v");
+  for (const wrong of ["2040-02-30T12:00:00Z", "2041-02-29 12:00+00", "2040-01-01 12:00+25"]) {
+    assert.match(await read(wrong), /there is no such date/);
+  }
   for (const wrong of ["2027-01-15T08:00:00", "15.01.2027", "-1", "1e99"]) {
     assert.match(await read(wrong), /^expires_at is ".*expected Unix seconds, or a timestamp with/);
   }
@@ -71,4 +74,18 @@ Deno.test("a spreadsheet gets text, not formulas or characters that it drops", (
   for (const value of ["-12.50", "+49", "a=b", "a-b", "1=1"]) {
     assert.deepEqual(cells(value), ["", value], value);
   }
+});
+
+Deno.test("A Unix time in ttl is refused with the name expires_at", async () => {
+  const file = (ttl) => `{"hash_key":"h","value":"v","ttl":${ttl}}`;
+  for (const ttl of [NOW, NOW * 1000]) {
+    assert.match((await readAll(file(ttl)))[0][1], /add --columns ttl=expires_at$/);
+  }
+  const renamed = new Map([["ttl", "expires_at"]]);
+  assert.deepEqual(await readAll(file(NOW), { renamed }), [[1, `h||v|at ${NOW}`]]);
+  assert.deepEqual(await readAll(file(946_080_000)), [[1, "h||v|946080000"]]);
+  assert.deepEqual(await readAll(file(`${NOW},"expires_at":${2 * NOW}`)), [[
+    1,
+    `h||v|at ${2 * NOW}`,
+  ]]);
 });

@@ -374,7 +374,7 @@ Deno.test("shell script that is not UTF-8 is refused before anything of it is do
   assert.deepEqual(await shell.run(), [
     2,
     "",
-    "The script is not UTF-8; write bytes as \\xHH\n",
+    "The script is not UTF-8: save it as UTF-8, and write other bytes as \\xHH\n",
   ]);
   shell.input = utf8("\ufeffuse t; set h s caf\\xe9; get h s\n");
   assert.deepEqual(await shell.run(), [0, 'OK, using "t"\nOK\n"caf\\xe9"\n', ""]);

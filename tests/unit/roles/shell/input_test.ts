@@ -60,6 +60,7 @@ Deno.test("Exactly the piped commands before an error run, for every chunk size,
     [utf8(`${good}g 'x\n\\xZ'\nh`), commands, 11],
     [utf8(`${good}g [x"y"]\nh\n`), commands, 10],
     [Uint8Array.of(...utf8(`${good}g caf`), 0xe9, ...utf8("\nh\n")), commands, 10],
+    [utf16(good).subarray(2), [], 1],
     [utf16(`${good}g \ud800\nh\n`), commands, 10],
   ];
   for (const [index, [bytes, commands, line]] of cases.entries()) {
@@ -82,12 +83,12 @@ Deno.test("A timestamp without a zone is local time, also when it is only a date
   const cases: [string, number][] = [
     ["2026-12-05", new Date(2026, 11, 5).getTime()],
     ["2026-12-05 22:15", new Date(2026, 11, 5, 22, 15).getTime()],
-    ["Dec 5, 2026 10:15 PM", new Date(2026, 11, 5, 22, 15).getTime()],
+    ["2026/12/5 9:15", new Date(2026, 11, 5, 9, 15).getTime()],
     ["2026-12-05T22:15:01.25Z", Date.UTC(2026, 11, 5, 22, 15, 1, 250)],
     ["2026-12-05 22:15:01 UTC", Date.UTC(2026, 11, 5, 22, 15, 1)],
     ["2026-12-05T22:15-05:30", Date.UTC(2026, 11, 6, 3, 45)],
-    ["Sat, 05 Dec 2026 22:15:00 +0100", Date.UTC(2026, 11, 5, 21, 15)],
-    ["Sat Dec  5 22:15:00 UTC 2026", Date.UTC(2026, 11, 5, 22, 15)],
+    ["2026-12-05 22:15:00 +0100", Date.UTC(2026, 11, 5, 21, 15)],
+    ["2026-12-05 utc", Date.UTC(2026, 11, 5)],
   ];
   for (const [text, expected] of cases) {
     assert.equal(parseTimestamp("--time", text), expected, text);
@@ -101,6 +102,19 @@ Deno.test("Ambiguous and impossible timestamps are refused", () => {
   ) {
     assert.throws(() => parseTimestamp("--time", text), UsageProblem, text);
   }
+});
+
+Deno.test("A local time that daylight saving time skips or repeats is refused", async () => {
+  const program = `import { parseTimestamp } from "${
+    import.meta.resolve("../../../../roles/shell/timestamps.ts")
+  }";
+    for (const text of ["2026-03-29 02:30", "2026-10-25 02:30", "2026-07-01 02:30"]) {
+      try { console.log(new Date(parseTimestamp("--time", text)).toISOString()); }
+      catch (error) { console.log(error.message); }
+    }`;
+  const options = { args: ["eval", program], env: { TZ: "Europe/Berlin" }, stderr: "inherit" };
+  const { stdout } = await new Deno.Command(Deno.execPath(), options).output();
+  assert.match(new TextDecoder().decode(stdout), /^(.*add a time zone\n){2}2026-07-01T00:30:00/);
 });
 
 Deno.test("A table wider than the terminal is split between columns", () => {
