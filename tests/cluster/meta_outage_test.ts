@@ -7,13 +7,7 @@ import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { withCluster } from "../support/harness.ts";
 import { serveThroughOutage } from "../support/meta_outage.ts";
 import { OriginalTable } from "../support/original_client.ts";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
+import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -130,7 +124,7 @@ Deno.test(
       } finally {
         await Promise.all([meta, ...replicas].map((server) => server.kill()));
       }
-    }, RELEASES[3]),
+    }),
 );
 
 Deno.test("a drop completes while a primary hangs, because the other servers are witnesses", async () => {

@@ -1,5 +1,5 @@
 // What a table holds - rights, rows with an end, Redis' structures and groups, transactions, a subscription - meets what is done
-// with a table, one thing after the other. The last release makes the table, a backup and a load of it.
+// with a table, one thing after the other. The previous release makes the table, a backup and a load of it.
 // tests/feature-pairs.md.
 
 import assert from "node:assert/strict";
@@ -10,13 +10,7 @@ import { hashKeyFor } from "../../src/redis/evaluator/formats/heads.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { respOf, wordsOf } from "../unit/redis/evaluator/resp.ts";
 import { makeStore, restore } from "../support/backup_store.ts";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
+import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -246,7 +240,7 @@ Deno.test(
         const lines = Object.entries(more).map(([key, value]) => `${key} = "${value}"\n`);
         Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""), { append: true });
         return story(t, dir, old, store.dir);
-      }, RELEASES[1]);
+      });
     } finally {
       Deno.removeSync(store.dir, { recursive: true });
     }

@@ -7,14 +7,7 @@ import { openCluster } from "../../src/client/mod.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { withCluster } from "../support/harness.ts";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  run,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
+import { releasesMissing, ROOT, run, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -86,7 +79,7 @@ Deno.test("Restored rows win against older writes of another cluster, and lose a
 });
 
 Deno.test(
-  "A table that 7c4cab32 has restored receives older rows of a peer, and survives a rollback and a second upgrade",
+  "A table that the previous release has restored receives older rows of a peer, and survives a rollback and a second upgrade",
   needs("git", releasesMissing),
   () =>
     withPrevious((dir, old) =>
@@ -122,9 +115,7 @@ Deno.test(
           // The checkpoint makes the earlier build read the row from the database instead of replaying the log.
           await here.admin.remoteCommand(replica.address, "checkpoint", []);
           await restart(old);
-          // That build reports the stand-in cluster ID, which is the lowest part of a version.
-          const withStandIn = { ...theirs, version: theirs.version + 127n * 2n };
-          assert.deepEqual(await rows(), { kept, theirs: withStandIn });
+          assert.deepEqual(await rows(), { kept, theirs });
           await here.table("copy").set("later", "s", "new");
           const { later } = await rows();
 
@@ -134,5 +125,6 @@ Deno.test(
           await Promise.all([meta.kill(), replica.kill()]);
           Deno.removeSync(store.dir, { recursive: true });
         }
-      }), RELEASES.find((commit) => commit.startsWith("7c4cab32"))),
+      })
+    ),
 );

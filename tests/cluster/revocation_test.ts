@@ -5,16 +5,6 @@ import { Err, openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  run,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
-import { needs } from "../support/requirements.ts";
-import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";
@@ -63,37 +53,3 @@ Deno.test("every server enforces a revocation when it is acknowledged", async ()
     }
   });
 });
-
-async function revokeDuringUpgrade(dir, old) {
-  const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
-  await using _ = { [Symbol.asyncDispose]: () => Promise.all([meta.kill(), replica.kill()]) };
-  Deno.writeTextFileSync(`${dir}/secret`, SECRET, { mode: 0o600 });
-  const secret = `--cluster-secret-file=${dir}/secret`;
-  const flags = [secret, `--meta=${meta.address}`];
-  await meta.start(ROOT, ["--auth=required", secret]);
-  await replica.start(old, ["--auth=required", ...flags]);
-  const open = (user, password) =>
-    openCluster({ meta: [meta.address], timeoutMs: 60_000, auth: { user, password } });
-  await using root = open(CLUSTER_USER, SECRET);
-  await waitFor(async () => (await root.admin.listNodes()).some(({ alive }) => alive));
-  await root.admin.createTable("t", { partitionCount: 1, replicaCount: 1 });
-  await root.admin.users.create("ada", { password: PASSWORD });
-  await root.admin.users.grant("ada", ["read", "write"], "t");
-  await using ada = open("ada", PASSWORD);
-  // The earlier build cannot confirm a change, so a busy one may apply it after the response.
-  const until = (code, call) =>
-    waitFor(async () => await call().then(() => Err.OK, (error) => error.code) === code);
-  const write = () => ada.table("t").set("h", "s", "v");
-  const oldShell = (line) => run(old, "shell", ...flags, "--timeout=60000", "--yes", "-e", line);
-  await until(Err.OK, write);
-  await oldShell("revoke ada write t");
-  await until(Err.ACL_DENY, write);
-  await oldShell(`set_password ada --password_file ${dir}/secret`);
-  await until(Err.UNAUTHENTICATED, () => ada.admin.serverInfo(replica.address));
-}
-
-Deno.test(
-  "a revocation succeeds with a shell and a replica server of a build that cannot confirm it",
-  needs("git", releasesMissing),
-  () => withPrevious(revokeDuringUpgrade, RELEASES[4]),
-);

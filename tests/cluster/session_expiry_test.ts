@@ -1,4 +1,4 @@
-// Clients that come and go leave no sessions behind, and an earlier build refuses the writes of a session that this one has ended.
+// Clients that come and go leave no sessions behind, and the previous release refuses the writes of a session that this one has ended.
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
@@ -45,7 +45,7 @@ async function story(meta, replica, rpc, old) {
   }
   await waitFor("the end of the session", async () => await incr(closed, 1) === "SESSION_EXPIRED");
 
-  // The earlier build replays the end from the log, and this one then loads its checkpoint.
+  // The previous release replays the end from the log, and this one then loads its checkpoint.
   await replica.kill();
   for (const program of [old, ROOT]) {
     await restart(program);

@@ -12,8 +12,6 @@ import { reservePort } from "../support/ports.ts";
 import { waitFor } from "../support/wait.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
-/** The last release whose cursors have 63 bits. */
-const RELEASE = "7c4cab32107029e835db88ff6806652b3d3874b2";
 const FLAGS = ["--redis-tables=t", "--redis-timeout=60s", "--log-level=warn"];
 const MEMBERS = Array.from({ length: 1500 }, (_, i) => `k${i}`);
 const KEYS = [...MEMBERS, "kh", "ks", "kz"];
@@ -160,9 +158,7 @@ async function story(test, cluster, old) {
   await test.step("across an upgrade, in both directions", async () => {
     await using previous = await new Front(cluster, FLAGS, RUNTIME_ENV, `${old}/roles/main.ts`)
       .start();
-    const scans = await begin(previous.address);
-    assert.ok(scans.some(({ cursor }) => !Number.isSafeInteger(Number(cursor))));
-    await finish(scans, address);
+    await finish(await begin(previous.address), address);
     await finish(await begin(address), previous.address);
   });
 
@@ -210,5 +206,4 @@ async function story(test, cluster, old) {
 Deno.test("A scan skips no key", needs("haproxy", releasesMissing), (test) =>
   withPrevious(
     (_, old) => withCluster({ replicas: 1 }, (cluster) => story(test, cluster, old)),
-    RELEASE,
   ));

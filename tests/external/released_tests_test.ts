@@ -1,5 +1,5 @@
 // The previous release's own tests, with its client library and its shell, against the servers and gateways of this version.
-// docs/internals/testing.md, "The previous release's tests".
+// docs/internals/testing.md, "Released tests".
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -28,15 +28,8 @@ const SOAK_FILES = [
   "tests/cluster/redis_apart_test.ts",
 ];
 
-/** By release and file, the tests and steps that must fail, each with its reason. */
-const EXPECTED_DIFFERENCES: Record<string, Record<string, Record<string, string>>> = {
-  "0896d43b": {
-    "tests/cluster/changes_test.ts": {
-      "An EventSource that reconnects in its initial scan gets an exact copy":
-        'The event ID is "rows" until ready, as in every earlier release, unless resumable=true is set',
-    },
-  },
-};
+/** By file, the tests and steps that must fail, each with its reason. */
+const EXPECTED_DIFFERENCES: Record<string, Record<string, string>> = {};
 
 /** The helpers that start servers. All other processes, such as shells, stay those of the release. */
 const LAUNCHERS = ["harness.ts", "redis_front.ts", "proxy.ts"];
@@ -77,7 +70,7 @@ for (const file of IS_SOAK ? [...FILES, ...SOAK_FILES] : FILES) {
     needs("git", releasesMissing),
     async () => {
       const [failed, output] = await runFile(await cached("released-tests", prepare), file);
-      const expected = Object.keys(EXPECTED_DIFFERENCES[release]?.[file] ?? {});
+      const expected = Object.keys(EXPECTED_DIFFERENCES[file] ?? {});
       assert.deepEqual(failed.sort(), expected.sort(), output);
     },
   );

@@ -1,4 +1,4 @@
-// The procedure of docs/operate/upgrade.md from the newest release: three meta servers, three replica servers, a proxy and
+// The procedure of docs/operate/upgrade.md from the previous release: three meta servers, three replica servers, a proxy and
 // a Redis gateway, all with TLS, are replaced by rolling_restart.sh while clients write through each entrance.
 
 import assert from "node:assert/strict";
@@ -6,7 +6,7 @@ import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certifi
 import { COMMIT } from "../../roles/process/commit.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { RELEASES, releasesMissing, ROOT, withPrevious } from "../support/previous_version.ts";
+import { releasesMissing, ROOT, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { TestZooKeeper } from "../support/zookeeper.ts";
@@ -167,5 +167,5 @@ Deno.test(
         await Promise.all(ALL.map((name) => servers.stop(name, "SIGKILL")));
         await zooKeeper.destroy();
       }
-    }, RELEASES.at(-1)!),
+    }),
 );

@@ -1,4 +1,4 @@
-// Partitions that the newest earlier release has pushed a year into the future work again after an upgrade: TTLs without a
+// Partitions that wrong clocks on all servers have pushed a year into the future work again with correct ones: TTLs without a
 // command, and cross-region replication after a copy. docs/operate/clocks.md, "Future timestamps".
 
 import assert from "node:assert/strict";
@@ -11,8 +11,11 @@ import { needs } from "../support/requirements.ts";
 import { waitFor, waitForSuccess } from "../support/wait.ts";
 import { assertNear, check, fill, YEAR } from "../support/wrong_clocks.ts";
 
-/** The last release without a cluster time. */
-const RELEASE = "927bf662e109025fa0a6ebd7c460e9d3a150aecf";
+/** A client adopts the cluster time, so the one that writes in the future is not used afterwards. */
+async function inFuture(meta: Server, use): Promise<void> {
+  await using client = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
+  await use(client);
+}
 
 Deno.test(
   "A partition with timestamps in the future has correct TTLs after an upgrade",
@@ -29,29 +32,26 @@ Deno.test(
       Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""), { append: true });
       const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
       const clock = new FakeClock(`${dir}/clock`);
-      replica.env = clock.env;
+      meta.env = replica.env = clock.env;
       const restart = async (program: string, seconds: number) => {
-        await replica.stop();
+        await Promise.all([replica.stop(), meta.stop()]);
         clock.set(seconds);
+        await meta.start(program, []);
         await replica.start(program, [`--meta=${meta.address}`]);
       };
       await using client = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
       const { admin } = client;
       const table = client.table("t");
       try {
-        await meta.start(old, []);
         await restart(old, YEAR);
-        await waitFor(async () => (await admin.listNodes()).length === 1);
-        await admin.createTable("t", { partitionCount: 2, replicaCount: 1 });
-        await fill(table);
-        await restart(old, 0);
-        await fill(table);
-        await assert.rejects(check(table), assert.AssertionError);
+        await inFuture(meta, async (future) => {
+          await waitFor(async () => (await future.admin.listNodes()).length === 1);
+          await future.admin.createTable("t", { partitionCount: 2, replicaCount: 1 });
+          await fill(future.table("t"));
+        });
 
         await restart(ROOT, 0);
-        await check(table);
-        await meta.stop();
-        await meta.start(ROOT, []);
+        await fill(table);
         await check(table);
         await admin.updateEnvs("t", { set: { default_ttl: "600" } });
         await waitForSuccess("The default TTL applies", async () => {
@@ -78,7 +78,7 @@ Deno.test(
       } finally {
         await Promise.all([replica.kill(), meta.kill()]);
       }
-    }, RELEASE);
+    });
     Deno.removeSync(store.dir, { recursive: true });
   },
 );
@@ -91,28 +91,27 @@ Deno.test(
       withPrevious(async (dir, old) => {
         const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
         const clock = new FakeClock(`${dir}/clock`);
-        replica.env = clock.env;
+        meta.env = replica.env = clock.env;
         const shell = (address: string, commands: string) =>
           run(ROOT, "shell", `--meta=${address}`, "-e", commands);
         const inWest = (commands: string) => shell(meta.address, commands);
         await using west = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
         await using follower = openCluster({ meta: east.metas, timeoutMs: 30_000 });
         const restart = async (program: string, seconds: number) => {
-          await replica.stop();
+          await Promise.all([replica.stop(), meta.stop()]);
           clock.set(seconds);
+          await meta.start(program, []);
           await replica.start(program, [`--meta=${meta.address}`]);
         };
         try {
-          await meta.start(old, []);
           await restart(old, 0);
           await waitFor(async () => (await west.admin.listNodes()).length === 1);
           await inWest(`add_cluster west 1 --self; add_cluster east 2 -m ${east.metas}`);
           await inWest("create orders -p 2 -r 1; add_dup orders east --wait");
           await restart(old, YEAR);
-          await fill(west.table("orders"));
+          await inFuture(meta, (future) => fill(future.table("orders")));
           await restart(ROOT, 0);
-          await meta.stop();
-          await meta.start(ROOT, []);
+          await fill(west.table("orders"));
           await west.table("orders").set("late", "s", "v");
           const isRefused = async () => /a day ahead/.test(await inWest("query_dup orders -d"));
           await waitFor("East refuses the rows", isRefused);
@@ -132,5 +131,5 @@ Deno.test(
         } finally {
           await Promise.all([replica.kill(), meta.kill()]);
         }
-      }, RELEASE)),
+      })),
 );

@@ -1,15 +1,8 @@
-// The administration examples of the released manuals run twice: with the last release's library and servers, and with this
-// version's. The manuals show no output for them, so the release's own output is the reference.
+// The administration examples of the previous release's manual run twice: with that release's library and servers, and with this
+// version's. The manual shows no output for them, so the release's own output is the reference.
 
 import assert from "node:assert/strict";
-import {
-  RELEASES,
-  releasesMissing,
-  ROOT,
-  run,
-  Server,
-  withPrevious,
-} from "../support/previous_version.ts";
+import { releasesMissing, ROOT, run, Server, withPrevious } from "../support/previous_version.ts";
 import { releasedAdminExamples } from "../support/released_examples.ts";
 import { needs } from "../support/requirements.ts";
 import { waitForSuccess } from "../support/wait.ts";
@@ -167,7 +160,7 @@ function assertSameShape(now, then, path, depth = 0) {
 }
 
 Deno.test(
-  "The administration examples of every released manual print what the last release prints",
+  "The administration examples of the previous release print the same with this version",
   needs("git", releasesMissing),
   () =>
     withPrevious(async (dir, old) => {
@@ -181,5 +174,5 @@ Deno.test(
         assertSameShape(printed, before.printed, method);
         if (EXACT.includes(method)) assert.deepEqual(printed, before.printed, method);
       }
-    }, RELEASES.at(-1)),
+    }),
 );

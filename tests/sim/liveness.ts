@@ -3,7 +3,6 @@
 
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
-import { SessionWindow } from "../../src/replication/window/session_window.ts";
 import type { Env } from "./env.ts";
 import type { Machine } from "./machine.ts";
 import { bytesHash } from "./model_rows.ts";
@@ -119,18 +118,9 @@ function missingOf(
     if (isQuiet && replica.contentHash !== ghost.contentHash) {
       return { node: machine.id, content: "differs" };
     }
-    sessions.add(
-      bytesHash(env.swarm.earlierBuild ? withoutEnded(core.sessionsImage) : core.sessionsImage),
-    );
+    sessions.add(bytesHash(core.sessionsImage));
   }
   if (isQuiet && sessions.size > 1) return "members remember different results of writes";
   if (!isQuiet && !ghost.hasProgress) return "no write and read were done";
   return undefined;
-}
-
-/** An earlier build keeps an ended session as an empty one, whose writes it refuses as well. */
-function withoutEnded(image: Uint8Array): Uint8Array {
-  const window = new SessionWindow(Infinity, Infinity);
-  window.load(image, 0);
-  return window.image();
 }

@@ -59,10 +59,11 @@ import { rpcClientOf, rpcServerOf } from "./rpc_adapters.ts";
 import { configsHeard } from "./watch_config.ts";
 import { removalProblem } from "./watch_segments.ts";
 import { type DiskFault, HARM, type IoErrors, type SimProcess } from "./watched.ts";
+import { ReplicaCore } from "../../src/replication/replica.ts";
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, SECOND_DIR, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
-import { chooseBuild, withRollbacks } from "./earlier_build.ts";
+import { withRollbacks } from "./earlier_build.ts";
 import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
@@ -524,7 +525,6 @@ export class WholeProcess implements SimProcess, WholeHome {
       this.#answered(rpc, request, answer);
     });
     const client = rpcClientOf(this.#rpc, (rpc, response) => this.#heard(rpc, response));
-    const Core = chooseBuild(env, node, client);
     const logger = loggerOf((level, message, details) => this.#logged(level, message, details));
     const incarnation = this.#incarnation;
     schedulerOf(this).nextIteration = (task) => env.scheduler.after(1, "iteration", this, task);
@@ -547,7 +547,8 @@ export class WholeProcess implements SimProcess, WholeHome {
       hooks: {
         random: () => this.#chance.uint32(),
         pause: (ms) => this.#pause("pause", ms),
-        machine: (how, now, replica) => new WholeReplica(env, this, new Core(how, now), replica),
+        machine: (how, now, replica) =>
+          new WholeReplica(env, this, new ReplicaCore(how, now), replica),
         translator: (translator) => this.#watched(translator, clock),
       },
     });

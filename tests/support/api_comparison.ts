@@ -4,6 +4,19 @@
 /** A value is either produced by the library (an output) or supplied by the program (an input). */
 type Direction = "output" | "input";
 
+/** Whether the manual omits a declaration, because it or the statement that exports it is marked internal or deprecated. */
+function isUndocumented(ts, node): boolean {
+  if (node === undefined) return false;
+  const nodes = ts.isExportSpecifier(node) ? [node, node.parent.parent] : [node];
+  return nodes.flatMap((one) => ts.getJSDocTags(one))
+    .some(({ tagName }) => ["internal", "deprecated"].includes(tagName.text));
+}
+
+/** Whether the manual shows a symbol, or at least one of its overloads. */
+function isDocumented(ts, { declarations = [] }): boolean {
+  return declarations.length === 0 || !declarations.every((node) => isUndocumented(ts, node));
+}
+
 /** Finds the changes between two types that can break a program. Recursive types are assumed compatible while in progress. */
 class Comparison {
   readonly #results = new Map<string, string[]>();
@@ -119,6 +132,7 @@ class Comparison {
   #properties(old, now, direction: Direction): string[] {
     const [before, after] = [this.#publicMembers(old), this.#publicMembers(now)];
     const problems = [...before].flatMap(([name, member]) => {
+      if (!isDocumented(this.ts, member)) return [];
       if (!after.has(name)) return [`.${name} was removed`];
       const types = [member, after.get(name)].map((p) => this.checker.getTypeOfSymbol(p));
       return within(`.${name}`, this.types(...types, direction));
@@ -135,7 +149,8 @@ class Comparison {
     return [...problems, ...within("[string]", this.types(values, newValues, direction))];
   }
 
-  #overloads(before, after, direction: Direction): string[] {
+  #overloads(signatures, after, direction: Direction): string[] {
+    const before = signatures.filter(({ declaration }) => !isUndocumented(this.ts, declaration));
     if (before.length > 0 && after.length === 0) return [" is not callable"];
     return before.flatMap((old) =>
       closest(after.map((now) => this.#signatures(old, now, direction)))
@@ -176,7 +191,7 @@ function closest(alternatives: string[][]): string[] {
 }
 
 /**
- * Returns a line for each export of the module `oldPath` that `newPath` lacks or has changed incompatibly.
+ * Returns a line for each documented export of the module `oldPath` that `newPath` lacks or has changed incompatibly.
  *
  * @param opaque The names of unexported types whose members are not part of the API.
  */
@@ -198,6 +213,7 @@ export function breakingChanges(
         const isValue = checker.getTypeOfSymbol(module).getProperty(symbol.name) !== undefined &&
           !symbol.declarations.some(ts.isTypeOnlyImportOrExportDeclaration);
         return [symbol.name, {
+          isDocumented: isDocumented(ts, symbol) && isDocumented(ts, target),
           value: isValue && checker.getTypeOfSymbol(target),
           type: target.flags & ts.SymbolFlags.Type && checker.getDeclaredTypeOfSymbol(target),
         }];
@@ -205,7 +221,7 @@ export function breakingChanges(
     );
   });
   const comparison = new Comparison(ts, program, opaque);
-  const problems = [...before].flatMap(([name, old]) =>
+  const problems = [...before].filter(([, old]) => old.isDocumented).flatMap(([name, old]) =>
     ["type", "value"].filter((meaning) => old[meaning]).flatMap((meaning) => {
       const now = after.get(name)?.[meaning];
       return within(name, now ? comparison.types(old[meaning], now, "output") : [" was removed"]);

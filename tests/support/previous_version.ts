@@ -1,5 +1,5 @@
-// A release before this version as a program: taken out of git by a commit that previous_release.txt names, with the
-// packages of this one. Its servers and those of this version share directories and addresses.
+// The previous release as a program, checked out from the commit that previous_release.txt names. Its servers and those of this
+// version share directories and addresses.
 
 import assert from "node:assert/strict";
 import { TEST_SETTINGS } from "./harness.ts";
@@ -23,23 +23,16 @@ function git(args: readonly string[]): Promise<Deno.CommandOutput> {
   return new Deno.Command("git", { args: [...IN_ROOT, ...args] }).output();
 }
 
-/** Commits of the releases, the oldest first. */
-export const RELEASES: readonly string[] = Deno.readTextFileSync(
+/** The commit of the previous release, the only one from which programs and rolling upgrades are supported. */
+export const PREVIOUS: string = Deno.readTextFileSync(
   new URL("../cluster/previous_release.txt", import.meta.url),
-).match(/^[0-9a-f]{40}$/gm)!;
+).trim();
 
-/** The newest release, or the one whose commit starts with `TEST_RELEASE`. */
-export const PREVIOUS: string =
-  RELEASES.findLast((commit) => commit.startsWith(Deno.env.get("TEST_RELEASE") ?? "")) ??
-    assert.fail("TEST_RELEASE names no commit of previous_release.txt");
-
-/** A requirement of upgrade tests: a shallow clone or a source archive lacks the commits of the releases. */
+/** A requirement of upgrade tests: a shallow clone or a source archive lacks the commit of the release. */
 export function releasesMissing(): string | undefined {
-  const has = (commit: string) =>
-    new Deno.Command("git", { args: [...IN_ROOT, "cat-file", "-e", `${commit}^{commit}`] })
-      .outputSync().success;
-  if (RELEASES.every(has)) return undefined;
-  return "This clone lacks the previous releases. Fetch them with: git fetch --unshallow";
+  const args = [...IN_ROOT, "cat-file", "-e", `${PREVIOUS}^{commit}`];
+  if (new Deno.Command("git", { args }).outputSync().success) return undefined;
+  return "This clone lacks the previous release. Fetch it with: git fetch --unshallow";
 }
 
 /** Unpacks a release into `dir`, and installs its packages. */
@@ -164,11 +157,11 @@ export async function run(program: string, ...args: readonly string[]): Promise<
  * Plays a story in a directory of its own, with the settings of tests. After a failure the directory stays.
  *
  * @param story Gets the directory, and that of the release.
- * @param release Its commit. @default The oldest one
+ * @param release Its commit. @default PREVIOUS
  */
 export async function withPrevious(
   story: (dir: string, old: string) => Promise<void>,
-  release: string = RELEASES[0]!,
+  release: string = PREVIOUS,
 ): Promise<void> {
   const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-upgrade-" }));
   const lines = Object.entries(TEST_SETTINGS).map(([key, value]) =>

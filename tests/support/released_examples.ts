@@ -1,8 +1,8 @@
-// The example programs of every released manual, with the output that the release's own test expected of them.
+// The example programs of the previous release's manual, with the output that the release's own test expected of them.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { RELEASES, ROOT } from "./previous_version.ts";
+import { PREVIOUS, ROOT } from "./previous_version.ts";
 
 export interface Example {
   readonly title: string;
@@ -21,29 +21,17 @@ export function commentedOutput(source: string): string {
   return Array.from(lines, (line) => line[1]).join("");
 }
 
-/** Each distinct program once, without those that the current manual has unchanged. */
 export function releasedExamples(): Example[] {
-  const examples = new Map<string, Example>();
-  const codeOf = (source: string) => source.replace(/^ *(\/\/|\/\*\*).*\n/gm, "");
-  for (const commit of RELEASES) {
-    const paths = git("ls-tree", "-r", "--name-only", commit, "docs/examples", "tests").split("\n");
-    const test = git("show", `${commit}:${paths.find((one) => one.endsWith("/examples_test.ts"))}`);
-    const outputs = new Function(
-      `return ${/^const EXPECTED.* = (\{$[^]*?^\});/m.exec(test)![1]}`,
-    )();
-    for (const path of paths) {
-      const [, name] = /^docs\/examples\/(\w+|api\/rows)\.ts$/.exec(path) ?? [];
-      if (name === undefined) continue;
-      const text = git("show", `${commit}:${path}`);
-      const output = name === "api/rows" ? commentedOutput(text) : outputs[name];
-      const title = `${name} of ${commit.slice(0, 8)}`;
-      assert.ok(output, `${title} has no expected output`);
-      if (text === Deno.readTextFileSync(`${ROOT}/${path}`)) continue;
-      const source = text.replace(/"[./]+\/src\/client\//g, `"${ROOT}/src/client/`);
-      examples.set(codeOf(text) + output, { title, source, output });
-    }
-  }
-  return [...examples.values()];
+  const test = git("show", `${PREVIOUS}:tests/external/packaging/examples_test.ts`);
+  const outputs = new Function(`return ${/^const EXPECTED.* = (\{$[^]*?^\});/m.exec(test)![1]}`)();
+  const paths = git("ls-tree", "-r", "--name-only", PREVIOUS, "docs/examples");
+  return Array.from(paths.matchAll(/^docs\/examples\/(\w+|api\/rows)\.ts$/gm), ([path, title]) => {
+    const text = git("show", `${PREVIOUS}:${path}`);
+    const output = title === "api/rows" ? commentedOutput(text) : outputs[title];
+    assert.ok(output, `${title} has no expected output`);
+    const source = text.replace(/"[./]+\/src\/client\//g, `"${ROOT}/src/client/`);
+    return { title, source, output };
+  });
 }
 
 /** A complete program of a Markdown page. */
@@ -52,32 +40,19 @@ export interface PageProgram {
   readonly source: string;
 }
 
-/** Each distinct code block of a released page that imports the client and opens a cluster. */
+/** The code blocks of the release's pages that import the client and open a cluster. */
 export function releasedPagePrograms(): PageProgram[] {
-  const programs = new Map<string, PageProgram>();
-  for (const commit of RELEASES) {
-    const pages = git("grep", "-lE", "^import .*openCluster", commit, "--", "*.md");
-    for (const page of pages.trim().split("\n")) {
-      for (const [, source] of git("show", page).matchAll(/^```[jt]s\n([^]*?)^```$/gm)) {
-        if (!/^import .*openCluster/m.test(source!) || programs.has(source!)) continue;
-        const title = `${page.replace(/^\w+:(docs\/)?/, "")} of ${commit.slice(0, 8)}`;
-        programs.set(source!, { title, source: source! });
-      }
-    }
-  }
-  return [...programs.values()];
+  const pages = git("grep", "-lE", "^import .*openCluster", PREVIOUS, "--", "*.md");
+  return pages.trim().split("\n").flatMap((page) =>
+    Array.from(git("show", page).matchAll(/^```[jt]s\n([^]*?)^```$/gm), ([, source]) => source!)
+      .filter((source) => /^import .*openCluster/m.test(source))
+      .map((source) => ({ title: page.replace(/^\w+:(docs\/)?/, ""), source }))
+  );
 }
 
-/** The distinct blocks of every released api/admin.ts, each with the method that it shows, in the newest release's order. */
+/** The blocks of the release's api/admin.ts, each with the method that it shows. */
 export function releasedAdminExamples(): { method: string; code: string }[] {
-  const path = "docs/examples/api/admin.ts";
-  const blocks = new Map<string, { method: string; code: string }>();
-  for (const commit of RELEASES.toReversed()) {
-    if (git("ls-tree", commit, path) === "") continue;
-    const text = git("show", `${commit}:${path}`);
-    for (const [, method, code] of text.matchAll(/^\/\/ (\w+\.\w+)\n(\{$[^]*?^\})/gm)) {
-      blocks.set(code!, { method: method!, code: code! });
-    }
-  }
-  return [...blocks.values()];
+  const text = git("show", `${PREVIOUS}:docs/examples/api/admin.ts`);
+  const blocks = text.matchAll(/^\/\/ (\w+\.\w+)\n(\{$[^]*?^\})/gm);
+  return Array.from(blocks, ([, method, code]) => ({ method: method!, code: code! }));
 }

@@ -31,7 +31,6 @@ export class Tally {
       this.ok++;
       this.#latencies.push(performance.now() - startedAt);
     } catch (error) {
-      // A released client library has its own class of errors.
       const { code } = error as { code?: unknown };
       if (typeof code !== "number") throw error;
       const name = errorName(code);

@@ -7,7 +7,6 @@ import { openCluster } from "../../../src/client/mod.ts";
 import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
 import type { TestCluster } from "../../support/harness.ts";
 import { OriginalTable } from "../../support/original_client.ts";
-import { RELEASES, withPrevious } from "../../support/previous_version.ts";
 import { Front } from "../../support/redis_front.ts";
 
 /** Writes one row. It fails with an error that has a numeric `code`. */
@@ -21,14 +20,6 @@ type Writer = (
 const TIMEOUT_MS = 5000;
 const REDIS_CONNECTIONS = 64;
 
-function library(open: typeof openCluster): Writer {
-  return async (cluster, table, use) => {
-    const client = open({ meta: cluster.metas });
-    await use((key, value) => client.table(table).set(key, "", value));
-    await client.close();
-  };
-}
-
 /** Gives up on a response after the timeout, as an application would. */
 function inTime<T>(response: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -39,14 +30,10 @@ function inTime<T>(response: Promise<T>): Promise<T> {
 
 /** Each kind opens a client, lends its write function, and closes it. */
 export const WRITERS: Readonly<Record<string, Writer>> = {
-  current: library(openCluster),
-
-  /** The library of the last release, which has no write window and retries BUSY until its timeout. */
-  released: (cluster, table, use) =>
-    withPrevious(async (_, old) => {
-      const { openCluster } = await import(`file://${old}/src/client/mod.ts`);
-      await library(openCluster)(cluster, table, use);
-    }, RELEASES.at(-1)),
+  async current(cluster, table, use) {
+    await using client = openCluster({ meta: cluster.metas });
+    await use((key, value) => client.table(table).set(key, "", value));
+  },
 
   /** The Apache Pegasus protocol, with an unbounded send buffer and no retries. */
   async thrift(cluster, name, use) {

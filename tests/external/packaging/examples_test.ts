@@ -1,7 +1,7 @@
 // The examples of docs/examples, run as they stand against a real cluster: on Deno from the sources, and on
 // Node.js from the package that `deno task npm` makes, installed into an empty project and checked there
-// by a TypeScript compiler that sees nothing but the package's own types. The examples of every
-// released manual then run against the same cluster, with this version's library.
+// by a TypeScript compiler that sees nothing but the package's own types. The examples of the previous
+// release's manual then run against the same cluster, with this version's library.
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../../src/client/mod.ts";
@@ -39,22 +39,13 @@ const EXPECTED: Readonly<Record<string, string>> = {
 const REFERENCE = Deno.readTextFileSync(`${EXAMPLES}/api/rows.ts`);
 const REFERENCE_OUTPUT = commentedOutput(REFERENCE);
 
-/** The two rows of a scan, as Deno prints their bytes. */
-const SCANNED = [["name", "Ada"], ["visits", "1"]].map((row) =>
-  ["user:1", ...row].map((text) => Deno.inspect(new TextEncoder().encode(text))).join(" ") + "\n"
-).join("");
-
-/** What the programs of the released pages print, with Deno's quotes, by the first release that has each. */
+/** What the programs of the previous release's pages print, with Deno's quotes. */
 const PAGE_OUTPUTS: Readonly<Record<string, string>> = {
-  "client.md of 5277a041": SCANNED,
-  "README.md of f7ebad0e": "Ada\n",
-  "client.md of f7ebad0e": `Ada 1n\n${SCANNED}`,
-  "geo.md of f7ebad0e": "",
-  "README.md of 927bf662": '{ name: "Ada" }\n',
-  "develop/client-typescript.md of 927bf662": '{ name: "Ada", born: 1815 }\n',
-  "develop/geospatial.md of 927bf662": "1 284\n",
-  "src/client/README.md of 927bf662": "Hello undefined\n",
-  "develop/spark.md of a939d8bf": '{ name: "user7", score: 3.5, seen: "1970-01-01T00:00:07Z" }\n',
+  "README.md": '{ name: "Ada" }\n',
+  "develop/client-typescript.md": '{ name: "Ada", born: 1815 }\n',
+  "develop/geospatial.md": "1 284\n",
+  "src/client/README.md": "Hello undefined\n",
+  "develop/spark.md": '{ name: "user7", score: 3.5, seen: "1970-01-01T00:00:07Z" }\n',
 };
 
 async function run(words: readonly string[], cwd: string, env: Record<string, string> = {}) {
@@ -162,7 +153,7 @@ Deno.test("the examples run on Deno, and on Node.js from the package", async (t)
     const installed = await runAtTerminal(`${dir}/counter.js`, dir, env);
     assert.equal(installed, EXPECTED["counter"], "on Deno from the package");
     await t.step({
-      name: "the examples of every released manual print what they printed then",
+      name: "the examples of the previous release print what they printed then",
       ...needs("git", releasesMissing),
       async fn() {
         for (const { title, source, output } of releasedExamples()) {
@@ -173,7 +164,7 @@ Deno.test("the examples run on Deno, and on Node.js from the package", async (t)
       },
     });
     await t.step({
-      name: "the programs in the pages of every released manual print what they printed then",
+      name: "the programs in the pages of the previous release print what they printed then",
       ...needs("git", releasesMissing),
       async fn() {
         const outputs = await Promise.all(

@@ -1,11 +1,10 @@
-// The client library's exports, including those marked internal, stay compatible with every release.
+// The client library's public exports stay compatible with the previous release.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { breakingChanges } from "../../support/api_comparison.ts";
-import { checkOut, RELEASES, releasesMissing, ROOT } from "../../support/previous_version.ts";
+import { checkOut, PREVIOUS, releasesMissing, ROOT } from "../../support/previous_version.ts";
 import { needs } from "../../support/requirements.ts";
 import { cached } from "../../support/run_cache.ts";
 
@@ -25,23 +24,14 @@ function compare(pairs: [string, string][]): string[][] {
   return pairs.map(([old, now]) => breakingChanges(ts, program, old, now, OPAQUE));
 }
 
-const released = (commit: string) => cached(commit, (dir) => checkOut(commit, dir));
-
-Deno.test("No export of a release has changed incompatibly", needs(releasesMissing), async () => {
-  const pairs = [];
-  for (const commit of RELEASES) {
-    const dir = await released(commit);
-    const entries = ENTRIES.filter((entry) => existsSync(`${dir}/${entry}`));
-    assert.ok(entries.length > 0, commit);
-    pairs.push(...entries.map((entry) => [`${dir}/${entry}`, `${ROOT}/${entry}`]));
-  }
-  const broken = [await released(RELEASES[2]), await released(RELEASES[4])];
-  const [known, ...found] = compare([broken.map((dir) => `${dir}/${ENTRIES[0]}`), ...pairs]);
-  // Release aee07ef4 lacks these forms of ed72639b, which shows that the comparison reads real declarations.
-  assert.ok(known.includes("Table.transferStructure was removed"));
-  assert.ok(known.some((problem) => problem.startsWith("Table.structurePart(")));
+Deno.test("No public export has changed incompatibly", needs(releasesMissing), async () => {
+  const dir = await cached(PREVIOUS, (to) => checkOut(PREVIOUS, to));
+  const pairs = ENTRIES.map((entry) => [`${dir}/${entry}`, `${ROOT}/${entry}`]);
+  const [unrelated, ...found] = compare([[pairs[0][0], pairs[1][1]], ...pairs]);
+  // This shows that the comparison reads real declarations.
+  assert.ok(unrelated.includes("openCluster was removed"));
   found.forEach((problems, i) =>
-    assert.deepEqual(problems, [], `${pairs[i][0]}:\n${problems.join("\n")}`)
+    assert.deepEqual(problems, [], `${ENTRIES[i]}:\n${problems.join("\n")}`)
   );
 });
 
@@ -59,12 +49,17 @@ const BREAKING = [
   ["function f(g: (a: string) => void): void", "function f(g: (a: string | null) => void): void"],
   ["function f<T>(a: T): T", "function f<T extends string>(a: T): T"],
   ["type A = 'a' | 'b'", "type A = 'a'"],
+  ["class A {\n/** @deprecated */ f(a: 1): 1; f(a: 2): 2 }", "class A { f(a: 1): 1 }"],
 ];
 const COMPATIBLE = [
   ["class A { #a; f(a: A): A }", "class A { #b; f(a: A): A; g(): void }"],
   ["class A { f(a: 1): 1 }", "class A { f(a: 2): 2; f(a: 1): 1 }"],
   ["function f(a: { b: 1 }): void", "function f(a: { b?: 1; c?: 1 }, d?: 1): number"],
   ["type A = 'a' | 'b'", "type A = 'a' | 'b' | 'c'"],
+  ["class A {\n/** @internal */ f(): void }", "class A {}"],
+  ["class A {\n/** @deprecated */ f(a: 1): 1; f(a: 2): 2 }", "class A { f(a: 2): 2 }"],
+  ["const a: 1;\n/** @internal */ export declare const b: 1", "const a: 1"],
+  ["const a: 1;\n/** @deprecated */ export { a as b }", "const a: 1"],
 ];
 
 Deno.test("The comparison reports breaking changes and accepts additions", async () => {
