@@ -27,19 +27,11 @@ function padded(digits: string): string {
   return digits.padStart(2, "0");
 }
 
-/** @returns Unix milliseconds, or the reason why there is no such instant */
-export function instantOf({ dateTime, zone }: Timestamp): number | string {
-  let local: Temporal.PlainDateTime;
+/** Unix milliseconds; NaN if there is no such date, time or zone. Without a zone, the timestamp is read as UTC. */
+export function instantOf({ dateTime, zone = "Z" }: Timestamp): number {
   try {
-    if (zone !== undefined) return Temporal.Instant.from(dateTime + zone).epochMilliseconds;
-    local = Temporal.PlainDateTime.from(dateTime);
+    return Temporal.Instant.from(dateTime + zone).epochMilliseconds;
   } catch {
-    return "there is no such date, time or time zone";
-  }
-  try {
-    return local.toZonedDateTime(Temporal.Now.timeZoneId(), { disambiguation: "reject" })
-      .epochMilliseconds;
-  } catch {
-    return "daylight saving time skips or repeats it here; add a time zone";
+    return NaN;
   }
 }

@@ -95,7 +95,8 @@ export function ambiguityOf(
   }
   if (dialect === "plain" && fields.some((field) => field.startsWith('"'))) {
     return `Line ${line} has a tab-separated field that starts with a quote: add --dialect csv if ` +
-      `fields are quoted, as spreadsheets, pandas and DuckDB write them, ${literal}`;
+      `fields are quoted, as spreadsheets, pandas and DuckDB write them, --dialect ` +
+      `postgres for the output of COPY, ${literal}`;
   }
   if (problem === "" || !fields.some((field) => field.includes('\\"'))) return undefined;
   return `Line ${line} has \\" within quotes: add --dialect spark if a backslash escapes quotes, ` +

@@ -1,8 +1,15 @@
 // JSON as files of rows have it: an object on each line, or an array, or objects over several lines. The runtime
 // parses; here the text is cut into objects, so that the size of a file does not matter.
 
-import { EMPTY, utf8 } from "../../src/base/bytes.ts";
-import { type Cell, type FieldOptions, fieldsNamed, type FileRow, keyColumns } from "./fields.ts";
+import { EMPTY } from "../../src/base/bytes.ts";
+import {
+  type Cell,
+  type FieldOptions,
+  fieldsNamed,
+  type FileRow,
+  keyColumns,
+  packed,
+} from "./fields.ts";
 import { fromBase64 } from "./json_values.ts";
 import { LINE_LENGTH_MAX, linesOf, type TextSource } from "./text_source.ts";
 
@@ -151,21 +158,6 @@ export function plainRow(text: string): FileRow | undefined {
   return { hashKey: hash, sortKey: sort, value: packed(value), ttl: 0, expiresAt: 0 };
 }
 
-/** Texts of many rows lie in one piece of memory: 0.1 us each, in one of their own 0.3. */
-const PACK_BYTES = 64 * 1024;
-const encoder = new TextEncoder();
-let pack: Uint8Array = EMPTY;
-
-function packed(text: string): Uint8Array {
-  const room = 3 * text.length;
-  if (room > PACK_BYTES / 4) return utf8(text);
-  if (room > pack.length) pack = new Uint8Array(PACK_BYTES);
-  const { written } = encoder.encodeInto(text, pack);
-  const bytes = pack.subarray(0, written);
-  pack = pack.subarray(written);
-  return bytes;
-}
-
 /** Fields of an object, by names as `rowsOf` takes them. @throws {Error} That says what is wrong */
 export function jsonFields(
   text: string,
@@ -183,9 +175,10 @@ export function jsonFields(
   }
   const fields = Object.entries(value as Record<string, unknown>);
   const names = fieldsNamed(fields.map(([name]) => name), options);
+  let keys: number[] | undefined;
   const cells = fields.map(([name, cell], i) => {
     if (!isNested(cell)) return cellOf(name, cell);
-    if (!keyColumns(names, options).includes(i)) return JSON.stringify(cell);
+    if (!(keys ??= keyColumns(names, options)).includes(i)) return JSON.stringify(cell);
     throw new Error(`Field "${name}" is an object or array, which cannot be a key`);
   });
   return { names, cells };

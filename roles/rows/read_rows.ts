@@ -20,6 +20,7 @@ import {
   keyColumns,
   type PlacedFile,
   rowsOf,
+  rowsReader,
 } from "./fields.ts";
 import { jsonFields, jsonParts, looksLikeJson, plainRow } from "./json_text.ts";
 import { ldbRecords, looksLikeLdb } from "./ldb_rows.ts";
@@ -141,6 +142,7 @@ async function* csvRows(
   // Excel would have saved an export with \r\n.
   const isExport = source.head.startsWith(`${CSV_HEAD.replaceAll(",", style.separator)}\n`);
   const suspectKeys = isExport ? [] : keyColumns(names, options);
+  const rowsFrom = rowsReader(names, options);
   const read = (fields: readonly string[]): FileRow[] => {
     if (lacksSpace(fields, head.length || 3, style)) {
       throw new Error(
@@ -154,7 +156,7 @@ async function* csvRows(
           "text there. If the key is right, import it from JSON",
       );
     }
-    return rowsOf(names, style.dialect === "postgres" ? fields.map(unescaped) : fields, options);
+    return rowsFrom(style.dialect === "postgres" ? fields.map(unescaped) : fields);
   };
   for await (const batch of csvRecords(source.chunks, style)) {
     const records: FileRecord[] = [];

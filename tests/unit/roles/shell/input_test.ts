@@ -112,9 +112,14 @@ Deno.test("A local time that daylight saving time skips or repeats is refused", 
       try { console.log(new Date(parseTimestamp("--time", text)).toISOString()); }
       catch (error) { console.log(error.message); }
     }`;
-  const options = { args: ["eval", program], env: { TZ: "Europe/Berlin" }, stderr: "inherit" };
-  const { stdout } = await new Deno.Command(Deno.execPath(), options).output();
-  assert.match(new TextDecoder().decode(stdout), /^(.*add a time zone\n){2}2026-07-01T00:30:00/);
+  const printed = async (TZ) => {
+    const options = { args: ["eval", program], env: { TZ }, stderr: "inherit" };
+    return new TextDecoder().decode(
+      (await new Deno.Command(Deno.execPath(), options).output()).stdout,
+    );
+  };
+  assert.match(await printed("Europe/Berlin"), /^.*skips.*\n.*repeats.*\n2026-07-01T00:30:00/);
+  assert.match(await printed("JST-9"), /2026-06-30T17:30:00/);
 });
 
 Deno.test("A table wider than the terminal is split between columns", () => {
