@@ -58,20 +58,18 @@ export function csvLayout({ head, isWhole }: TextSource, options: CsvOptions): C
     isWhole ? undefined : head.lastIndexOf(lineEnd) + 1 || undefined,
   );
   const isExport = head.startsWith(CSV_HEAD.replaceAll(",", "\t"));
-  const sample = (separator: string): Sample => {
+  const sample = (separator: string, skipsSpaces = false): Sample => {
     const dialect = options.dialect ?? (separator === "\t" && !isExport ? "plain" : "csv");
-    const style = { separator, lineEnd, dialect };
+    const style = { separator, skipsSpaces, lineEnd, dialect };
     return { style, records: parseCsv(text, style).slice(0, RECORDS_MAX) };
   };
   const said = options.separator ?? told;
-  const samples = (said === undefined ? SEPARATORS : [said]).map(sample);
+  const samples = (said === undefined ? SEPARATORS : [said]).map((one) => sample(one));
   const titled = samples.find((one) => headerOf(one, options) !== undefined);
   const found = titled ?? likeliest(samples);
-  const first = headerOf(found, options) ?? found.records.find(({ fields }) => fields.length > 1);
-  const spaced = sample(`${found.style.separator} `);
-  const chosen = found.style.separator !== "\t" && isSpaced(spaced, first) ? spaced : found;
+  const chosen = hasSpaces(found, options) ? sample(found.style.separator, true) : found;
   for (const record of parseCsv(text, chosen.style)) {
-    const isCut = !isWhole && record.openAt !== undefined;
+    const isCut = !isWhole && record.isOpen;
     const ambiguity = isCut ? undefined : ambiguityOf(record, chosen.style, options);
     if (ambiguity !== undefined) throw new Error(ambiguity);
   }
@@ -117,29 +115,25 @@ function headerOf({ records }: Sample, options: CsvOptions): CsvRecord | undefin
   );
 }
 
-/** Whether the header or first row, and the record after it, have a space after every separator: "hash_key, value". */
-function isSpaced({ style, records }: Sample, first: CsvRecord | undefined): boolean {
-  if (first === undefined) return false;
-  const [same, next] = records.filter(({ line }) => line >= first.line);
-  const width = first.fields.length;
-  return same?.fields.length === width && !lacksSpace(next?.fields ?? [], width, style);
+/** Whether the header, or else every row, has a space after every separator: "hash_key, value". */
+function hasSpaces(sample: Sample, options: CsvOptions): boolean {
+  const header = headerOf(sample, options);
+  const records = header === undefined ? divided(sample) : [header];
+  return sample.style.separator !== "\t" && /^(csv|spark)$/.test(sample.style.dialect) &&
+    records.length > 0 &&
+    records.every(({ fields }) => fields.slice(1).every((field) => field.startsWith(" ")));
 }
 
-/** Whether a record is too short because one of its separators lacks the space that belongs to it in this file. */
-export function lacksSpace(
-  fields: readonly string[],
-  width: number,
-  { separator }: CsvStyle,
-): boolean {
-  return separator.endsWith(" ") && separator !== " " && fields.length < width &&
-    fields.some((field) => field.includes(separator.slice(0, -1)));
+/** The records with several fields. */
+function divided({ records }: Sample): CsvRecord[] {
+  return records.filter(({ fields }) => fields.length > 1);
 }
 
 function withHeader({ style, records }: Sample, head: CsvRecord, options: CsvOptions): CsvLayout {
   const names = fieldsNamed(head.fields, options);
   const above = records.filter(({ line }) => line < head.line);
   const below = records.filter(({ line }) => line > head.line);
-  if (/^[-+|]*---[-+|]*$/.test(below[0]?.fields.join("|") ?? "") && style.separator[0] === "|") {
+  if (/^[-+|]*---[-+|]*$/.test(below[0]?.fields.join("|") ?? "") && style.separator === "|") {
     throw new Error("The file is a table with padded columns: save it as CSV, as with psql --csv");
   }
   const isAll = (at: number, what: RegExp): boolean => {
@@ -199,8 +193,6 @@ function headless({ style, records }: Sample, options: CsvOptions): CsvLayout {
 
 /** The sample with the most rows. @throws {Error} If another separator is as likely */
 function likeliest(samples: readonly Sample[]): Sample {
-  const divided = ({ records }: Sample): CsvRecord[] =>
-    records.filter(({ fields }) => fields.length > 1);
   const rows = (sample: Sample): number => sample.records.filter(isRow).length;
   // Without any row, that which divides the most lines tells best what is wrong.
   const score = samples.some(rows) ? rows : (sample: Sample): number => divided(sample).length;

@@ -14,8 +14,10 @@ export type Dialect = (typeof DIALECTS)[number];
 
 /** How a text is divided into records and fields. */
 export interface CsvStyle {
-  /** One character, perhaps followed by a space. */
+  /** One character. */
   readonly separator: string;
+  /** Spaces after a separator belong to it. */
+  readonly skipsSpaces?: boolean;
   /** \n, which includes \r\n, or \r. */
   readonly lineEnd: string;
   readonly dialect: Dialect;
@@ -28,8 +30,8 @@ export interface CsvRecord {
   readonly fields: readonly string[];
   /** "" = none. */
   readonly problem: string;
-  /** Present if the text ends within a quoted field: the offset at which the record starts. */
-  readonly openAt?: number;
+  /** The text ends within a quoted field of this record. */
+  readonly isOpen?: boolean;
 }
 
 /** The line end of a text that starts with `head`. */
@@ -41,23 +43,22 @@ export function lineEndOf(head: string): string {
 export function parseCsv(text: string, style: CsvStyle, firstLine = 1): CsvRecord[] {
   const { separator, lineEnd, dialect } = style;
   // The library would drop a U+FEFF that starts the text, so a blank line precedes it.
-  const input = lineEnd + (dialect === "spark" ? withDoubledQuotes(text) : text);
+  const input = lineEnd + normalized(text, style);
   const records: CsvRecord[] = [];
   let [start, line] = [0, firstLine - 1];
   Papa.parse(input, {
     delimiter: separator,
     newline: lineEnd,
     fastMode: dialect === "plain" || dialect === "postgres" ? true : undefined,
-    step({ data, errors, meta: { cursor } }): void {
+    step({ data: fields, errors, meta: { cursor } }): void {
       const lastLine = line + countOf(lineEnd, input, start, cursor - 1);
-      const last = data.at(-1)!;
+      const last = fields.at(-1)!;
       if (last.endsWith("\r") && isUnquoted(last, input.slice(start, cursor), separator)) {
-        data[data.length - 1] = last.slice(0, -1);
+        fields[fields.length - 1] = last.slice(0, -1);
       }
-      const fields = dialect === "spark" ? data.map((one) => one.replaceAll(FILLED, "\\")) : data;
       if (errors.some(({ code }) => code === "MissingQuotes")) {
         const problem = "A closing quote is missing; nothing from this line onward was stored";
-        records.push({ line, lastLine, fields, problem, openAt: start - 1 });
+        records.push({ line, lastLine, fields, problem, isOpen: true });
       } else if (errors.length > 0) {
         const problem = 'A quote within a quoted field must be written as ""' +
           (lastLine > line ? ` (the record continues to line ${lastLine})` : "");
@@ -86,15 +87,18 @@ function isUnquoted(lastField: string, record: string, separator: string): boole
   return line === lastField || line.endsWith(separator + lastField);
 }
 
-/** A backslash with a lone surrogate, which no decoded text contains. It keeps the offsets of records unchanged. */
-const FILLED = "\\\udc00";
-
-/** The library's own escape character cannot escape itself, so Spark's escapes are rewritten for it. */
-function withDoubledQuotes(text: string): string {
-  return text.replace(
-    /"[^"\\]*(?:\\.[^"\\]*)*"?/gs,
-    (field) => field.replace(/\\(["\\])/g, (_, char) => char === '"' ? '""' : FILLED),
-  );
+/** Rewrites what the library has no option for: spaces after separators, and an escape character that escapes itself. */
+function normalized(text: string, { separator, skipsSpaces, dialect }: CsvStyle): string {
+  if (dialect !== "spark" && skipsSpaces !== true) return text;
+  const char = `\\u{${separator.codePointAt(0)!.toString(16)}}`;
+  const content = dialect === "spark" ? String.raw`[^"\\]*(?:\\.[^"\\]*)*` : '[^"]*(?:""[^"]*)*';
+  const start = new RegExp(`(^|[\r\n]|${char}${skipsSpaces ? " *" : ""})("${content}"?)?`, "gsu");
+  return text.replace(start, (_, before: string, quoted: string = "") => {
+    const field = dialect !== "spark"
+      ? quoted
+      : quoted.replace(/\\(["\\])/g, (_, escaped) => escaped === '"' ? '""' : escaped);
+    return (before.startsWith(separator) ? separator : before) + field;
+  });
 }
 
 /** The records of a stream, as many at a time as a chunk brings. */
@@ -110,8 +114,11 @@ export async function* csvRecords(
     if (pending.length <= wanted) continue;
     const end = pending.lastIndexOf(style.lineEnd) + 1;
     const records = parseCsv(pending.slice(0, end), style, line);
-    const open = records.at(-1)?.openAt === undefined ? undefined : records.pop();
-    const parsed = open?.openAt ?? end;
+    const open = records.at(-1)?.isOpen ? records.pop() : undefined;
+    let parsed = open === undefined ? end : 0;
+    for (let at = line; at < (open?.line ?? 0); at++) {
+      parsed = pending.indexOf(style.lineEnd, parsed) + 1;
+    }
     line += countOf(style.lineEnd, pending, 0, parsed);
     pending = pending.slice(parsed);
     wanted = Math.min(2 * pending.length, LINE_LENGTH_MAX);

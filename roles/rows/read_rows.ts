@@ -3,13 +3,7 @@
 // without a word.
 
 import { messageOf } from "../../src/base/errors.ts";
-import {
-  ambiguityOf,
-  type CsvLayout,
-  csvLayout,
-  type CsvOptions,
-  lacksSpace,
-} from "./csv_layout.ts";
+import { ambiguityOf, type CsvLayout, csvLayout, type CsvOptions } from "./csv_layout.ts";
 import { csvRecords, unescaped } from "./csv_records.ts";
 import {
   checkFolderColumns,
@@ -137,18 +131,13 @@ async function* csvRows(
   layout: CsvLayout,
   options: CsvOptions,
 ): AsyncGenerator<readonly FileRecord[], void> {
-  const { style, names, head, headLine, lost } = layout;
+  const { style, names, headLine, lost } = layout;
   yield lost.map(({ line, problem }) => badRecord(line, problem));
   // Excel would have saved an export with \r\n.
   const isExport = source.head.startsWith(`${CSV_HEAD.replaceAll(",", style.separator)}\n`);
   const suspectKeys = isExport ? [] : keyColumns(names, options);
   const rowsFrom = rowsReader(names, options);
   const read = (fields: readonly string[]): FileRow[] => {
-    if (lacksSpace(fields, head.length || 3, style)) {
-      throw new Error(
-        `Fields are separated by "${style.separator}" in the first lines, but not here`,
-      );
-    }
     for (const at of suspectKeys) {
       if (!SHORTENED.test(fields[at] ?? "")) continue;
       throw new Error(

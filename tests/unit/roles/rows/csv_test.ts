@@ -368,12 +368,11 @@ Deno.test("Line ends may be mixed, and records and their lines do not depend on 
   assert.deepEqual(await readAll(`${HEAD}\n${block.repeat(5000)}`), expected);
 });
 
-Deno.test("A space after each separator belongs to it, and a line without one is reported", async () => {
-  const file = "hash_key, sort_key, value, ttl\nlea, city, Gent\nbo, city, Gent,\n";
-  const [first, second] = await rowsIn(file);
-  assert.equal(first, "lea|city|Gent");
-  assert.match(second, /^Fields are separated by ", "/);
-  assert.deepEqual(await rowsIn("hash_key, value\nlea,1\n"), ["lea||1"]);
+Deno.test("If the header has spaces after its separators, those of the rows are dropped", async () => {
+  const lines = ['a, s,"x, y"', 'b,s,  " x,\n ""y"", z"', 'c, 5" disk, v', "d, s,"];
+  const rows = ["a|s|x, y", 'b|s| x,\n "y", z', 'c|5" disk|v', "d|s|"];
+  const file = `hash_key, sort_key, value\n${`${lines.join("\r\n")}\n`.repeat(2000)}`;
+  assert.deepEqual(await rowsIn(file), Array(2000).fill(rows).flat());
   await assert.rejects(readAll(" hash_key | value\n----------+------\n a        | 1\n"), /--csv/);
 });
 
