@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
 import { PREVIOUS, ROOT } from "./previous_version.ts";
 
 export interface Example {
@@ -21,16 +22,20 @@ export function commentedOutput(source: string): string {
   return Array.from(lines, (line) => line[1]).join("");
 }
 
+/** The programs that the current manual does not have unchanged. */
 export function releasedExamples(): Example[] {
   const test = git("show", `${PREVIOUS}:tests/external/packaging/examples_test.ts`);
   const outputs = new Function(`return ${/^const EXPECTED.* = (\{$[^]*?^\});/m.exec(test)![1]}`)();
   const paths = git("ls-tree", "-r", "--name-only", PREVIOUS, "docs/examples");
-  return Array.from(paths.matchAll(/^docs\/examples\/(\w+|api\/rows)\.ts$/gm), ([path, title]) => {
+  const matches = [...paths.matchAll(/^docs\/examples\/(\w+|api\/rows)\.ts$/gm)];
+  return matches.flatMap(([path, title]) => {
     const text = git("show", `${PREVIOUS}:${path}`);
     const output = title === "api/rows" ? commentedOutput(text) : outputs[title];
     assert.ok(output, `${title} has no expected output`);
+    const current = `${ROOT}/${path}`;
+    if (existsSync(current) && text === Deno.readTextFileSync(current)) return [];
     const source = text.replace(/"[./]+\/src\/client\//g, `"${ROOT}/src/client/`);
-    return { title, source, output };
+    return [{ title, source, output }];
   });
 }
 
