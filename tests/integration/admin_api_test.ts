@@ -397,3 +397,21 @@ Deno.test("Rows of several tables change and are read together, for those who ma
     assert.match(odd.body.error.message, /matches none of these/);
   });
 });
+
+Deno.test("Of concurrent edits of one version of a row, exactly one is applied", async () => {
+  await withApi(async ({ ask }) => {
+    const own = { ...row, table: "closed" };
+    const edit = (change, user = admin) => ask("/edit_row", user, { ...own, ...change });
+    const read = async () => (await ask("/get_row", admin, own)).body.result;
+    assert.equal((await edit({ value: "first", ttl: 600 })).body.ok, true);
+    assert.equal((await edit({ value: "again" })).body.ok, false);
+    const { version, expires_at: expiresAt } = await read();
+    assert.equal((await edit({ version, delete: true }, basic("reader"))).status, 403);
+    assert.equal((await edit({ version, delete: true, ttl: 5 })).status, 400);
+    const values = ["a", "b", "c", "d", "e", "f"];
+    const edits = await Promise.all(values.map((value) => edit({ version, value })));
+    const applied = values.filter((_, i) => edits[i].body.ok);
+    const after = await read();
+    assert.deepEqual([applied, after.expires_at], [[after.value], expiresAt]);
+  });
+});

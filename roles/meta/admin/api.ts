@@ -9,7 +9,13 @@ import { adviceOf, Err, errorName, messageOf, StoreError } from "../../../src/ba
 import { Cluster } from "../../../src/client/cluster.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
-import { type Principal, Rank } from "../../../src/schema/access.ts";
+import {
+  mayUse,
+  type Principal,
+  Rank,
+  RIGHT_BY_NAME,
+  tableRights,
+} from "../../../src/schema/access.ts";
 import { toBase64 } from "../../rows/json_values.ts";
 import { SyntaxProblem, UsageProblem } from "../../shell/words.ts";
 import type { Gate, Guest, Visit } from "../../server/http/gate.ts";
@@ -19,6 +25,7 @@ import { ActingClient, type Home } from "./acting_client.ts";
 import { IfMatch, tagOf } from "./if_match.ts";
 import { describeApi } from "./openapi.ts";
 import {
+  forPrograms,
   type Given,
   type Listener,
   type Operation,
@@ -135,11 +142,17 @@ export class AdminApi {
   }
 
   #me({ csrfToken }: Guest, who: Principal): Record<string, unknown> {
+    const tables = [...this.#options.home.core.reign?.cluster.tables.values() ?? []];
+    const readable = tables.filter(({ info }) =>
+      info.status === "available" && mayUse(tableRights(info.envs), who, RIGHT_BY_NAME.read)
+    );
     return {
       user: who.name,
       admin: who.rank >= Rank.ADMIN,
       roles: who.roles ?? [],
       csrf_token: csrfToken,
+      readable_tables: readable.map(({ info }) => info.name),
+      utc_offset_minutes: -new Date().getTimezoneOffset(),
     };
   }
 
@@ -147,7 +160,10 @@ export class AdminApi {
     if (id === "") {
       if (method !== "GET") return notAllowed("GET");
       // Results are told one by one.
-      const shown = this.#tasks.list(who).map(({ view }) => ({ ...view, result: null }));
+      const shown = this.#tasks.list(who).map(({ view, origin: { needs } }) => {
+        const isDenied = needs.denial(this.#options.home.core, who) !== undefined;
+        return { ...view, result: null, ...isDenied && { summary: "", notes: [] } };
+      });
       return { json: { tasks: shown } };
     }
     const task = this.#tasks.find(id, who);
@@ -318,15 +334,16 @@ export class AdminApi {
 
   #explain(
     error: unknown,
-    { command }: Operation,
+    operation: Operation,
     conditional: Conditional | undefined,
   ): TaskError {
+    const { command } = operation;
     if (conditional !== undefined && conditional.ifMatch.problem !== "") {
       return conditional.ifMatch.error;
     }
     const message = messageOf(error);
     if (error instanceof UsageProblem || error instanceof SyntaxProblem) {
-      return { code: "USAGE", outcome: "not done", message };
+      return { code: "USAGE", outcome: "not done", message: forPrograms(message, operation) };
     }
     if (error instanceof StoreError) {
       const outcome = command.changes === true ? error.outcome : "not done";

@@ -2,7 +2,7 @@
 // clients of it, and people read it in their tools. docs/reference/admin-api.md, "OpenAPI".
 
 import type { Flag, Positional, Shape } from "../../shell/declare.ts";
-import { type Operation, OPERATIONS, type Parameter } from "./operations.ts";
+import { forPrograms, type Operation, OPERATIONS, type Parameter } from "./operations.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -39,7 +39,7 @@ function schemaOf({ declared, isArgument, isRequired }: Parameter): Schema {
   const description = usual === undefined ? brief : `${brief} (default: ${usual})`;
   const isYesNo = choices?.join() === "true,false";
   const one: Schema = type === "bool" || isYesNo
-    ? { type: "boolean" }
+    ? { type: "boolean", ...usual === "true" && { default: true } }
     : type === "int"
     ? { type: "integer" }
     : type === "bytes"
@@ -109,17 +109,6 @@ const RESPONSES: Schema = {
   "202": ref("responses/Running"),
   ...REFUSED,
 };
-
-/** Texts name options and keys as they are typed at the prompt; programs and the dashboard have names and tasks. */
-function forPrograms(text: string, { parameters }: Operation): string {
-  const plain = text.replace(/(^|\. )Ctrl-C/g, "$1Cancelling").replaceAll("Ctrl-C", "cancelling");
-  return plain.replace(/(^|[\s("'])--?(\w+)/g, (typed, before: string, word: string) => {
-    const found = parameters.find(({ name, declared }) =>
-      name === word || (declared as Flag).short === word
-    );
-    return found === undefined ? typed : `${before}${found.name}`;
-  });
-}
 
 function postOf(operation: Operation): Schema {
   const { command } = operation;
@@ -216,6 +205,12 @@ const TASK: Schema = {
       description: "false if the operation ran but its result is negative, such as a row that " +
         "does not exist",
     },
+    completion: {
+      enum: ["finished", "started", "interrupted", null],
+      description: "started if the work continues in the cluster, and interrupted if the task " +
+        "was cancelled; null unless the state is done",
+    },
+    summary: { ...TEXT, description: "The result of a change, or a negative result, as text" },
     result: { description: "The value that the shell prints with --json" },
     error: { anyOf: [ref("schemas/Error"), { type: "null" }] },
   },
@@ -293,6 +288,8 @@ const OTHER_PATHS: Schema = {
         admin: { type: "boolean" },
         roles: { type: "array", items: TEXT },
         csrf_token: TEXT,
+        readable_tables: { type: "array", items: TEXT },
+        utc_offset_minutes: { type: "integer", description: "Of the meta leader's time zone" },
       }),
     },
   },

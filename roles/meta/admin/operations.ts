@@ -19,8 +19,10 @@ import {
   type Positional,
 } from "../../shell/declare.ts";
 import type { CommandFiles } from "../../shell/io.ts";
+import { rowObjects } from "../../shell/render.ts";
 import { UsageProblem, type Word } from "../../shell/words.ts";
 import type { OpenOther } from "./other_clusters.ts";
+import { ROW_EDITING_COMMANDS } from "./row_editing.ts";
 
 /** Groups of the commands of the shell that are for a cluster; the others are for the shell itself and for files. */
 const GROUPS: ReadonlySet<Command["group"]> = new Set<Command["group"]>([
@@ -28,6 +30,8 @@ const GROUPS: ReadonlySet<Command["group"]> = new Set<Command["group"]>([
 ]);
 /** These read and write another cluster without a login, so a server must not run them for its users. */
 const SHELL_ONLY: ReadonlySet<string> = new Set(["check_cutover", "finish_cutover"]);
+/** These return while the cluster is still working, and have no option to wait. */
+const STARTING: ReadonlySet<string> = new Set(["set_replica_count", "restart_partition_split"]);
 /** Larger results are for the shell, which writes them to a file as they come. */
 const RESULT_BYTES_MAX = 16 * 1024 * 1024;
 const TOO_LARGE =
@@ -63,6 +67,10 @@ export interface Outcome {
   readonly result: Json;
   /** False: it was done, and the answer is no, as with a check that failed. */
   readonly isOk: boolean;
+  /** What the shell prints for people; "" for a read whose result is complete and positive. */
+  readonly summary: string;
+  /** "started": the work continues in the cluster. "interrupted": the task was cancelled while it ran. */
+  readonly completion: "finished" | "started" | "interrupted";
 }
 
 const TABLE = { name: "table", isRequired: true, isArgument: true } as const;
@@ -97,11 +105,26 @@ function operationOf(command: Command): Operation | undefined {
 
 /** All operations by name, in the order of the help. */
 export const OPERATIONS: ReadonlyMap<string, Operation> = new Map(
-  COMMANDS.flatMap((command) => {
+  [...COMMANDS, ...ROW_EDITING_COMMANDS].flatMap((command) => {
     const operation = operationOf(command);
     return operation === undefined ? [] : [[command.name, operation] as const];
   }),
 );
+
+/** Replaces the shell's spelling of options and arguments in a text by their names in the API. */
+export function forPrograms(text: string, { parameters }: Operation): string {
+  const plain = text.replace(/(^|\. )Ctrl-C(?! or )/g, "$1Cancelling").replaceAll(
+    "Ctrl-C",
+    "cancelling",
+  )
+    .replace(/^-\w, or (--\w+),/, "$1").replace(/^<(\w+)>/, "--$1");
+  return plain.replace(/(^|[\s("'])--?(\w+)/g, (typed, before: string, word: string) => {
+    const found = parameters.find(({ declared }) =>
+      declared.name === word || (declared as Flag).short === word
+    );
+    return found === undefined ? typed : `${before}${found.name}`;
+  });
+}
 
 /** Arguments, and the content of the file that is one of them. */
 export interface Given {
@@ -205,7 +228,23 @@ export async function runOperation(
   const result = new Result(options.listener);
   const context = contextOf(command, options, result);
   await command.run(context, options.args);
-  return { result: result.collected, isOk: !context.isNegative && !context.isMissing };
+  const isOk = !context.isNegative && !context.isMissing;
+  return {
+    result: result.collected,
+    isOk,
+    summary: command.changes === true || !isOk ? result.text : "",
+    completion: options.signal.aborted
+      ? "interrupted"
+      : onlyStarts(command, options.args)
+      ? "started"
+      : "finished",
+  };
+}
+
+function onlyStarts({ name, flags = [] }: Command, args: Args): boolean {
+  if (args.has("wait") || args.has("dry_run")) return false;
+  const action = args.text("action") ?? (flags.some((flag) => flag.name === "wait") && "start");
+  return args.has("no_wait") || action === "start" || action === "restart" || STARTING.has(name);
 }
 
 /** Collects a command's result, and passes its notes and progress to the listener. */
@@ -215,6 +254,8 @@ class Result implements Output {
   readonly #items: Json[] = [];
   /** The content of the file that the command writes, if it writes one. */
   file: Uint8Array[] | undefined;
+  /** The result as the shell prints it for people. */
+  text = "";
   #value: Json = null;
   #size = 0;
 
@@ -226,7 +267,8 @@ class Result implements Output {
     return this.file === undefined ? this.#value : jsonBytes(concatBytes(this.file));
   }
 
-  value(value: Json): void {
+  value(value: Json, text: string): void {
+    this.text = text;
     this.#reserve(utf8(JSON.stringify(value)).length);
     this.#value = value;
   }
@@ -279,6 +321,25 @@ class NamedClusters extends Connections {
   }
 }
 
+/** The context of an operation, whose reader gets values and also the messages that explain them. */
+class OperationContext extends Context {
+  /** The notes of a change or a long task explain its result. Those of other reads only repeat it. */
+  reportsNotes = false;
+
+  override note(text: string): void {
+    if (this.reportsNotes) this.warn(text);
+  }
+
+  // The text of a table only repeats its values, so it is no summary.
+  override answerTable(head: readonly string[], rows: readonly (readonly Json[])[]): void {
+    this.answer(rowObjects(head, rows), "");
+  }
+
+  override answerPairs(pairs: readonly (readonly [string, Json])[]): void {
+    this.answer(Object.fromEntries(pairs), "");
+  }
+}
+
 function contextOf(command: Command, options: RunOptions, result: Result): Context {
   const { args, timeoutMs, signal } = options;
   const state: ShellState = {
@@ -291,9 +352,12 @@ function contextOf(command: Command, options: RunOptions, result: Result): Conte
     isLeaving: false,
   };
   const files = filesOf(options.content, result);
-  const context = new Context(files, result, state, new NamedClusters(options), signal);
+  const context = new OperationContext(files, result, state, new NamedClusters(options), signal);
   context.compression = args.has("zstd") ? "zstd" : "none";
   context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
+  context.reportsNotes = command.changes === true || command.isLong === true;
+  context.ask = () => Promise.reject(new UsageProblem("<mutations> is missing"));
+  context.askSecret = () => Promise.reject(new UsageProblem("--password_file is missing"));
   return context;
 }
 

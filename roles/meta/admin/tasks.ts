@@ -48,6 +48,8 @@ export interface TaskView {
   readonly notes: readonly string[];
   /** False: the answer is no, as with a row that does not exist. */
   readonly ok: boolean | null;
+  readonly completion: Outcome["completion"] | null;
+  readonly summary: string;
   readonly result: Json;
   readonly error: TaskError | null;
 }
@@ -96,14 +98,15 @@ export class Task {
     const listener: Listener = {
       progress: (text) => void (this.#progress = text),
       note: (text) => {
-        if (this.#notes.length < NOTES_MAX) this.#notes.push(text);
+        // Warnings come first or last, with progress reports between them.
+        if (this.#notes.push(text) > NOTES_MAX) this.#notes.splice(NOTES_MAX / 2, 1);
       },
     };
     const { signal } = this.#abort;
     const running = Promise.resolve().then(() => work(signal, listener));
     this.ended = unlessAborted(running, signal, STOP_MS, leftBehind).then((outcome) => {
       this.#outcome = outcome;
-      this.size = JSON.stringify(outcome.result).length;
+      this.size = JSON.stringify(outcome.result).length + outcome.summary.length;
     }, (error) => {
       this.#error = explain(error);
     }).then(() => {
@@ -133,6 +136,8 @@ export class Task {
       progress: this.isRunning ? this.#progress : "",
       notes: [...this.#notes],
       ok: this.#outcome?.isOk ?? null,
+      completion: this.#outcome?.completion ?? null,
+      summary: this.#outcome?.summary ?? "",
       result: this.#outcome?.result ?? null,
       error,
     };

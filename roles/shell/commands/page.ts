@@ -188,6 +188,9 @@ async function readPage(
     ...(pattern === undefined ? {} : { hashKeyFilter: { type: "prefix", pattern } }),
   };
   const hashKey = args.bytes("hash_key");
+  if (hashKey === undefined && ["start", "stop"].some((name) => args.bytes(name)?.length)) {
+    throw new UsageProblem("A range of sort keys requires a hash key");
+  }
   const countNow = async () => (await context.admin.tableConfig(table.name)).partitionCount;
   const count = hashKey === undefined ? await countNow() : 0;
   const found = hashKey === undefined

@@ -96,7 +96,8 @@ async function split(context: Context, args: Args, action: Action): Promise<void
     const { splitTo, partitionCount } = state;
     const progress = context.progress(partitionCount);
     state = await context.poll(() => admin.splitTable(table, "query"), (now) => {
-      progress.update(now.splitTo === 0 ? partitionCount : now.done, 0);
+      const done = now.splitTo === 0 ? partitionCount : now.done;
+      progress.update(done, done, "partitions");
       progress.waitsFor(hindranceOf(now));
       return now.splitTo === 0;
     });

@@ -1,7 +1,13 @@
 // The commands on single rows address rows as they are stored. These checks keep them from changing a part of a Redis key.
 
 import { EMPTY } from "../../../src/base/bytes.ts";
-import type { Data, Mutate, SortKeyRange, TransactionChange } from "../../../src/client/mod.ts";
+import type {
+  Data,
+  Mutate,
+  SortKeyRange,
+  TableRow,
+  TransactionChange,
+} from "../../../src/client/mod.ts";
 import { hashKeyIn, isMemberRow, nameOf } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { StoredKey } from "../../../src/redis/evaluator/key_rows/stored_key.ts";
 import { DEFAULT_LAYOUT } from "../../../src/schema/redis_layout.ts";
@@ -32,6 +38,14 @@ export async function refuseMembers(
     `This would change a part of Redis key ${showName(context, name)} and leave it inconsistent. ` +
       "Use a Redis client, or delete the whole key with clear_data",
   );
+}
+
+/** @throws {Error} If the row's value encodes a collection, or a string together with its expiry time */
+export async function refuseEncoded(context: Context, row: TableRow): Promise<void> {
+  const key = StoredKey.of({ ...row, expireTs: 0 });
+  if (key === undefined || key.stringValue?.length === row.value.length) return;
+  if ((await layoutOf(context.cluster, context.tableName)) === undefined) return;
+  throw new Error(`This row encodes a Redis key (${key.type}): change it with a Redis client`);
 }
 
 /** @throws {Error} If a range has members of a Redis collection, but not its head */
