@@ -1,14 +1,14 @@
 // A headless browser that a test uses as a person does: it clicks, types and reads. Pictures go to the directory that
-// PEGASUS_SCREENSHOTS names, or to a temporary one; they are for people and never compared. The only importer of the
+// TEST_SCREENSHOTS names, or to a temporary one; they are for people and never compared. The only importer of the
 // library that drives it.
 
 import { rm } from "node:fs/promises";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { findProgram, PROGRAMS } from "./requirements.ts";
 
 const WAIT_MS = 60_000;
 /** Where pictures go. */
-export const PICTURES = Deno.env.get("PEGASUS_SCREENSHOTS") ??
+export const PICTURES = Deno.env.get("TEST_SCREENSHOTS") ??
   `${Deno.env.get("TMPDIR") ?? "/tmp"}/pegasus-screenshots`;
 
 /** For the page: elements whose content is wider than they are, and that hide or scroll the rest. */
@@ -28,6 +28,43 @@ export function tooWide(page: Page): Promise<unknown> {
   return page.evaluate(TOO_WIDE);
 }
 
+/** The newest dialog. */
+export function dialog(page: Page): Locator {
+  return page.getByRole("dialog").last();
+}
+
+/** Presses a button of the newest dialog. */
+export async function press(page: Page, name: string): Promise<void> {
+  await dialog(page).getByRole("button", { name, exact: true }).filter({ hasText: name }).click();
+}
+
+/** Loads an address, also if only its fragment differs from the current one. */
+export async function visit(page: Page, address: string): Promise<void> {
+  await page.goto("about:blank");
+  await page.goto(address);
+}
+
+/** Opens a form of the dashboard with its button, fills the fields whose labels start as given, and submits it. */
+export async function submit(
+  page: Page,
+  name: string,
+  fields: Readonly<Record<string, string>>,
+): Promise<void> {
+  await page.getByRole("button", { name, exact: true }).first().click();
+  for (const [label, value] of Object.entries(fields)) {
+    await dialog(page).getByLabel(new RegExp(`^${label}`)).first().fill(value);
+  }
+  await press(page, name.replace("…", ""));
+}
+
+/** Fills and submits the dashboard's login form. */
+export async function logIn(page: Page, user: string, password: string): Promise<void> {
+  const form = page.getByRole("dialog", { name: "Log in" });
+  await form.getByLabel("User").fill(user);
+  await form.getByLabel("Password").fill(password);
+  await press(page, "Log in");
+}
+
 /** A page of a browser. */
 export interface Driven {
   readonly page: Page;
@@ -41,6 +78,9 @@ export interface Driven {
 export interface Look {
   readonly width?: number;
   readonly isDark?: boolean;
+  readonly timeZone?: string;
+  /** For servers whose CA the test has made. */
+  readonly acceptsAnyCertificate?: boolean;
 }
 
 /** Runs a story in a browser of its own. */
@@ -64,22 +104,26 @@ export async function withBrowser(
     env: { ...Deno.env.toObject(), TMPDIR: folder },
   });
   try {
-    await story(async ({ width = 1280, isDark = false } = {}) => {
-      const context = await browser.newContext({
-        viewport: { width, height: 900 },
-        colorScheme: isDark ? "dark" : "light",
-        acceptDownloads: true,
-      });
-      context.setDefaultTimeout(WAIT_MS);
-      const page = await context.newPage();
-      const problems: string[] = [];
-      page.on("pageerror", (error) => problems.push(error.message));
-      page.on("dialog", (dialog) => problems.push(`A script speaks: ${dialog.message()}`));
-      const picture = async (name: string) => {
-        await page.screenshot({ path: `${PICTURES}/${name}` });
-      };
-      return { page, problems, picture };
-    });
+    await story(
+      async ({ width = 1280, isDark = false, timeZone, acceptsAnyCertificate = false } = {}) => {
+        const context = await browser.newContext({
+          viewport: { width, height: 900 },
+          colorScheme: isDark ? "dark" : "light",
+          acceptDownloads: true,
+          ignoreHTTPSErrors: acceptsAnyCertificate,
+          ...timeZone && { timezoneId: timeZone },
+        });
+        context.setDefaultTimeout(WAIT_MS);
+        const page = await context.newPage();
+        const problems: string[] = [];
+        page.on("pageerror", (error) => problems.push(error.message));
+        page.on("dialog", (dialog) => problems.push(`A script speaks: ${dialog.message()}`));
+        const picture = async (name: string) => {
+          await page.screenshot({ path: `${PICTURES}/${name}` });
+        };
+        return { page, problems, picture };
+      },
+    );
   } finally {
     await browser.close();
     // Helpers of a browser that was killed may write a moment longer.

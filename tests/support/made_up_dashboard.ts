@@ -28,6 +28,7 @@ export async function serveDashboard(
       httpPortOf: () => Promise.resolve(0),
       remote: () => Promise.resolve(""),
       changes: () => [],
+      tasks: { ask: (rpc, request) => ask(rpc.name, request) },
       watching: { ...NOTHING_WATCHED, ...watching },
     }),
   );

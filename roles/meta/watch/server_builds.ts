@@ -9,7 +9,7 @@ const REFRESH_MS = 10_000;
 /** What a server says about itself. */
 export type ServerBuild = Pick<
   ResponseOf<typeof ServerInfo>,
-  "version" | "commit" | "startedAt" | "residentBytes"
+  "version" | "commit" | "startedAt" | "residentBytes" | "httpPort"
 >;
 
 /** A cache by address. */
@@ -28,8 +28,8 @@ export class ServerBuilds {
     if (performance.now() - entry.askedAt > REFRESH_MS) {
       entry.askedAt = performance.now();
       this.#fetch(address).then(
-        ({ version, commit, startedAt, residentBytes }) =>
-          entry.build = { version, commit, startedAt, residentBytes },
+        ({ version, commit, startedAt, residentBytes, httpPort }) =>
+          entry.build = { version, commit, startedAt, residentBytes, httpPort },
         () => entry.build = null,
       );
     }

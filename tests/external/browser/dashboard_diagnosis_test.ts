@@ -57,6 +57,10 @@ async function findHotPartition(desk, client) {
     .evaluateAll((all) => all.map(({ style }) => style.borderTopStyle));
   assert.deepEqual(marks, ["solid", "dashed"]);
   await look(desk, "table");
+  const index = (await busiest.locator("td").first().innerText()).match(/\.(\d+)/)[1];
+  await page.getByRole("button", { name: "Find the hot key…" }).click();
+  assert.equal(await page.getByRole("dialog").getByLabel(/^partition/).first().inputValue(), index);
+  await page.keyboard.press("Escape");
 }
 
 async function checkGateways({ page }, gateway) {

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import type { Page } from "playwright-core";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
-import { withBrowser } from "../../support/browser.ts";
+import { dialog, submit, visit, withBrowser } from "../../support/browser.ts";
 import { DEFAULT_TIMINGS, type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -18,32 +18,14 @@ interface Desk {
   readonly client: Cluster;
 }
 
-const dialog = (page: Page) => page.getByRole("dialog").last();
-
-/** Opens a page by its address. */
-async function open({ page, server }: Desk, place: string): Promise<void> {
-  await page.goto("about:blank");
-  await page.goto(`${server}/dashboard#${place}`);
-}
-
-/** Presses a button of the page that opens a form, fills it, and sends it. */
-async function fill(
-  { page }: Desk,
-  name: string,
-  fields: Readonly<Record<string, string>>,
-): Promise<void> {
-  await page.getByRole("button", { name, exact: true }).first().click();
-  for (const [label, value] of Object.entries(fields)) {
-    await dialog(page).getByLabel(label, { exact: false }).first().fill(value);
-  }
-  await dialog(page).getByRole("button", { name: name.replace("…", ""), exact: true }).click();
-}
+const open = ({ page, server }: Desk, place: string) => visit(page, `${server}/dashboard#${place}`);
+const fill = ({ page }: Desk, name: string, fields) => submit(page, name, fields);
 
 async function backUpAndRestore(desk: Desk): Promise<void> {
   const { page, client } = desk;
   await open(desk, "table/notes");
   await fill(desk, "Back up…", {});
-  await dialog(page).getByText("✔ Done").waitFor();
+  await page.getByText("✔ Done").waitFor();
   await client.table("notes").set("h", "s", "later");
   await open(desk, "backups");
   await fill(desk, "Restore…", { "name of the new table": "notes_before" });
@@ -60,9 +42,8 @@ async function splitAndRename(desk: Desk): Promise<void> {
   const { page, client } = desk;
   await open(desk, "table/notes");
   await fill(desk, "Split…", {});
-  await dialog(page).getByText("✔ Done").waitFor();
-  const isSplit = async () => (await client.admin.tableConfig("notes")).partitionCount === 8;
-  await waitFor("the table has twice the partitions", isSplit);
+  await page.getByText("✔ Done").waitFor();
+  assert.equal((await client.admin.tableConfig("notes")).partitionCount, 8);
   await open(desk, "table/notes");
   await fill(desk, "Rename…", { "new name": "diary" });
   await page.getByRole("link", { name: "diary" }).waitFor();
@@ -80,8 +61,9 @@ async function emptyServer(desk: Desk, node: string): Promise<void> {
     (await client.admin.listNodes()).find((one) => one.node === node)!.replicas;
   await waitFor("the server is empty", async () => await replicas() === 0);
   await open(desk, `server/${node}`);
+  await page.getByText("It is drained").waitFor();
   await page.getByRole("button", { name: "Undrain" }).click();
-  await page.getByText("The server is draining").waitFor({ state: "detached" });
+  await page.getByText("It is drained").waitFor({ state: "detached" });
   await waitFor("the server has replicas again", async () => {
     await client.admin.balance("start");
     return await replicas() > 0;

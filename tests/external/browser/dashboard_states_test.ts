@@ -50,7 +50,7 @@ function node(address: string, primaries: number, clockOffsetMs?: number) {
   };
 }
 
-const ANSWERS: Readonly<Record<string, unknown>> = {
+const ANSWERS: Record<string, unknown> = {
   clusterInfo: {
     ...{ cluster: "states", metaServers: ["10.0.0.9:34601"], primaryMeta: "10.0.0.9:34601" },
     ...{ coordinator: "", level: "steady", details: new Map() },
@@ -61,6 +61,9 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
   balance: {
     ...{ running: false, waitsFor: "", moving: 0, started: 0 },
     next: [{ partition: partitionId(1, 0), kind: "movePrimary", from: NODES[1], to: NODES[0] }],
+  },
+  restore_status: {
+    restores: [{ work: "restore", state: "working", target: "old", detail: "waits: S3 is down" }],
   },
 };
 
@@ -96,6 +99,10 @@ Deno.test(
       assert.match(page, /1\.7[^<]*no primary/);
       assert.match(page, /10\.0\.0\.2:34801 is 3 minutes ahead of the cluster time/);
       assert.match(await shown.locator("#servers").innerText(), /-12 ms[^]*\+3 min/);
+      assert.match(page, /Table old is being restored\. It is stalled: S3 is down/);
+      assert.match(page, /users is hot[^<]*<button[^>]*>Find the hot key/);
+      ANSWERS.balance = { running: true, waitsFor: "1.7 is unhealthy", moving: 0, next: [] };
+      await shown.getByText("being rebalanced. It is stalled: 1.7 is unhealthy").waitFor();
       assert.deepEqual(problems, []);
     });
   },

@@ -2,12 +2,11 @@
 // them, and is asked before anything is destroyed. What is stored stays text, whatever it looks like.
 
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
 import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { clientDialSecurity } from "../../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../../src/schema/access.ts";
-import { type Driven, withBrowser } from "../../support/browser.ts";
+import { dialog, type Driven, logIn, press, withBrowser } from "../../support/browser.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -19,24 +18,11 @@ function httpOf(cluster: TestCluster): string {
   return `http://${cluster.httpOf("m1")}`;
 }
 
-const dialog = (page: Page) => page.getByRole("dialog").last();
-
-/** Presses a button of the newest dialog, by its whole name. */
-async function press(page: Page, name: string): Promise<void> {
-  await dialog(page).getByRole("button", { name, exact: true }).click();
-}
-
-async function logIn({ page }: Driven, user: string, password: string): Promise<void> {
-  await dialog(page).getByLabel("User").fill(user);
-  await dialog(page).getByLabel("Password").fill(password);
-  await press(page, "Log in");
-}
-
 async function checkLogIn(driven: Driven): Promise<void> {
   const { page } = driven;
-  await logIn(driven, "root", "guessed it");
+  await logIn(page, "root", "guessed it");
   await page.getByText("Wrong user, password or token").waitFor();
-  await logIn(driven, "root", "root password");
+  await logIn(page, "root", "root password");
   await page.getByText("Healthy: 3 servers alive").waitFor();
 }
 
@@ -66,8 +52,10 @@ async function changeRow({ page, picture }: Driven): Promise<void> {
   await page.getByRole("button", { name: MARKUP }).focus();
   await page.keyboard.press("Enter");
   const value = dialog(page).getByLabel("Value");
+  await dialog(page).getByLabel("Format").selectOption("json");
   assert.match(await value.inputValue(), /^\{\n {2}"note": /, "JSON is laid out");
   await picture("work_row.png");
+  await dialog(page).getByLabel("Format").selectOption("text");
   await value.fill('{"note": "changed"}');
   await page.keyboard.press("Tab");
   await dialog(page).getByRole("button", { name: "Save" }).focus();
@@ -87,7 +75,7 @@ async function checkConflict({ page }: Driven, change: () => Promise<void>): Pro
   await change();
   await press(page, "Save");
   await page.getByText("This row has changed since you opened it").waitFor();
-  await press(page, "Close");
+  await page.keyboard.press("Escape");
 }
 
 async function removeRow({ page }: Driven): Promise<void> {
@@ -115,7 +103,7 @@ async function changePassword({ page }: Driven): Promise<void> {
   await page.getByRole("button", { name: "Password…" }).click();
   await dialog(page).getByLabel("Password").fill("another password");
   await press(page, "Password");
-  await page.getByText("Log in with your new password").waitFor();
+  await page.getByText(/Log in with your new password|Your session has ended/).waitFor();
   await dialog(page).getByLabel("Password").fill("another password");
   await press(page, "Log in");
   await dialog(page).waitFor({ state: "detached" });
@@ -126,7 +114,7 @@ async function checkPhone(cluster: TestCluster, open: (look: object) => Promise<
   const driven = await open({ width: 390, isDark: true });
   const { page, picture, problems } = driven;
   await page.goto(`${httpOf(cluster)}/dashboard`);
-  await logIn(driven, "root", "another password");
+  await logIn(page, "root", "another password");
   await page.getByText("Healthy").waitFor();
   const server = encodeURIComponent(cluster.addressOf("r1"));
   const places = ["", "data", "backups", "users", "tasks", "operations", `server/${server}`];

@@ -1,7 +1,8 @@
 // Charts of a history, drawn by uPlot, which the page loads as the global `uPlot`. Colors come from the page's style, so they
 // follow the dark and light themes.
 
-import { bytes, compact, element, milliseconds, timeText } from "./pages/dom.js";
+import { bytes, compact, element, milliseconds } from "./pages/dom.js";
+import { timeText } from "./pages/times.js";
 
 const { uPlot } = globalThis;
 

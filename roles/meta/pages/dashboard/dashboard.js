@@ -3,9 +3,10 @@
 // so instead of showing old numbers as if they were new.
 
 import { ChartGrid, CHARTS } from "./charts.js";
-import { fetchJson, logIn, logOut, lookWhoIsHere, onUser } from "./pages/api.js";
-import { alertOf, button, element, link, quiet, timeText } from "./pages/dom.js";
+import { logIn, logOut, onUser, openDialog, request, whoIsHere } from "./pages/api.js";
+import { alertOf, button, element, link, quiet } from "./pages/dom.js";
 import { formButton } from "./pages/forms.js";
+import { Refresher } from "./pages/refresh.js";
 import {
   chooseTables,
   showBalance,
@@ -15,18 +16,20 @@ import {
   showMetas,
   showPartitions,
   showServers,
+  showStandbys,
   showTables,
   showVerdict,
 } from "./views.js";
 
 const ASK_EVERY_MS = 2000;
-const ANSWER_MS_MAX = 5000;
+/** On other pages, for the header. */
+const HEADER_EVERY_MS = 5000;
 /** Of more tables it shows those that need a look, and the largest. */
 const TABLES_MAX = 50;
 
 /**
  * Pages by their first word behind "#", in the order of the bar; those without a name are reached from others. A module
- * of pages/ has `title` and `show(holder, words, query)`, which may return what ends it.
+ * of pages/ has `title` and `show(holder, words, query, refresher)`, which may return what ends it.
  */
 const PAGES = {
   data: { name: "Data", load: () => import("./pages/data.js") },
@@ -42,36 +45,41 @@ const PAGES = {
 const chosen = document.getElementById("table");
 const range = document.getElementById("range");
 const find = document.getElementById("find");
-const freshness = document.getElementById("freshness");
 const overview = document.getElementById("overview");
-const verdict = document.getElementById("verdict");
 const charts = new ChartGrid([CHARTS.requests, CHARTS.latency]);
 document.getElementById("charts").append(charts.element);
-let answeredAt = 0;
-let timer;
-/** A later question makes the answer to an earlier one stale. */
-let questions = 0;
+/** As the last overview listed them. */
+let metas = [];
 
 // ---- overview -------------------------------------------------------------------------------------------
 
-/** Asks once. Throws with a reason in words. */
-async function ask() {
-  const query = new URLSearchParams({ minutes: range.value, tables: TABLES_MAX });
-  if (find.value !== "") query.set("find", find.value);
-  if (chosen.value !== "") query.set("table", chosen.value);
-  const signal = AbortSignal.timeout(ANSWER_MS_MAX);
-  const { response, answer } = await fetchJson(`/meta/overview?${query}`, { signal });
-  if (response.status === 401) {
-    await logIn();
-    return await ask();
+/** Reads the overview, and updates what every page shows of it. */
+async function readOverview(query) {
+  try {
+    const answer = await request(`/meta/overview?${new URLSearchParams(query)}`);
+    metas = answer.metas;
+    showFacts(answer);
+    showVerdict(answer.problems, answer);
+    showStandbys([]);
+    return answer;
+  } catch (error) {
+    showVerdict([{ level: "critical", text: error.message }]);
+    showStandbys(metas);
+    throw error;
   }
-  if (!response.ok) throw new Error(answer.error ?? `HTTP status ${response.status}`);
-  return answer;
 }
 
-function show(answer) {
-  showFacts(answer);
-  showVerdict(answer.problems, answer);
+const updateHeader = () => readOverview({ minutes: 1, tables: 1 });
+
+async function updateOverview() {
+  const answer = await readOverview({
+    minutes: range.value,
+    tables: TABLES_MAX,
+    ...find.value !== "" && { find: find.value },
+    ...chosen.value !== "" && { table: chosen.value },
+  });
+  if (overview.hidden) return;
+  document.title = `pegasus ${answer.cluster}`;
   showMetas(answer);
   showServers(answer);
   chooseTables(chosen, answer.tables);
@@ -81,85 +89,62 @@ function show(answer) {
   showPartitions(answer);
   showBalance(answer);
   showChanges(answer);
-}
-
-async function step() {
-  clearTimeout(timer);
-  const own = ++questions;
-  try {
-    const answer = await ask();
-    if (own !== questions) return;
-    show(answer);
-    answeredAt = Date.now();
-    freshness.className = "";
-    freshness.textContent = `Updated ${timeText(answeredAt)}`;
-    document.body.dataset.state = "shown";
-  } catch (error) {
-    if (own !== questions) return;
-    const reason = error instanceof TypeError || error.name === "TimeoutError"
-      ? "The meta server is not responding"
-      : error.message;
-    const since = answeredAt === 0 ? "" : `; the data below is from ${timeText(answeredAt)}`;
-    freshness.className = "stale";
-    freshness.textContent = "Not up to date";
-    showVerdict([{ level: "critical", text: reason + since }]);
-  }
-  if (!overview.hidden) timer = setTimeout(step, ASK_EVERY_MS);
+  document.body.dataset.state = "shown";
 }
 
 document.getElementById("make").append(
-  formButton("New table…", "create", { preset: { partition_count: 8 }, done: () => void step() }),
+  formButton("New table…", "create", { preset: { partition_count: 8 } }),
 );
 for (const control of [chosen, range]) {
   control.addEventListener("change", () => {
     charts.show([]);
-    void step();
+    Refresher.now();
   });
 }
 
-find.addEventListener("input", () => void step());
+find.addEventListener("input", Refresher.now);
 
 // ---- pages ----------------------------------------------------------------------------------------------
 
 let end = () => {};
-let turn = 0;
 
 /** Shows what the address names. */
 async function go() {
   const [path, search = ""] = location.hash.slice(1).split("?");
-  const [name, ...words] = path.split("/").map(decodeURIComponent);
+  const [name, ...words] = path.split("/");
   const page = Object.hasOwn(PAGES, name) ? PAGES[name] : undefined;
-  const own = ++turn;
+  const refresher = new Refresher();
   end();
   end = () => {};
-  overview.hidden = verdict.hidden = page !== undefined;
+  overview.hidden = page !== undefined;
   for (const place of document.querySelectorAll("#places a")) {
     const isHere = place.getAttribute("href") === (page === undefined ? "#" : `#${name}`);
     if (isHere) place.setAttribute("aria-current", "page");
     else place.removeAttribute("aria-current");
   }
-  const holder = element("div", { className: "page" });
   const frame = document.getElementById("page");
-  frame.replaceChildren(holder);
   frame.hidden = page === undefined;
-  if (page === undefined) return await step();
-  clearTimeout(timer);
-  questions++;
-  freshness.textContent = "";
-  void ask().then(showFacts, () => {});
-  holder.append(quiet("Loading"));
+  frame.replaceChildren();
+  if (page === undefined) return void refresher.every(ASK_EVERY_MS, updateOverview);
+  void refresher.every(HEADER_EVERY_MS, updateHeader);
+  const [holder, loading] = [element("div", { className: "page" }), quiet("Loading")];
+  frame.append(holder, loading);
   try {
     const module = await page.load();
     document.title = `${module.title} · pegasus`;
-    const shownIn = element("div", { className: "page" });
-    const ended = await module.show(shownIn, words, new URLSearchParams(search));
-    if (own !== turn) return ended?.();
+    const query = new URLSearchParams(search);
+    const ended = await module.show(holder, words.map(decodeURIComponent), query, refresher);
+    if (!refresher.isOpen) return ended?.();
     end = ended ?? end;
-    holder.replaceWith(shownIn);
     document.body.dataset.state = "shown";
   } catch (error) {
-    if (own !== turn) return;
-    holder.replaceChildren(alertOf(error.message), button("Try again", () => void go()));
+    if (!refresher.isOpen) return;
+    // The page's own updates end, because it is not shown.
+    void new Refresher().every(HEADER_EVERY_MS, updateHeader);
+    const again = button("Try again", () => void go());
+    frame.replaceChildren(element("div", { className: "page" }, [alertOf(error.message), again]));
+  } finally {
+    loading.remove();
   }
 }
 
@@ -181,10 +166,14 @@ onUser((user) => {
     holder.replaceChildren(
       `${user.user} `,
       ...(user.user.startsWith("@") ? [] : [formButton("Password…", "set_password", own), " "]),
-      button("Log out", () => void logOut()),
+      button(
+        "Log out",
+        () =>
+          void logOut().catch(({ message }) => openDialog("Log out", [alertOf(message)], "small")),
+      ),
     );
   }
 });
 addEventListener("hashchange", () => void go());
-await lookWhoIsHere().catch(() => {});
+await whoIsHere().catch(() => {});
 void go();

@@ -16,14 +16,14 @@ import type { RecentChange } from "./recent_changes.ts";
 
 /** What the dashboard needs of its meta server. */
 export interface DashboardOptions
-  extends Omit<MetaPathOptions, "tasks">, Pick<OverviewOptions, "builds" | "gateways"> {
+  extends MetaPathOptions, Pick<OverviewOptions, "builds" | "gateways"> {
   /** Newest first. */
   readonly changes: () => readonly RecentChange[];
 }
 
 /** Handlers of {@link DASHBOARD_ROUTES}. */
 export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DASHBOARD_ROUTES> {
-  const { ask, builds, gateways, changes, watching } = options;
+  const { ask } = options;
   const file = (path: PageFile): Handler => () => pageFile(path);
   const handlers = {
     "/dashboard": async (request: Ask): Promise<Answer> => {
@@ -56,11 +56,7 @@ export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DA
         tables: Number(tables),
         find: request.args.get("find") ?? "",
       };
-      const overview = await overviewOf(
-        { ask, watching, changes, builds, gateways },
-        choice,
-        request.who,
-      );
+      const overview = await overviewOf(options, choice, request.who);
       if ("problems" in overview) return { json: overview };
       return await refused(options, overview.error, overview.detail, request);
     },

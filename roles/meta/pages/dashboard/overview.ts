@@ -7,8 +7,10 @@ import { formatPartition, indexOf } from "../../../../src/base/ids.ts";
 import type { MetaAnswer } from "../../../../src/meta/state/io.ts";
 import type { Principal } from "../../../../src/schema/access.ts";
 import { deadMetasOf, type NodeInfo } from "../../../../src/schema/messages/meta_rpc.ts";
+import { RestoreStatus } from "../../../../src/schema/messages/restore_rpc.ts";
 import { minMembers } from "../../../../src/schema/partition_config.ts";
 import type { PartitionConfig, TableInfo } from "../../../../src/schema/types.ts";
+import type { LeaderTasks } from "../../leader_tasks.ts";
 import type { MetaAsk, MetaReply } from "../../watch/meta_ask.ts";
 import { problemsOf } from "./problems.ts";
 import type { RecentChange } from "./recent_changes.ts";
@@ -21,6 +23,7 @@ import type { Health, MetaView, NodeView, Overview, PartitionView, TableView } f
 /** What the overview is made from. */
 export interface OverviewOptions {
   readonly ask: MetaAsk;
+  readonly tasks: Pick<LeaderTasks, "ask">;
   readonly watching: WatchedLoad;
   readonly builds?: Pick<ServerBuilds, "of"> | undefined;
   readonly gateways?: Pick<Gateways, "list"> | undefined;
@@ -45,7 +48,7 @@ type Refused = Pick<MetaReply<"listNodes">, "error" | "detail">;
 
 /** Looks at the cluster in the name of a caller, who sees no partitions of tables that are closed to them. */
 export async function overviewOf(
-  { ask, watching, changes, builds, gateways }: OverviewOptions,
+  { ask, tasks, watching, changes, builds, gateways }: OverviewOptions,
   choice: OverviewChoice,
   who: Principal,
 ): Promise<Overview | Refused> {
@@ -71,7 +74,8 @@ export async function overviewOf(
       known: undefined,
     }, who);
     if (answer === undefined) continue;
-    views.push(withProblems(tableView(known, answer, nodes, watching), tables.answer!.health[i]));
+    const view = withProblems(tableView(known, answer, nodes, watching), tables.answer!.health[i]);
+    views.push(known.splitTo > 0 ? await withSplit(view, ask, who) : view);
   }
   const { table, minutes } = choice;
   const from = Date.now() - minutes * 60_000;
@@ -82,10 +86,7 @@ export async function overviewOf(
     cluster: info.answer.cluster,
     leader: info.answer.primaryMeta,
     level: info.answer.level,
-    warning: ["warning", "store_problem", "backup_problem"].flatMap((key) =>
-      info.answer!.details.get(key) ?? []
-    )
-      .join("; "),
+    warning: warningOf(info.answer),
     storageEngine: info.answer.details.get("storage_engine") ?? "",
     at: Date.now(),
     metas: metaViews(info.answer).map((meta) => ({
@@ -107,11 +108,39 @@ export async function overviewOf(
     serverHistory: watching.serverPoints(choice.server, from),
     gateways: gateways?.list() ?? [],
     balance: balanceView(balance.answer),
+    restores: await restoresOf(tasks, who),
     hotspots,
     availability: watching.availability,
   };
   const hot = new Set(hotspots.map(({ app_name: name }) => String(name)));
   return { ...body, problems: problemsOf(body), tables: chosenOf(views, choice, hot) };
+}
+
+async function restoresOf(
+  tasks: OverviewOptions["tasks"],
+  who: Principal,
+): Promise<Overview["restores"]> {
+  const { answer } = await tasks.ask(RestoreStatus, { restore: 0 }, who);
+  return (answer?.restores ?? []).filter(({ work, state }) =>
+    work === "restore" && state === "working"
+  )
+    .map(({ target, detail }) => ({ target, detail }));
+}
+
+async function withSplit(view: TableView, ask: MetaAsk, who: Principal): Promise<TableView> {
+  const query = {
+    table: view.name,
+    action: "query",
+    partitionCount: 0,
+    parent: undefined,
+  } as const;
+  const { answer: split } = await ask("splitTable", query, who);
+  return split === undefined || split.splitTo === 0 ? view : { ...view, split };
+}
+
+function warningOf({ details }: MetaAnswer<"clusterInfo">): string {
+  const keys = ["warning", "store_problem", "backup_problem"];
+  return keys.flatMap((key) => details.get(key) ?? []).join("; ");
 }
 
 function metaViews(info: MetaAnswer<"clusterInfo">): MetaView[] {

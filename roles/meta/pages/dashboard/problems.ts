@@ -6,8 +6,9 @@ import { counted } from "../../../../src/base/format.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { NodeView, Overview, PartitionView, Problem, TableView } from "./view.ts";
 import { wrongClockText } from "../../../../src/base/clock_offset.ts";
+import { type Work, workProblems } from "./work_problems.ts";
 
-type Cluster = Pick<Overview, "level" | "warning" | "metas" | "nodes" | "tables" | "hotspots">;
+type Cluster = Work & Pick<Overview, "level" | "warning" | "metas" | "hotspots">;
 
 /** How many times its share a server may lead. */
 const SPREAD_MAX = 1.5;
@@ -26,6 +27,7 @@ export function problemsOf(cluster: Cluster): Problem[] {
     ...cluster.nodes.flatMap((node) => ofNode(node)),
     ...cluster.tables.flatMap((table) => ofTable(table)),
     ...ofRepairs(cluster),
+    ...workProblems(cluster),
     ...ofServerCount(cluster),
     ...ofLevel(cluster),
     ...cluster.hotspots.map(ofHotspot),
@@ -45,7 +47,7 @@ function ofMetas({ metas }: Cluster): Problem[] {
 }
 
 function ofNode(node: NodeView): Problem[] {
-  const { alive, draining, numbers, diskTotalBytes, diskFreeBytes } = node;
+  const { alive, numbers, diskTotalBytes, diskFreeBytes } = node;
   if (!alive) {
     const seconds = Math.round(node.beaconAgeMs / 1000);
     const left = node.replicas > 0
@@ -65,13 +67,6 @@ function ofNode(node: NodeView): Problem[] {
   const wrongClock = wrongClockText(node.node, node.clockOffsetMs ?? 0, node.isClockDisputed);
   if (wrongClock !== undefined) {
     problems.push({ level: node.isClockDisputed ? "critical" : "warning", text: wrongClock });
-  }
-  // A server with a failed log asks for no new replicas in the same way.
-  if (draining && !numbers?.logFailed) {
-    const left = node.replicas === 0
-      ? "no replicas are left on it"
-      : `still a member of ${counted(node.replicas, "partition")}`;
-    problems.push({ level: "info", text: `Server ${node.node} is being drained: ${left}` });
   }
   if (numbers?.logFailed) {
     const text = `Server ${node.node} cannot write its log: check its disk`;
@@ -195,7 +190,12 @@ function ofHotspot(hotspot: HotspotRow): Problem {
     `Partition ${gpid} of table ${table} is hot: ${rate} ${kind}s per second, ${score} standard ` +
     `deviations above the others; "detect_hotkey ${table} ` +
     `${index}${kind === "write" ? " -t write" : ""}" finds the key`;
-  return { level: "warning", text };
+  const args = { table: String(table), partition: Number(index), hotkey_type: String(kind) };
+  return {
+    level: "warning",
+    text,
+    action: { label: "Find the hot key", operation: "detect_hotkey", args },
+  };
 }
 
 /** Some servers lead much more than their share. */

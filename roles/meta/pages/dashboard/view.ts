@@ -9,11 +9,18 @@ import type { RecentChange } from "./recent_changes.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { AvailabilityShares } from "../../watch/prober.ts";
 import type { PartitionWait } from "../../../../src/schema/messages/meta_rpc.ts";
+import type { MetaAnswer } from "../../../../src/meta/state/io.ts";
 
 /** See the file comment. */
 export interface Problem {
   readonly level: "critical" | "warning" | "info";
   readonly text: string;
+  /** The operation of the admin API that is the next step. */
+  readonly action?: {
+    readonly label: string;
+    readonly operation: string;
+    readonly args: Readonly<Record<string, string | number>>;
+  };
 }
 
 /** Words of /metrics (`pegasus_meta_partitions`), worst last. */
@@ -49,6 +56,8 @@ export interface TableView {
   /** Of all replicas, as of the last checkpoints. */
   readonly bytes: number;
   readonly rates: RequestRates;
+  /** Present while it is being split. */
+  readonly split?: MetaAnswer<"splitTable">;
 }
 
 /** One replica server. */
@@ -128,6 +137,8 @@ export interface Overview {
       readonly to: string;
     }[];
   };
+  /** Those in progress; only administrators see them. */
+  readonly restores: readonly { readonly target: string; readonly detail: string }[];
   readonly hotspots: readonly HotspotRow[];
   readonly availability: AvailabilityShares;
 }

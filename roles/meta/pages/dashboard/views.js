@@ -14,9 +14,10 @@ import {
   quiet,
   replace,
   tableOf,
-  timeText,
   wordsCell,
 } from "./pages/dom.js";
+import { drawerOf } from "./pages/refresh.js";
+import { timeText, withLocalTimes } from "./pages/times.js";
 
 const LEVELS = {
   critical: { sign: "✖", word: "Critical" },
@@ -60,7 +61,6 @@ function latencyText(value) {
 
 /** The line beside the name. */
 export function showFacts({ cluster, leader, level, nodes, totals, availability }) {
-  document.title = `pegasus ${cluster}`;
   find("#cluster").textContent = cluster;
   const alive = nodes.filter((node) => node.alive).length;
   find("#facts").textContent = [
@@ -73,6 +73,34 @@ export function showFacts({ cluster, leader, level, nodes, totals, availability 
   ].join(" · ");
 }
 
+/** A problem as an item of a list, with the button of its next step. */
+export function problemItem({ level, text, action }) {
+  const { sign, word } = LEVELS[level];
+  return element("li", {}, [
+    element("b", { text: `${sign} ${word}`, className: `${level}-text` }),
+    ` ${withLocalTimes(text)} `,
+    ...action
+      ? [formButton(action.label, action.operation, { preset: action.args, isReady: true })]
+      : [],
+  ]);
+}
+
+const drawProblems = drawerOf(find("#verdict ul"), (problems) => {
+  const more = problems.length - PROBLEMS_MAX;
+  return [
+    ...problems.slice(0, PROBLEMS_MAX).map(problemItem),
+    ...(more > 0 ? [element("li", { text: `${more} more`, className: "quiet" })] : []),
+  ];
+});
+
+/** Links to the dashboards of the standby meta servers, for when this one does not respond. */
+export function showStandbys(metas) {
+  const links = metas.filter(({ state, build }) => state === "standby" && build?.httpPort)
+    .map(({ address, build }) => address.replace(/\d+$/, build.httpPort))
+    .flatMap((host) => [" ", link(host, `//${host}/dashboard${location.hash}`)]);
+  find("#standbys").replaceChildren(...links.length > 0 ? ["Other meta servers:", ...links] : []);
+}
+
 /** What is wrong. Without an overview the page is not up to date. */
 export function showVerdict(problems, overview) {
   const worst = ["critical", "warning", "info"].find((level) =>
@@ -81,17 +109,9 @@ export function showVerdict(problems, overview) {
   const verdict = find("#verdict");
   verdict.className = worst ?? "good";
   verdict.querySelector("h2").textContent = headline(problems, worst, overview);
-  const more = problems.length - PROBLEMS_MAX;
-  verdict.querySelector("ul").replaceChildren(
-    ...problems.slice(0, PROBLEMS_MAX).map(({ level, text }) => {
-      const { sign, word } = LEVELS[level];
-      return element("li", {}, [
-        element("b", { text: `${sign} ${word}`, className: `${level}-text` }),
-        ` ${text}`,
-      ]);
-    }),
-    ...(more > 0 ? [element("li", { text: `${more} more`, className: "quiet" })] : []),
-  );
+  // Other pages show only the headline, and only if something is wrong.
+  verdict.classList.toggle("urgent", worst === "critical" || worst === "warning");
+  drawProblems(problems);
   // The servers are healthy with either addon, so this is not among the problems.
   const note = find("#engine-note");
   note.hidden = !overview?.storageEngine;

@@ -44,7 +44,7 @@ Deno.test("A dead meta server is a warning, and critical when no standby is left
   const levels = (...states: ("leader" | "standby" | "dead")[]) => {
     const metas = states.map((state, i) => ({ address: `m:${i}`, state }));
     const cluster = { level: "steady", warning: "", nodes: [], tables: [], hotspots: [], metas };
-    return problemsOf(cluster).map(({ level }) => level);
+    return problemsOf({ ...cluster, balance: {}, restores: [] }).map(({ level }) => level);
   };
   assert.deepEqual(levels("leader", "standby", "standby"), []);
   assert.deepEqual(levels("leader", "standby", "dead"), ["warning"]);

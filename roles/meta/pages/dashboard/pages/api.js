@@ -1,28 +1,30 @@
-// Operations of the cluster for the pages (docs/reference/admin-api.md): asks who is there when that is needed, asks people before
-// something is destroyed, waits for long work, and repeats a request whose answer was lost without doing it twice.
+// Operations of the cluster for the pages (docs/reference/admin-api.md): asks for a login when that is needed, asks before
+// something is destroyed, and follows background tasks. Invariant: a change that may have been applied is never sent again.
 
 import { alertOf, button, element, input, labelled, submitButton } from "./dom.js";
+import { setServerOffset } from "./times.js";
 
 const API = "/api/v1";
 const POLL_MS = 700;
-/** A request that got no answer is sent so often again. */
-const REPEATS_MAX = 3;
+/** A connection that stays silent for this long is given up. The server responds to a long operation within seconds. */
+const RESPONSE_MS_MAX = 60_000;
 
-/** Why something was not done. */
-export class Refusal extends Error {
-  constructor({ code, message, outcome, question }, status) {
+/** Why something failed. */
+class Refusal extends Error {
+  constructor({ code, message, outcome, question }, notes = []) {
     super(
       outcome === "unknown" ? `${message} (the operation may still have taken effect)` : message,
     );
-    this.code = code;
-    this.question = question;
-    this.status = status;
+    Object.assign(this, { code, outcome, question, notes });
   }
 }
 
 let csrfToken = "";
 let me;
+let lastUser = "";
 let loggingIn;
+/** The user has closed the login form, so only an action opens it again. */
+let hasDeclined = false;
 const listeners = new Set();
 
 /** Runs whenever another user is logged in. */
@@ -32,16 +34,25 @@ export function onUser(listener) {
 }
 
 function setUser(next) {
+  const isSame = next?.csrf_token === me?.csrf_token;
   me = next;
   csrfToken = next?.csrf_token ?? "";
-  for (const listener of listeners) listener(me);
+  if (next !== undefined) {
+    lastUser = next.user;
+    hasDeclined = false;
+    setServerOffset(next.utc_offset_minutes);
+  }
+  if (!isSame) { for (const listener of listeners) listener(me); }
 }
 
-/** Asks the meta server; the header says that this page asks for passwords by itself. */
-export async function fetchJson(path, { method = "GET", body, headers = {}, signal } = {}) {
+/** Sends one request. The CSRF header also tells the server that this page asks for passwords by itself. */
+async function send(path, { method = "GET", body, headers = {} } = {}) {
+  const silent = () => {
+    throw new Refusal({ code: "SILENT", message: "The meta server is not responding" });
+  };
   const response = await fetch(path, {
     method,
-    signal,
+    signal: AbortSignal.timeout(RESPONSE_MS_MAX),
     redirect: "manual",
     headers: {
       "x-csrf-token": csrfToken,
@@ -49,20 +60,45 @@ export async function fetchJson(path, { method = "GET", body, headers = {}, sign
       ...headers,
     },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-  });
+  }).catch(silent);
   if (response.type === "opaqueredirect") {
-    // Another meta server leads now: this one sends the page to its dashboard.
-    location.reload();
-    throw new Error("Another meta server is now the leader");
+    // A standby redirects a reload to the leader, but a reload would discard typed text and the outcome of an action.
+    if (!document.querySelector("dialog[open], #reports :is(.running, .problem)")) {
+      location.reload();
+    }
+    throw new Refusal({ message: "Another meta server is now the leader: reload the page" });
   }
-  return { response, answer: await response.json() };
+  return { status: response.status, answer: await response.json().catch(silent) };
 }
 
-/** Asks the server which user is logged in, without showing the form. */
-export async function lookWhoIsHere() {
-  const { response, answer } = await fetchJson(`${API}/me`);
-  setUser(response.ok ? answer : undefined);
-  return response.ok;
+/** Sends a request, again after a login if the session was refused. Returns the response's JSON, or throws a {@link Refusal}. */
+export async function request(path, options = {}) {
+  for (;;) {
+    const usedToken = csrfToken;
+    const { status, answer } = await send(path, options);
+    if (status < 400) return answer;
+    // A response with a state is that of an operation that has run.
+    if ((status === 401 || status === 403) && answer.state === undefined) {
+      // Another tab may have logged out, or started a new session.
+      await whoIsHere();
+      if (me !== undefined && csrfToken !== usedToken) continue;
+      if (me === undefined && (!hasDeclined || options.isAction)) {
+        await logIn(lastUser && "Your session has ended");
+        continue;
+      }
+      if (me === undefined) throw new Refusal({ message: "You are not logged in" });
+    }
+    const { error = `HTTP status ${status}`, notes } = answer;
+    throw new Refusal(typeof error === "string" ? { message: error } : error, notes);
+  }
+}
+
+/** Asks the server which user is logged in, without showing the form. `undefined`: nobody. */
+export async function whoIsHere() {
+  const { status, answer } = await send(`${API}/me`);
+  if (status !== 200 && status !== 401) throw new Refusal(answer.error);
+  setUser(status === 200 ? answer : undefined);
+  return me;
 }
 
 /** Shows the form to log in, once for all who need it. Resolves when a user has logged in. */
@@ -72,14 +108,14 @@ export function logIn(reason = "") {
 }
 
 export async function logOut() {
-  await fetchJson(`${API}/logout`, { method: "POST", body: {} });
+  await send(`${API}/logout`, { method: "POST", body: {} });
   setUser(undefined);
   location.reload();
 }
 
 function askWho(reason) {
   return new Promise((resolve, reject) => {
-    const known = me?.user.startsWith("@") ? "" : me?.user ?? "";
+    const known = lastUser.startsWith("@") ? "" : lastUser;
     const user = input({ autocomplete: "username", autofocus: known === "" }, known);
     const password = input({
       type: "password",
@@ -87,21 +123,23 @@ function askWho(reason) {
       autofocus: known !== "",
     });
     const problem = alertOf(reason);
-    const send = async (event) => {
+    const submit = async (event) => {
       event.preventDefault();
       const [name, secret] = [user.value.trim(), password.value];
       const body = name === "" ? { token: secret } : { user: name, password: secret };
-      const { response, answer } = await fetchJson(`${API}/login`, { method: "POST", body });
-      if (!response.ok) {
-        problem.textContent = answer.error.message;
-        return password.select();
+      try {
+        const { status, answer } = await send(`${API}/login`, { method: "POST", body });
+        if (status !== 200) throw new Refusal(answer.error);
+        await whoIsHere();
+        dialog.close("in");
+        resolve();
+      } catch (error) {
+        problem.textContent = error.message;
+        password.select();
       }
-      dialog.close("in");
-      await lookWhoIsHere();
-      resolve();
     };
     const dialog = openDialog("Log in", [
-      element("form", { on: { submit: send } }, [
+      element("form", { on: { submit } }, [
         labelled("User", user, "Leave empty to log in with the server's admin token"),
         labelled("Password", password),
         problem,
@@ -109,9 +147,8 @@ function askWho(reason) {
       ]),
     ]);
     dialog.addEventListener("close", () => {
-      if (dialog.returnValue !== "in") {
-        reject(new Refusal({ message: "You are not logged in" }, 401));
-      }
+      hasDeclined = dialog.returnValue !== "in";
+      if (hasDeclined) reject(new Refusal({ message: "You are not logged in" }));
     });
   });
 }
@@ -150,56 +187,50 @@ function newKey() {
   return [...numbers].map((one) => one.toString(16).padStart(2, "0")).join("");
 }
 
-/** The answer to a request that may be lost on the way and is done once. */
-async function ask(path, options) {
-  for (let repeats = 0;; repeats++) {
-    try {
-      return await fetchJson(path, options);
-    } catch (error) {
-      if (!(error instanceof TypeError) || repeats >= REPEATS_MAX) {
-        throw error instanceof TypeError ? new Error("The meta server is not responding") : error;
-      }
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
+/** Polls a task until it ends, and passes it to `progress` while it runs. Throws if it is lost, but not if it has failed. */
+export async function follow(task, progress = () => {}, isWanted = () => true) {
+  while (task.state === "running" && isWanted()) {
+    progress(task);
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    task = await request(`${API}/tasks/${task.id}`).catch((error) => {
+      // The meta server may only be out of reach for a moment.
+      if (error.code === "SILENT") return { ...task, progress: error.message };
+      throw new Refusal({ message: error.message, outcome: "unknown" }, task.notes);
+    });
   }
+  return task;
 }
 
-/**
- * Runs an operation to its end.
- *
- * `progress` hears how far it is; `isLook`: it only looks, although the operation can also change something. Throws a
- * {@link Refusal}; also "Cancelled" if a person does not agree.
- */
-export async function run(operation, args = {}, { progress = () => {}, isLook = false } = {}) {
-  const headers = isLook ? {} : { "idempotency-key": newKey() };
-  let { response, answer } = await ask(`${API}/${operation}`, {
-    method: "POST",
-    body: args,
-    headers,
-  });
-  while (response.status === 202) {
-    progress(answer.progress || "Running", answer.id);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    ({ response, answer } = await ask(`${API}/tasks/${answer.id}`, {}));
-    if (response.ok && answer.state === "running") response = { status: 202 };
+async function finish(started, progress) {
+  const task = await follow(started, progress);
+  if (task.error) throw new Refusal(task.error, task.notes);
+  return task;
+}
+
+/** The result of an operation that changes nothing with these arguments. */
+export async function read(operation, args = {}) {
+  return (await finish(await request(`${API}/${operation}`, { method: "POST", body: args })))
+    .result;
+}
+
+/** Runs an action to its end and returns its task. Throws a {@link Refusal}, with the code CANCELLED if the user declines. */
+export async function run(operation, args, progress) {
+  // With a key, the server keeps the task, and ignores a request that the browser or a proxy repeats.
+  const headers = { "idempotency-key": newKey() };
+  try {
+    const options = { method: "POST", body: args, headers, isAction: true };
+    return await finish(await request(`${API}/${operation}`, options), progress);
+  } catch (error) {
+    if (error.code === "SILENT") throw new Refusal({ message: error.message, outcome: "unknown" });
+    if (error.code !== "CONFIRM") throw error;
+    if (await agree(error.question)) return await run(operation, { ...args, yes: true }, progress);
+    throw new Refusal({ code: "CANCELLED", message: "Cancelled" });
   }
-  const { error } = answer;
-  if (!error) return answer;
-  if (error.code === "UNAUTHENTICATED") {
-    await logIn(error.message);
-    return await run(operation, args, { progress, isLook });
-  }
-  if (error.code === "CONFIRM") {
-    if (!await agree(error.question)) throw new Refusal({ message: "Cancelled" }, 0);
-    return await run(operation, { ...args, yes: true }, { progress });
-  }
-  throw new Refusal(error, response.status);
 }
 
 let described;
 
 /** What there is and what each takes. */
 export async function describe() {
-  described ??= fetchJson(`${API}/openapi.json`).then(({ answer }) => answer);
-  return await described;
+  return described ??= await request(`${API}/openapi.json`);
 }

@@ -1,21 +1,27 @@
 // Backups in a store, tables that come out of them, and when new ones are made.
 
-import { run } from "./api.js";
+import { read } from "./api.js";
 import {
+  alertOf,
   bytes,
   choice,
+  counted,
   element,
   labelled,
   namesText,
   section,
   shown,
   tableOf,
-  timeText,
   wordsCell,
 } from "./dom.js";
 import { actionButton, buttonCell, formButton } from "./forms.js";
+import { drawerOf } from "./refresh.js";
+import { timeText, withLocalTimes } from "./times.js";
 
 export const title = "Backups";
+
+/** Repositories may be remote. */
+const REFRESH_MS = 10_000;
 
 /** The state of a backup, with the reason of a failure or a warning if it is not a consistent snapshot. */
 export function backupStateCell({ state, cut, detail }) {
@@ -26,78 +32,104 @@ export function backupStateCell({ state, cut, detail }) {
   return wordsCell("done, but not a consistent snapshot", "warning-text", reason);
 }
 
-export async function show(holder, [chosen = ""]) {
-  const { result: stores, notes } = await run("backup_stores");
+function backupRow(one, preset) {
+  const { backup, state } = one;
+  const tables = one.tables.map(({ name }) => name);
+  const restore = { table: tables[0], timestamp: backup, new_app_name: `${tables[0]}_restored` };
+  return {
+    cells: [
+      // Rounded up, so that a restore to the time that is shown finds this backup.
+      timeText(Math.ceil((one.cutAt || one.startedAt) / 1000) * 1000),
+      backupStateCell(one),
+      wordsCell(namesText(tables)),
+      bytes(one.bytesAll),
+      buttonCell([
+        ...state === "done"
+          ? [formButton("Restore…", "restore_app", { preset: { ...preset, ...restore } })]
+          : [],
+        state === "running"
+          ? actionButton("Cancel…", "cancel_backup", { backup }, {
+            question: "Cancel this backup?",
+          }, "danger")
+          : actionButton("Remove…", "remove_backup", { ...preset, backup }, {}, "danger"),
+      ]),
+    ],
+  };
+}
+
+function restoreRow(one) {
+  const { restore, work, target, state, detail, skipped } = one;
+  const percent = Math.floor(100 * one.bytesDone / Math.max(1, one.bytesAll));
+  const words = state === "working"
+    ? `running, ${percent} %`
+    : skipped.length > 0
+    ? `${state} without ${counted(skipped.length, "partition")}`
+    : state;
+  const question = "Cancel this restore?";
+  return {
+    cells: [
+      timeText(one.startedAt),
+      wordsCell(words, words === "done" ? "good-text" : state === "working" ? "" : "warning-text"),
+      wordsCell(`${namesText(one.tables)} ${work === "restore" ? `→ ${target}` : "(only read)"}`),
+      timeText(one.lacksSince || one.at),
+      one.rows.toLocaleString("en-US"),
+      wordsCell(withLocalTimes(detail)),
+      buttonCell(
+        state === "working"
+          ? [actionButton("Cancel…", "cancel_restore", { restore }, { question }, "danger")]
+          : [],
+      ),
+    ],
+  };
+}
+
+export async function show(holder, [chosen = ""], _query, refresher) {
+  const stores = await read("backup_stores");
   if (stores.length === 0) {
-    holder.replaceChildren(element("p", { text: notes.join(" ") }));
-    return;
+    const text =
+      "No backup repository is configured. Add one with add_backup_store, under All commands.";
+    return holder.append(element("p", { text }));
   }
-  const store = stores.includes(chosen) ? chosen : stores[0];
-  const again = () => void show(holder, [store]);
+  const store = chosen || stores[0];
+  if (!stores.includes(store)) throw new Error(`There is no repository "${store}".`);
   const preset = { backup_provider_type: store };
   const choose = choice(stores, store);
   choose.addEventListener(
     "change",
     () => location.hash = `#backups/${encodeURIComponent(choose.value)}`,
   );
-  const [backups, policies, restores] = await Promise.all([
-    run("ls_backup", { ...preset, all: true }),
-    run("ls_backup_policy"),
-    run("query_restore_status"),
-  ]);
-  const rows = backups.result.map((one) => {
-    const tables = one.tables.map(({ name }) => name);
-    const isDone = one.state === "done";
-    const restore = {
-      table: tables[0],
-      timestamp: one.backup,
-      new_app_name: `${tables[0]}_restored`,
-    };
-    return {
-      cells: [
-        timeText(one.cutAt || one.startedAt),
-        backupStateCell(one),
-        wordsCell(namesText(tables)),
-        bytes(one.bytesAll),
-        buttonCell([
-          ...(isDone
-            ? [
-              formButton("Restore…", "restore_app", {
-                preset: { ...preset, ...restore },
-                done: again,
-              }),
-            ]
-            : []),
-          one.state === "running"
-            ? actionButton("Cancel…", "cancel_backup", { backup: one.backup }, {
-              question: "Cancel this backup?",
-              done: again,
-            }, "danger")
-            : actionButton("Remove…", "remove_backup", { ...preset, backup: one.backup }, {
-              done: again,
-            }, "danger"),
-        ]),
-      ],
-    };
-  });
+  const part = (title, operation, args, draw) => {
+    const content = element("div");
+    const redraw = drawerOf(content, draw);
+    const first = refresher.every(REFRESH_MS, async () => redraw(await read(operation, args)));
+    // One part that fails, or that the user may not see, does not hide the others.
+    first.catch(({ message }) => content.append(alertOf(message)));
+    return section(title, [content]);
+  };
   holder.replaceChildren(
     element("h2", { text: "Backups", className: "title" }),
     element("div", { className: "tools" }, [
       labelled("Repository", choose),
-      formButton("Back up…", "backup_app", { preset, done: again }),
+      formButton("Back up…", "backup_app", { preset }),
       formButton("New backup policy…", "add_backup_policy", {
-        preset: { policy_name: "nightly", app_ids: "*", ...preset },
-        done: again,
+        preset: { policy_name: "nightly", app_ids: "*", start_time: "02:00", ...preset },
       }),
       formButton("Point-in-time restore…", "restore_app", {
         preset: { table: "", time: "", new_app_name: "", ...preset },
-        done: again,
       }),
     ]),
-    section("Backups in this repository", [
-      tableOf(["time", "state", "tables", "size", ""], rows, "No backups yet."),
-    ]),
-    section("Backup policies", [shown(policies.result)]),
-    section("Restores in the last week", [shown(restores.result)]),
+    part("Backups in this repository", "ls_backup", { ...preset, all: true }, (backups) =>
+      tableOf(
+        ["time", "state", "tables", "size", ""],
+        backups.map((one) => backupRow(one, preset)),
+        "No backups yet.",
+      )),
+    part("Backup policies", "ls_backup_policy", {}, shown),
+    part("Restores in the last week", "query_restore_status", {}, (restores) =>
+      tableOf(
+        ["started", "state", "tables", "as of", "rows", "details", ""],
+        restores.map(restoreRow),
+        "No restores.",
+      )),
   );
 }

@@ -1,6 +1,8 @@
 // Pieces of pages. Everything from the cluster enters a page as text, never as markup, so a table's name or a value
 // cannot be a script.
 
+import { shiftTimeOfDay, timeText, withLocalTimes } from "./times.js";
+
 /** An element; `on` has listeners by event, `attributes` what has no property of its own here. */
 export function element(name, options = {}, children = []) {
   const { text, className, title, on = {}, attributes = {} } = options;
@@ -60,8 +62,10 @@ export function labelled(text, control, hint) {
   return label;
 }
 
+/** A `chosen` value that is not among the values is added, so that a link never silently selects something else. */
 export function choice(values, chosen) {
-  const options = values.map((value) => {
+  const isListed = !chosen || values.some((value) => [value].flat()[0] === chosen);
+  const options = (isListed ? values : [...values, chosen]).map((value) => {
     const [key, text] = Array.isArray(value) ? value : [value, value];
     const option = element("option", { text });
     option.value = key;
@@ -99,13 +103,6 @@ export function milliseconds(ms) {
   return ms < 999.5 ? `${compact(ms)} ms` : `${compact(ms / 1000)} s`;
 }
 
-/** The dashboard's only time format: 2030-01-31 17:05:09, in the browser's time zone. Zero means no time. */
-export function timeText(unixMs) {
-  if (unixMs === 0) return "-";
-  const local = new Date(unixMs - new Date(unixMs).getTimezoneOffset() * 60_000);
-  return local.toISOString().slice(0, 19).replace("T", " ");
-}
-
 /** A cell with a number, which is aligned right. */
 export function numberCell(text, className = "") {
   return element("td", { text, className: `number ${className}`.trim() });
@@ -127,6 +124,10 @@ export function duration(seconds) {
   return `${Math.floor(seconds / 86_400)} days`;
 }
 
+export function ttlText(seconds) {
+  return seconds < 0 ? "no expiry" : duration(seconds);
+}
+
 /** Columns of words; the others are numbers. */
 const WORDS = new Set(["state", "health", "subject", "event", "action", "details", "runs on"]);
 
@@ -146,16 +147,18 @@ export function tableOf(headings, rows, none, { drawnMax = DRAWN_MAX, filter } =
   const find = input({ type: "search", placeholder: name, "aria-label": name });
   const count = element("span", { className: "quiet" });
   const table = element("div");
+  const all = button("Show all", () => (drawnMax = Infinity, draw()), "link");
   const draw = () => {
     const words = find.value.toLowerCase().split(/\s+/);
     const found = rows.filter((_, at) => words.every((word) => texts[at].includes(word)));
     const some = found.slice(0, drawnMax);
-    count.textContent = ` ${some.length} of ${counted(rows.length, "row")}`;
+    count.textContent = ` ${some.length} of ${counted(rows.length, "row")} `;
+    all.hidden = some.length === found.length;
     table.replaceChildren(drawn(headings, some));
   };
   find.addEventListener("input", draw);
   draw();
-  return element("div", {}, [element("p", { className: "finder" }, [find, count]), table]);
+  return element("div", {}, [element("p", { className: "finder" }, [find, count, all]), table]);
 }
 
 function drawn(headings, rows) {
@@ -202,25 +205,35 @@ export function section(title, children = [], className = "") {
   return element("section", { className }, [element("h2", { text: title }), body]);
 }
 
-/** A section that shows its contents only when it is opened. */
+/** A section that shows its contents only when it is opened. `children` may be a function that makes them at each opening. */
 export function foldedSection(title, children = []) {
-  const body = element("div", { className: "scroll", attributes: { tabindex: 0 } }, children);
+  const isLazy = typeof children === "function";
+  const body = element(
+    "div",
+    { className: "scroll", attributes: { tabindex: 0 } },
+    isLazy ? [] : children,
+  );
+  const toggle = ({ target }) => isLazy && target.open && body.replaceChildren(...children());
   const summary = element("summary", {}, [element("h2", { text: title })]);
-  return element("section", {}, [element("details", {}, [summary, body])]);
+  return element("section", {}, [element("details", { on: { toggle } }, [summary, body])]);
 }
 
-const SHELL_TIME = /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ$/;
+const TIME_NAME = /(^at|At|_at|Since|_since|_time|_ms)$/;
 
-/** The text of a result's field. Times come as the shell's UTC text, or as Unix milliseconds under a name such as `startedAt`. */
+/** The text of a result's field. Times come as the shell's UTC text, or as Unix seconds or milliseconds. */
 function fieldText(name, value) {
-  if (typeof value === "number" && /(At|_at)$/.test(name) && (value === 0 || value > 1e12)) {
-    return timeText(value);
+  if (typeof value === "number" && TIME_NAME.test(name)) {
+    if (value > 1e12 || (value === 0 && !name.endsWith("_ms"))) return timeText(value);
+    if (value > 1e9 && !name.endsWith("_ms")) return timeText(value * 1000);
   }
-  const isTime = typeof value === "string" && name !== "value" && !name.endsWith("key") &&
-    SHELL_TIME.test(value);
-  const ms = isTime ? Date.parse(value.replace(" ", "T")) : NaN;
-  return Number.isNaN(ms) ? String(value) : timeText(ms);
+  if (typeof value !== "string" || /(value|key|preview)$/.test(name)) return String(value);
+  if (name === "start" || name === "start_time") return withLocalTimes(shiftTimeOfDay(value, -1));
+  return withLocalTimes(value);
 }
+
+/** A list with more columns is shown without those that are empty in every row. */
+const COLUMNS_MAX = 12;
+const EMPTY = new Set(["", "0", "false", "null", "undefined"]);
 
 const NUMBER = /^-?\d+(\.\d+)?$/;
 
@@ -232,7 +245,9 @@ export function shown(result) {
     if (result.every((one) => typeof one !== "object" || one === null)) {
       return element("ul", {}, result.map((one) => element("li", { text: String(one) })));
     }
-    const names = [...new Set(result.flatMap((one) => Object.keys(one ?? {})))];
+    const all = [...new Set(result.flatMap((one) => Object.keys(one ?? {})))];
+    const isEmpty = (name) => result.every((one) => EMPTY.has(String(one?.[name])));
+    const names = all.filter((name) => all.length <= COLUMNS_MAX || !isEmpty(name));
     const rows = result.map((one) => ({ cells: names.map((name) => cellOf(name, one?.[name])) }));
     return element("div", { className: "wide answer" }, [tableOf(names, rows)]);
   }
@@ -256,6 +271,8 @@ export function shown(result) {
 function cellOf(name, value) {
   const text = value === null || value === undefined
     ? "-"
+    : Array.isArray(value) && value.every((one) => typeof one !== "object")
+    ? value.join(", ")
     : typeof value === "object"
     ? JSON.stringify(value)
     : fieldText(name, value);

@@ -1,7 +1,7 @@
 // Everything that can be done to the cluster, found by a word of the task. What has no button elsewhere has its form here.
 
 import { describe } from "./api.js";
-import { button, element, input, labelled, section } from "./dom.js";
+import { alertOf, button, element, input, labelled, section } from "./dom.js";
 import { openForm } from "./forms.js";
 
 export const title = "All commands";
@@ -50,5 +50,6 @@ export async function show(holder, [wanted = ""], query) {
   );
   draw();
   search.focus();
-  if (wanted !== "" && `/${wanted}` in paths) await openForm(wanted);
+  if (operations.some(({ operationId }) => operationId === wanted)) await openForm(wanted);
+  else if (wanted !== "") list.before(alertOf(`There is no command "${wanted}".`));
 }

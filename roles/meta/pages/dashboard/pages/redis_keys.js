@@ -1,19 +1,20 @@
 // The data page of a Redis table: its keys as applications see them, and the contents of one key.
 
-import { openDialog, run } from "./api.js";
+import { openDialog, read } from "./api.js";
 import {
   button,
   bytes,
   choice,
   counted,
-  duration,
   element,
   input,
   labelled,
   quiet,
   submitButton,
   tableOf,
+  ttlText,
 } from "./dom.js";
+import { keepInAddress, pagedList, valuesOf } from "./paged_list.js";
 import { bestForm, FORMS, keyText, toBytes, typedKey, valueText } from "./value_text.js";
 
 const PAGE = 50;
@@ -29,55 +30,12 @@ const UNITS = {
 };
 
 const cell = (text, className) => element("td", { text, className });
-const ttlText = (seconds) => seconds < 0 ? "no expiry" : duration(seconds);
 const nameText = (key) => keyText(key) || "(empty)";
 
 function sizeText({ type, size }) {
   return type in UNITS
     ? `${size.toLocaleString("en-US")} ${UNITS[type][size === 1 ? 0 : 1]}`
     : bytes(size);
-}
-
-/**
- * A list with Back and Next buttons. `read(cursor, isWanted)` returns a page that has `next`, and `draw(page)` returns its summary
- * and its element. A response that a later request has overtaken is dropped.
- */
-function pagedList(label, read, draw) {
-  const status = element("p", { className: "quiet", attributes: { role: "status" } });
-  const list = element("div", {
-    className: "wide answer",
-    attributes: { tabindex: 0, role: "region", "aria-label": label },
-  });
-  const [back, next] = [
-    button("← Back", () => load(index - 1)),
-    button("Next →", () => load(index + 1)),
-  ];
-  const cursors = [""];
-  let [index, requests] = [0, 0];
-
-  async function load(wanted = index) {
-    const request = ++requests;
-    index = wanted;
-    back.disabled = index === 0;
-    next.disabled = true;
-    status.textContent = "Reading";
-    try {
-      const page = await read(cursors[index], () => request === requests && list.isConnected);
-      if (request !== requests) return;
-      const [summary, content] = draw(page);
-      cursors[index + 1] = page.next;
-      next.disabled = !page.next;
-      status.textContent = summary + (index > 0 || page.next ? `, page ${index + 1}` : "");
-      list.replaceChildren(content);
-      list.scrollTop = 0;
-    } catch (error) {
-      if (request !== requests) return;
-      status.textContent = error.message;
-      list.replaceChildren();
-    }
-  }
-
-  return { load, parts: [status, list, element("div", { className: "buttons" }, [back, next])] };
 }
 
 /** Shows the keys that the address selects: #data/TABLE?match=...&database=...&type=... */
@@ -90,24 +48,13 @@ export async function showKeys(holder, table, query, { chooser, tools }) {
     database: choice([ALL, ...DATABASES], query.get("database")),
     type: choice([ALL, ...TYPES], query.get("type")),
   };
-  const chosen = () =>
-    Object.fromEntries(
-      Object.entries(fields).map(([name, { value }]) => [name, value]).filter(([, value]) =>
-        value !== ""
-      ),
-    );
-  let filter = chosen();
-  const read = async (next, isWanted) => {
+  const readKeys = async (filter, next, isWanted) => {
+    if (holder.isConnected) keepInAddress(table, { view: "keys", ...filter });
     const { match, database, type } = filter;
-    const args = {
-      table,
-      type,
-      match: match && typedKey(match),
-      database: database && Number(database),
-    };
+    const args = { table, type, database, match: match && typedKey(match) };
     const keys = [];
     do {
-      const { result } = await run("redis_keys", {
+      const result = await read("redis_keys", {
         ...args,
         after: next,
         max_count: PAGE - keys.length,
@@ -117,22 +64,20 @@ export async function showKeys(holder, table, query, { chooser, tools }) {
     } while (next && keys.length < PAGE && isWanted());
     return { keys, next };
   };
-  const { load, parts } = pagedList("Keys", read, ({ keys }) => [
-    counted(keys.length, "key"),
-    tableOf(
-      ["key", "database", "type", "value", "size", "TTL"],
-      keys.map((key) => keyRow(table, key)),
-      "No keys found. Use * to match a part of a name.",
-    ),
-  ]);
+  const { load, parts } = pagedList("Keys", {
+    filter: () => valuesOf(fields),
+    read: readKeys,
+    draw: ({ keys }) => [
+      counted(keys.length, "key"),
+      tableOf(
+        ["key", "database", "type", "value", "size", "TTL"],
+        keys.map((key) => keyRow(table, key)),
+        "No keys found. Use * to match a part of a name.",
+      ),
+    ],
+  });
   const search = (event) => {
     event.preventDefault();
-    filter = chosen();
-    history.replaceState(
-      null,
-      "",
-      `#data/${encodeURIComponent(table)}?${new URLSearchParams({ view: "keys", ...filter })}`,
-    );
     void load(0);
   };
   for (const select of [fields.database, fields.type]) select.addEventListener("change", search);
@@ -192,17 +137,15 @@ function contentsOf({ type, columns, rows }, form) {
 
 function openKey(table, { key, database }) {
   const form = choice([["", "automatic"], ...FORMS], "");
-  const { load, parts } = pagedList(
-    "Contents",
-    async (after) =>
-      (await run("redis_value", { table, key, database, after, max_count: PAGE })).result,
-    (page) => [
+  const { load, parts } = pagedList("Contents", {
+    read: (_filter, after) => read("redis_value", { table, key, database, after, max_count: PAGE }),
+    draw: (page) => [
       `Database ${database}, ${page.type}, ${sizeText(page)}, ${page.ttl < 0 ? "" : "TTL "}${
         ttlText(page.ttl)
       }`,
       contentsOf(page, form.value),
     ],
-  );
+  });
   form.addEventListener("change", () => load());
   openDialog(nameText(key), [
     element("div", { className: "tools" }, [labelled("Values as", form)]),

@@ -1,7 +1,8 @@
 // One replica server: its load and storage engine, whether it can be stopped, its disks, threads, replicas, logs and settings, and its maintenance.
 
 import { ChartGrid, CHARTS } from "../charts.js";
-import { run } from "./api.js";
+import { problemItem } from "../views.js";
+import { read } from "./api.js";
 import {
   bytes,
   counted,
@@ -19,25 +20,18 @@ import {
 } from "./dom.js";
 import { actionButton, formButton } from "./forms.js";
 import { followOverview } from "./live_charts.js";
+import { drawerOf, snapshotOf } from "./refresh.js";
 
 export const title = "Server";
 
 const CHART_HEIGHT = 140;
 /** Whether a server is safe to stop depends on all the others, so it is checked at this interval. */
 const STOP_CHECK_MS = 2000;
-
-/** What an operation answers, or why it does not: a dead server has no settings. */
-async function part(operation, args, draw) {
-  try {
-    return await draw((await run(operation, args, { isLook: true })).result);
-  } catch (error) {
-    return quiet(error.message);
-  }
-}
+const DISKS_MS = 10_000;
 
 function stopText({ may_stop: may, alive, draining, would_stop: would = [], drain }) {
   if (!alive) return ["✖ The server is dead.", "critical-text"];
-  const state = draining ? `The server is draining${drain ? `: ${drain}` : ""}. ` : "";
+  const state = draining ? `${drain}. ` : "";
   if (may) return [`✔ ${state}Safe to stop: all partitions stay available.`, "good-text"];
   const left = namesText(
     would.map((one) => typeof one === "string" ? one : Object.values(one).join(" ")),
@@ -45,70 +39,55 @@ function stopText({ may_stop: may, alive, draining, would_stop: would = [], drai
   return [`▲ ${state}Not safe to stop: ${left} would become unavailable.`, "warning-text"];
 }
 
-export async function show(holder, [node = ""]) {
-  const [state, details] = [element("div"), element("div", { className: "page" })];
-  let isChecking = false;
-  const checkStop = async () => {
-    // A response that is overdue must not leave an outdated verdict on the page.
-    if (isChecking) {
-      return state.replaceChildren(quiet("Checking whether the server can be stopped"));
+export async function show(holder, [node = ""], _query, refresher) {
+  const state = element("div");
+  const drawState = drawerOf(state, ([text, className]) => element("p", { text, className }));
+  void refresher.every(STOP_CHECK_MS, async () => {
+    // A check that fails or is overdue must not leave an outdated verdict on the page.
+    const checking = ["Checking whether the server can be stopped", "quiet"];
+    const overdue = setTimeout(drawState, STOP_CHECK_MS, checking);
+    try {
+      drawState(stopText(await read("may_stop", { node })));
+    } catch (error) {
+      drawState([error.message, "quiet"]);
+      throw error;
+    } finally {
+      clearTimeout(overdue);
     }
-    isChecking = true;
-    const stop = await part("may_stop", { node }, (result) => {
-      const [text, className] = stopText(result);
-      return element("p", { text, className });
-    });
-    isChecking = false;
-    if (stop.textContent !== state.textContent) state.replaceChildren(stop);
-  };
-  const stopTimer = setInterval(checkStop, STOP_CHECK_MS);
-  const again = async () => {
-    void checkStop();
-    details.replaceChildren(...await sectionsOf(node));
-  };
+  });
   const { requests, latency, sync, cpu, memory, disk } = CHARTS;
   const load = new ChartGrid([requests, latency, sync, cpu, memory, disk], CHART_HEIGHT);
   const { backlog, stalls, amplification, cache } = CHARTS;
   const engine = new ChartGrid([backlog, stalls, amplification, cache], CHART_HEIGHT);
   const problems = element("ul", { className: "problems" });
-  const live = followOverview("Load", { server: node }, (overview) => {
+  const drawProblems = drawerOf(problems, (own) => own.map(problemItem));
+  const heading = followOverview(refresher, "Load", { server: node }, (overview) => {
     for (const grid of [load, engine]) grid.show(overview.serverHistory);
-    const own = overview.problems.filter(({ text }) => text.includes(`${node} `));
-    problems.replaceChildren(
-      ...own.map(({ level, text }) => element("li", { text, className: `${level}-text` })),
-    );
+    drawProblems(overview.problems.filter(({ text }) => text.includes(`${node} `)));
   });
-  // The charts do not wait for these parts, which a slow server is slow to return.
-  details.append(quiet("Loading"));
-  void again();
   holder.replaceChildren(
     element("h2", { text: `Server ${node}`, className: "title" }),
     problems,
-    element("section", {}, [live.heading, load.element]),
+    element("section", {}, [heading, load.element]),
     element("section", {}, [element("h2", { text: "Storage engine" }), engine.element]),
     state,
-    toolsOf(node, () => void again()),
-    details,
+    toolsOf(node),
+    ...sectionsOf(node, refresher),
   );
   return () => {
-    clearInterval(stopTimer);
-    for (const one of [live, load, engine]) one.close();
+    for (const grid of [load, engine]) grid.close();
   };
 }
 
-function toolsOf(node, again) {
+function toolsOf(node) {
   return element("div", { className: "tools" }, [
-    formButton("Drain…", "drain", {
-      preset: { node },
-      done: again,
-    }),
-    actionButton("Undrain", "undrain", { node }, { done: again }),
+    formButton("Drain…", "drain", { preset: { node } }),
+    actionButton("Undrain", "undrain", { node }),
     actionButton("Exclude…", "exclude", { node }, {
       question: `Exclude ${node}? Its partitions are under-replicated until they are rebuilt.`,
-      done: again,
     }),
-    actionButton("Readmit", "readmit", { node }, { done: again }),
-    formButton("Add a disk…", "add_disk", { preset: { server: node }, done: again }),
+    actionButton("Readmit", "readmit", { node }),
+    formButton("Add a disk…", "add_disk", { preset: { server: node } }),
     formButton("Balance disks…", "disk_balance", { preset: { node } }),
     formButton("Change a setting…", "server_config", {
       preset: { list: node, words: ["NAME", "set", "VALUE"] },
@@ -120,39 +99,30 @@ function toolsOf(node, again) {
   ]);
 }
 
-async function sectionsOf(node) {
-  const metrics = (prefix, draw) =>
-    part(
-      "remote_command",
-      { command: "metrics", arguments: [prefix], list: node },
-      (result) => draw(seriesOf(result)),
-    );
-  const names = run("ls", {}, { isLook: true }).then(
-    ({ result }) => new Map(result.map((table) => [String(table.app_id), table.app_name])),
-    () => new Map(),
-  );
-  const [disks, replicas, memory, shed, shards, log, settings] = await Promise.all([
-    part("disk_capacity", { node }, disksOf),
-    part("disk_replica", { node }, async (result) => replicasOf(result, await names)),
-    metrics("_memory_", memoryOf),
-    metrics("pegasus_shed_", shedOf),
-    part("shards", { node }, shardsOf),
-    part("remote_command", { command: "log", arguments: ["200"], list: node }, logOf),
-    part("server_config", { list: node, words: ["list"] }, settingsOf),
-  ]);
-  const logSection = foldedSection("Log", [log]);
-  // The newest lines are at the end.
-  logSection.firstChild.addEventListener("toggle", () => {
-    for (const text of logSection.querySelectorAll(".log")) text.scrollTop = text.scrollHeight;
-  });
+function sectionsOf(node, refresher) {
+  const disks = element("div");
+  const drawDisks = drawerOf(disks, disksOf);
+  refresher.every(DISKS_MS, async () => drawDisks(await read("disk_capacity", { node })))
+    .catch(({ message }) => disks.append(quiet(message)));
+  const replicas = async () => {
+    const [own, tables] = await Promise.all([read("disk_replica", { node }), read("ls")]);
+    return replicasOf(own, new Map(tables.map((table) => [String(table.app_id), table.app_name])));
+  };
+  const remote = (command, word) =>
+    read("remote_command", { command, arguments: [word], list: node });
+  const metrics = (prefix) => remote("metrics", prefix).then(seriesOf);
+  const folded = (title, load) => foldedSection(title, () => [snapshotOf(load)]);
   return [
     section("Disks", [disks]),
-    section("Replicas by table", [replicas]),
-    foldedSection("Memory budgets", [memory]),
-    foldedSection("Requests shed because of overload", [shed]),
-    foldedSection("Shards (threads)", [shards]),
-    logSection,
-    foldedSection("Settings", [settings]),
+    section("Replicas by table", [snapshotOf(replicas)]),
+    folded("Memory budgets", () => metrics("_memory_").then(memoryOf)),
+    folded("Requests shed because of overload", () => metrics("pegasus_shed_").then(shedOf)),
+    folded("Shards (threads)", () => read("shards", { node }).then(shardsOf)),
+    folded("Log", () => remote("log", "200").then(logOf)),
+    folded(
+      "Settings",
+      () => read("server_config", { list: node, words: ["list"] }).then(settingsOf),
+    ),
   ];
 }
 
@@ -256,6 +226,8 @@ function logOf([{ output, error }]) {
   word.addEventListener("input", () => {
     text.textContent = lines.filter((line) => line.includes(word.value)).join("\n");
   });
+  // The newest lines are at the end.
+  requestAnimationFrame(() => text.scrollTop = text.scrollHeight);
   return element("div", {}, [word, text]);
 }
 

@@ -1,7 +1,9 @@
 // Why requests were slow: what most of them waited for, and each with everything that it waited for, as lines of time.
 
-import { fetchJson, logIn } from "./api.js";
-import { choice, counted, element, labelled, quiet, section, timeText } from "./dom.js";
+import { request as ask } from "./api.js";
+import { alertOf, choice, counted, element, labelled, quiet, section } from "./dom.js";
+import { Refresher } from "./refresh.js";
+import { timeText } from "./times.js";
 
 export const title = "Slow requests";
 
@@ -122,7 +124,7 @@ function requestsOf(requests, opened) {
   return element("table", { className: "rows" }, parts);
 }
 
-export async function show(holder, _words, query) {
+export async function show(holder, _words, query, refresher) {
   const table = choice([["", "all tables"]], "");
   const least = element("input", { attributes: { type: "number", min: "0", value: "0" } });
   const all = element("input", { attributes: { type: "checkbox" } });
@@ -130,36 +132,28 @@ export async function show(holder, _words, query) {
   const requests = element("div");
   const opened = new Set();
   let wanted = query.get("table") ?? "";
-  let timer;
   const look = async () => {
-    clearTimeout(timer);
     const asked = new URLSearchParams({ min_ms: least.value || "0" });
     if (wanted !== "") asked.set("table", wanted);
     if (all.checked) asked.set("all", "");
-    const { response, answer } = await fetchJson(`/meta/slow_requests?${asked}`);
-    if (response.status === 401) {
-      await logIn(answer.error);
-      return await look();
-    }
-    if (!response.ok) throw new Error(answer.error);
+    const answer = await ask(`/meta/slow_requests?${asked}`);
     const names = ["", ...answer.tables];
-    if (names.length !== table.options.length) {
+    if (names.join() !== Array.from(table.options, ({ value }) => value).join()) {
       table.replaceChildren(...choice(names.map((name) => [name, name || "all tables"]), wanted));
       // Options that move choose another one on their way.
       table.value = wanted;
     }
+    if (!names.includes(wanted)) {
+      requests.replaceChildren();
+      return causes.replaceChildren(alertOf(`There is no table "${wanted}".`));
+    }
     causes.replaceChildren(causesOf(answer));
     requests.replaceChildren(requestsOf(answer.requests, opened));
-    timer = setTimeout(() => void look().catch(tell), ASK_EVERY_MS);
-  };
-  const tell = ({ message }) => {
-    causes.replaceChildren(element("p", { text: message, className: "problem" }));
-    timer = setTimeout(() => void look().catch(tell), ASK_EVERY_MS);
   };
   for (const control of [table, least, all]) {
     control.addEventListener("change", () => {
       wanted = table.value;
-      void look().catch(tell);
+      Refresher.now();
     });
   }
   holder.replaceChildren(
@@ -172,6 +166,5 @@ export async function show(holder, _words, query) {
     section("Top causes", [causes]),
     section("Requests, newest first (click one to see its stages)", [requests]),
   );
-  await look();
-  return () => clearTimeout(timer);
+  await refresher.every(ASK_EVERY_MS, look);
 }

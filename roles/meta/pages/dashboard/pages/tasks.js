@@ -1,8 +1,9 @@
 // Background tasks that are running or finished within the last hour, and the newest backups, whoever started them.
 
-import { agree, fetchJson, logIn, run } from "./api.js";
+import { agree, follow, openDialog, read, request, whoIsHere } from "./api.js";
 import { backupStateCell } from "./backups.js";
 import {
+  alertOf,
   button,
   bytes,
   duration,
@@ -12,13 +13,18 @@ import {
   quiet,
   section,
   tableOf,
-  timeText,
   wordsCell,
 } from "./dom.js";
+import { buttonCell } from "./forms.js";
+import { outcomeHolder, outcomeOf, stateOf } from "./outcome.js";
+import { drawerOf, Refresher } from "./refresh.js";
+import { timeText, withLocalTimes } from "./times.js";
 
 export const title = "Tasks";
 
 const LOOK_MS = 2000;
+/** Repositories may be remote. */
+const BACKUPS_MS = 10_000;
 const BACKUPS_MAX = 20;
 
 /** @param endedAt Zero while it runs. */
@@ -26,19 +32,22 @@ function durationOf(startedAt, endedAt) {
   return duration(Math.max(0, (endedAt || Date.now()) - startedAt) / 1000);
 }
 
-/** Lists the repositories, which may be remote. A repository that fails does not hide the others. */
-async function backupsOf() {
-  const { result: stores } = await run("backup_stores", {}, { isLook: true });
+/** A repository that fails does not hide the others. */
+async function readBackups() {
   const problems = [];
   const lists = await Promise.all(
-    stores.map((store) =>
-      run("ls_backup", { backup_provider_type: store, all: true }, { isLook: true }).then(
-        ({ result }) => result.map((backup) => ({ ...backup, store })),
-        (error) => (problems.push(quiet(`${store}: ${error.message}`)), []),
+    (await read("backup_stores")).map((store) =>
+      read("ls_backup", { backup_provider_type: store, all: true }).then(
+        (backups) => backups.map((backup) => ({ ...backup, store })),
+        (error) => (problems.push(`${store}: ${error.message}`), []),
       )
     ),
   );
   const backups = lists.flat().sort((a, b) => b.startedAt - a.startedAt).slice(0, BACKUPS_MAX);
+  return { backups, problems };
+}
+
+function backupsOf({ backups, problems }) {
   const rows = backups.map((one) => ({
     cells: [
       wordsCell(namesText(one.tables.map(({ name }) => name))),
@@ -51,63 +60,65 @@ async function backupsOf() {
     className: one.state === "failed" ? "warning" : "",
   }));
   const headings = ["tables", "state", "started", "policy", "size", "repository"];
+  return [tableOf(headings, rows, "No backups."), ...problems.map(alertOf)];
+}
+
+/** Shows a task until it ends; with `method` DELETE, it is stopped first. */
+async function openTask({ id, operation }, method = "GET") {
+  const holder = outcomeHolder();
+  const dialog = openDialog(operation, [holder]);
+  const show = (task) => holder.replaceChildren(...outcomeOf(task));
+  try {
+    show(await follow(await request(`/api/v1/tasks/${id}`, { method }), show, () => dialog.open));
+  } catch (error) {
+    holder.replaceChildren(alertOf(error.message));
+  }
+  Refresher.now();
+}
+
+function taskRow(task) {
+  const { operation, state, progress, summary, notes, error } = task;
+  const stop = async () => {
+    if (await agree(`Stop the task "${operation}"?`, "Stop task")) await openTask(task, "DELETE");
+  };
+  const [, words, className] = stateOf(task);
+  const details = error?.message ??
+    (summary.replace(/^OK$/, "") || [progress, notes.at(-1)].filter(Boolean).join("; "));
   return {
-    parts: [tableOf(headings, rows, "No backups."), ...problems],
-    isRunning: backups.some(({ state }) => state === "running"),
+    cells: [
+      operation,
+      wordsCell(words, className),
+      timeText(task.started_at),
+      task.duration,
+      task.user || "-",
+      wordsCell(withLocalTimes(details)),
+      buttonCell([
+        button("Details", () => openTask(task)),
+        ...state === "running" ? [button("Stop…", stop)] : [],
+      ]),
+    ],
   };
 }
 
-export async function show(holder) {
-  const [list, backups] = [element("div"), element("div", {}, [quiet("Loading")])];
-  let timer;
-  let isClosed = false;
-  const listBackups = async () => {
-    if (isClosed) return;
-    const { parts, isRunning } = await backupsOf().catch((error) => ({
-      parts: [quiet(error.message)],
-    }));
-    backups.replaceChildren(...parts);
-    if (isRunning) setTimeout(listBackups, LOOK_MS);
-  };
-  const look = async () => {
-    clearTimeout(timer);
-    const { response, answer } = await fetchJson("/api/v1/tasks");
-    if (response.status === 401) {
-      await logIn(answer.error.message);
-      return await look();
-    }
-    const rows = answer.tasks.map((task) => {
-      const { state, progress, error } = task;
-      const end = async () => {
-        if (!await agree(`Stop the task "${task.operation}"?`, "Stop task")) return;
-        await fetchJson(`/api/v1/tasks/${task.id}`, { method: "DELETE" });
-        await look();
-      };
-      const what = error?.message ?? (progress || task.notes.at(-1) || "");
-      const cells = [
-        task.operation,
-        wordsCell(state),
-        timeText(task.started_at),
-        durationOf(task.started_at, task.ended_at),
-        task.user || "-",
-        wordsCell(what),
-        state === "running" ? button("Stop…", end) : "",
-      ];
-      return { cells, className: state === "failed" ? "warning" : "" };
-    });
-    const headings = ["task", "state", "started", "duration", "user", "details", ""];
-    list.replaceChildren(tableOf(headings, rows, "No background tasks."));
-    timer = setTimeout(() => void look().catch(() => {}), LOOK_MS);
-  };
+export async function show(holder, _words, _query, refresher) {
+  const [list, backups] = [element("div"), element("div", {}, [quiet("Reading")])];
+  const headings = ["task", "state", "started", "duration", "user", "details", ""];
+  const drawTasks = drawerOf(
+    list,
+    (tasks) => tableOf(headings, tasks.map(taskRow), "No background tasks."),
+  );
+  const drawBackups = drawerOf(backups, backupsOf);
+  const user = await whoIsHere();
   holder.replaceChildren(
     element("h2", { text: "Tasks", className: "title" }),
     section("Last hour", [list]),
-    section("Newest backups", [backups]),
+    ...user?.admin === false ? [] : [section("Newest backups", [backups])],
   );
-  await look();
-  void listBackups();
-  return () => {
-    isClosed = true;
-    clearTimeout(timer);
-  };
+  if (user?.admin !== false) {
+    void refresher.every(BACKUPS_MS, async () => drawBackups(await readBackups()));
+  }
+  await refresher.every(LOOK_MS, async () => {
+    const { tasks } = await request("/api/v1/tasks");
+    drawTasks(tasks.map((one) => ({ ...one, duration: durationOf(one.started_at, one.ended_at) })));
+  });
 }

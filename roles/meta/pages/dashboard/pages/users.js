@@ -1,10 +1,13 @@
 // Who may do what: users, roles, and what tables allow them.
 
-import { run } from "./api.js";
+import { read } from "./api.js";
 import { element, section, tableOf, wordsCell } from "./dom.js";
 import { actionButton, buttonCell, formButton } from "./forms.js";
+import { drawerOf } from "./refresh.js";
 
 export const title = "Users";
+
+const REFRESH_MS = 5000;
 
 /** One row for each table on which a user or role has permissions. */
 function permissionsOf(users, roles) {
@@ -25,11 +28,17 @@ function mayText(admin) {
   return admin ? "✔ administrator" : "as granted";
 }
 
-export async function show(holder) {
-  const again = () => void show(holder);
-  const [users, roles] = await Promise.all([run("list_users"), run("list_roles")]);
-  const opens = (text, operation, preset) => formButton(text, operation, { preset, done: again });
-  const userRows = users.result.map(({ user, admin, password, roles: own }) => ({
+export async function show(holder, _words, _query, refresher) {
+  const draw = drawerOf(holder, partsOf);
+  await refresher.every(
+    REFRESH_MS,
+    async () => draw(await Promise.all([read("list_users"), read("list_roles")])),
+  );
+}
+
+function partsOf([users, roles]) {
+  const opens = (text, operation, preset) => formButton(text, operation, { preset });
+  const userRows = users.map(({ user, admin, password, roles: own }) => ({
     cells: [
       user,
       mayText(admin),
@@ -38,32 +47,32 @@ export async function show(holder) {
         ...(password ? [opens("Password…", "set_password", { user })] : []),
         opens("Grant…", "grant", { user, rights: "read" }),
         opens("Revoke…", "revoke", { user, rights: "read" }),
-        actionButton("Remove…", "drop_user", { user }, { done: again }, "danger"),
+        actionButton("Remove…", "drop_user", { user }, {}, "danger"),
       ]),
     ],
   }));
-  const roleRows = roles.result.map(({ role, admin, users: members }) => ({
+  const roleRows = roles.map(({ role, admin, users: members }) => ({
     cells: [
       role,
       mayText(admin),
       wordsCell(members.join(", ") || "-"),
       buttonCell([
         opens("Assign…", "grant_role", { role }),
-        actionButton("Remove…", "drop_role", { role }, { done: again }, "danger"),
+        actionButton("Remove…", "drop_role", { role }, {}, "danger"),
       ]),
     ],
   }));
   const none = "No users. The auth setting controls whether servers require authentication.";
-  holder.replaceChildren(
+  return [
     element("h2", { text: "Users and permissions", className: "title" }),
     element("div", { className: "tools" }, [
-      formButton("New user…", "create_user", { done: again }),
-      formButton("New role…", "create_role", { done: again }),
+      formButton("New user…", "create_user"),
+      formButton("New role…", "create_role"),
     ]),
     section("Users", [
       tableOf(["user", "access", "roles", ""], userRows, none),
     ]),
     section("Roles", [tableOf(["role", "access", "users", ""], roleRows, "No roles.")]),
-    section("Table permissions", [permissionsOf(users.result, roles.result)]),
-  );
+    section("Table permissions", [permissionsOf(users, roles)]),
+  ];
 }

@@ -10,7 +10,7 @@ export function toBytes(value) {
 }
 
 /** Bytes as an operation takes them. */
-export function fromBytes(bytes) {
+function fromBytes(bytes) {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -81,44 +81,37 @@ function layOut(text) {
   return plain(laid) === plain(text) ? laid : text;
 }
 
-/** A value in a form. What is no text is hexadecimal in each. */
+/** A value in a form. As text, binary data has escapes. */
 export function valueText(value, form) {
-  if (form === "hex" || typeof value !== "string") {
+  if (form === "hex") {
     return [...toBytes(value)].map(hexByte).join(" ").replace(/((?:.. ){15}..) /g, "$1\n");
   }
+  if (typeof value !== "string") return keyText(value);
   return form === "json" ? layOut(value) : value;
 }
 
-/** A value from what stands in a field. Throws if it is not in the form. */
-export function typedValue(text, form) {
+/**
+ * The value that the text of a field stands for. A field turns every line end into "\n", so those of the value `before`
+ * are restored. Throws if the text is not in the form.
+ */
+export function editedValue(text, form, before) {
   if (form === "json" && parsed(text) === undefined) throw new Error("The value is not valid JSON");
-  if (form !== "hex") return text;
+  if (form !== "hex") return text.replaceAll("\n", /\r\n?|\n/.exec(before)?.[0] ?? "\n");
   const digits = text.replace(/\s/g, "");
-  if (!/^([\da-f]{2})*$/i.test(digits)) {
+  if (!/^[\da-f]*$/i.test(digits) || digits.length % 2 !== 0) {
     throw new Error("Expected two hexadecimal digits for each byte");
   }
   return fromBytes(Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16)));
 }
 
-/** Lines, each with what ends it. */
-function linesOf(text) {
-  return text.match(/[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+$/g) ?? [];
+/** Whether an edit in a form keeps all other bytes: not of binary data, mixed line ends, or JSON that is laid out for display. */
+export function isEditable(value, form) {
+  if (form === "hex") return true;
+  return valueText(value, form) === value && new Set(value.match(/\r\n?|\n/g)).size <= 1;
 }
 
-/**
- * What stands in a field, with the line ends of the text that was put there: a field makes "\n" of all. Lines before and
- * behind those that were edited keep theirs; the others get that of the first line.
- */
-export function withLineEnds(text, before) {
-  const [old, now] = [linesOf(before), linesOf(text)];
-  const plain = (line) => line.replace(/\r\n?$/, "\n");
-  const isKept = (a, b) => a !== undefined && b !== undefined && plain(a) === b;
-  let [first, last] = [0, 0];
-  while (isKept(old[first], now[first])) first++;
-  while (
-    last < Math.min(old.length, now.length) - first && isKept(old.at(-1 - last), now.at(-1 - last))
-  ) last++;
-  const end = /\r?\n|\r/.exec(before)?.[0] ?? "\n";
-  const edited = now.slice(first, now.length - last).map((line) => line.replace("\n", end));
-  return [...old.slice(0, first), ...edited, ...old.slice(old.length - last)].join("");
+/** The form in which the editor opens a value. */
+export function editorForm(value) {
+  const form = bestForm(value);
+  return form === "json" && !isEditable(value, form) ? "text" : form;
 }

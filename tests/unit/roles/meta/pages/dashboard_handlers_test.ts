@@ -42,6 +42,7 @@ async function get(ask: MetaAsk, target: string, httpPort = 8080) {
     watching: NOTHING_WATCHED,
     remote: () => Promise.resolve(""),
     changes: () => [],
+    tasks: { ask: () => Promise.resolve({ error: 0, detail: "", answer: undefined }) },
   });
   router.add(DASHBOARD_ROUTES, dashboard);
   const answer = await router.answer("GET", new URL(target, "http://h"), "");

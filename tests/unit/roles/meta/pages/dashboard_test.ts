@@ -160,7 +160,14 @@ const TABLE: TableView = {
   rates: noRequests(),
 };
 
-const STEADY = { metas: [], level: "steady", warning: "", hotspots: [] };
+const STEADY = {
+  metas: [],
+  level: "steady",
+  warning: "",
+  hotspots: [],
+  restores: [],
+  balance: { running: true, waitsFor: "", moving: 1, next: [] },
+};
 
 Deno.test("problemsOf() tells hot partitions, full disks and servers that lead too much", () => {
   const hotspot = {
