@@ -27,7 +27,7 @@ const ZSTD: Format = {
   name: "zstd",
   program: "zstdcat",
   ...hasZstd(zlib)
-    ? { open: (chunks) => through(byFrame(chunks), zlib.createZstdDecompress()) }
+    ? { open: (chunks) => through(byBlock(chunks), zlib.createZstdDecompress()) }
     : {},
 };
 const FORMATS: readonly Format[] = [
@@ -70,8 +70,11 @@ async function* through(
   }
 }
 
-/** The same bytes, no piece with parts of two frames: of such a one the runtime reads the first frame alone. */
-async function* byFrame(chunks: Chunks): AsyncGenerator<Uint8Array, void> {
+/**
+ * The same bytes, cut after every block. Of a piece with two frames the runtime reads only the first, and if it meets corruption
+ * after a piece has filled its output buffer, it throws an error that cannot be caught.
+ */
+async function* byBlock(chunks: Chunks): AsyncGenerator<Uint8Array, void> {
   let frame: ReturnType<typeof frameParts> | undefined;
   let [left, isTaken] = [0, false];
   let held: number[] = [];
@@ -84,12 +87,11 @@ async function* byFrame(chunks: Chunks): AsyncGenerator<Uint8Array, void> {
       at += count;
       left -= count;
       while (left === 0 && frame !== undefined) {
+        if (!isTaken && at > from) yield chunk.subarray(from, from = at);
         const next = frame.next(new DataView(Uint8Array.from(held).buffer));
         held = [];
-        if (next.done === true) {
-          if (at > from) yield chunk.subarray(from, at);
-          [from, frame] = [at, undefined];
-        } else [left, isTaken] = [Math.abs(next.value), next.value > 0];
+        if (next.done === true) frame = undefined;
+        else [left, isTaken] = [Math.abs(next.value), next.value > 0];
       }
     }
     if (from < chunk.length) yield chunk.subarray(from);

@@ -7,12 +7,12 @@ import { npmPackage } from "../../support/npm_package.ts";
 const PROGRAM = `
   import net from "node:net";
   import { once } from "node:events";
-  import { connect } from "@pegasus/client";
+  import { openCluster } from "@pegasus/client";
   const server = net.createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const host = process.argv[2];
   const meta = [host + ":" + server.address().port];
-  (async () => (await connect({ meta, tls: {} })).table("t").get("h", "s"))().catch((error) => {
+  openCluster({ meta, tls: {} }).table("t").get("h", "s").catch((error) => {
     console.error(error);
     process.exit(1);
   });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { concatBytes, utf8 } from "../../../../src/base/bytes.ts";
+import { ZSTD_CHECKSUM } from "../../../../roles/rows/parquet_codecs.ts";
 import { openRows } from "../../../../roles/rows/read_rows.ts";
 import { pieces, readAll } from "./row_files.ts";
 
@@ -16,7 +17,9 @@ async function count(file: Uint8Array, size: number): Promise<number> {
   return rows;
 }
 
-for (const [name, compress] of Object.entries({ gzip: gzipSync, zstd: zstdCompressSync })) {
+const zstd = (bytes: Uint8Array) => zstdCompressSync(bytes, ZSTD_CHECKSUM);
+
+for (const [name, compress] of Object.entries({ gzip: gzipSync, zstd })) {
   const packed = (text: string) => new Uint8Array(compress(utf8(text)));
 
   Deno.test(`a file that is compressed with ${name} is read`, async () => {
@@ -37,6 +40,19 @@ for (const [name, compress] of Object.entries({ gzip: gzipSync, zstd: zstdCompre
     ]);
     for (const size of [7, 1000, joined.length]) {
       assert.equal(await count(joined, size), LINES.length, `${size}`);
+    }
+  });
+
+  Deno.test(`Corruption anywhere in a large ${name} file is reported as an error`, async () => {
+    const whole = packed(HEAD + LINES.join(""));
+    for (let part = 1; part <= 12; part++) {
+      const at = Math.floor(whole.length * part / 12) - 1;
+      const damaged = whole.with(at, whole[at] ^ 4);
+      await assert.rejects(
+        count(damaged, whole.length),
+        /corrupt or truncated|not valid UTF-8/,
+        `${at}`,
+      );
     }
   });
 
