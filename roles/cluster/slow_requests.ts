@@ -1,7 +1,7 @@
 // The slow requests of a whole cluster, from what its shards have kept: together, newest first, and what most of them
 // waited for. Used by the shell and by the meta leader's pages. docs/operate/tracing.md.
 
-import { Err, errorName, type StoreError } from "../../src/base/errors.ts";
+import { errorName } from "../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../src/base/ids.ts";
 import { culpritOf, reasonOf } from "../../src/observe/trace/stage.ts";
 import { nameOf } from "../../src/redis/evaluator/key_rows/names.ts";
@@ -115,10 +115,4 @@ export function tracesValue(
 function redisKeyOf(hashKey: Uint8Array): { readonly redis_key: Json } | undefined {
   const name = nameOf(hashKey);
   return name && { redis_key: { database: name.database, name: jsonBytes(name.key) } };
-}
-
-/** Why a server does not tell, in words. */
-export function silenceOf(error: StoreError): string {
-  if (error.code !== Err.HANDLER_NOT_FOUND) return error.message;
-  return "The server's version does not record slow requests";
 }

@@ -30,7 +30,6 @@ export interface AccessChange {
 export interface BarrierHost extends Pick<TaskHost, "core" | "client" | "clock" | "pause"> {
   readonly coordinator: Pick<Coordinator, "candidates">;
   readonly self: string;
-  readonly heartbeatMs: number;
   /** Backs up the users, so that a restore does not undo a revocation. */
   readonly backUp: () => Promise<void>;
 }
@@ -92,7 +91,7 @@ export function whenEnforced(
 
 /** Makes all servers reload. Returns the replica servers that may be serving and have not confirmed it within `waitMs`. */
 export async function syncAccess(
-  { core, coordinator, client, clock, pause, self, heartbeatMs }: Omit<BarrierHost, "backUp">,
+  { core, coordinator, client, clock, pause, self }: Omit<BarrierHost, "backUp">,
   scope: AccessChange["scope"],
   waitMs: number = ATTEMPT_MS,
 ): Promise<string[]> {
@@ -111,11 +110,7 @@ export async function syncAccess(
       if (core.reign !== reign || leftMs() <= 0) return false;
       const code = await ask(node);
       if (code === Err.OK) break;
-      // An earlier build does not know the command. Its next heartbeat makes it reload. It can never confirm, so a
-      // timeout that is shorter than this wait must not fail every revocation during an upgrade.
-      const isEarlier = code === Err.INVALID_ARGUMENT;
-      await pause(Math.min(isEarlier ? 2 * heartbeatMs : RETRY_MS, Math.max(0, leftMs())));
-      if (isEarlier) return core.reign === reign;
+      await pause(Math.min(RETRY_MS, Math.max(0, leftMs())));
     }
     return true;
   };

@@ -29,10 +29,6 @@ export class CoreView implements ClusterView {
   }
 
   /** @throws {StoreError} If another process leads by now: a caller that waited here asks that one */
-  /** See `FailureDetector.reportedVersion`. */
-  get version(): number | undefined {
-    return this.#reign.detector.reportedVersion;
-  }
 
   get #reign(): Reign {
     const { reign } = this.#core;

@@ -214,10 +214,6 @@ export class ConfigTask implements LeaderTask {
       this.#delivered.set(address, state);
     } catch (error) {
       problem = String(error);
-      // A server of an earlier version does not know the command, and will not until it is restarted.
-      if (error instanceof StoreError && error.code === Err.INVALID_ARGUMENT) {
-        this.#delivered.set(address, state);
-      }
     }
     if (problem !== "" && problem !== this.#lastErrors.get(address)) {
       this.#options.logger.warn("A server has not applied the stored configuration", {

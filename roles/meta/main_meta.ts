@@ -134,7 +134,7 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const common = { core, ask, coordinator, client, logger, metas, pause: sleep, audit };
   const isTimePending = () => core.clocks.isPending;
   const host = { ...common, clock: core.clocks.time.over(clock), isTimePending };
-  const barrier = { ...common, clock, self: address, heartbeatMs: settings.beaconIntervalMs };
+  const barrier = { ...common, clock, self: address };
   const syncUsers = () => syncAccess(barrier, "users");
   const features = tasksOf(host, options.tasks ?? {});
   const { config } = fleet;

@@ -35,6 +35,7 @@ import { afterSocketPoll } from "../../src/runtime/socket_poll.ts";
 import { ConfigProposal } from "../../src/schema/messages/meta_rpc.ts";
 import { reportFailure } from "../../src/observe/background.ts";
 import { StoreWatch } from "./store_watch.ts";
+import { tooOld } from "../../src/schema/cluster_version.ts";
 
 /** The core's beat, ms. */
 const TICK_MS = 100;
@@ -364,6 +365,7 @@ const NOTES: Readonly<Record<MetaNote, readonly [LogLevel, string]>> = {
     "Server is not admitted because its data belongs to another metadata store; was the metadata " +
     "store lost?",
   ],
+  oldServer: ["error", tooOld("A replica server")],
   notListed: ["warn", "Server is not in the allow list"],
   leaseTooLong: [
     "error",

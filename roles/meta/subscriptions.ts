@@ -64,8 +64,6 @@ export class SubscriptionNames {
         known += answer.known.length;
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
-        // An older server cannot keep them.
-        if (error.code === Err.HANDLER_NOT_FOUND) known += partitions.length;
       }
     }));
     return { names: [...names], known };

@@ -189,7 +189,6 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   const line = new Line((message) => scope.postMessage(message), program);
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
-    // The processes of builds up to 88cba0c5 do not check their threads.
     if (!isSameProgram(data.fingerprint, programFingerprint())) {
       return plan.reject(new Error(RESTART_NEEDED));
     }

@@ -2,7 +2,7 @@
 // writes. It routes commands itself, and delegates listing, counting, flushing and WAIT to the files beside it.
 
 import { EMPTY, latin, toHex } from "../../src/base/bytes.ts";
-import { type PartitionId, partitionId } from "../../src/base/ids.ts";
+import { NO_NODE, type PartitionId, partitionId } from "../../src/base/ids.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import { keyIn } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
@@ -22,10 +22,9 @@ import type {
 import { NEEDS_TRANSACTION, versionFrom } from "../../src/client/redis/structures.ts";
 import { readyCount, type RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
-import { Version } from "../../src/schema/cluster_version.ts";
 import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
-import { isSamePolicy, LEGACY_POLICY } from "../../src/schema/redis_policy.ts";
+import { isSamePolicy } from "../../src/schema/redis_policy.ts";
 import type { CommandCall } from "../../src/redis/evaluator/values/arguments.ts";
 import { OK, Refusal, type Reply } from "../../src/redis/evaluator/values/reply.ts";
 import { COMMANDS, keysOfCall } from "../../src/redis/evaluator/commands/command_table.ts";
@@ -81,10 +80,10 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
   return partitionId(tableId, partitionIndexOf(hashKey, EMPTY, partitionCount));
 }
 
-/** Whether the same keys share a partition under both routes, and the servers accept the same requests. */
+/** Whether the same keys share a partition under both routes, and commands run in the same way. */
 function isSameLayout(a: RouteMap, b: RouteMap): boolean {
   return a.partitionCount === b.partitionCount && a.isSlotted === b.isSlotted &&
-    a.tableId === b.tableId && a.moves === b.moves && a.clusterVersion === b.clusterVersion &&
+    a.tableId === b.tableId && a.moves === b.moves &&
     isSamePolicy(a.redisPolicy, b.redisPolicy);
 }
 
@@ -150,8 +149,19 @@ export class ClusterKeyspace implements Keyspace, Slots {
         : partitionIndexOf(hashKeyFor(key, routes), EMPTY, partitionCount);
     this.#partsRoutes = routes;
     return this.#parts = {
-      takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
-      policy: routes.redisPolicy ?? LEGACY_POLICY,
+      policy: routes.redisPolicy,
+      serversOf: (keys, isWrite) => {
+        // The members of a partition change without a new layout.
+        const current = this.rows.routes ?? routes;
+        const servers = new Set<string>();
+        for (const index of new Set(keys.map(indexOf))) {
+          const members = current.routes[index]?.members ?? [];
+          // A partition without a primary must not be taken for one that needs nothing else.
+          if (current.routes[index]?.primary === NO_NODE) servers.add(String(index));
+          for (const member of isWrite ? members : members.slice(0, 1)) servers.add(member);
+        }
+        return [...servers].sort().join();
+      },
       count: partitionCount,
       of: indexOf,
       isOutdated: () => {
@@ -270,7 +280,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   async tryTransact(calls: readonly CommandCall[]): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
-    const { hasTransactions, limitsRequests } = routes.redisPolicy ?? LEGACY_POLICY;
+    const { hasTransactions, limitsRequests } = routes.redisPolicy;
     // A partition without a primary would keep the keys of the other partitions locked.
     if (!hasTransactions || limitsRequests || readyCount(routes) < routes.partitionCount) {
       return undefined;
@@ -285,7 +295,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     for (const key of keys) this.#copies.wrote(partitionOf(routes, hashKeyFor(key, routes)));
   }
 
-  /** Stores strings in one transaction that reads nothing. Servers of earlier builds refuse every read of a write-only user. */
+  /** Stores strings in one transaction that reads nothing. */
   async #setAll(routes: RouteMap, calls: readonly CommandCall[]): Promise<readonly Reply[]> {
     const words = calls.flatMap(({ args }) => args);
     const writes = words.filter((_, i) => i % 2 === 0).map((key, i) => {
@@ -300,11 +310,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
         `A transaction has at most ${TRANSACTION_KEYS_MAX} keys`,
       );
     }
-    await this.#cluster.write(writes).catch((error) => {
-      if (!hasCode(error, Err.ACL_DENY) || calls.some(({ name }) => name !== "mset")) throw error;
-      // Servers of earlier versions require `read` too. MSET is then sent key by key, which tells whether the user may write.
-      throw new StoreError(Err.OPERATION_DISABLED, error.detail, { cause: error });
-    });
+    await this.#cluster.write(writes);
     return calls.map(() => OK);
   }
 

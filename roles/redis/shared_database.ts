@@ -53,7 +53,7 @@ export class SharedDatabase implements Keyspace {
     return storedName(this.number, key);
   }
 
-  /** MSET keeps its name, so that a user who may only write can run it across the partitions of older servers. */
+  /** MSET keeps its name, so that it runs across partitions as a transaction that reads nothing. */
   #call(call: CommandCall): CommandCall {
     if (call.name !== "mset") return callIn(this.number, call);
     return {
@@ -71,7 +71,7 @@ export class SharedDatabase implements Keyspace {
   }
 
   readonly #partsOf = memoize((parts: Parts): Parts => ({
-    takesPipelines: parts.takesPipelines,
+    serversOf: (keys, isWrite) => parts.serversOf(keys.map((key) => this.#name(key)), isWrite),
     policy: parts.policy,
     count: parts.count,
     of: (key) => parts.of(this.#name(key)),

@@ -145,7 +145,7 @@ export class TableNotifications implements Notifications {
         if (performance.now() > deadline) {
           const text =
             `The setting is stored, but not all servers of table "${this.#table.name}" ` +
-            "use it yet. Servers of earlier versions have no keyspace notifications";
+            "use it yet";
           throw new StoreError(Err.TIMEOUT, text);
         }
         await sleep(POLL_MS);

@@ -81,8 +81,6 @@ export interface ShardHost extends ShardPlan {
   readonly tables: ShardTables;
   readonly admission: Admission;
   readonly disks: ShardDisks;
-  /** The lowest version of the cluster's servers (cluster_version.ts). */
-  clusterVersion(): number;
   /** Resolves after so many ms. */
   pause(ms: number): Promise<void>;
   /** Asks meta to describe tables and partitions anew. */

@@ -425,15 +425,6 @@ export function onAnswer(
   Object.assign(part, { rows, bytesAll: all, bytesDone });
   if (answer.state === "working") return;
   const { record } = run;
-  // An earlier server would leave out what was written to the new partitions since the split.
-  const isTooOld = answer.undecided === undefined && part.decree !== 0 && part.ends.length > 0;
-  if (answer.state === "finished" && isTooOld) {
-    return fail(run, `Upgrade ${node} first: it cannot restore to a restore point after a split`);
-  }
-  const needsKeys = record.ttl !== "keep" || record.hashKeys.length > 0;
-  if (answer.state === "finished" && !answer.knowsRedis && needsKeys && layoutOfRun(run)) {
-    return fail(run, `Upgrade ${node} first: it cannot select Redis keys or change their TTLs`);
-  }
   if (answer.state === "finished") return finish(run, part, answer);
   part.failed.add(node);
   if (answer.lacksAccess) {

@@ -1,18 +1,15 @@
-// Texts that are part of the wire protocol. Released clients and shells (ed72639b and earlier) match them in
-// responses that have no other field to tell the cases apart, so servers must keep sending them unchanged.
+// Texts that are part of the wire protocol. Clients and shells match them in responses that have no other field to tell the
+// cases apart, so servers must keep sending them unchanged.
 // Apart from these and Redis's error texts, no code may depend on the wording of another process's message.
 
 /** Starts the detail of STATE_FREEZED while too few servers are alive. Clients retry only in this case. */
 export const CLUSTER_FROZEN = "The cluster is frozen";
 
-/** Starts the detail of HANDLER_NOT_FOUND from a proxy, as opposed to an outdated meta server. */
+/** Starts the detail of HANDLER_NOT_FOUND from a proxy. Clients that speak only protocol 1 take any other for an outdated meta server. */
 export const PROXY_REFUSAL = "A proxy";
 
 /** Starts the detail of a restore that is blocked. The cause follows. */
 export const RESTORE_BLOCKED = "waits: ";
-
-/** On earlier builds, starts the output of `disk-migrate` if the replica must leave its group before it can move. */
-export const DISK_MOVE_BLOCKED = "waits";
 
 /** Starts the error of a server that does not have the requested remote command. */
 export const UNKNOWN_COMMAND = "Unknown command";

@@ -16,8 +16,6 @@ export interface RangePart extends MultiGetResult {
 /** One answer to a count. */
 export interface CountPart {
   readonly count: number;
-  /** False: an older server has counted all rows. */
-  readonly isPart: boolean;
   readonly rest: Uint8Array | undefined;
 }
 
@@ -36,8 +34,7 @@ export async function countParts(
   let total = 0;
   let leftMs = timeoutMs;
   for (let from = EMPTY; leftMs > 0; leftMs = deadline - clock.now()) {
-    const { count, isPart, rest } = await read(from, leftMs);
-    if (!isPart) return count;
+    const { count, rest } = await read(from, leftMs);
     total += count;
     if (rest === undefined) return total;
     from = rest;

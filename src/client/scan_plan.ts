@@ -25,7 +25,7 @@ export interface ScanOptions {
   readonly returnWriteTs?: boolean;
   /**
    * Rows carry `version`, `cluster` and their expiry, as in change feeds. It cannot be combined
-   * with `noValue`, and older servers report no version. @default false
+   * with `noValue`. @default false
    */
   readonly returnVersion?: boolean;
   /**

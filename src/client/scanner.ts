@@ -237,8 +237,6 @@ class PartReader {
   #reopens = 0;
   /** Partitions that this one has become meanwhile, and behind which row each is to be read. */
   #heirs: { readonly pin: Pin; readonly lastKey: Uint8Array | undefined }[] = [];
-  /** Rows counted up to `#lastKey`, and in partitions that are over. */
-  #counted = 0;
 
   constructor(
     executor: Executor,
@@ -270,7 +268,6 @@ class PartReader {
     const rows = answer.rows.toArray();
     if (rows.length > 0) {
       this.#reopens = 0;
-      this.#counted = this.count;
       // A copy: the row would hold its whole batch.
       this.#lastKey = new Uint8Array(rows.at(-1)!.key);
     }
@@ -284,7 +281,6 @@ class PartReader {
     if (heir === undefined) return;
     this.pin = heir.pin;
     this.#lastKey = heir.lastKey;
-    this.#counted = this.count;
     this.#opened = false;
   }
 
@@ -304,8 +300,6 @@ class PartReader {
       this.close();
       const isLost = error instanceof StoreError && !FINAL.has(error.code) && !isRefusal(error);
       if (!isLost || ++this.#reopens > REOPENS_MAX) throw error;
-      // An older server does not tell where a count is: its part starts again.
-      if (this.#countOnly) this.count = this.#counted;
       return await this.#open();
     }
   }

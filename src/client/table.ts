@@ -3,7 +3,6 @@
 // repeated in docs/develop/client-typescript.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
 // returns a promise never throws.
 
-import type { KeyTransfer } from "../redis/evaluator/commands/keys.ts";
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
@@ -363,7 +362,7 @@ export class Table extends StructureTable {
 
   /**
    * Counts the rows of a hash key. Rows that are written or removed meanwhile may or may not be
-   * counted. An older server returns -1 if counting takes too long.
+   * counted.
    *
    * @param options `timeoutMs` applies to the whole count.
    */
@@ -656,24 +655,6 @@ export class Table extends StructureTable {
       timeoutMs: this.#timeoutMs(undefined),
     };
     return withRedis((redis) => this.#apart(redis).snapshot(client, keys, covers));
-  }
-
-  /**
-   * Atomically copies or moves a Redis key to another table of the cluster.
-   *
-   * @returns 1, or 0 if the key does not exist or its new name is taken.
-   * @deprecated Pass a call with `transfer` to {@link structuresApart} instead.
-   * @internal
-   */
-  async transferStructure(
-    other: Table,
-    transfer: KeyTransfer,
-    options?: Pick<CallOptions, "timeoutMs">,
-  ): Promise<Reply> {
-    checkOptions("transferStructure", options, { timeoutMs: true });
-    const args = [transfer.from, transfer.from];
-    const call = { name: "copy", args, transfer: { ...transfer, table: other } };
-    return (await this.structuresApart([call], [], options))![0]!;
   }
 
   /**

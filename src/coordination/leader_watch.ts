@@ -41,7 +41,6 @@ export interface LeaderWatchOptions {
  * @param reignMs It leads for so long at most after it sent its newest sign.
  */
 export function promiseOf(signPath: string, place: string, reignMs: number): StoreOp {
-  // Older versions take a second word that is the place for a sign of life itself, and would wait for the next.
   return {
     op: "set",
     path: signPath,
@@ -93,10 +92,9 @@ export class LeaderWatch {
       const [promise, own] = await Promise.all([client.get(signPath), client.get(place)]);
       if (promise === undefined || own === undefined) return;
       const words = fromUtf8(promise.value).split(" ");
-      // A leader of a version before there were signs gives none.
+      // The promise is that of an earlier leader.
       if (words.at(-1) !== place) return;
       const { mono } = clock.now();
-      // A leader of an older version writes its signs where the promise is.
       const sign = `${promise.version} ${own.version}`;
       if (sign !== newest) {
         // Counted from now, not from when it was sent: the leader's own count ends earlier.

@@ -4,7 +4,7 @@
 import { Err } from "../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, partitionId } from "../base/ids.ts";
 import { listNames } from "../base/name_list.ts";
-import { Version } from "../schema/cluster_version.ts";
+import { OLDEST_VERSION } from "../schema/cluster_version.ts";
 import { nameOfCluster, tableDups, takesWrites } from "../schema/dup_records.ts";
 import { redisPolicyOf, visibleEnvs } from "../schema/redis_policy.ts";
 import { isSlotted } from "../schema/table_envs.ts";
@@ -109,7 +109,7 @@ export function onQueryConfig(
     otherNamedAt: otherNamedAt(reign.cluster, table),
     term: tableDups(table.info.envs).role?.term ?? 0,
     revision: table.info.revision,
-    clusterVersion: reign.detector.reportedVersion ?? Version.UNKNOWN,
+    clusterVersion: OLDEST_VERSION,
     time: s.clocks.timeForClients(machineNow(s.now)),
   });
 }

@@ -34,7 +34,6 @@ export function initialOutage(terms: LeaseTerms, recovered: RecoveredState, now:
     followedAt: -1,
     promise: undefined,
     forgottenUntil: mayHavePromised ? now.mono + (terms.formerLeaseMs ?? terms.leaseMs) : -Infinity,
-    earlierBuilds: new Set(),
     askedUnder: -1,
     askedAt: -Infinity,
     roundCount: 0,
@@ -77,7 +76,7 @@ function endOutage(s: ReplicaState): void {
 function sendRequest(s: ReplicaState, round: number, leaseMs: number): void {
   const body = { ...head(s), round, leaseMs };
   for (const node of s.config.secondaries) {
-    if (!s.outage.earlierBuilds.has(node)) send(s, node, { kind: "leaseRequest", body });
+    send(s, node, { kind: "leaseRequest", body });
   }
 }
 
@@ -215,7 +214,7 @@ export function outageProblem(s: ReplicaState): string {
   if (!s.outage.isActive) return "The replica server has no contact with a meta leader";
   const silent = mayLead(s) ? silentGrantors(s) : [];
   const cause = silent.length > 0
-    ? `a member (${silent.join(", ")}) is unavailable or runs an earlier build`
+    ? `a member (${silent.join(", ")}) is unavailable`
     : s.reconfiguration !== undefined
     ? "its configuration was being changed"
     : mayLead(s)

@@ -5,7 +5,6 @@
 import { type Ingest, ingestIn } from "../schema/ingest_body.ts";
 import type { GroupCheckReplyMessage } from "../schema/messages/replica_rpc.ts";
 import type { Mutation } from "../schema/mutation.ts";
-import { memberVersion } from "../schema/cluster_version.ts";
 import { answerCheck, groupCheck } from "./group_check.ts";
 import { prepareIngest } from "./primary.ts";
 import { joiningLearners, minMembers, type ReplicaState } from "./state.ts";
@@ -19,10 +18,10 @@ export function onPartReady(s: ReplicaState, load: number): void {
   if (s.status === "secondary") answerCheck(s, s.primaryNode, 0);
 }
 
-/** What a member says of its part. Servers that do not know INGEST say nothing, and are never sent one. */
+/** What a member says of its part. */
 export function hearPart(s: ReplicaState, reply: GroupCheckReplyMessage): void {
   const { partReady: load, incarnation } = reply;
-  s.primary!.parts.set(reply.from, { load, incarnation, version: memberVersion(reply) });
+  s.primary!.parts.set(reply.from, { load, incarnation });
 }
 
 /** Meta wants a load taken in, and asks again until it is. */
@@ -38,7 +37,7 @@ export function onIngest(s: ReplicaState, ingest: Ingest): void {
   }
   const late = [...primary.secondaries.keys()].filter((node) => {
     const said = primary.parts.get(node);
-    // What its last process said is void (§12.2): this one may be of an older version.
+    // What its last process said is void (§12.2).
     return said?.load !== ingest.load || said.incarnation !== s.incarnations.get(node);
   });
   if (late.length === 0) return prepareIngest(s, ingest);

@@ -513,8 +513,6 @@ export interface GroupView extends Pick<WriteRequest, "reserve"> {
   readonly isDraining: boolean;
   /** The disk of some member is full, so only writes that free space are admitted. */
   readonly isDiskFull: boolean;
-  /** The lowest version of the members (cluster_version.ts); `undefined` = some have yet to respond, and were asked. */
-  lowestVersion(): number | undefined;
 }
 
 /** What the core needs to know about operations. None of it depends on rows. */
@@ -582,8 +580,6 @@ export interface ReplicaView {
    * primary said; the time that word travelled apart. -Infinity if never.
    */
   readonly freshAt: number;
-  /** As a primary, the lowest version that a member has reported (cluster_version.ts). */
-  readonly membersVersion?: number;
   report(): Omit<ReplicaReport, "bytes" | "disk" | "foreignRows">;
 }
 

@@ -15,7 +15,6 @@ import {
   type SessionRecord,
 } from "../schema/mutation_body.ts";
 import type { PrepareAckMessage } from "../schema/messages/replica_rpc.ts";
-import { Version } from "../schema/cluster_version.ts";
 import { endRecord } from "../schema/session_lifetime.ts";
 import { isShortOfSpace } from "./full_members.ts";
 import { failQueue, startApply } from "./execution.ts";
@@ -42,13 +41,7 @@ import {
   vouched,
 } from "./state.ts";
 import { groupCheck, waiting } from "./group_check.ts";
-import {
-  answeredFromWindow,
-  Group,
-  refusal,
-  remember,
-  translated,
-} from "./writes/write_evaluation.ts";
+import { answeredFromWindow, refusal, remember, translated } from "./writes/write_evaluation.ts";
 import { noteAnswer, noteMissed, noteWait } from "./writes/write_times.ts";
 import { WriteBatch } from "../schema/write_batch.ts";
 
@@ -355,12 +348,10 @@ export function tickSessions(s: ReplicaState): void {
   s.sessionExpiry.tick(s.now);
   if (s.status !== "primary" || s.applied < (s.primary!.endingSessions?.decree ?? 0)) return;
   s.primary!.endingSessions = undefined;
-  // An earlier build counts ended sessions toward `sessionsMax`, and would evict others than this one does.
-  if (s.clusterVersion() < Version.SESSION_EXPIRY || !takesCleanup(s)) return;
+  if (!takesCleanup(s)) return;
   const shareBytes = s.settings.sessionExpiry?.shareBytes ?? s.resultShareBytes();
   const ids = s.sessionExpiry.due(shareBytes, s.pendingSessions);
   if (ids.length === 0) return;
-  if ((new Group(s, undefined).lowestVersion() ?? Version.UNKNOWN) < Version.SESSION_EXPIRY) return;
   nextTimestamp(s);
   assign(s, encodeBody(ids.map(endRecord), [], MUTATION_HEAD_BYTES), []);
   s.primary!.endingSessions = { decree: s.list.maxPrepared, ids: new Set(ids) };

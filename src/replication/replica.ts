@@ -100,7 +100,6 @@ import {
   tickTeacher,
   timestampOf,
 } from "./teacher.ts";
-import { OWN_VERSION } from "../schema/cluster_version.ts";
 import { CopyPriority } from "../schema/copy_priority.ts";
 
 /** What a replica is made from. */
@@ -119,8 +118,6 @@ export interface ReplicaOptions {
   readonly cacheShareBytes?: () => number;
   /** This replica's part of the memory for sessions and their results. @default no limit */
   readonly resultShareBytes?: () => number;
-  /** The lowest version of all servers, including those that are down. @default this build's */
-  readonly clusterVersion?: () => number;
   /** @default no group lease is ever valid */
   readonly lease?: LeaseTerms | undefined;
   /** @default not noted */
@@ -306,15 +303,6 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
 
   get outageProblem(): string {
     return outageProblem(this.#s);
-  }
-
-  get membersVersion(): number {
-    const { primary } = this.#s;
-    let lowest = OWN_VERSION;
-    primary?.parts.forEach(({ version }, node) => {
-      if (version < lowest && primary.secondaries.has(node)) lowest = version;
-    });
-    return lowest;
   }
 
   get freshAt(): number {
@@ -613,7 +601,6 @@ function optionalInputs(options: ReplicaOptions, now: Now) {
     logFirstDecree: options.logFirstDecree ?? (() => Infinity),
     resultShareBytes: options.resultShareBytes ?? (() => Infinity),
     cacheShareBytes: options.cacheShareBytes ?? (() => Infinity),
-    clusterVersion: options.clusterVersion ?? (() => OWN_VERSION),
     timing: options.timing ?? NOBODY_ASKS,
   };
 }

@@ -154,8 +154,6 @@ interface MemberWord {
   /** Tables from outside that it has (ingest.ts). */
   readonly load: number;
   readonly incarnation: number;
-  /** See cluster_version.ts. */
-  readonly version: number;
 }
 
 /** How far a primary is with splitting its partition. */
@@ -259,8 +257,6 @@ export interface OutageState extends LeaseTerms {
   promise: { readonly ballot: Ballot; readonly round: number; readonly until: number } | undefined;
   /** When the promises expire that it may have made before it was loaded from disk, monotonic ms. */
   forgottenUntil: number;
-  /** Members whose last response to a group check showed a version without group leases. They are not asked. */
-  readonly earlierBuilds: Set<NodeId>;
   /** As primary: the ballot (-1 = none) and time of the last request, and when the recent ones were sent. */
   askedUnder: Ballot;
   askedAt: number;
@@ -284,7 +280,6 @@ export interface ReplicaState {
   readonly cacheShareBytes: () => number;
   /** This replica's part of the memory for the results of writes. */
   readonly resultShareBytes: () => number;
-  readonly clusterVersion: () => number;
   readonly timing: Timing;
 
   status: ReplicaStatus;

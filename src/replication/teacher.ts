@@ -10,7 +10,6 @@ import type {
   LearnMessage,
   LearnReplyMessage,
 } from "../schema/messages/replica_rpc.ts";
-import { memberVersion, Version } from "../schema/cluster_version.ts";
 import { withSecondary } from "./config_steps.ts";
 import { onMemberDisk } from "./full_members.ts";
 import { groupCheck } from "./group_check.ts";
@@ -136,7 +135,7 @@ function isOvertaken(
   { answersHeard }: ReplicaState,
   { from, serial }: GroupCheckReplyMessage,
 ): boolean {
-  if (serial < (answersHeard.get(from) ?? 0)) return serial !== 0;
+  if (serial < (answersHeard.get(from) ?? 0)) return true;
   answersHeard.set(from, serial);
   return false;
 }
@@ -144,9 +143,6 @@ function isOvertaken(
 /** Answer to a group check. */
 export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage): void {
   if (s.status !== "primary" || reply.ballot !== s.ballot || isOvertaken(s, reply)) return;
-  // Also for a learner, because an outage may begin before its first response as a member.
-  if (memberVersion(reply) < Version.GROUP_LEASES) s.outage.earlierBuilds.add(reply.from);
-  else s.outage.earlierBuilds.delete(reply.from);
   const learner = s.learners.get(reply.from);
   if (learner !== undefined && learner.signature === reply.signature) {
     learner.heardAt = s.now;

@@ -334,12 +334,12 @@ export class ClientPeer implements ConnectionUser {
     }
     if (body.length + HEADER_BYTES + (call?.trace?.context.length ?? 0) > sentFrameBytesMax) {
       const reason =
-        `The message has ${body.length} bytes, but the frame limit of the server's version is ${sentFrameBytesMax}`;
+        `The message has ${body.length} bytes, but the frame limit is ${sentFrameBytesMax}`;
       return this.#refuse(call, Err.FRAME_TOO_LARGE, reason);
     }
     if (call === undefined) return to.connection.send(FrameKind.ONEWAY, rpc.code, 0, 0, body);
     const id = to.calls.add(call);
-    if (rpc.audited && to.connection.tellsClock) return this.#sendBy(to, id, body.slice(), call);
+    if (rpc.audited) return this.#sendBy(to, id, body.slice(), call);
     // Responses from other servers will cause more reads in this iteration. Writes have waited for their wave already.
     const calls = rpc.rights === Right.READ ? this.#events.inFlight() : to.calls.size;
     const canWait = calls >= CALLS_BUSY;

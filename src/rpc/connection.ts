@@ -6,24 +6,14 @@
 import { Err, errorName } from "../base/errors.ts";
 import { EMPTY, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Rank } from "../schema/access.ts";
-import { type ClusterIdentity, RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
+import type { ClusterIdentity } from "./contract.ts";
 import { FrameKind, FrameParser, FrameWriter, HEADER_BYTES } from "./frame.ts";
 import { FrameStream, type StreamOwner } from "./frame_stream.ts";
 import type { Admitted } from "./identity/access_book.ts";
 import { AcceptorHandshake, DialerHandshake, type HandshakeStep } from "./identity/handshake.ts";
-import { Feature, HELLO_BYTES_MAX } from "./identity/hello.ts";
+import { HELLO_BYTES_MAX } from "./identity/hello.ts";
 import type { RpcContext } from "./options.ts";
 import type { Wire } from "./tcp_transport.ts";
-
-/** The default frame limit of peers without {@link Feature.LARGE_FRAMES}. */
-const EARLIER_FRAME_BYTES_MAX = 16 * 1024 * 1024;
-
-/** A limit that was configured is the same throughout the cluster, but the default depends on the peer's version. */
-function frameLimitOf(peerFeatures: number, { frameBytesMax }: RpcSettings): number {
-  const isEarlier = (peerFeatures & Feature.LARGE_FRAMES) === 0;
-  const isDefault = frameBytesMax === RPC_DEFAULTS.frameBytesMax;
-  return isEarlier && isDefault ? EARLIER_FRAME_BYTES_MAX : frameBytesMax;
-}
 
 // Two looks at the clock further apart than this: the event loop stood still.
 const STALL_MS = 200;
@@ -59,12 +49,6 @@ export class Connection implements StreamOwner {
   peerCluster: ClusterIdentity = {};
   /** Whether the handshake is done and the connection stands. */
   isOpen = false;
-  /** Whether the peer understands requests with a trace. */
-  takesTraces = false;
-  /** The largest frame that the peer accepts. A larger one would make it close the connection. */
-  sentFrameBytesMax: number = EARLIER_FRAME_BYTES_MAX;
-  /** Whether the peer tells its clock, and begins no REQUEST_BY after its time. */
-  tellsClock = false;
   /** Why the peer said that it closes; 0 = it has not, or not yet. */
   farewell = 0;
 
@@ -126,7 +110,7 @@ export class Connection implements StreamOwner {
     trace?: Uint8Array,
   ): void {
     if (this.stream.isClosed) return;
-    this.#writer.add(kind, code, id, word, body, this.takesTraces ? trace : undefined);
+    this.#writer.add(kind, code, id, word, body, trace);
     this.stream.queued(canWait);
   }
 
@@ -306,16 +290,18 @@ export class Connection implements StreamOwner {
       this.isOpen = true;
       this.admitted = handshake.admitted;
       if (handshake instanceof DialerHandshake) this.peerCluster = handshake.peerCluster;
-      this.takesTraces = (handshake.peerFeatures & Feature.TRACES) !== 0;
-      this.sentFrameBytesMax = frameLimitOf(handshake.peerFeatures, this.#context.settings);
-      this.tellsClock = (handshake.peerFeatures & Feature.CLOCK) !== 0;
       const { name } = handshake.admitted.principal;
       if (name !== "" && peerName === "") this.peer = `${name}@${this.stream.remote}`;
     }
     if (send !== undefined) this.send(send.kind, 0, 0, 0, send.body);
     if (isOpen !== true) return;
-    this.#writer.writesBatches = (handshake.peerFeatures & Feature.BATCHES) !== 0;
+    this.#writer.writesBatches = handshake instanceof DialerHandshake;
     this.#owner.onOpen();
+  }
+
+  /** The largest frame that the peer accepts, which is the same throughout a cluster. A larger one would close the connection. */
+  get sentFrameBytesMax(): number {
+    return this.#context.settings.frameBytesMax;
   }
 
   #onBye(frame: FrameParser): void {

@@ -9,7 +9,7 @@ export const CopyPriority = {
   CATCH_UP: 0,
   /** The partition accepts no writes, or has a single copy. */
   ENDANGERED: 1,
-  /** The partition lacks a replica. This also applies if an earlier build has assigned no priority. */
+  /** The partition lacks a replica. This also applies if no priority was assigned. */
   REPAIR: 2,
   /** The partition is fully replicated. */
   MOVE: 3,

@@ -20,7 +20,7 @@ export interface LogHold {
   /** Of the mutation `from`, microseconds, where that is a position; for the archive of the one before it. */
   readonly timestampUs?: number | undefined;
   /**
-   * Generation: a name that was released and begins again has another one. Absent: it has none, or an older server made it.
+   * Generation: a name that was released and begins again has another one. Absent: it has none.
    * The shipper of a duplication keeps a time here.
    */
   readonly id?: number | undefined;
@@ -55,19 +55,10 @@ export function withHold(holds: readonly LogHold[], hold: LogHold): readonly Log
 
 /**
  * What a member holds after its primary has told what is needed.
- *
- * @param told `undefined`: by a primary that knows of the archive only.
  */
-export function heardHolds(
-  own: readonly LogHold[],
-  told: readonly LogHold[] | undefined,
-  archived: Decree,
-): readonly LogHold[] {
-  if (told !== undefined) {
-    // A place that was confirmed once stays so, also if this member has not heard of it yet.
-    return told.map((hold) => withHold(own, hold).find(({ name }) => name === hold.name)!);
-  }
-  return archived === 0 ? own : withArchived(own, archived);
+export function heardHolds(own: readonly LogHold[], told: readonly LogHold[]): readonly LogHold[] {
+  // A place that was confirmed once stays so, also if this member has not heard of it yet.
+  return told.map((hold) => withHold(own, hold).find(({ name }) => name === hold.name)!);
 }
 
 /** Checksum of names and generations: members with the same one know the same holds. Never 0. */
@@ -81,7 +72,7 @@ export function archivedIn(holds: readonly LogHold[]): Decree {
   return (holds.find(({ name }) => name === ARCHIVE)?.from ?? 1) - 1;
 }
 
-/** The archive has everything up to a decree, from a message of an older server, which knows no other holds. */
+/** The archive has everything up to a decree, from a record that has no other holds. */
 export function withArchived(holds: readonly LogHold[], archived: Decree): readonly LogHold[] {
   const { bytesMax } = holds.find(({ name }) => name === ARCHIVE) ??
     { bytesMax: ARCHIVE_BYTES_MAX };

@@ -1,8 +1,7 @@
 // Decides which stored formats a Redis key may adopt. Every format is always readable, whatever the decision.
 // docs/internals/redis-format.md, "Format gate".
 
-import { Version } from "./cluster_version.ts";
-import { bool, type Of, struct, withDefault } from "./codec/field.ts";
+import { bool, type Of, struct } from "./codec/field.ts";
 import { tableDups } from "./dup_records.ts";
 
 /** The table setting that allows all formats (`compact`), only additional rows (`rows`, the default), or none (`basic`). */
@@ -15,8 +14,8 @@ export const keyFormats = struct({
   mayReencode: bool,
   /** Rows of concurrent writes are merged, so a write must return its key to the basic encoding. */
   isMultiMaster: bool,
-  /** A set or a hash may gain a rank index too. */
-  mayRankNames: withDefault(bool, false),
+  /** Always equal to `mayExtend`. Gateways that speak only protocol 1 read it for sets and hashes. */
+  mayRankNames: bool,
 });
 export type KeyFormats = Readonly<Of<typeof keyFormats>>;
 
@@ -36,18 +35,11 @@ export const MULTI_MASTER_FORMATS: KeyFormats = { ...BASIC_FORMATS, isMultiMaste
 
 /** The formats that a table's settings and duplications allow. */
 export function tableFormats(envs: ReadonlyMap<string, string>): KeyFormats {
-  const { role, dups } = tableDups(envs);
+  const { role } = tableDups(envs);
   if (role !== undefined && Math.max(role.masters.length, role.next?.length ?? 0) > 1) {
     return MULTI_MASTER_FORMATS;
   }
   if (envs.get(ENCODINGS_ENV) === "basic") return BASIC_FORMATS;
   const isCompact = envs.get(ENCODINGS_ENV) === "compact" && envs.get("redis.types") === "all";
-  const versions = [...dups.values()].map(({ version = Version.UNKNOWN }) => version);
-  return formatsAt(Math.min(...versions), { ...ALL_FORMATS, mayReencode: isCompact });
-}
-
-/** Restricts a table's formats to those that servers of `version` can read. */
-export function formatsAt(version: number, table: KeyFormats): KeyFormats {
-  if (version >= Version.NAME_RANKS || table.isMultiMaster) return table;
-  return version >= Version.REDIS_FORMATS ? { ...table, mayRankNames: false } : BASIC_FORMATS;
+  return { ...ALL_FORMATS, mayReencode: isCompact };
 }

@@ -7,13 +7,13 @@ import { PIPELINES_ENV } from "./table_envs.ts";
 import { colocationOf } from "./redis_colocation.ts";
 
 /**
- * The default of {@link PIPELINES_ENV}, which the meta server stores when it creates a table. It is kept among the settings, so
- * that backups and servers of earlier builds preserve it, but users can neither see nor change it.
+ * A hidden setting that the meta server stores when it creates a table. After a rollback to a build that speaks only protocol 1,
+ * a table without it would have concurrent pipelines.
  */
 export const PIPELINES_DEFAULT_ENV = "default.redis.pipelines";
 
 export const redisPolicy = struct({
-  /** "legacy" is "concurrent", except that an MGET beyond the transaction limits runs key by key instead of from a snapshot. */
+  /** "legacy" means "ordered". Meta servers that speak only protocol 1 send it. */
   pipelines: choice("legacy", "ordered", "concurrent"),
   /** False if another cluster writes to the table. */
   hasTransactions: bool,
@@ -24,28 +24,19 @@ export const redisPolicy = struct({
 });
 export type RedisPolicy = Of<typeof redisPolicy>;
 
-/** Applies if a meta server or proxy of an earlier build provides the routes. */
-export const LEGACY_POLICY: RedisPolicy = {
-  pipelines: "legacy",
-  hasTransactions: true,
-  limitsRequests: false,
-  colocation: undefined,
-};
-
 export function redisPolicyOf(envs: ReadonlyMap<string, string>): RedisPolicy {
-  const mode = envs.get(PIPELINES_ENV) ?? envs.get(PIPELINES_DEFAULT_ENV);
   const { role } = tableDups(envs);
   return {
-    pipelines: mode === "ordered" || mode === "concurrent" ? mode : "legacy",
+    pipelines: envs.get(PIPELINES_ENV) === "concurrent" ? "concurrent" : "ordered",
     hasTransactions: role?.masters.every((id) => id === role.self) ?? true,
     limitsRequests: envs.has("replica.write_throttling") || envs.has("replica.read_throttling"),
     colocation: colocationOf(envs),
   };
 }
 
-export function isSamePolicy(a: RedisPolicy | undefined, b: RedisPolicy | undefined): boolean {
-  return a?.pipelines === b?.pipelines && a?.hasTransactions === b?.hasTransactions &&
-    a?.limitsRequests === b?.limitsRequests && a?.colocation === b?.colocation;
+export function isSamePolicy(a: RedisPolicy, b: RedisPolicy): boolean {
+  return a.pipelines === b.pipelines && a.hasTransactions === b.hasTransactions &&
+    a.limitsRequests === b.limitsRequests && a.colocation === b.colocation;
 }
 
 /** The settings of a table that users see. */

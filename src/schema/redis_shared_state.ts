@@ -1,5 +1,5 @@
 // The internal read commands with which gateways share state through the memory of a primary, so that a client may send each
-// command to another gateway. Earlier builds reply that they do not know them. docs/internals/redis-gateway.md, "Several gateways".
+// command to another gateway. docs/internals/redis-gateway.md, "Several gateways".
 
 /** The command names, with their arguments and replies. */
 export const SharedState = {

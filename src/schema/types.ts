@@ -35,7 +35,7 @@ export const partitionConfig = struct({
   committedHint: u53,
   /**
    * The own count (docs/internals/replication.md, "Split"): a key belongs to the partition if its hash modulo this is the partition's
-   * index. 0 = that of the table (from an older server).
+   * index. 0 = that of the table.
    */
   count: withDefault(u32, 0),
 });
@@ -180,7 +180,7 @@ const diskInfo = struct({
   reason: str,
   /** Directories of replicas that are kept because they hold more than their partitions have now. */
   ahead: withDefault(list(str, 10_000), []),
-  /** Directories of replicas that were quarantined as unusable. Absent if there are none, and from an earlier build. */
+  /** Directories of replicas that were quarantined as unusable. Absent if there are none. */
   quarantined: optional(list(str, 10_000)),
 });
 export type DiskInfo = Of<typeof diskInfo>;

@@ -4,7 +4,7 @@
 // docs/internals/transactions.md.
 //
 //   one-phase, parallel:  reserving ---------------------------------------> approving -> committing
-//   two-phase:            reserving -> preparing <-> (waiting | building) -> approving -> committing
+//   two-phase:            reserving -> preparing <-> building -------------> approving -> committing
 
 import { Err, StoreError } from "../base/errors.ts";
 import type {
@@ -16,7 +16,7 @@ import type {
 } from "../schema/messages/transaction_records.ts";
 
 /**
- * After this number of attempts a transaction keeps its locks for {@link HOLD_MS} while it waits for the others. Otherwise one that
+ * After this number of attempts, the steps of a transaction wait for locks at the servers for {@link HOLD_MS}. Otherwise one that
  * covers many contended hash keys would never find all of them free.
  */
 export const OPTIMISTIC_ATTEMPTS_MAX = 3;
@@ -57,8 +57,6 @@ export type CommitAction<P> =
   /** Take a slot for one commit of all these parts, or for one prepare of each, and send nothing yet. */
   | { readonly kind: "reserveCommit" | "reservePrepares"; readonly parts: readonly P[] }
   | { readonly kind: "prepare"; readonly parts: readonly P[] }
-  /** Pause for a few milliseconds. */
-  | { readonly kind: "wait" }
   /** Have the caller compute the final parts under the locks. */
   | { readonly kind: "build" }
   /** Ask the caller whether the commit may be sent. */
@@ -70,7 +68,7 @@ export type CommitAction<P> =
 
 /** The result of an action. */
 export type CommitEvent<P> =
-  | { readonly kind: "start" | "woke" | "approved" }
+  | { readonly kind: "start" | "approved" }
   | { readonly kind: "reserved"; readonly slots: readonly Slot[] }
   | { readonly kind: "prepared" | "responded"; readonly responses: readonly Response[] }
   | { readonly kind: "built"; readonly parts: readonly P[] }
@@ -94,8 +92,6 @@ export interface CommitOptions {
   readonly attempt: number;
   /** The parts only lock their hash keys, and `build` supplies the final ones. */
   readonly locksFirst: boolean;
-  /** The servers wait for other transactions' locks, so a conflict that they report is not retried within this attempt. */
-  readonly serversWait?: boolean;
 }
 
 /** The state of one attempt. Only {@link stepCommit} changes it. */
@@ -109,8 +105,6 @@ export class Commit<P extends RoutedPart> {
   readonly rounds: (readonly P[] | "build")[] = [];
   /** The parts of the current round that are not locked yet. */
   pending: readonly P[] = [];
-  /** Until when the current round retries conflicts, monotonic ms; `undefined` before its first responses. */
-  retryUntil: number | undefined;
   isSent = false;
 
   /** @param parts In lock order; the first belongs to the coordinator partition. */
@@ -132,11 +126,10 @@ export class Commit<P extends RoutedPart> {
   }
 }
 
-/** Takes one event and returns the next action. @param now Monotonic ms. @param notices Receives requests to send first. */
+/** Takes one event and returns the next action. @param notices Receives requests to send first. */
 export function stepCommit<P extends RoutedPart>(
   c: Commit<P>,
   event: CommitEvent<P>,
-  now: number,
   notices: Notice<P>[],
 ): CommitAction<P> {
   switch (event.kind) {
@@ -148,9 +141,7 @@ export function stepCommit<P extends RoutedPart>(
       if (c.protocol !== "onePhase") c.name = { ...c.name, ...event.slots[0]! };
       return nextRound(c);
     case "prepared":
-      return onPrepared(c, event.responses, now, notices);
-    case "woke":
-      return { kind: "prepare", parts: c.pending };
+      return onPrepared(c, event.responses, notices);
     case "built":
       return onBuilt(c, event.parts, notices);
     case "approved":
@@ -174,14 +165,12 @@ function nextRound<P extends RoutedPart>(c: Commit<P>): CommitAction<P> {
   if (round === undefined) return { kind: "approve" };
   if (round === "build") return { kind: "build" };
   c.pending = round;
-  c.retryUntil = undefined;
   return round.length === 0 ? nextRound(c) : { kind: "prepare", parts: round };
 }
 
 function onPrepared<P extends RoutedPart>(
   c: Commit<P>,
   responses: readonly Response[],
-  now: number,
   notices: Notice<P>[],
 ): CommitAction<P> {
   noteLocks(c, c.pending, responses);
@@ -189,11 +178,6 @@ function onPrepared<P extends RoutedPart>(
   c.pending = c.pending.filter((_, i) => !isDone(responses[i]!));
   const [first] = failures;
   if (first === undefined) return nextRound(c);
-  const { attempt, deadline, serversWait = false } = c.options;
-  c.retryUntil ??= attempt > OPTIMISTIC_ATTEMPTS_MAX && !serversWait
-    ? Math.min(now + HOLD_MS, deadline)
-    : -Infinity;
-  if (now < c.retryUntil && failures.every(isConflict)) return { kind: "wait" };
   if (first instanceof Error) return abort(c, { kind: "fail", error: notDone(first) }, notices);
   return abort(c, finish(first, c.pending[0]!), notices);
 }
@@ -278,10 +262,6 @@ function keyOf({ map, parts }: RoutedPart): TransactionParty {
 
 function isDone(response: Response): boolean {
   return !(response instanceof Error) && response.state === "done";
-}
-
-function isConflict(response: Response): boolean {
-  return !(response instanceof Error) && response.state === "locked";
 }
 
 /** Whether a request has certainly not taken effect, and never will. */

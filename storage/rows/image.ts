@@ -80,10 +80,6 @@ export interface ImageOptions {
   readonly chunkBytesMax?: number;
   /** Which rows belong to the partition. @default all */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
-  /** Leaves out result rows, for a learner of a build that would reject them. @default false */
-  readonly omitsResults?: boolean;
-  /** The learner is of an earlier build, which refuses that row. */
-  readonly omitsRestoreTime?: boolean;
   /** Verifies the engine's files after the rows were read, and yields the bytes of each step. @default none */
   readonly verification?: AsyncGenerator<number, void> | undefined;
 }
@@ -97,8 +93,7 @@ export class ImageExport {
   readonly #iterator: EngineIterator;
   readonly #chunkBytesMax: number;
   readonly #shows: ImageOptions["shows"];
-  readonly #omitsResults: boolean;
-  /** It precedes the rows, because their versions are final. Earlier builds send it after rows whose versions it replaces. */
+  /** It precedes the rows, because their versions are final. */
   readonly #restoreTime: Uint8Array | undefined;
   readonly #verification: ImageOptions["verification"];
   /** Row that opens chunk 0. */
@@ -123,14 +118,13 @@ export class ImageExport {
   ) {
     this.#shows = options.shows;
     this.#verification = options.verification;
-    this.#omitsResults = options.omitsResults ?? false;
     this.#chunkBytesMax = options.chunkBytesMax ?? IMAGE_CHUNK_BYTES;
     const moment = engine.snapshot();
     try {
       this.decree = readApplied(moment);
       this.timestampUs = readAppliedTimestamp(moment);
       this.#sessions = sessionsValue(this.decree, sessions);
-      this.#restoreTime = options.omitsRestoreTime ? undefined : moment.get(RESTORED_KEY)?.slice();
+      this.#restoreTime = moment.get(RESTORED_KEY)?.slice();
       this.#iterator = engine.range({ lt: DUP_ROWS_END });
     } finally {
       moment.close();
@@ -208,8 +202,7 @@ export class ImageExport {
       for (const [key, value] of entries) {
         // Rows under the empty key and other non-row keys never exist; an image must not spread damage.
         if (!isUserKey(key)) {
-          const isOmitted = this.#omitsResults && isResultRow(key);
-          if (isCopiedMetaRow(key) && !isOmitted) {
+          if (isCopiedMetaRow(key)) {
             pack.add(key);
             pack.add(value);
             left -= key.length + value.length;

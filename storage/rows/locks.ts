@@ -77,7 +77,7 @@ const NO_COUNTS = { locks: 0, keys: 0, cachedBytes: 0, unfinished: 0 };
 
 /** See the file comment. One per replica. */
 export class Locks implements Scheduled {
-  /** Of the task that discards foreign entries or converts the layout. */
+  /** Of the task that discards foreign entries. */
   dueAt: number | undefined = undefined;
   /** Nothing is locked. False until the rows have been read in this reign. */
   isIdle = false;
@@ -86,7 +86,6 @@ export class Locks implements Scheduled {
   /** The table is about to be dropped, so no transaction over several partitions may start here. */
   isDraining = false;
   readonly #source: RowSource;
-  readonly #usesSlots: () => boolean;
   #isKnown = false;
   #slots = new TransactionSlots<Lock | OpenRecord>(0);
   /** The newest lock on each hash key, which may be one of `#ending`. */
@@ -104,10 +103,8 @@ export class Locks implements Scheduled {
   /** A write of the current mutation has changed a lock or a record. */
   #isChanged = false;
 
-  /** @param usesSlots Whether every server can read the layout of `Version.TRANSACTION_ROWS`. */
-  constructor(source: RowSource, usesSlots: () => boolean) {
+  constructor(source: RowSource) {
     this.#source = source;
-    this.#usesSlots = usesSlots;
   }
 
   /** A reign begins: what is remembered may be another's. */
@@ -257,12 +254,7 @@ export class Locks implements Scheduled {
   }
 
   get isFull(): boolean {
-    return this.#slots.isFull(this.#usesSlots()) || this.#counts.keys >= LOCKED_KEYS_MAX;
-  }
-
-  /** Whether a rollback has begun, and the rows still have a layout that the earlier build cannot read. Any write converts them. */
-  get needsConversion(): boolean {
-    return this.#slots.hasSlots && !this.#usesSlots();
+    return this.#slots.isFull || this.#counts.keys >= LOCKED_KEYS_MAX;
   }
 
   of(hashKey: Uint8Array): Lock | undefined {
@@ -439,9 +431,9 @@ export class Locks implements Scheduled {
 
   /** Appends the entries that the writes of a mutation have changed. */
   complete(batch: WriteBatch, timestampUs: number): void {
-    if (!this.#isKnown || !(this.#isChanged || this.needsConversion)) return;
+    if (!this.#isKnown || !this.#isChanged) return;
     this.#isChanged = false;
-    this.#slots.write(batch, timestampUs, this.#usesSlots());
+    this.#slots.write(batch, timestampUs);
   }
 }
 

@@ -1,5 +1,5 @@
 // The rows in which a replica stores its locks and commit records. Invariant: after each mutation, they describe exactly the open
-// transactions, in one of two layouts. docs/internals/transactions.md, "Stored state".
+// transactions. docs/internals/transactions.md, "Stored state".
 
 import { assert } from "../../src/base/assert.ts";
 import { slab } from "../../src/base/byte_slab.ts";
@@ -15,10 +15,7 @@ import {
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import { metaKey, type RowSource } from "./apply.ts";
 
-/**
- * The row with the number of slots, or with the list of all entries. Builds that know only the list cannot decode the number, so
- * they refuse writes instead of overlooking locks.
- */
+/** The row with the number of slots. In older replicas, backups and archives, it lists all entries instead. */
 export const OPEN_KEY: Uint8Array = metaKey("locks");
 /** The prefix of a slot, which holds the entry of one lock or commit record. */
 const SLOT = metaKey("open ");
@@ -31,10 +28,9 @@ const LOCKED = metaKey("lock ");
  */
 export const APPLIED_KEY: Uint8Array = LOCKED;
 
-/** A new primary reads all slots at once, and a rollback puts them into one list of at most 10,000 entries. */
-const SLOT_LIMITS = { entries: 4096, bytes: 1024 * 1024 } as const;
-/** The list is rewritten by every mutation that changes an entry. */
-const LIST_LIMITS = { entries: 1000, bytes: 256 * 1024 } as const;
+/** A new primary reads all slots at once. */
+const SLOTS_MAX = 4096;
+const SLOT_BYTES_MAX = 1024 * 1024;
 
 /** Entries of this age are logged again at this interval, because a point-in-time restore reads only seconds of the log. */
 const REPEAT_US = 2_000_000;
@@ -123,13 +119,8 @@ export type StoredLock = OpenEntries["locks"][number];
 export type StoredRecord = OpenEntries["records"][number];
 type Entry = Slotted & (StoredLock | StoredRecord);
 
-function entriesOf(all: readonly Entry[]): OpenEntries {
-  const entries: OpenEntries = { locks: [], records: [] };
-  for (const entry of all) {
-    if ("parties" in entry) entries.records.push(entry);
-    else entries.locks.push(entry);
-  }
-  return entries;
+function entriesOf(entry: Entry): OpenEntries {
+  return "parties" in entry ? { locks: [], records: [entry] } : { locks: [entry], records: [] };
 }
 
 /** Collects the changes of the entries during a mutation, and writes them at its end. */
@@ -149,14 +140,8 @@ export class TransactionSlots<T extends Entry> {
     this.#storedSlots = storedSlots;
   }
 
-  /** Whether the rows have the layout that earlier builds cannot read. */
-  get hasSlots(): boolean {
-    return this.#storedSlots > 0;
-  }
-
-  isFull(usesSlots: boolean): boolean {
-    const { entries, bytes } = usesSlots ? SLOT_LIMITS : LIST_LIMITS;
-    return this.#slots.length - this.#free.length >= entries || this.#bytes > bytes;
+  get isFull(): boolean {
+    return this.#slots.length - this.#free.length >= SLOTS_MAX || this.#bytes > SLOT_BYTES_MAX;
   }
 
   get all(): T[] {
@@ -181,21 +166,20 @@ export class TransactionSlots<T extends Entry> {
     this.#bytes -= entry.bytes;
   }
 
-  /** Appends the changes since the last call to a mutation, and converts the layout if necessary. */
-  write(batch: WriteBatch, timestampUs: number, usesSlots: boolean): void {
+  /** Appends the changes since the last call to a mutation, and replaces a list by slots. */
+  write(batch: WriteBatch, timestampUs: number): void {
     if (this.#free.length === this.#slots.length) {
       [this.#slots, this.#free, this.#bytes] = [[], [], 0];
       this.#removeSlots(batch, 0);
       batch.delete(OPEN_KEY);
-    } else if (usesSlots) this.#writeSlots(batch, timestampUs);
-    else this.#writeList(batch);
+    } else this.#writeSlots(batch, timestampUs);
     this.#changed = undefined;
   }
 
   #writeSlots(batch: WriteBatch, timestampUs: number): void {
     const slots = this.#slots;
     const changed = this.#changed ?? new Set();
-    const isWhole = !this.#isCurrent || !this.hasSlots;
+    const isWhole = !this.#isCurrent || this.#storedSlots === 0;
     const repeats = isWhole || timestampUs >= this.#repeatAtUs;
     if (isWhole) {
       this.#bytes = 0;
@@ -214,7 +198,7 @@ export class TransactionSlots<T extends Entry> {
         batch.delete(slotKey(slot));
         continue;
       }
-      const value = encodeShared(openTransactions, entriesOf([entry]));
+      const value = encodeShared(openTransactions, entriesOf(entry));
       this.#bytes += value.length - entry.bytes;
       entry.bytes = value.length;
       batch.put(slotKey(slot), value);
@@ -224,13 +208,6 @@ export class TransactionSlots<T extends Entry> {
       batch.put(OPEN_KEY, encodeShared(openSlotCount, slots.length));
     }
     this.#isCurrent = true;
-  }
-
-  #writeList(batch: WriteBatch): void {
-    const value = encodeShared(openTransactions, entriesOf(this.all));
-    this.#bytes = value.length;
-    batch.put(OPEN_KEY, value);
-    this.#removeSlots(batch, 0);
   }
 
   /** Deletes the stored slots from `count` on, which becomes their number. */

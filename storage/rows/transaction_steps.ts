@@ -2,7 +2,7 @@
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
 
 import { EMPTY, equalBytes, hashBytes, latin, utf8 } from "../../src/base/bytes.ts";
-import { Err, type ErrorCode } from "../../src/base/errors.ts";
+import { Err } from "../../src/base/errors.ts";
 import { HashIndex } from "../../src/base/hash_index.ts";
 import type { GroupView, Translation } from "../../src/replication/io.ts";
 import type { TransactionStep } from "./write_op.ts";
@@ -12,7 +12,6 @@ import { CHECK_TYPES } from "../../src/schema/messages/client_rpc.ts";
 import {
   type LockedRow,
   lockedRows,
-  SMALL_TRANSACTION_KEYS_MAX,
   type TransactionName,
   type TransactionPart,
   type TransactionResult,
@@ -20,13 +19,8 @@ import {
   versionInOperand,
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
-import {
-  isLargeTransaction,
-  isSmallTransaction,
-  transactionBytes,
-} from "../../src/schema/messages/write_size.ts";
+import { transactionBytes } from "../../src/schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
-import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, comparesValue, isInt64, parseInt64 } from "./conditions.ts";
 import { copyOfName, keySetOf, type Lock, type Locks } from "./locks.ts";
 import { APPLIED_KEY, changesOfLock, type KeyChanges, lockedKey } from "./transaction_rows.ts";
@@ -35,32 +29,10 @@ import { ByteSlab } from "../../src/base/byte_slab.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
-/**
- * Decides whether a step may start, before it is evaluated. A partition joins a transaction only if every member supports
- * it, because any of them may become the next primary.
- */
-export function precheckStep(
-  step: TransactionStep,
-  group: GroupView,
-): Translation | ErrorCode | undefined {
+/** Decides whether a step may start, before it is evaluated. */
+export function precheckStep(step: TransactionStep, group: GroupView): Translation | undefined {
   // Its client then releases its other locks, which lets a backup or a bulk load proceed.
-  if (step.kind === "lock" && group.isDraining) return answer("locked");
-  const opens = step.kind === "lock" || (step.kind === "commit" && step.parties.length > 0);
-  if (!opens) return undefined;
-  // Any member may become the primary. The cluster version would report a rolled-back member too late.
-  const version = group.lowestVersion();
-  if (version === undefined) return Err.TRY_AGAIN;
-  return version >= versionFor(step) ? undefined : Err.OPERATION_DISABLED;
-}
-
-/** The first version that can read the lock or record that a step stores. */
-function versionFor(step: Of<"lock" | "commit">): number {
-  if (step.kind === "lock" && isLargeTransaction(step.parts)) return Version.LARGE_SCRIPTS;
-  const isSmall = step.kind === "commit"
-    ? step.parties.length <= SMALL_TRANSACTION_KEYS_MAX
-    : step.parts.length === 1 && isSmallTransaction(step.parts) &&
-      (step.voters?.length ?? 0) <= SMALL_TRANSACTION_KEYS_MAX;
-  return isSmall ? Version.TRANSACTIONS : Version.LARGE_WRITES;
+  return step.kind === "lock" && group.isDraining ? answer("locked") : undefined;
 }
 
 /** Hash keys that must belong to the partition. */
@@ -221,7 +193,7 @@ function plansOf(
   const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
     if (rows.state.layout.waitsForHold(part, rows)) return KEY_BUSY;
-    const plan = planOf(rows.state.layout.completePart(part, rows), rows);
+    const plan = planOf(part, rows);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);
   }

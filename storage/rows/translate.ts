@@ -15,7 +15,6 @@ import {
   type WriteTranslator,
 } from "../../src/replication/io.ts";
 import type { WriteOp } from "./write_op.ts";
-import { OWN_VERSION, Version } from "../../src/schema/cluster_version.ts";
 import { takesWrites } from "../../src/schema/dup_records.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
 import { NO_ENVS, type TableEnvs } from "../../src/schema/table_envs.ts";
@@ -26,7 +25,7 @@ import { ExpiringRows } from "./expiring_rows.ts";
 import { Locks } from "./locks.ts";
 import { Versions } from "./versions.ts";
 import { type RowSource, type RowState, WriteContext } from "./write_context.ts";
-import { effectBytes, effectBytesMaxFor, sizeRefusal } from "./write_limit.ts";
+import { effectBytes, effectBytesMaxFor, exceedsFrame } from "./write_limit.ts";
 import { ROW_LAYOUT, specOf, WRITE_TRAITS } from "./ops.ts";
 import type { WriteBatch } from "../../src/schema/write_batch.ts";
 import { ReadView } from "../../src/schema/read_view.ts";
@@ -69,12 +68,9 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     readonly engine: RowSource,
     options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole" | "formats">> & {
       readonly frameBytesMax?: number | undefined;
-      /** The lowest version of all servers. @default That of this build */
-      readonly version?: () => number;
     } = {},
   ) {
-    const { version = () => OWN_VERSION } = options;
-    this.locks = new Locks(engine, () => version() >= Version.TRANSACTION_ROWS);
+    this.locks = new Locks(engine);
     this.effectBytesMax = effectBytesMaxFor(options.frameBytesMax ?? Infinity);
     this.formats = options.formats ?? (() => BASIC_FORMATS);
     this.isWhole = options.isWhole ?? (() => false);
@@ -141,13 +137,12 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     const oldHead = head && context.view.get(head)?.slice(0, VALUE_HEADER_BYTES);
     const translation = this.#evaluate(op, context);
     const bytes = effectBytes(batch, first);
-    const refusal = specOf(op).isUserWrite(op)
-      ? sizeRefusal(bytes, this.effectBytesMax, group, translation.result?.length)
-      : undefined;
+    const isTooLarge = specOf(op).isUserWrite(op) &&
+      exceedsFrame(bytes, this.effectBytesMax, translation.result?.length);
     const heldBytes = bytes + (translation.result?.length ?? 0) + this.expiringRows.observedBytes;
-    if (refusal !== undefined || group?.reserve?.(heldBytes) === false) {
+    if (isTooLarge || group?.reserve?.(heldBytes) === false) {
       this.versions.forgetState();
-      throw new StoreError(refusal ?? Err.BUSY);
+      throw new StoreError(isTooLarge ? Err.INVALID_DATA : Err.BUSY);
     }
     locks.keep();
     if (batch.count > first) this.expiringRows.commit();

@@ -54,8 +54,6 @@ export interface RowLayout {
     expireTs: number,
     context: WriteContext,
   ): { value: Uint8Array; expireTs: number };
-  /** Adds the changes that the client of a transaction could not know to be necessary. */
-  completePart(part: TransactionPart, context: WriteContext): TransactionPart;
   /** Whether a part of a transaction has to wait for a large command that reads its key. */
   waitsForHold(part: TransactionPart, context: WriteContext): boolean;
   /** The key and expiry time that compaction rules see, or `undefined` if the row is exempt from them. */

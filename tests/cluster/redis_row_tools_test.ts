@@ -348,7 +348,10 @@ const STORIES = {
     assert.deepEqual(await replace(timeoutAt(2)), [true, 20_002, 20_001]);
     // Without leases, one transaction replaces it.
     await tags.call("rpush", "l", "later");
-    assert.deepEqual(await replace(() => {}, { clusterVersion: 2 }), [true, 20_001]);
+    assert.deepEqual(await replace(() => {}, { redisPolicy: { hasTransactions: false } }), [
+      true,
+      20_001,
+    ]);
   },
 };
 

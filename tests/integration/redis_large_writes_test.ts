@@ -2,10 +2,6 @@
 
 import assert from "node:assert/strict";
 import { systemClock } from "../../src/base/clock.ts";
-import { Err } from "../../src/base/errors.ts";
-import { Version } from "../../src/schema/cluster_version.ts";
-import { Beacon } from "../../src/schema/messages/meta_rpc.ts";
-import { GroupCheckReply } from "../../src/schema/messages/replica_rpc.ts";
 import { cuts } from "../sim/degraded.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import { DRAFTS, EDITS, ROWS_MAX, Trial } from "../sim/redis/large_writes.ts";
@@ -286,40 +282,6 @@ for (const [direction, ms] of [["ahead", CENTURY_MS], ["behind", -CENTURY_MS / 1
     },
   );
 }
-
-/** Makes a server report an earlier version, and refuse the requests for snapshots. */
-async function rollBack({ env: { network } }, id) {
-  const send = network.send.bind(network);
-  network.send = (from, to, envelope) => {
-    const { rpc, body } = envelope;
-    if (to === id && rpc.name.startsWith("snapshot_")) {
-      return send(to, from, {
-        ...envelope,
-        kind: "response",
-        error: Err.HANDLER_NOT_FOUND,
-        body: undefined,
-      });
-    }
-    const hasVersion = from === id && (rpc === Beacon || rpc === GroupCheckReply);
-    send(
-      from,
-      to,
-      hasVersion ? { ...envelope, body: { ...body, version: Version.PIPELINES } } : envelope,
-    );
-  };
-  await sleep(3000);
-}
-
-testUnder(
-  "a server reports an earlier version and has no snapshots",
-  ({ cluster, draw }) => rollBack(cluster, draw.pick(cluster.machines).id),
-);
-
-test("a draft starts again if the server of its snapshot is rolled back", async (world) => {
-  const isDue = ({ rpc }) => rpc.name === "snapshot_read";
-  const fault = (server) => rollBack(world.cluster, server);
-  assert.deepEqual(await world.run([DRAFTS[0]], () => ({ isDue, fault }), false), [true]);
-});
 
 test("a large read survives a page that times out", async (world) => {
   const trial = await world.trial(DRAFTS[0]);

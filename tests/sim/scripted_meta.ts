@@ -2,6 +2,7 @@
 // (ballot + 1, stored before visible, one change in flight, lease before verdict) and otherwise behaves
 // badly: it proposes at random, repeats itself, moves primaries for no reason. The real one is MetaCore.
 
+import { redisPolicyOf } from "../../src/schema/redis_policy.ts";
 import { Err } from "../../src/base/errors.ts";
 import { type NodeId, type PartitionId, partitionId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -145,6 +146,7 @@ export class ScriptedMeta implements MetaSide {
         partitions: [...this.#configs.values()],
         nodes: [],
         isSlotted: false,
+        redisPolicy: redisPolicyOf(new Map()),
         writesGoTo: [],
         otherNamedAt: undefined,
         term: 0,

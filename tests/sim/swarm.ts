@@ -109,8 +109,6 @@ export interface LoadRates {
 export interface Swarm {
   /** In a scenario with long copies: every snapshot has files of this total size beside its rows, and servers have two disks. */
   readonly snapshotPadding?: number;
-  /** In every third period of this length, servers are told the previous cluster version, as during a rollback. */
-  readonly rollbackMs?: number;
   readonly servers: number;
   /**
    * Metas hear of ended processes (docs/internals/meta.md, "Proof of process exit"), and cuts of a tcp network refuse connections in the

@@ -63,7 +63,6 @@ import { ReplicaCore } from "../../src/replication/replica.ts";
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, SECOND_DIR, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
-import { withRollbacks } from "./earlier_build.ts";
 import { wholeSnapshots } from "./whole_snapshots.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
@@ -565,8 +564,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       disks: (reports) => this.#describeDisks(reports),
       probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#outlived(incarnation),
-      command: (_shard, ordered) => {
-        const command = withRollbacks(env, ordered);
+      command: (_shard, command) => {
         if (command.kind === "clusters") this.#more?.learn(command.clusters);
         const isContact = command.kind === "contact";
         if (isContact) env.coverage.hit(command.connected ? "lease.gained" : "lease.lost");

@@ -33,7 +33,6 @@ import {
 } from "../../../src/backup/restore_plan.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
 import type { BackupPoint, RestoreCut } from "../../../src/schema/backup_records.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
 import { ArchiveNow } from "../../../src/schema/messages/backup_rpc.ts";
 import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
@@ -149,15 +148,7 @@ export class RestoreSources {
     const isClosed = writer <= periods.length || periods.at(-1)?.until === Infinity;
     const found = await new RestoreSources({ ...this.#options, shelf, isClosed })
       .#find(asked, cluster);
-    // An earlier build reads all bundles. It would take the first writer's, and fail where a later one contradicts them.
-    const usesArchive = found.request.exact || found.point !== "";
-    const isUnsupported = usesArchive && (this.#options.view.version ?? 0) < Version.WRITER_CHOICE;
-    const steps = "upgrade them, or choose one backup with -t instead of a time or restore point";
-    if (isUnsupported && writer > 1) refuse(`Not all servers support --writer yet: ${steps}`);
-    const warning = isUnsupported && periods.length > 0
-      ? `Not all servers support --writer yet. If the restore fails, ${steps}`
-      : undefined;
-    return excluded.length === 0 ? { ...found, warning } : { ...found, warning, excluded };
+    return excluded.length === 0 ? found : { ...found, excluded };
   }
 
   async #find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {

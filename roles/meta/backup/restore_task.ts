@@ -101,16 +101,6 @@ const RESERVE_SECONDS = 1;
 /** The records of a group are stored in one write, which ZooKeeper limits to 1 MB. */
 const GROUP_BYTES_MAX = 900_000;
 
-/** The report of a server that does not know `install_part`. */
-const TOO_OLD = {
-  state: "failed",
-  detail: "its version is too old",
-  bytesAll: 0,
-  bytesDone: 0,
-  restored: undefined,
-  cause: "permanent",
-} as const;
-
 /** Looks at all of a backup. @returns What is wrong with it; "" = nothing. @throws {StoreError} If it cannot begin */
 export type VerifyBackup = (
   store: string,
@@ -709,13 +699,8 @@ export class RestoreTask implements LeaderTask {
       source: source && this.#cluster.address(source, order.partition),
     };
     const address = this.#cluster.address(node, order.partition);
-    client.start(address, InstallPart, request, ANSWER_MS, (error, report) => {
-      if (order.step === "release") return;
-      part.install?.answered(
-        order,
-        error === Err.HANDLER_NOT_FOUND ? TOO_OLD : report,
-        clock.now().mono,
-      );
+    client.start(address, InstallPart, request, ANSWER_MS, (_error, report) => {
+      if (order.step !== "release") part.install?.answered(order, report, clock.now().mono);
     });
   }
 

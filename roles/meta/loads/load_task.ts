@@ -137,12 +137,7 @@ export class LoadTask implements LeaderTask {
     const to = this.#view.address(node, partition);
     this.#host.client.start(to, TakePart, body, ORDER_TIMEOUT_MS, (error, report, detail) => {
       if (error === Err.OK) return load.answered(order, report);
-      const isOld = error === Err.HANDLER_NOT_FOUND;
-      load.answered(
-        order,
-        undefined,
-        isOld ? "its version does not support bulk loads" : detail || errorName(error),
-      );
+      load.answered(order, undefined, detail || errorName(error));
     });
   }
 

@@ -44,7 +44,6 @@ export class DivergenceWatch {
         if (record.divergence !== undefined) return undefined;
         const details = { table: info.name, cluster: tables.nameOf(record.cluster) };
         logger.error("A clone has written to a follower, so replication has stopped", details);
-        // An earlier build knows only the pause.
         return { ...record, state: "paused", divergence: "stopped" };
       });
     }

@@ -6,13 +6,7 @@ import { USER_KEYS_END, USER_KEYS_START } from "../../../src/schema/key_format.t
 import { ClearScanner, COUNT_KEPT, GetScanner } from "../../../src/schema/messages/client_rpc.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { adviceOf, Err, errorName, StoreError } from "../../../src/base/errors.ts";
-import {
-  indexOf,
-  type NodeId,
-  type PartitionId,
-  partitionId,
-  type TableId,
-} from "../../../src/base/ids.ts";
+import { indexOf, type PartitionId, partitionId, type TableId } from "../../../src/base/ids.ts";
 import { areWhole, type Place } from "../../../src/duplication/heard.ts";
 import type { ClusterView } from "../../../src/meta/cluster_view.ts";
 import type { DupRole } from "../../../src/schema/dup_records.ts";
@@ -28,9 +22,6 @@ import { leadersOf } from "../cluster_view.ts";
 /** A server that answers is given so much longer than it was told to wait, ms. */
 const SLACK_MS = 1000;
 const STATUS_MS = 2000;
-/** Longer than meta waits for the next sign of life, with the pauses. */
-const VERSION_TRIES = 10;
-const AGAIN_MS = 1000;
 /** The other cluster is asked meanwhile. */
 const COMPARE_MS = 30_000;
 
@@ -69,12 +60,10 @@ export type Spread = ReadonlyMap<PartitionId, Holder>;
 export class OwnServers {
   readonly #view: ClusterView;
   readonly #client: RpcClient;
-  readonly #pause: (ms: number) => Promise<void>;
 
-  constructor(view: ClusterView, client: RpcClient, pause: (ms: number) => Promise<void>) {
+  constructor(view: ClusterView, client: RpcClient) {
     this.#view = view;
     this.#client = client;
-    this.#pause = pause;
   }
 
   /** Has the role in the logs of all partitions, or of as many as there are after `waitMs`. */
@@ -99,11 +88,8 @@ export class OwnServers {
 
   /** Whether every partition is among those, also those that have become two since. */
   isWhole(table: TableId, spread: Spread): boolean {
-    const holders = [...spread.values()];
-    // An earlier version does not say what a partition has.
-    const isTold = holders.every(({ count }) => count > 0);
     return this.#view.partitions(table).every(({ partition }) => spread.has(partition)) &&
-      (!isTold || areWhole(holders));
+      areWhole([...spread.values()]);
   }
 
   /** Every stream of a table. */
@@ -170,11 +156,9 @@ export class OwnServers {
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const { code, detail } = error;
-      const isOld = code === Err.HANDLER_NOT_FOUND;
-      if (adviceOf(code) === "never" && !isOld) throw error;
+      if (adviceOf(code) === "never") throw error;
       // It is not the meta server that has this trouble.
-      const why = isOld ? "its version does not support table comparison: upgrade it" : detail;
-      throw new StoreError(Err.INVALID_STATE, `Server ${address}: ${errorName(code)}: ${why}`);
+      throw new StoreError(Err.INVALID_STATE, `Server ${address}: ${errorName(code)}: ${detail}`);
     }
   }
 
@@ -201,33 +185,5 @@ export class OwnServers {
     const isWhole = found.length === this.#view.partitions(table).length;
     if (found.includes(true) || isWhole) return found.includes(true);
     throw new StoreError(Err.INVALID_STATE, "A partition has no primary now; try again");
-  }
-
-  /**
-   * A server whose version knows no duplication would delete rows for good. One that died a moment ago is asked until it is back,
-   * or meta has given it up.
-   *
-   * @throws {StoreError} That names a server
-   */
-  async checkVersions(tries = VERSION_TRIES): Promise<void> {
-    await Promise.all(this.#view.nodes.map((node) => this.#checkVersion(node, tries)));
-  }
-
-  async #checkVersion(node: NodeId, tries: number): Promise<void> {
-    for (let left = tries - 1;; left--) {
-      const error = await this.#client.call(node, DupStatus, { table: 0 }, STATUS_MS)
-        .then(() => undefined, (cause: StoreError) => cause);
-      if (error === undefined || !this.#view.nodes.includes(node)) return;
-      if (error.code === Err.HANDLER_NOT_FOUND) {
-        const why = "has a version that does not support duplication: upgrade all replica " +
-          "servers first";
-        throw new StoreError(Err.INVALID_STATE, `Server ${node} ${why}`);
-      }
-      if (left <= 0) {
-        const text = `Server ${node} is not responding: ${error.message}`;
-        throw new StoreError(Err.INVALID_STATE, text);
-      }
-      await this.#pause(AGAIN_MS);
-    }
   }
 }

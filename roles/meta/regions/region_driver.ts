@@ -32,8 +32,6 @@ import { OwnServers } from "./own_servers.ts";
 import { defaultTtlOf, originOf, OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { makeKnown } from "./share_table.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
-import { redisLayoutOf } from "../../../src/schema/redis_layout.ts";
 import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 
@@ -94,7 +92,7 @@ export class RegionDriver {
     const { core, ask, client, pause } = host;
     const view = new CoreView(core);
     this.tables = new OwnTables(core, view, ask, pause);
-    this.servers = new OwnServers(view, client, pause);
+    this.servers = new OwnServers(view, client);
     this.subscriptions = new SubscriptionNames(view, client, pause);
   }
 
@@ -167,7 +165,7 @@ export class RegionDriver {
       const own = { info, role, origin, dups };
       const isMaster = role!.masters.length === 1 && takesWrites(role!);
       const names = isNamesTime && isMaster ? await this.subscriptions.of(info.tableId, 0) : [];
-      const { term, masters, targets, version, defaultTtl } = await this.#ask(
+      const { term, masters, targets, defaultTtl } = await this.#ask(
         own,
         cluster,
         name,
@@ -182,7 +180,6 @@ export class RegionDriver {
       const isNewer = term > role!.term;
       if (isNewer) await this.adopt(info.tableId, term, masters);
       if (isNamed) await this.#heardBy(info.tableId, cluster);
-      if (version !== undefined) await this.#storeVersion(info.tableId, cluster, version);
       if (!isNewer && !told.isRefused) await this.#acquaint(own, cluster, targets, told);
     } catch (error) {
       told.problem = error instanceof StoreError ? error.detail : String(error);
@@ -198,17 +195,6 @@ export class RegionDriver {
       if (found?.[1].isUnheard !== true) return undefined;
       const { isUnheard: _, ...record } = found[1];
       return { dups: new Map([[found[0], record]]) };
-    });
-  }
-
-  /** The formats of Redis keys depend on the versions of all clusters that have the table. */
-  async #storeVersion(id: TableId, cluster: number, version: number): Promise<void> {
-    await this.tables.change(id, ({ info, dups }) => {
-      const found = [...dups].find(([, dup]) => dup.cluster === cluster);
-      if (found === undefined || (found[1].version ?? Version.UNKNOWN) === version) {
-        return undefined;
-      }
-      return redisLayoutOf(info.envs) && { dups: new Map([[found[0], { ...found[1], version }]]) };
     });
   }
 
@@ -482,7 +468,7 @@ export class RegionDriver {
       const detail = late.detail === "" ? "" : `: ${late.detail}`;
       return `a stream is ${late.state}, ${Math.round(late.lagMs / 1000)} s behind${detail}`;
     }
-    return areAll(streams, info.partitionCount) ? "" : "not all of its streams have started";
+    return areAll(streams) ? "" : "not all of its streams have started";
   }
 
   /** Clusters that the next master does not ship to; "" = none. */
@@ -527,7 +513,7 @@ export class RegionDriver {
           const through = there.streams.filter(({ state, confirmed, roleDecree }) =>
             state === "following" && confirmed >= roleDecree
           );
-          return areAll(through, there.partitions) ? [] : [peer.name];
+          return areAll(through) ? [] : [peer.name];
         } catch (error) {
           if (!(error instanceof StoreError)) throw error;
           return this.silentMs(info.tableId, cluster) < LOST_MS ? [peer.name] : [];
@@ -648,10 +634,9 @@ export class RegionDriver {
 }
 
 /** Whether streams are those of a whole table, also while that is split. */
-function areAll(streams: readonly StreamStatus[], partitions: number): boolean {
+function areAll(streams: readonly StreamStatus[]): boolean {
   const places = streams.map(({ partition, count }) => ({ index: indexOf(partition), count }));
-  // An earlier version does not say what a partition has.
-  return places.some(({ count }) => count === 0) ? places.length >= partitions : areWhole(places);
+  return areWhole(places);
 }
 
 /** Why another cluster has not answered. Other errors are thrown again. */

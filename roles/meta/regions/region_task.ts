@@ -36,6 +36,7 @@ import { RegionDriver } from "./region_driver.ts";
 import { refuseTakenTarget, shareTable, sizeThere, usersThere } from "./share_table.ts";
 import { DivergenceWatch, settle } from "./divergence.ts";
 import { defaultTtlOf } from "./own_tables.ts";
+import { OLDEST_VERSION } from "../../../src/schema/cluster_version.ts";
 
 const NO_PEOPLE = { byName: new Map(), roles: new Map() };
 
@@ -248,7 +249,7 @@ async function lead(
     isStored,
     targets,
     unreached,
-    version: tables.view.version,
+    version: OLDEST_VERSION,
     defaultTtl: defaultTtlOf(info),
   };
 }
@@ -347,8 +348,6 @@ async function share(
       return isNext ? undefined : ending(now, cluster);
     });
   } else {
-    // The cluster that asks waits for 5 seconds.
-    await driver.servers.checkVersions(1);
     await refuseOthersRows(driver, request);
     const back: DupRecord = {
       cluster,
@@ -371,7 +370,7 @@ async function share(
     // At once: it may have to take the writes before it is told again, and would leave the others out.
     await takeCopies(driver, info.tableId, { ...request, newcomer: "", revision: 0 }, true);
   }
-  return { ...toldOf(tables.named(name)), version: tables.view.version };
+  return { ...toldOf(tables.named(name)), version: OLDEST_VERSION };
 }
 
 // How a table begins to take the writes of a cluster that speaks the protocol of Apache Pegasus. That cluster is asked for
@@ -404,7 +403,6 @@ async function takeFromOriginal(
     refuse(`Table "${name}" is already duplicated to ${cluster} over the native protocol`);
   }
   refuseTakenTarget(tables, table, peer, remote);
-  await servers.checkVersions();
   const dup = known?.[0] ?? Math.max(0, ...table.dups.keys()) + 1;
   // One that ships takes, too: a copy that is repeated must not end the way back.
   const isOld = known !== undefined && known[1].table === remote &&

@@ -32,17 +32,16 @@ import { PIPELINES_DEFAULT_ENV } from "../../../src/schema/redis_policy.ts";
 import { isSlotted, PIPELINES_ENV, SLOTS_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import { refuse, type TaskHost } from "../leader_tasks.ts";
-import type { OwnServers } from "./own_servers.ts";
 import { originOf, type OwnTables, type SharedTable } from "./own_tables.ts";
 import type { Peers } from "./peer_metas.ts";
 import { COLOCATE_ENV, colocationOf } from "../../../src/schema/redis_colocation.ts";
 import { ENCODINGS_ENV } from "../../../src/schema/redis_formats.ts";
+import { hasOldServer, tooOld } from "../../../src/schema/cluster_version.ts";
 
 /** What it works with. */
 export interface Sharing {
   readonly host: Pick<TaskHost, "metas" | "clock">;
   readonly tables: OwnTables;
-  readonly servers: Pick<OwnServers, "checkVersions">;
   readonly peers: Peers;
   /** See `RegionDriver`. */
   readonly announce: (id: TableId, role: DupRole, newcomer: ClusterRecord) => Promise<void>;
@@ -54,12 +53,11 @@ type Response = ResponseOf<typeof AddDup>;
 /** Creation takes time, and a new cluster reports a table as missing only after its grace period. */
 const TABLE_TIMEOUT_MS = 20_000;
 
-/** A copy in a cluster of an earlier build does without them. */
-const RECENT_ENVS = [PIPELINES_ENV, PIPELINES_DEFAULT_ENV, ENCODINGS_ENV];
-
 /** Variables that a copy has, too. Throttles are for the clients of a cluster, and so are rules for compactions. */
 const SHARED_ENVS = [
-  ...RECENT_ENVS,
+  PIPELINES_ENV,
+  PIPELINES_DEFAULT_ENV,
+  ENCODINGS_ENV,
   ...["default_ttl", "business.info", "redis.types", "redis.plain_expiry", SLOTS_ENV, COLOCATE_ENV],
   ...Object.keys(RIGHT_ENVS),
 ];
@@ -130,7 +128,7 @@ export async function shareTable(
   around: Sharing,
   request: Request,
 ): Promise<Pick<Response, "dup" | "isOld">> {
-  const { tables, servers, peers, host: { clock } } = around;
+  const { tables, peers, host: { clock } } = around;
   const { self } = tables;
   const peer = tables.cluster(request.cluster);
   if (peer.self) refuse(`The table is already in "${peer.name}": choose another cluster`);
@@ -139,13 +137,11 @@ export async function shareTable(
   const existing = existingDup(table, peer, remote, request.peer);
   if (existing !== undefined) return { dup: existing, isOld: true };
   refuseTakenTarget(tables, table, peer, remote);
-  await servers.checkVersions();
   await introduce(around, self, peer);
   let role = roleOf(table.role, self, peer, request.peer);
   const origin = originOf(self, table);
   await acquaint(around, table, peer);
   const isNew = await makeTable(around, peer, table.info, remote, role, request);
-  let version: number | undefined;
   for (;;) {
     const { term, masters, ...joined } = await peers.call(peer, self.name, ShareTable, {
       table: remote,
@@ -162,7 +158,7 @@ export async function shareTable(
         { cluster: peer.id, table: remote },
       ],
     });
-    version = joined.version;
+    if (hasOldServer(joined.version)) refuse(tooOld(`A server of ${peer.name}`));
     if (term === role.term && masters.join() === role.masters.join()) break;
     if (term < role.term) refuse(`"${remote}" in ${peer.name} is being switched over: try again`);
     // It had a life of its own there.
@@ -176,7 +172,6 @@ export async function shareTable(
     state: "running",
     failMode: "slow",
     ...request.noCopy ? { begin: "log" } : { begin: "rows", isFirst: true },
-    ...version !== undefined && { version },
     createdAt: Math.floor(clock.now().wall),
   };
   await tables.change(table.info.tableId, (now) => {
@@ -362,16 +357,7 @@ async function makeTable(
       envs,
       successIfExists: true,
     }, TABLE_TIMEOUT_MS);
-  await byAdministrator(peer, command, () =>
-    create().catch((error) => {
-      // A cluster of an earlier build knows none of these settings, and names the one that it refuses.
-      const isRefused = error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
-      if (!isRefused || !RECENT_ENVS.some((env) => error.detail.includes(`"${env}"`))) {
-        throw error;
-      }
-      for (const env of RECENT_ENVS) envs.delete(env);
-      return create();
-    }));
+  await byAdministrator(peer, command, create);
   return true;
 }
 

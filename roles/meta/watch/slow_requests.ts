@@ -18,7 +18,6 @@ import {
   mergeTraces,
   type ShardTraces,
   SHOWN_MAX,
-  silenceOf,
   slowQuery,
   tracesValue,
   withoutContents,
@@ -69,7 +68,7 @@ export async function askSlow(
     .flatMap((node) => shardAddresses(node).map((address) => ({ node: node.node, address })));
   const answers = await Promise.all(shards.map(async ({ node, address }): Promise<ShardTraces> => {
     const answer = await client.call(address, SlowRequests, query, ANSWER_MS_MAX)
-      .catch(silenceOf);
+      .catch(({ message }: Error) => message);
     return { node, answer };
   }));
   const { requests, causes, missed, silent } = mergeTraces(answers, count);

@@ -35,7 +35,7 @@ import {
   type StoreMark,
   type TableInfo,
 } from "../../../src/schema/types.ts";
-import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
+import { OWN_VERSION, tooOld } from "../../../src/schema/cluster_version.ts";
 import {
   type LeaseGate,
   newestTables,
@@ -406,7 +406,6 @@ export class NodeDriver {
       case "contact":
       case "nodes":
       case "tables":
-      case "clusterVersion":
         return this.#toAll(effect);
       case "config":
       case "missing":
@@ -592,7 +591,7 @@ export class NodeDriver {
         const isConnected = this.state === "connected";
         if (isConnected) deliver(error);
         this.#syncUsers(to, this.#access, isConnected ? () => {} : deliver);
-        // Clusters are known for ever: an older leader tells of none.
+        // Clusters are known for ever.
         if (clusters.length > 0) this.#toAll({ kind: "clusters", clusters });
       });
     });
@@ -680,6 +679,12 @@ export class NodeDriver {
       case "notAllowed":
         return logger.warn(
           "The meta server does not admit this server; see the meta leader's log",
+          details,
+        );
+      case "oldServer":
+        return logger.error(
+          `This server does not serve. ${tooOld("A server that the meta leader knows")}. ` +
+            "If that server has been removed, restart the meta leader",
           details,
         );
       case "outage":

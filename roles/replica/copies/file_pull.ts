@@ -4,7 +4,6 @@
 
 import { Semaphore } from "../../../src/base/async.ts";
 import { crc32 } from "../../../src/base/crc.ts";
-import { Err, StoreError } from "../../../src/base/errors.ts";
 import { background } from "../../../src/observe/background.ts";
 import {
   type FileSnapshot,
@@ -197,14 +196,8 @@ async function openSnapshot(
   head: Attempt["head"],
 ): Promise<FileSnapshot | undefined> {
   const { client, address } = options;
-  try {
-    return (await withRetries(options, (ms) => client.call(address, SnapshotOpen, head, ms)))
-      .snapshot;
-  } catch (error) {
-    const isEarlierBuild = error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND;
-    if (isEarlierBuild) return undefined;
-    throw error;
-  }
+  return (await withRetries(options, (ms) => client.call(address, SnapshotOpen, head, ms)))
+    .snapshot;
 }
 
 async function readChunk(

@@ -4,7 +4,7 @@
 // docs/internals/replication.md, "The older log" (§11.9).
 
 import type { Clock } from "../../../src/base/clock.ts";
-import { Err, StoreError } from "../../../src/base/errors.ts";
+import { Err } from "../../../src/base/errors.ts";
 import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { OlderSearch, type OlderStep } from "../../../src/replication/log_holds/older_log.ts";
@@ -110,12 +110,8 @@ export class OlderLogs {
         address,
         () => client.call(address, LearnOlder, request, TIMEOUT_MS),
       );
-    } catch (error) {
-      // An earlier version does not know the question.
-      const isUnknown = error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND;
-      if (isUnknown) search.heard(node, Infinity);
-      else search.failed(node, clock.now().mono);
-      return;
+    } catch {
+      return search.failed(node, clock.now().mono);
     }
     // It was given up meanwhile, and begins anew.
     if (older.end !== end) return;

@@ -146,15 +146,8 @@ export class TransferSource {
     let rows: ImageExport;
     try {
       const shows = guard.hasForeignRows ? guard.shownRows() : undefined;
-      const omitsResults = request.takesResults !== true;
-      const omitsRestoreTime = request.takesRestoreTime !== true;
       const verification = verifySource(driver, engine);
-      rows = new ImageExport(engine, core.sessionsImage, {
-        shows,
-        omitsResults,
-        omitsRestoreTime,
-        verification,
-      });
+      rows = new ImageExport(engine, core.sessionsImage, { shows, verification });
     } catch (error) {
       return this.#onFailed(error, call);
     }

@@ -54,9 +54,8 @@ import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
 import { isIoError } from "../../../storage/replicas/repair_logs.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { WriteBatch } from "../../../src/schema/write_batch.ts";
-import { formatsAt, type KeyFormats } from "../../../src/schema/redis_formats.ts";
+import type { KeyFormats } from "../../../src/schema/redis_formats.ts";
 import { RESTORE_LOAD } from "../../../src/schema/messages/part_rpc.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
 import { Learning, type LearningHost } from "./learning.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
@@ -79,8 +78,6 @@ export interface ReplicaDriverHost extends LearningHost {
     effect: Extract<ReplicaEffect, { kind: "updateConfig" }>,
   ): void;
   requestConfigSync(): void;
-  /** As of the last config sync that included it. */
-  readonly clusterVersion?: number;
   /** Others have heard of a later start of this server. */
   outlived(incarnation: number): void;
   /** The replica has made its child. */
@@ -226,14 +223,8 @@ export class ReplicaDriver implements Replica {
     return this.#readable ? this.store.engine : undefined;
   }
 
-  /** The lowest version of all servers, and of the members of this primary. */
-  get version(): number {
-    const { clusterVersion = Version.UNKNOWN } = this.#host;
-    return Math.min(clusterVersion, this.core.membersVersion ?? clusterVersion);
-  }
-
   get formats(): KeyFormats {
-    return formatsAt(this.version, this.guard.envs.allowedFormats);
+    return this.guard.envs.allowedFormats;
   }
 
   get closed(): boolean {

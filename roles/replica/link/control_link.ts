@@ -22,7 +22,6 @@ export type ShardCommand =
   /** With the identity of the metadata store. */
   | Extract<NodeEffect, { kind: "outage" }> & { readonly store: string }
   | Extract<NodeEffect, { kind: "proposal" | "closeReplica" | "garbage" | "spareHalf" }>
-  | Extract<NodeEffect, { kind: "clusterVersion" }>
   /** The identity of the metadata store, which clients compare with that of their routes. */
   | { readonly kind: "store"; readonly store: string }
   /** Answer to `updateConfig`. */

@@ -2,7 +2,6 @@
 // taken in the same turn of the event loop, so nothing can change in between; point reads are answered
 // without a promise, range reads go on asynchronously with what they took. Semantics: docs/reference/data-operations.md.
 
-import { OldClients } from "./old_clients.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { type Clock, monoOf, type Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
@@ -298,7 +297,6 @@ function registerPoints(handle: Handle): void {
 }
 
 function registerRanges(handle: Handle): void {
-  const oldClients = new OldClients();
   handle({
     rpc: MultiGet,
     followsKey: true,
@@ -329,13 +327,10 @@ function registerRanges(handle: Handle): void {
   handle({
     rpc: GetScanner,
     isRange: () => true,
-    owns: (guard, request, nowMs, call) => {
-      const { partition } = request;
-      const knows = (splitAt: number) =>
-        request.count === COUNT_KEPT
-          ? nowMs - splitAt > KEPT_SCANS_MS
-          : oldClients.know(partition, call, splitAt, nowMs);
-      return guard.servesRange(request, indexOf(partition), toldCount(request), knows);
+    owns: (guard, request, nowMs) => {
+      const knows = (splitAt: number): boolean =>
+        request.count === COUNT_KEPT && nowMs - splitAt > KEPT_SCANS_MS;
+      return guard.servesRange(request, indexOf(request.partition), toldCount(request), knows);
     },
     read: (scope, request, { scans, guard }, user, client) => {
       const shows = guard.shownRows(indexOf(request.partition), toldCount(request));

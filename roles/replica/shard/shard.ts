@@ -585,7 +585,6 @@ export class Shard implements ShardLink {
       requests: this.#requests,
       traces: inbox.traces,
       disks: this.#disks,
-      clusterVersion: () => inbox.clusterVersion,
       pause: sleep,
       requestConfigSync: () => inbox.requestConfigSync(),
     };

@@ -62,7 +62,6 @@ import { TouchedReplicas } from "./touched_replicas.ts";
 import { registerCloseSession, registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
 
 /**
  * While no segment of the shared log waits to be given back, private logs are synced when they have so much more: the syncs of
@@ -154,7 +153,6 @@ export class ShardInbox implements ReplicaDriverHost {
   readonly #admission: Admission;
   readonly #reads: ReadWatch;
   readonly #room: RoomTeller;
-  clusterVersion: number = Version.UNKNOWN;
   #connected = false;
   #isInOutage = false;
   /** The start of the shard or the end of its last outage, after which no replica has granted a group lease; monotonic ms. */
@@ -302,7 +300,6 @@ export class ShardInbox implements ReplicaDriverHost {
       },
     }, {
       formats: () => driver.formats,
-      version: (): number => driver.version,
       isWhole: (): boolean => driver.guard.isWhole,
       frameBytesMax: this.#options.frameBytesMax,
     });
@@ -317,7 +314,6 @@ export class ShardInbox implements ReplicaDriverHost {
       lease: this.#leaseTerms(),
       logFirstDecree: () => store.ownFirstDecree,
       resultShareBytes: () => threadMemory.accounts.sessions.limitBytes / this.#drivers.size,
-      clusterVersion: () => this.clusterVersion,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
     };
@@ -353,9 +349,6 @@ export class ShardInbox implements ReplicaDriverHost {
         return;
       case "nodes":
         return this.#book.update(command.nodes);
-      case "clusterVersion":
-        this.clusterVersion = command.version;
-        return;
       case "tables":
         return this.#onTables(command.tables);
       case "config":

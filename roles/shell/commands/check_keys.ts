@@ -11,21 +11,6 @@ import { namedUnits } from "./key_selection.ts";
 import { KEY_FLAGS, notRedis } from "./scan_flags.ts";
 import { layoutOf } from "../redis/key_reader.ts";
 import { encodingProblem } from "../../../src/redis/evaluator/key_rows/encodings.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
-import { formatsAt } from "../../../src/schema/redis_formats.ts";
-import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
-import type { Context } from "../context.ts";
-
-/** Excludes the formats that a rollback in progress has to remove. One to a build without any needs `redis.encodings=basic`. */
-async function allowedLayout(
-  { admin, tableName }: Context,
-  layout: RedisLayout,
-): Promise<RedisLayout> {
-  // The routes of a shell that has been open for a while may have an outdated version.
-  const { clusterVersion = Version.UNKNOWN } = await admin.tableConfig(tableName);
-  if (layout.formats === undefined || clusterVersion < Version.REDIS_FORMATS) return layout;
-  return { ...layout, formats: formatsAt(clusterVersion, layout.formats) };
-}
 
 export const CHECK_KEYS_COMMAND: Command = {
   name: "check_redis_keys",
@@ -37,8 +22,7 @@ export const CHECK_KEYS_COMMAND: Command = {
     "Compares the size, indexes, field TTLs and consumer groups of every key with its elements.",
     "--repair keeps the elements and derives the rest from them again. It is safe while clients",
     "use the table. The exit status is 1 if an inconsistent key remains.",
-    "It also finds and converts keys in an encoding that the table no longer allows, and indexes",
-    "of sets and hashes while a server runs a build that cannot read them.",
+    "It also finds and converts keys in an encoding that the table no longer allows.",
     'See docs/operate/redis-tables.md, "Checking and repairing".',
   ],
   examples: ["check_redis_keys", "check_redis_keys -h prefix -x cart: --repair"],
@@ -58,7 +42,6 @@ export const CHECK_KEYS_COMMAND: Command = {
     const layout = await layoutOf(context.cluster, context.tableName);
     if (layout === undefined) throw notRedis(context, "check_redis_keys");
     const { cluster, table, signal } = context;
-    const allowed = await allowedLayout(context, layout);
     const writer = args.has("repair") ? new KeyWriter(cluster, table, layout) : undefined;
     const list = context.openRows();
     let [keys, repairs, isComplete] = [0, 0, false];
@@ -69,7 +52,7 @@ export const CHECK_KEYS_COMMAND: Command = {
           if (!key.existsAt(table.now()) && key.expiryProblem === undefined) continue;
           if (!isInternal(key.name)) keys++;
           const inconsistency = key.repairableProblem ?? key.placementProblem(layout);
-          const problem = inconsistency ?? (isMaster ? encodingProblem(key, allowed) : undefined);
+          const problem = inconsistency ?? (isMaster ? encodingProblem(key, layout) : undefined);
           if (problem === undefined) continue;
           const obstacle = inconsistency === undefined
             ? await writer?.convert(key.hashKey)

@@ -4,7 +4,6 @@
 import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.ts";
-import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { DiskInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
 import { argument, type Command, eitherText, option } from "../declare.ts";
@@ -14,7 +13,6 @@ import { copyWatcher } from "./replica_copies.ts";
 import { evenOut, type StoredReplica } from "./disk_plan.ts";
 import { outputLines } from "./targets.ts";
 import { alternative, NODE, partitionOf } from "./common.ts";
-import { absenceOf } from "./may_stop.ts";
 
 /** How often a move is looked at, ms, and for how long without any change. */
 const POLL_MS = 500;
@@ -161,18 +159,6 @@ const diskMigrate: Command = {
   },
 };
 
-/** A server of an earlier build copies a replica only after it has left its group, which must stay writable without it. */
-async function leaveGroup({ admin }: Context, partition: number, node: string): Promise<void> {
-  const name = formatPartition(partition);
-  const { stopped } = await absenceOf(admin, node, await admin.listNodes());
-  if (stopped.some((one) => one.partition === name)) {
-    throw new Error(
-      `${name} would accept no writes during the move: wait for its repair, or upgrade ${node}`,
-    );
-  }
-  await admin.propose(partition, "DOWNGRADE_TO_INACTIVE", { target: "", node });
-}
-
 /**
  * @param pendingBytes The size of the moves that follow.
  * @returns Whether it is there, and no less than it was before.
@@ -188,8 +174,7 @@ async function migrate(
   const name = formatPartition(partition);
   const look = async () => (await replicasOf(context, node)).find((r) => r.partition === name);
   const before = await look();
-  const [response] = outputLines(await admin.remoteCommand(node, "disk-migrate", [name, to]));
-  if (response?.startsWith(DISK_MOVE_BLOCKED)) await leaveGroup(context, partition, node);
+  await admin.remoteCommand(node, "disk-migrate", [name, to]);
   const showCopies = copyWatcher(context);
   let shown = "";
   for (let changedAt = performance.now(); performance.now() - changedAt < STILL_MS;) {

@@ -139,7 +139,7 @@ const addDup: Command = {
 async function convertForDup(context: Context, table: string, dup: number): Promise<void> {
   try {
     const layout = await layoutOf(context.cluster, table);
-    if (layout === undefined || layout.formats?.mayRankNames) return;
+    if (layout === undefined || layout.formats?.mayExtend) return;
     context.note("Converting Redis keys to the encodings that this duplication needs");
     // A primary keeps writing the newer encodings until it knows of the duplication.
     await context.poll(

@@ -157,7 +157,7 @@ const restoreApp: Command = {
     const plan = await planOf(context, options);
     context.note(`Restoring ${planText(plan)}`);
     const choice = options.table === "*" ? sharedChoice(options, plan) : {};
-    for (const table of namesOf(context, options, plan)) {
+    for (const table of namesOf(options, plan)) {
       const first = await restores.start({ ...options, ...choice, table });
       const started = table === "*" ? await membersOf(context, first) : [first];
       infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
@@ -183,9 +183,6 @@ async function planOf(context: Context, options: RestoreOptions): Promise<Restor
   if (isAll && options.target !== "") throw new UsageProblem("-n names one table, and * means all");
   const all = isAll ? { table: "", work: "files" as const } : {};
   const plan = await context.admin.restores.start({ ...options, ...all, dryRun: true });
-  if (options.lostCluster && !plan.lostCluster) {
-    throw new Error("The meta leader runs an earlier build without --lost_cluster; upgrade it");
-  }
   if (plan.inconsistentBackup) context.warn(`Warning: ${notASnapshot(plan.backup)}`);
   if (plan.warning !== undefined) context.warn(`Warning: ${plan.warning}`);
   return plan;
@@ -197,12 +194,8 @@ function planText({ tables, cluster, lostCluster, backup, at }: RestoreInfo): st
 }
 
 /** The table names of the requests that start the restore. */
-function namesOf(context: Context, options: RestoreOptions, plan: RestoreInfo): readonly string[] {
-  if (options.table !== "*") return [options.table!];
-  if (!options.replace) return plan.tables;
-  if (plan.replicaCount > 0) return ["*"];
-  context.note("The meta leader runs an earlier build, which replaces the tables one at a time");
-  return plan.tables;
+function namesOf(options: RestoreOptions, plan: RestoreInfo): readonly string[] {
+  return options.table !== "*" || options.replace ? [options.table!] : plan.tables;
 }
 
 async function dryRun(context: Context, options: RestoreOptions): Promise<void> {

@@ -7,7 +7,6 @@ import { UNKNOWN_COMMAND, UNKNOWN_SETTING } from "../../../src/base/frozen_texts
 import { Args, argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { Json } from "../render.ts";
-import { Err, StoreError } from "../../../src/client/mod.ts";
 import { askAll, askLeader, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 
 const HEAD = ["address", "role", "version", "commit", "started", "shards", "http_port", "error"];
@@ -214,15 +213,7 @@ async function storeSetting(
   words: readonly string[],
 ): Promise<void> {
   for (const role of new Set(servers.map(({ role }) => role))) {
-    await askLeader(context, "store-setting", [role, ...words]).catch((error) => {
-      // The servers have accepted the value, so only a leader of an earlier version refuses it.
-      if (
-        words.length < 2 || !(error instanceof StoreError) || error.code !== Err.INVALID_ARGUMENT
-      ) throw error;
-      context.note(
-        `The change is not stored, so it lasts only until each server restarts: ${error.detail}`,
-      );
-    });
+    await askLeader(context, "store-setting", [role, ...words]);
   }
 }
 

@@ -13,7 +13,6 @@ import {
   type ShardTraces,
   SHOWN,
   SHOWN_MAX,
-  silenceOf,
   slowQuery,
   tracesValue,
 } from "../../cluster/slow_requests.ts";
@@ -95,7 +94,7 @@ async function ask(
     node: node?.node ?? address,
     answer: node?.alive === false
       ? "The server is dead"
-      : await context.admin.slowRequests(address, query).catch(silenceOf),
+      : await context.admin.slowRequests(address, query).catch(({ message }: Error) => message),
   })));
   return mergeTraces(answers, query.countMax);
 }

@@ -36,13 +36,13 @@ export async function settingsOf(
   }
 }
 
-/** A proxy does not list tables, but a replica of a recent build tells a reader how it stores Redis keys. */
+/** A proxy does not list tables, but a replica tells a reader how it stores Redis keys. */
 async function settingsOfReplica(table: Table): Promise<Map<string, string> | undefined> {
   const hashKey = hashKeyIn(await table.loadRoutes(), { database: 0, key: EMPTY });
   const call = storedRowsCall(hashKey, { single: [], ranges: [] });
   const [reply] = await table.structure(hashKey, [call]).catch((error: unknown) => {
     const code = error instanceof StoreError ? error.code : undefined;
-    if (code === Err.ACL_DENY || code === Err.HANDLER_NOT_FOUND) return undefined;
+    if (code === Err.ACL_DENY) return undefined;
     throw error;
   }) ?? [];
   if (reply?.kind !== "bytes") return undefined;

@@ -24,7 +24,6 @@ import type { RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { readKey } from "./key_reader.ts";
 import { LEASE_MS } from "../../../src/redis/evaluator/formats/leases.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
 import { CONVERT_KEY } from "../../../src/redis/evaluator/commands/basic_encodings.ts";
 import { keyFrom } from "../../../src/redis/evaluator/formats/heads.ts";
 import {
@@ -165,10 +164,9 @@ export class KeyWriter {
     return true;
   }
 
-  /** Whether all sweepers of the table know leases. Those of a second writable cluster may not. */
+  /** Whether all sweepers of the table see leases. Those of a second writable cluster may not. */
   async #hasLeases(): Promise<boolean> {
-    const { clusterVersion = Version.UNKNOWN, redisPolicy } = await this.#table.loadRoutes();
-    return clusterVersion >= Version.REDIS_FORMATS && redisPolicy?.hasTransactions === true;
+    return (await this.#table.loadRoutes()).redisPolicy.hasTransactions;
   }
 
   /** The old value stays visible until the last request. docs/internals/redis-large-writes.md, "Drafts". */

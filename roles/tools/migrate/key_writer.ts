@@ -72,7 +72,7 @@ function peek(parts: KeyValue["parts"]): { parts: KeyValue["parts"]; isLarge: bo
 }
 
 export class KeyWriter {
-  /** The databases that have refused to rename a large key, as those of earlier builds do. */
+  /** The databases that have refused to rename a large key. */
   readonly #withoutRename = new Set<number>();
   readonly #target: Target;
   readonly #outcomes: Outcomes;

@@ -24,12 +24,6 @@ const HOLD_MS = 300;
 /** An answer that comes later is too late anyway. */
 const ANSWER_MS = 500;
 
-/**
- * Replicas take cuts in the order of their numbers, and an earlier leader may have used higher ones. A replica that refuses a
- * cut reports its last number. An older server does not, so the number after its refusal is this much larger.
- */
-const LEAP_MS = 6 * 3_600_000;
-
 type Held = ResponseOf<typeof HoldWrites>["held"][number];
 
 /** What a cut found. */
@@ -117,7 +111,8 @@ function holdAll(
         if (one.problem === "") held.set(one.partition, one);
         else {
           problem ||= `${to}: ${one.problem}`;
-          s.lastCut = Math.max(s.lastCut, one.lastCut ?? cut + LEAP_MS);
+          // Replicas take cuts in the order of their numbers, and an earlier leader may have used higher ones.
+          s.lastCut = Math.max(s.lastCut, one.lastCut ?? 0);
         }
       }
       end();

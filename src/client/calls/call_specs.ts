@@ -80,7 +80,7 @@ export const MULTI_GET_WITH_EXPIRY = multiGet(rowsWithExpiry);
 
 export const SORT_KEY_COUNT = spec({
   rpc: rpc.SortKeyCount,
-  result: ({ count, isPart, rest }) => ({ count, isPart, rest: copyOf(rest) }),
+  result: ({ count, rest }) => ({ count, rest: copyOf(rest) }),
 });
 
 export const BATCH_GET = spec({

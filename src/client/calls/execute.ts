@@ -16,7 +16,6 @@ import {
 import { Prng } from "../../base/prng.ts";
 import type { CallDone, ClusterIdentity, RpcClient } from "../../rpc/contract.ts";
 import { CloseSession, Get, OpenSession } from "../../schema/messages/client_rpc.ts";
-import { Version } from "../../schema/cluster_version.ts";
 import { copyText } from "../../schema/dup_records.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
@@ -422,13 +421,12 @@ export class Executor {
     }
   }
 
-  /** Nothing waits for the response, because the session expires if the request is lost. Earlier servers would keep it, so it stays in use. */
+  /** Nothing waits for the response, because the session expires if the request is lost. */
   #closeSession(map: RouteMap, partition: PartitionId, slot: SessionSlot): void {
-    const { routes, clusterVersion = Version.UNKNOWN } = map;
-    if (slot.session === undefined || clusterVersion < Version.SESSION_EXPIRY) return;
+    if (slot.session === undefined) return;
     const request = { partition, session: slot.session.id };
     slot.session = undefined;
-    const route = routes[indexOf(partition)];
+    const route = map.routes[indexOf(partition)];
     if (route?.partition !== partition || route.primary === NO_NODE) return;
     this.#rpc.start(
       route.primary,
@@ -643,9 +641,7 @@ export class Executor {
     facts.push(`${Math.round(this.now() - call.startedAt)} ms`);
     if (table.resolver.isMetaAway && adviceOf(error) !== "never") facts.push(NO_FAILOVER);
     const invalid = error === Err.INVALID_ARGUMENT ? spec.invalid : undefined;
-    const reason = error === Err.HANDLER_NOT_FOUND && attempts > 0
-      ? `The server runs an older version that does not support "${spec.rpc.name}"; upgrade it`
-      : detail || (invalid ?? errorMeaning(error));
+    const reason = detail || (invalid ?? errorMeaning(error));
     // Without an abort, CANCELLED means that the deadline passed before the write could be sent.
     const options = call.signal?.aborted === true
       ? { cause: call.signal.reason, retryable: false }

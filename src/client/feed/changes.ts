@@ -158,7 +158,7 @@ interface Placed {
 interface RowChange extends Placed {
   readonly hashKey: Uint8Array;
   readonly sortKey: Uint8Array;
-  /** Larger = newer, for this row; 0 = a server of an earlier version has not told it, with `row`. */
+  /** Larger = newer, for this row. */
   readonly version: bigint;
   /** Id of the cluster where it was written; 0 = this one, which has none. */
   readonly cluster: number;
@@ -631,7 +631,7 @@ class FeedRun {
       },
     ).catch((error: unknown) => {
       lines.failed(ask, executor.now());
-      this.#failure ??= finalOf(error, ask.address);
+      this.#failure ??= finalOf(error);
     }).finally(() => this.wake());
   }
 
@@ -660,11 +660,7 @@ class FeedRun {
 }
 
 /** What ends a feed: an error that would meet every request. */
-function finalOf(error: unknown, address: string): unknown {
+function finalOf(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
-  if (error.code === Err.HANDLER_NOT_FOUND) {
-    const text = `Server ${address} runs a version that does not support change feeds: upgrade it`;
-    return new StoreError(error.code, text, { cause: error });
-  }
   return adviceOf(error.code) === "never" ? error : undefined;
 }

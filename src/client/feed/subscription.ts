@@ -205,7 +205,7 @@ function nextId(wall: number): number {
   return Math.floor(wall / ID_MS) * 0x1_0000 + random;
 }
 
-/** When a generation began, Unix ms; with the id of an older client far too early. */
+/** When a generation began, Unix ms; far too early for an ID that was stored without a time. */
 function begunAt(id: number): number {
   return Math.floor(id / 0x1_0000) * ID_MS;
 }

@@ -427,7 +427,7 @@ export class ApartCommands {
       if (end === undefined || end === CONFLICT) return end;
       return state === "done" ? end.replies : CONFLICT;
     } catch (error) {
-      if (!isWrite(own) && forbidsLocks(error, keys.length)) return FORBIDDEN;
+      if (!isWrite(own) && forbidsLocks(error)) return FORBIDDEN;
       throw error;
     }
   }

@@ -104,8 +104,6 @@ export async function fetchRows<Q extends RowQuery>(
           unfinished.push(query);
           continue;
         }
-        // A server without transactions does not know the command that reads the rows.
-        await transactor.requireSupport(query, deadline);
         throw new Refusal(reply.text);
       }
       if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");

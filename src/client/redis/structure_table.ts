@@ -16,8 +16,6 @@ type KeyedCall = structures.CommandCall & {
   readonly wantsAge?: boolean | undefined;
 };
 type Placement = Pick<RouteMap, "partitionCount" | "isSlotted" | "colocation">;
-type ListArguments = [readonly KeyedCall[], Placement, boolean, (boolean | undefined)?];
-type SingleArguments = [Uint8Array, structures.CommandCall, Placement];
 
 /** See the file comment. */
 export abstract class StructureTable {
@@ -97,44 +95,6 @@ export abstract class StructureTable {
    * @internal
    */
   structurePart(
-    calls: readonly KeyedCall[],
-    routes: Placement,
-    isPipeline: boolean,
-    mayLeave?: boolean,
-  ): Promise<readonly structures.Reply[]>;
-  /**
-   * Executes one command whose keys share the partition of `hashKey` under `routes`.
-   *
-   * @deprecated Pass a list of calls instead.
-   * @internal
-   */
-  structurePart(
-    hashKey: Uint8Array,
-    call: structures.CommandCall,
-    routes: RouteMap,
-  ): Promise<structures.Reply>;
-  structurePart(
-    ...args: ListArguments | SingleArguments
-  ): Promise<readonly structures.Reply[] | structures.Reply> {
-    return args[0] instanceof Uint8Array
-      ? this.#sendOne(...args as SingleArguments)
-      : this.#sendList(...args as ListArguments);
-  }
-
-  #sendOne(
-    hashKey: Uint8Array,
-    call: structures.CommandCall,
-    { partitionCount, colocation }: Placement,
-  ): Promise<structures.Reply> {
-    return withRedis(async (redis) => {
-      const target = { ...requests.groupTarget(hashKey), partitionCount };
-      const keys = [redis.structures.headKey(hashKey)];
-      const body = redis.structures.structureBody(keys, [call], [], false, colocation);
-      return (await this.#send(redis, target, body, undefined, false, false))![0]!;
-    });
-  }
-
-  #sendList(
     calls: readonly KeyedCall[],
     routes: Placement,
     isPipeline: boolean,
@@ -265,7 +225,7 @@ export abstract class StructureTable {
    * Waits as {@link awaitStructure} does, and reads before the next write is applied.
    *
    * @param commands They only read, and only these keys.
-   * @returns Their replies; false: the time was over before; true: the server is of an earlier version, and has not read.
+   * @returns Their replies; false: the time was over before; true: the server has not read.
    * @internal
    */
   readStructureOnChange(

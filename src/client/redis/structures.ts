@@ -103,7 +103,7 @@ export type WaitSpec<T> = CallSpec<
 /** Whether a key is there that was waited for. */
 export const PRESENCE: WaitSpec<boolean> = { rpc: StructureWait, result: ({ isThere }) => isThere };
 
-/** The same, with what so many commands read then; `true`: a server of an earlier version has read nothing. */
+/** The same, with what so many commands read then; `true`: the server has read nothing. */
 export function changeSpec(count: number): WaitSpec<readonly Reply[] | boolean> {
   return {
     rpc: StructureWait,

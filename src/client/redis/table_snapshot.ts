@@ -76,7 +76,7 @@ export class TableSnapshot {
   /**
    * @param keys Stored names of Redis keys.
    * @param covers Selects the partitions whose other keys are read too.
-   * @throws {StoreError} HANDLER_NOT_FOUND if a server is of an earlier build
+   * @throws {StoreError}
    */
   static async open(
     client: SnapshotClient,
@@ -94,9 +94,6 @@ export class TableSnapshot {
         holdMs = nextHoldMs(holdMs);
       } catch (error) {
         snapshot.close();
-        // The transactor reports an unknown request as a lack of transactions.
-        const { cause } = error as Error;
-        if (cause instanceof StoreError && cause.code === Err.HANDLER_NOT_FOUND) throw cause;
         isSplit = error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED;
         if (!isSplit) throw error;
       }
@@ -268,8 +265,6 @@ export class TableSnapshot {
         if (rows === undefined) break;
         return { items: unpackBytes(new Uint8Array(rows)), next: next && new Uint8Array(next) };
       } catch (error) {
-        // The server has been rolled back to a build without snapshots.
-        if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) break;
         const mayPass = error instanceof StoreError && adviceOf(error.code) !== "never";
         // A slow server still has the snapshot, and starting again would lose all the work so far.
         const isSlow = mayPass && (error.code === Err.TIMEOUT || error.code === Err.BUSY);

@@ -5,7 +5,7 @@
 import { sleep } from "../../base/async.ts";
 import type { Clock } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
-import { CLUSTER_FROZEN, PROXY_REFUSAL } from "../../base/frozen_texts.ts";
+import { CLUSTER_FROZEN } from "../../base/frozen_texts.ts";
 import type { ClusterIdentity, RpcClient } from "../../rpc/contract.ts";
 import { parseAddress } from "../../rpc/tcp_transport.ts";
 import { QueryConfig } from "../../schema/messages/meta_rpc.ts";
@@ -237,11 +237,6 @@ export class MetaClient {
 
   #failure(name: string, last: Outcome<unknown> | undefined, options: MetaCallOptions): StoreError {
     const code = last?.code ?? Err.CANCELLED;
-    // A proxy says what it does not do, and who does.
-    if (code === Err.HANDLER_NOT_FOUND && !last!.detail.startsWith(PROXY_REFUSAL)) {
-      const text = `Meta server ${this.#leader} runs a version that does not support "${name}"`;
-      return new StoreError(code, `${text}: upgrade it`);
-    }
     const detail = last === undefined || last.detail === "" ? errorMeaning(code) : last.detail;
     const metas = this.#addresses.join(", ");
     const isAnswer = adviceOf(code) === "never" || FINAL.has(code) ||

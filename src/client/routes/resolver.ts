@@ -9,6 +9,7 @@ import type { Clock, Now } from "../../base/clock.ts";
 import { ClusterTime, hasStepped, logClockEvents } from "../../base/cluster_time.ts";
 import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { NAME_LEASE_MS, QueryConfig, TIME_UNDECIDED } from "../../schema/messages/meta_rpc.ts";
+import { hasOldServer, tooOld } from "../../schema/cluster_version.ts";
 import { isSamePolicy } from "../../schema/redis_policy.ts";
 import type { MetaClient } from "./meta_client.ts";
 import type { ClientLog } from "../options.ts";
@@ -283,13 +284,12 @@ export class Resolver {
 
   /** Takes a response that confirms the table's name. Its settings may have changed. */
   #renew(map: RouteMap, answer: RouteAnswer, askedAt: number): void {
-    const { revision, redisPolicy, clusterVersion = 0 } = answer;
+    const { revision, redisPolicy } = answer;
     this.#confirmedAt = askedAt;
     this.#revision = revision;
     if (!isSamePolicy(map.redisPolicy, redisPolicy)) {
-      this.#map = { ...map, redisPolicy, colocation: redisPolicy?.colocation };
+      this.#map = { ...map, redisPolicy, colocation: redisPolicy.colocation };
     }
-    if (clusterVersion > (map.clusterVersion ?? 0)) this.#map = { ...this.#map!, clusterVersion };
   }
 
   /** Looks for a leader that was away. No operation waits for this, and it runs beside other queries. */
@@ -323,6 +323,9 @@ export class Resolver {
       const request = { table: this.table, indices, known: this.#known(indices) };
       const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES, asksOnce };
       let answer = await this.#meta.call(QueryConfig, request, options);
+      if (hasOldServer(answer.clusterVersion)) {
+        throw new StoreError(Err.PROTOCOL_VERSION, tooOld("A server of the cluster"));
+      }
       // If this clock has stepped together with the leader's, the cluster may be about to follow.
       while (answer.time === TIME_UNDECIDED && !this.#time.isConfirmed(sent)) {
         if (sent.mono - askedAt >= UNDECIDED_MS) break;

@@ -23,7 +23,7 @@ export interface Route {
 
 /** All routes of one table; `routes[i].partition` has index i. */
 export interface RouteMap {
-  /** Identity of the cluster's store; "" = not told yet, by an older meta server. */
+  /** Identity of the cluster's store; "" = only replica servers have provided routes so far. */
   readonly store: string;
   /** The name of the cluster, which identifies servers that do not report their store. A proxy has none. */
   readonly cluster?: string;
@@ -44,10 +44,7 @@ export interface RouteMap {
   readonly otherNamedAt?: number | undefined;
   /** Number of the decision which clusters take the writes; 0 = there was none, or it is not known. */
   readonly term?: number;
-  /** The lowest version of the cluster's servers; absent if it is not reported. */
-  readonly clusterVersion?: number | undefined;
-  /** Absent if it is not reported. */
-  readonly redisPolicy?: RedisPolicy | undefined;
+  readonly redisPolicy: RedisPolicy;
   readonly routes: readonly Route[];
 }
 
@@ -87,10 +84,10 @@ export function updateRoutes(before: RouteMap | undefined, answer: RouteAnswer):
     };
   }
   const moves = (before?.moves ?? 0) + (hasMoved ? 1 : 0);
-  const { isSlotted, writesGoTo, otherNamedAt, term, clusterVersion, redisPolicy } = answer;
+  const { isSlotted, writesGoTo, otherNamedAt, term, redisPolicy } = answer;
   const table = { tableId, partitionCount, isSlotted, writesGoTo, otherNamedAt, term };
-  const colocation = redisPolicy?.colocation;
-  return { store, moves, clusterVersion, redisPolicy, colocation, ...table, routes };
+  const { colocation } = redisPolicy;
+  return { store, moves, redisPolicy, colocation, ...table, routes };
 }
 
 /**

@@ -143,7 +143,7 @@ export class Attempts<T> {
     } catch (error) {
       const isFromCallback = hasRun && this.#last === before;
       if (isFromCallback) throw error;
-      if (!forbidsLocks(error, keys.length)) {
+      if (!forbidsLocks(error)) {
         throw this.#last!.writes.length === 0 ? notCommitted(error) : error;
       }
       scope.commitFailed();

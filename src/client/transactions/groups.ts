@@ -67,20 +67,10 @@ function indexOf({ table, part }: TablePart, routes: TableRoutes): number {
   return partitionIndexOf(part.hashKey, EMPTY, routes.get(table)!.partitionCount);
 }
 
-/**
- * The groups of a transaction in lock order.
- *
- * @param isWide Whether a lock may have several hash keys. Otherwise each has its own group, unless one commit can take them all.
- */
-export function groupsOf(
-  parts: readonly TablePart[],
-  routes: TableRoutes,
-  isWide: boolean,
-  needsLocks = false,
-): Group[] {
+/** The groups of a transaction in lock order. */
+export function groupsOf(parts: readonly TablePart[], routes: TableRoutes): Group[] {
   const byPartition = new Map<string, TablePart[]>();
-  const timed = parts.map(withClusterTime);
-  for (const one of timed) {
+  for (const one of parts.map(withClusterTime)) {
     const id = `${indexOf(one, routes)} ${one.table.name}`;
     const members = byPartition.get(id);
     if (members === undefined) byPartition.set(id, [one]);
@@ -90,8 +80,7 @@ export function groupsOf(
       members[0] = one;
     }
   }
-  const isGrouped = isWide || (byPartition.size === 1 && !needsLocks);
-  const lists = isGrouped ? [...byPartition.values()] : timed.map((one) => [one]);
+  const lists = [...byPartition.values()];
   return lists.sort((a, b) => compareParts(a[0]!, b[0]!, routes)).map((members) => {
     const first = members[0]!;
     return {
@@ -106,14 +95,13 @@ export function groupsOf(
 }
 
 /**
- * The groups for parts that were computed under locks. A lock that is still needed keeps its name and all its hash keys, and if
- * `isWide`, it takes the new hash keys of its partition too.
+ * The groups for parts that were computed under locks. A lock that is still needed keeps its name and all its hash keys, and
+ * takes the new hash keys of its partition too.
  */
 export function regroup(
   locked: readonly Group[],
   parts: readonly TablePart[],
   routes: TableRoutes,
-  isWide: boolean,
 ): Group[] {
   const rest = new Map(parts.map((one) => [nameOfKey(keyOfPart(one)), withClusterTime(one)]));
   const kept: (Group & { readonly parts: TransactionPart[] })[] = [];
@@ -132,9 +120,9 @@ export function regroup(
     const index = partitionIndexOf(members[0]!.hashKey, EMPTY, map.partitionCount);
     kept.push({ ...group, map, index, parts: members });
   }
-  const added = groupsOf([...rest.values()], routes, isWide, true).filter((group) => {
+  const added = groupsOf([...rest.values()], routes).filter((group) => {
     const same = kept.find(({ table, index }) => table === group.table && index === group.index);
-    if (!isWide || same === undefined) return true;
+    if (same === undefined) return true;
     for (const part of group.parts) same.parts.push(part);
     return false;
   });

@@ -50,7 +50,6 @@ export class RowBatches {
   async read(query: RowsQuery, head: StaleHead): Promise<RowsResponse> {
     const { table, hashKey } = query;
     const map = table.resolver.map ?? await table.resolver.load(this.#deadline);
-    if (!this.#transactor.takesBatches(map)) return await this.#readAlone(query, head);
     const index = partitionIndexOf(hashKey, EMPTY, map.partitionCount);
     const id = `${head.stale} ${index} ${table.name}`;
     let batch = this.#open.get(id);
@@ -86,9 +85,8 @@ export class RowBatches {
       (error) => {
         const isDivided = error instanceof StoreError &&
           error.code === Err.PARENT_PARTITION_MISUSED;
-        const mayRetry = isDivided || this.#transactor.isRollback(error);
         for (const { query, resolve } of reads) {
-          resolve(mayRetry ? this.#readAlone(query, head) : Promise.reject(error));
+          resolve(isDivided ? this.#readAlone(query, head) : Promise.reject(error));
         }
       },
     );

@@ -2,7 +2,7 @@
 // the rows keep changing. docs/internals/transactions.md.
 
 import { equalBytes } from "../../base/bytes.ts";
-import { Err, StoreError } from "../../base/errors.ts";
+import { Err, hasCode, type StoreError } from "../../base/errors.ts";
 import {
   SMALL_TRANSACTION_KEYS_MAX,
   TRANSACTION_KEYS_MAX,
@@ -54,13 +54,9 @@ interface FirstRound extends KeyResult {
   readonly within: SameTable;
 }
 
-/** Whether an error means that this client may read the rows, but cannot lock them. @param keys The number of hash keys */
-export function forbidsLocks(error: unknown, keys: number): error is StoreError {
-  const codes: readonly number[] = [Err.ACL_DENY, Err.WRONG_CLUSTER, Err.OPERATION_DISABLED];
-  if (!(error instanceof StoreError)) return false;
-  // Servers before `Version.LARGE_WRITES` cannot lock so many.
-  return codes.includes(error.code) ||
-    (error.code === Err.INVALID_DATA && keys > SMALL_TRANSACTION_KEYS_MAX);
+/** Whether an error means that this client may read the rows, but cannot lock them. */
+export function forbidsLocks(error: unknown): error is StoreError {
+  return hasCode(error, Err.ACL_DENY, Err.WRONG_CLUSTER, Err.OPERATION_DISABLED);
 }
 
 /** Whether two results of a range have the same keys and values. */
@@ -193,7 +189,7 @@ export async function readSnapshot(
       try {
         found = await tryLockedSnapshot(transactor, scope, queries);
       } catch (error) {
-        if (!forbidsLocks(error, queries.length)) throw notCommitted(error);
+        if (!forbidsLocks(error)) throw notCommitted(error);
         mayLock = false;
       }
     }

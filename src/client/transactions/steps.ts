@@ -9,10 +9,8 @@ import {
   TransactionCommit,
   TransactionConfirm,
   TransactionLock,
-  TransactionPrepare,
   TransactionRead,
   TransactionRelease,
-  TransactionStage,
 } from "../../schema/messages/transaction_rpc.ts";
 import {
   type LockWait,
@@ -103,14 +101,10 @@ export function rowError(
   return new StoreError(code, message(row));
 }
 
-function resultOf({ result }: ResponseOf<typeof TransactionPrepare>): TransactionResult {
+function resultOf({ result }: ResponseOf<typeof TransactionLock>): TransactionResult {
   const found = decode(transactionResult, result ?? EMPTY, "transaction");
   return found.values.length === 0 ? found : { ...found, values: found.values.map(copyOf) };
 }
-
-export const PREPARE = spec({ rpc: TransactionPrepare, result: resultOf });
-
-export const STAGE = spec({ rpc: TransactionStage, result: resultOf });
 
 export const LOCK = spec({ rpc: TransactionLock, result: resultOf });
 
@@ -143,7 +137,7 @@ export const RELEASE = spec({ rpc: TransactionRelease, result: () => {} });
 
 export const CONFIRM = spec({ rpc: TransactionConfirm, result: () => {} });
 
-/** A row as a transaction reads it. Older servers return only the value. */
+/** A row as a transaction reads it. */
 export interface StoredRow {
   readonly value: Uint8Array;
   /** Seconds since 2016; 0 = never. */

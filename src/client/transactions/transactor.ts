@@ -4,23 +4,16 @@
 import { sleep } from "../../base/async.ts";
 import { EMPTY, toHex, utf8 } from "../../base/bytes.ts";
 import { backoffMs } from "../../base/clock.ts";
-import { Err, StoreError } from "../../base/errors.ts";
-import {
-  type LockWait,
-  PART_CHANGES_MAX,
-  SMALL_TRANSACTION_KEYS_MAX,
-  type TransactionName,
-  type TransactionPart,
-  type TransactionResult,
+import { Err, hasCode, StoreError } from "../../base/errors.ts";
+import type {
+  LockWait,
+  TransactionName,
+  TransactionPart,
+  TransactionResult,
 } from "../../schema/messages/transaction_records.ts";
-import {
-  isLargeTransaction,
-  isSmallTransaction,
-  transactionBytes,
-} from "../../schema/messages/write_size.ts";
-import { NO_NODE, tableOf } from "../../base/ids.ts";
+import { isSmallTransaction, transactionBytes } from "../../schema/messages/write_size.ts";
+import { tableOf } from "../../base/ids.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
-import { Version } from "../../schema/cluster_version.ts";
 import {
   Commit,
   type CommitAction,
@@ -61,10 +54,7 @@ import {
   LOCK,
   lockRequest,
   nameOfKey,
-  PREPARE,
-  READ,
   RELEASE,
-  STAGE,
   type TableKey,
   type TablePart,
 } from "./steps.ts";
@@ -76,8 +66,6 @@ const PAUSE_MAX_MS = 200;
 const NOTICE_MS = 1000;
 /** Pause while the tables of a transaction are switched to another cluster one by one, ms. */
 const SWITCH_MS = 50;
-/** After a server has refused a request of `Version.LARGE_WRITES`, small transactions avoid such requests for this long, ms. */
-const ROLLBACK_MS = 10_000;
 
 /** The times of a transaction, over all its attempts, in monotonic ms. */
 export interface Timing {
@@ -110,8 +98,6 @@ export interface CommitHooks {
 /** The driver's state of one attempt. */
 interface Attempt extends CommitHooks {
   readonly commit: Commit<Group>;
-  /** Whether it uses the locks of `Version.LARGE_WRITES`, which have several hash keys. */
-  isWide: boolean;
   /** How much longer than usual its locks last, ms. */
   extraMs: number;
   readonly wait: LockWait | undefined;
@@ -141,10 +127,6 @@ export type Partition = Pick<Group, "table" | "map" | "index">;
 /** See the file comment. */
 export class Transactor {
   readonly #executor: Executor;
-  /** Servers that are known to support transactions. */
-  readonly #supporting = new Set<string>();
-  /** When a server last refused a request of `Version.LARGE_WRITES`, monotonic ms. */
-  #refusedAt = -Infinity;
 
   constructor(executor: Executor) {
     this.#executor = executor;
@@ -244,49 +226,30 @@ export class Transactor {
     const plain = keyed.map(({ part }) => part);
     if (!locksFirst || plain.length > 0) checkBounds(plain, bytesMax);
     const isSmall = isSmallTransaction(plain);
-    let isWide = false;
     try {
-      const routes = await this.#routesFor(parts, isSmall, deadline);
-      isWide = !isSmall || [...routes.values()].every((map) => this.takesBatches(map));
-      const groups = groupsOf(keyed, routes, isWide, locksFirst);
-      if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes, false));
+      const routes = await this.#routesOf(parts, deadline);
+      const groups = groupsOf(keyed, routes);
+      if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes));
       const extraMs = Math.ceil(hooks.workMs ?? 0) + (isSmall ? 0 : attempt * sizeMsOf(plain));
       // Sending a large transaction again would cost more than waiting.
-      const serversWait = isWide && (!isSmall || triesOnce || attempt > OPTIMISTIC_ATTEMPTS_MAX);
+      const serversWait = !isSmall || triesOnce || attempt > OPTIMISTIC_ATTEMPTS_MAX;
       const since = Math.max(0, Math.round(this.wall() - (this.now() - startedAt)));
       const wait = serversWait ? { since, waitMs: HOLD_MS + extraMs } : undefined;
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);
-      const commit = new Commit(groups, { mark, deadline, attempt, locksFirst, serversWait });
-      // An earlier version could not tell the participants the outcome, so their locks would stay.
-      if (commit.protocol === "twoPhase") {
-        await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
-      }
-      const state = { commit, isWide, extraMs: 2 * extraMs, wait, bytesMax, signal };
+      const commit = new Commit(groups, { mark, deadline, attempt, locksFirst });
+      const state = { commit, extraMs: 2 * extraMs, wait, bytesMax, signal };
       return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
-      const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
-      if (!mayRetry || signal?.aborted === true || this.now() >= deadline) throw error;
+      if (!isInterrupted(error) || signal?.aborted === true || this.now() >= deadline) throw error;
       return { state: "locked", index: 0 };
     }
-  }
-
-  /** Whether the servers of a table are known to have `Version.LARGE_WRITES`. */
-  takesBatches({ clusterVersion = 0 }: RouteMap): boolean {
-    return clusterVersion >= Version.LARGE_WRITES && this.now() - this.#refusedAt > ROLLBACK_MS;
-  }
-
-  /** Whether an error shows that a server lacks that version although the routes promised it. {@link takesBatches} then says no. */
-  isRollback(error: unknown): boolean {
-    if (!(error instanceof Unsupported)) return false;
-    this.#refusedAt = this.now();
-    return true;
   }
 
   async #drive(attempt: Attempt): Promise<Outcome> {
     let event: CommitEvent<Group> = { kind: "start" };
     for (;;) {
       const notices: Notice<Group>[] = [];
-      const action: CommitAction<Group> = stepCommit(attempt.commit, event, this.now(), notices);
+      const action: CommitAction<Group> = stepCommit(attempt.commit, event, notices);
       for (const notice of notices) this.#notify(notice, attempt.commit.name);
       if (action.kind === "finish" || action.kind === "fail") {
         // This has no effect on writes that were sent, because they have ended.
@@ -323,9 +286,6 @@ export class Transactor {
         });
         return { kind: "prepared", responses: await Promise.all(responses) };
       }
-      case "wait":
-        await sleep(1 + chance() * 10);
-        return { kind: "woke" };
       case "build":
         return await this.#build(attempt);
       case "approve":
@@ -349,34 +309,17 @@ export class Transactor {
     if (parts === undefined) return { kind: "declined" };
     const plain = parts.map(({ part }) => part);
     if (plain.length > 0) checkBounds(plain, attempt.bytesMax);
-    const isSmall = isSmallTransaction(plain);
-    const routes = await this.#routesFor(parts, isSmall, deadline);
-    if (!isSmall) {
-      attempt.isWide = true;
-      attempt.extraMs += sizeMsOf(plain);
-    }
-    return { kind: "built", parts: regroup([...locked.values()], parts, routes, attempt.isWide) };
+    const routes = await this.#routesOf(parts, deadline);
+    if (!isSmallTransaction(plain)) attempt.extraMs += sizeMsOf(plain);
+    return { kind: "built", parts: regroup([...locked.values()], parts, routes) };
   }
 
   /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
-  #lock({ commit, isWide, extraMs, wait, signal }: Attempt, group: Group): StepCall {
-    const { name, protocol, options: { deadline } } = commit;
-    const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
-      this.#call(
-        group.table,
-        spec,
-        request,
-        targetOf(group),
-        "once",
-        deadline,
-        signal,
-      ) as unknown as StepCall;
-    if (isWide) return call(LOCK, lockRequest(group.parts, name, wait, extraMs));
-    const head = { ...writeHead(), name, voters: [] };
-    const part = group.parts[0]!;
-    return protocol === "parallel"
-      ? call(STAGE, { ...head, part, place: name })
-      : call(PREPARE, { ...head, part });
+  #lock({ commit, extraMs, wait, signal }: Attempt, group: Group): StepCall {
+    const { name, options: { deadline } } = commit;
+    const request = lockRequest(group.parts, name, wait, extraMs);
+    const call = this.#call(group.table, LOCK, request, targetOf(group), "once", deadline, signal);
+    return call as unknown as StepCall;
   }
 
   /** Starts writes, and holds each back once it has its route and its slot. */
@@ -411,41 +354,13 @@ export class Transactor {
     });
   }
 
-  /** The routes of the parts' tables. @throws {StoreError} INVALID_DATA if some server is known to be too old for the size */
-  async #routesFor(
-    parts: readonly TablePart[],
-    isSmall: boolean,
-    deadline: number,
-  ): Promise<TableRoutes> {
-    const tables = [...new Set(parts.map(({ table }) => table))];
-    // An unknown version is no obstacle: it also means that a new meta leader has not heard from every server, and each
-    // partition checks its own members.
-    // A large transaction is the exception, because an earlier primary cannot decode it.
-    const isLarge = !isSmall && isLargeTransaction(parts.map(({ part }) => part));
-    const isOld = (routes: TableRoutes) =>
-      [...routes.values()].some(({ clusterVersion = 0 }) =>
-        isLarge ? clusterVersion < Version.LARGE_SCRIPTS : clusterVersion === Version.TRANSACTIONS
-      );
-    const routes = await this.#routesOf(tables, deadline, false);
-    if (isSmall || !isOld(routes)) return routes;
-    const fresh = await this.#routesOf(tables, deadline, true);
-    if (!isOld(fresh)) return fresh;
-    const most = isLarge
-      ? `${PART_CHANGES_MAX} changes of one hash key and 24 MiB`
-      : `${SMALL_TRANSACTION_KEYS_MAX} hash keys and 1 MiB`;
-    const text = `A transaction may have at most ${most} until all servers are upgraded`;
-    throw new StoreError(Err.INVALID_DATA, text);
-  }
-
   /** Routes that all lead to one cluster. If one table has just been switched, the others are expected to follow. */
-  async #routesOf(
-    tables: readonly TableState[],
-    deadline: number,
-    isFresh: boolean,
-  ): Promise<TableRoutes> {
-    for (;; isFresh = true) {
+  async #routesOf(parts: readonly TablePart[], deadline: number): Promise<TableRoutes> {
+    const tables = [...new Set(parts.map(({ table }) => table))];
+    for (let isFresh = false;; isFresh = true) {
       const maps = await Promise.all(tables.map((table) => loadRoutes(table, deadline, isFresh)));
-      if (maps.every(({ store }) => store === maps[0]!.store)) {
+      // Routes that replica servers have provided during a meta outage name no store.
+      if (new Set(maps.map(({ store }) => store).filter((store) => store !== "")).size <= 1) {
         return new Map(maps.map((map, i) => [tables[i]!, map]));
       }
       if (!isFresh) continue;
@@ -454,26 +369,6 @@ export class Transactor {
       if (this.now() + SWITCH_MS >= deadline) throw new StoreError(Err.WRONG_CLUSTER, text);
       await sleep(SWITCH_MS);
     }
-  }
-
-  /**
-   * Checks that the primary of a hash key supports transactions. The cluster version normally says so. Without one, a server is
-   * asked once, because releases with and without transactions report no version.
-   *
-   * @throws {StoreError} OPERATION_DISABLED if it does not; always "not done"
-   */
-  async requireSupport({ table, hashKey }: TableKey, deadline: number): Promise<void> {
-    const { routes, partitionCount, clusterVersion = 0 } = await loadRoutes(table, deadline);
-    if (clusterVersion >= Version.TRANSACTIONS) return;
-    const server = routes[partitionIndexOf(hashKey, EMPTY, partitionCount)]!.primary;
-    if (this.#supporting.has(server)) return;
-    const head = { partition: 0, stale: false, stalenessMaxMs: 0 };
-    const request = { ...head, hashKey, sortKeys: [], since: 0 };
-    await this.ask(table, READ, request, hashKey, deadline).catch((error) => {
-      // A user who may only write is refused, but only by a server that knows the request.
-      if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw notDone(error);
-    });
-    if (server !== NO_NODE) this.#supporting.add(server);
   }
 
   /** Reads what the partition of a hash key has, as of one moment. @throws {StoreError} */
@@ -596,16 +491,10 @@ export function loadRoutes(
   });
 }
 
-/** A server has refused a request that it, or a member of its group, is too old for. */
-class Unsupported extends StoreError {}
-
-/** Servers of an earlier version do not know the requests, or their members know no locks. */
+/** Explains why a table takes part in no transaction. */
 function named(error: unknown): unknown {
-  if (!(error instanceof StoreError)) return error;
-  const { code, message } = error;
-  if (code !== Err.OPERATION_DISABLED && code !== Err.HANDLER_NOT_FOUND) return error;
+  if (!hasCode(error, Err.OPERATION_DISABLED)) return error;
   const text =
-    "Transactions across partitions are not supported while a server of an earlier version has " +
-    "a replica of the table, or while another cluster writes to it";
-  return new Unsupported(Err.OPERATION_DISABLED, `${text} (${message})`, { cause: error });
+    "Transactions across partitions are not supported while another cluster writes to the table";
+  return new StoreError(Err.OPERATION_DISABLED, `${text} (${error.message})`, { cause: error });
 }

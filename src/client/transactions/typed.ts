@@ -3,7 +3,6 @@
 import { invalidArgument, typeName } from "../failures.ts";
 import type { Data } from "../options.ts";
 import type {
-  DeprecatedTransactionMembers,
   RawTransaction,
   TransactionRange,
   TransactionSetOptions,
@@ -13,7 +12,7 @@ import { TypedTable } from "../typed/typed_table.ts";
 import type { Entry, KeyBound, KeyInput } from "../typed/types.ts";
 
 /** One run of the callback of `cluster.transact`. */
-export interface Transaction extends DeprecatedTransactionMembers {
+export interface Transaction {
   /**
    * Returns a table as part of this transaction. A typed table keeps its codec and its compression. A table that is given by
    * name takes and returns values as they are stored.
@@ -66,17 +65,7 @@ export interface TypedTransactionTable<Value, Sort = string, Hash = string> {
 export function withTypedTables(raw: RawTransaction, meta: readonly string[]): Transaction {
   const table = (which: string | TypedTable<unknown>) =>
     typeof which === "string" ? raw.table(which) : typedInTransaction(which, raw, meta);
-  return {
-    table: table as Transaction["table"],
-    end: () => raw.end(),
-    readsHold: () => raw.readsHold(),
-    get hasChanges() {
-      return raw.hasChanges;
-    },
-    get parts() {
-      return raw.parts;
-    },
-  };
+  return { table: table as Transaction["table"] };
 }
 
 /**

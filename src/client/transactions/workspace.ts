@@ -7,9 +7,9 @@ import { EXPIRE_TS_MAX, secondsSince2016 } from "../../schema/value_format.ts";
 import type { TableState } from "../calls/call.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
 import { type Data, type SortKeyRange, type SortKeyRow, toWhole } from "../options.ts";
-import { checksOf, isUnchanged, type KeyReads, queryOf, type ReadSet } from "./read_set.ts";
+import { checksOf, type KeyReads, type ReadSet } from "./read_set.ts";
 import type { Scope } from "./scope.ts";
-import { type RangeQuery, readSnapshot } from "./snapshot.ts";
+import type { RangeQuery } from "./snapshot.ts";
 import {
   emptyPart,
   nameOfKey,
@@ -22,20 +22,8 @@ import {
 import type { Transactor } from "./transactor.ts";
 import { keepsTtl, type KeyWrites, type RowChange, valueAfter, WriteSet } from "./write_set.ts";
 
-/** Members of a transaction that exist only for programs written against ed72639b. */
-export interface DeprecatedTransactionMembers {
-  /** @deprecated Refuses further reads and writes, as returning from the callback does. */
-  end(): void;
-  /** @deprecated Whether the callback has written anything. */
-  readonly hasChanges: boolean;
-  /** @deprecated Whether the rows read so far are unchanged, which `transact` checks in any case. */
-  readsHold(): Promise<boolean>;
-  /** @deprecated The checks and changes so far, by hash key. */
-  readonly parts: TablePart[];
-}
-
 /** One run of the callback of `cluster.transact`, before typed.ts adds typed tables. */
-export interface RawTransaction extends DeprecatedTransactionMembers {
+export interface RawTransaction {
   /** A table of the cluster. */
   table(name: string): TransactionTable;
 }
@@ -102,7 +90,7 @@ export class Workspace implements RawTransaction {
   readonly writes: WriteSet = new WriteSet();
   readonly #home: TransactionHome;
   readonly #scope: Scope;
-  #state: "running" | "ended" | "returned" | "thrown" = "running";
+  #state: "running" | "returned" | "thrown" = "running";
   #pendingReads = 0;
 
   constructor(home: TransactionHome, scope: Scope, reads: ReadSet) {
@@ -124,24 +112,6 @@ export class Workspace implements RawTransaction {
     if (this.#pendingReads > 0) throw notAwaited();
     await this.#resolveKeptTtls();
     return result;
-  }
-
-  end(): void {
-    if (this.#state === "running") this.#state = "ended";
-  }
-
-  get hasChanges(): boolean {
-    return this.writes.keys.length > 0;
-  }
-
-  async readsHold(): Promise<boolean> {
-    const { keys } = this.reads;
-    const now = await readSnapshot(this.#home.transactor, this.#scope, keys.map(queryOf));
-    return isUnchanged(keys, now);
-  }
-
-  get parts(): TablePart[] {
-    return partsOf(this.reads.keys, this.writes.keys);
   }
 
   table(name: string): TransactionTable {
@@ -236,10 +206,7 @@ export class Workspace implements RawTransaction {
 
   /** Seconds since 2016; 0 = never; `undefined` = there is no such row. */
   async #storedExpiry(key: TableKey, sortKey: Uint8Array): Promise<number | undefined> {
-    const row = await this.reads.row(key, sortKey, true);
-    if (row === undefined || row.expireTs !== undefined) return row?.expireTs;
-    const text = "A transaction cannot read or keep a TTL until the replica servers are upgraded";
-    throw new StoreError(Err.OPERATION_DISABLED, text);
+    return (await this.reads.row(key, sortKey, true))?.expireTs;
   }
 
   async #resolveKeptTtls(): Promise<void> {

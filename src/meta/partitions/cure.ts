@@ -184,7 +184,7 @@ function takeStep(s: MetaState, reign: Reign, table: TableState, partition: Part
       partition.wait = { reason: `${primary} is expected back` };
       return;
     }
-    const cure = replacePrimary(context, table, partition);
+    const cure = replacePrimary(context, partition);
     if (cure.kind === "wait") {
       partition.wait = cure;
       return noteStuck(s, partition, cure.reason);

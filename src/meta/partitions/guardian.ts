@@ -4,7 +4,6 @@
 // Rules: docs/internals/meta.md, "Cure".
 
 import { NO_NODE, type NodeId } from "../../base/ids.ts";
-import { ROLE_ENV } from "../../schema/dup_records.ts";
 import { minMembers } from "../../schema/partition_config.ts";
 import type { PartitionConfig } from "../../schema/types.ts";
 import type {
@@ -25,7 +24,7 @@ import {
   type NodeState,
 } from "../state/failure_detector.ts";
 import type { MetaSettings } from "../state/io.ts";
-import { isHandedOver, isHeld, isNextParent, knowsNoSplits } from "./split.ts";
+import { isHandedOver, isHeld, isNextParent } from "./split.ts";
 import { type DiskUse, fits, noSpaceText, Utilization } from "../state/disk_use.ts";
 import {
   type Candidates,
@@ -121,8 +120,7 @@ export function isPossible(
         (action.source === "operator" && config.secondaries.includes(node));
     case "UPGRADE_TO_PRIMARY":
       if (target !== node || config.primary !== NO_NODE) return false;
-      return config.secondaries.includes(node) && !isOutdated(table, p, node) &&
-        mayLead(c, p, node);
+      return config.secondaries.includes(node) && mayLead(c, p, node);
     case "ADD_SECONDARY":
     case "ADD_SECONDARY_FOR_LB": {
       const extra = change === "ADD_SECONDARY_FOR_LB" ? 1 : 0;
@@ -160,22 +158,12 @@ function mayLead(c: CureContext, p: Subject, node: NodeId): boolean {
   return "nodes" in successors && successors.nodes.includes(node);
 }
 
-/**
- * Whether a server would lead a table of several clusters by the rules of before: clients could write to a copy, and other
- * clusters would not hear of deletes. Versions that know no splits know nothing of that either.
- */
-function isOutdated({ info }: TableState, { reports }: Candidates, node: NodeId): boolean {
-  return info.envs.has(ROLE_ENV) && knowsNoSplits(reports.get(node));
-}
-
 /** It is its turn, and every member is there to make its part of the child (§18). */
 function maySplit(c: CureContext, table: TableState, p: Subject): boolean {
   if (!isNextParent(table, p) || isHeld(table, p) || isHandedOver(table)) return false;
   const members = membersOf(p.config);
   return members.length === p.config.maxReplicaCount &&
-    members.every((node) =>
-      c.detector.isAlive(node) && !isLeaving(c, node) && !knowsNoSplits(p.reports.get(node))
-    );
+    members.every((node) => c.detector.isAlive(node) && !isLeaving(c, node));
 }
 
 /** Whether enough members remain without any one of them. */
@@ -191,9 +179,9 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   const { config } = p;
   if (config.primary === NO_NODE) {
     if (config.secondaries.length > 0) return upgradeSecondary(c, table, p);
-    return config.lastDrops.length === 0 ? assignNew(c, table, p) : assignLost(c, table, p);
+    return config.lastDrops.length === 0 ? assignNew(c, table, p) : assignLost(c, p);
   }
-  if (!c.detector.isAlive(config.primary)) return replacePrimary(c, table, p);
+  if (!c.detector.isAlive(config.primary)) return replacePrimary(c, p);
   const target = config.primary;
   if (shouldHandOver(c, p)) {
     return { kind: "propose", change: "DOWNGRADE_TO_SECONDARY", target, node: target };
@@ -348,15 +336,11 @@ function replaceExcluded(c: CureContext, table: TableState, p: PartitionState): 
 }
 
 /** A dead primary stays a member until another one can lead: perhaps only it can. */
-export function replacePrimary(c: CureContext, table: TableState, p: PartitionState): Cure {
+export function replacePrimary(c: CureContext, p: PartitionState): Cure {
   const { config } = p;
   const successors = config.secondaries.length === 0 ? undefined : successorsOf(c.detector, p);
   if (successors !== undefined && "reason" in successors) {
     return { kind: "wait", reason: `${config.primary} is dead; ${successors.reason}` };
-  }
-  if (successors?.nodes.every((node) => isOutdated(table, p, node))) {
-    const reason = `${config.primary} is dead; ${upgradeFirst(successors.nodes)}`;
-    return { kind: "wait", reason };
   }
   return { kind: "removePrimary", node: config.primary };
 }
@@ -373,7 +357,7 @@ export function shouldHandOver(c: CureContext, p: PartitionState): boolean {
       const isBetter = canTake(c, node) ||
         (blocksWrites(c, config.primary) && isAvailable(c, node) && !blocksWrites(c, node));
       return isBetter && c.detector.get(node)!.collected &&
-        report?.restarted !== true && !lacksCommitted(config, report) && !knowsNoSplits(report);
+        report?.restarted !== true && !lacksCommitted(config, report);
     });
   }
   return config.secondaries.some((node) =>
@@ -411,9 +395,7 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
       "others";
     return { kind: "wait", reason: `${what}; an operator must decide` };
   }
-  const able = successors.nodes.filter((name) => !isOutdated(table, p, name));
-  if (able.length === 0) return { kind: "wait", reason: upgradeFirst(successors.nodes) };
-  const node = best(able, (name) => [
+  const node = best(successors.nodes, (name) => [
     avoidance(p, name),
     successors.behind.has(name) ? 1 : 0,
     isLeaving(c, name) ? 1 : 0,
@@ -432,11 +414,6 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
 /** 0 for a candidate that has not failed, and more the later it failed, so that all candidates are tried in turn. */
 function avoidance(p: PartitionState, node: NodeId): number {
   return p.avoid.indexOf(node) + 1;
-}
-
-function upgradeFirst(nodes: readonly NodeId[]): string {
-  return `the table is duplicated, but the version of ${nodes.join(", ")} does not support ` +
-    "duplication: upgrade it";
 }
 
 /** Whether the damaged replica of a server may be the only one that has the last writes. */
@@ -528,7 +505,7 @@ function takesInOthers(node: NodeId): Cure {
  * Rule 3, DDD: every member was lost. The last member holds everything that was ever committed: it leads
  * or none does, because meta has not heard what it committed alone.
  */
-function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure {
+function assignLost(c: CureContext, p: PartitionState): Cure {
   const wait = (reason: string): Cure => ({ kind: "wait", reason });
   const { lastDrops, committedHint } = p.config;
   const isKnown = p.lastLeader !== NO_NODE;
@@ -566,7 +543,6 @@ function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure 
     const what = `decree ${committed} was committed, but only ${report.maxPrepared} is left`;
     return wait(`${what}; an operator must decide`);
   }
-  if (isOutdated(table, p, last)) return wait(upgradeFirst([last]));
   return { kind: "propose", change: "ASSIGN_PRIMARY", target: last, node: last };
 }
 

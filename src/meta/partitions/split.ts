@@ -5,7 +5,7 @@
 import { indexOf, partitionId } from "../../base/ids.ts";
 import { tableDups } from "../../schema/dup_records.ts";
 import { CHILD_DECREE_GAP } from "../../schema/partition_config.ts";
-import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
+import type { PartitionConfig, TableInfo } from "../../schema/types.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import { nextConfig } from "../state/config_change.ts";
 
@@ -37,11 +37,6 @@ export function isHeld(
  */
 export function isHandedOver({ info }: TableState): boolean {
   return tableDups(info.envs).role?.next !== undefined;
-}
-
-/** Whether the server that says this is older than splits: it would not understand. @param report Not known: it was not asked */
-export function knowsNoSplits(report: ReplicaReport | undefined): boolean {
-  return report !== undefined && report.splitProblem === undefined;
 }
 
 /** What one step of a split stores, as one group. */

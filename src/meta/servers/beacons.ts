@@ -17,6 +17,7 @@ import { markOf } from "../state/history.ts";
 import { recordContact } from "../state/witnesses.ts";
 import { confirmReadTime } from "../tables/name_history.ts";
 import { isForeign, isOfStore, isSuperseded, wantsStored } from "../recovery/recovery.ts";
+import { OLDEST_VERSION } from "../../schema/cluster_version.ts";
 
 /** The rest of a response that grants nothing. */
 const NO_LEASE = {
@@ -123,6 +124,10 @@ function refuses(s: MetaState, reign: Reign, beacon: MetaBody<"beacon">): boolea
     return true;
   }
   reign.foreign.delete(node);
+  if ((beacon.version ?? 0) < OLDEST_VERSION) {
+    note(s, "oldServer", { node });
+    return true;
+  }
   if (isLeaseTooLong(s, reign, beacon) || isFenced(s, reign, node)) return true;
   if (reign.detector.get(node) !== undefined || mayJoin(s, node)) return false;
   note(s, "notListed", { node });

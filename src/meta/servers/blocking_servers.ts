@@ -13,7 +13,7 @@ const FULL_ROUNDS = 3;
 /** Outdated replicas are discarded only if new copies would leave this share of their disk free. */
 const SAVED_SHARE_MIN = 1 / 10;
 
-/** What a server last reported about its fullest disk. A server of an earlier build counts as having space. */
+/** What a server last reported about its fullest disk. */
 function spaceOf({ exclusions }: Reign, node: NodeId): DiskSpaceLevel {
   return exclusions.detector.reportOf(node)?.space ?? "ample";
 }

@@ -28,6 +28,7 @@ import { measureDiskUse } from "../state/replica_sizes.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { findShrunkReplicas } from "./blocking_servers.ts";
 import { reconcileReport } from "../partitions/learners.ts";
+import { OLDEST_VERSION } from "../../schema/cluster_version.ts";
 
 /** A server's report, answered with every partition it serves or stores. */
 export function onConfigSync(
@@ -96,7 +97,7 @@ export function onConfigSync(
     spareHalves,
     clusters: [...reign.clusters.records],
     voters: [...reign.detector.voters()],
-    clusterVersion: reign.detector.reportedVersion,
+    clusterVersion: OLDEST_VERSION,
     repositories: reign.repositories ?? { own: [], foreign: [] },
   });
 }

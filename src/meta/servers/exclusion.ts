@@ -106,7 +106,7 @@ function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
   const { level, cause, evidence } = detector.findingOf(node);
   const isStalled = detector.isStalled(node);
   if (level === "degraded") Object.assign(record, { cause, evidence, isForStall: isStalled });
-  // It can never be compared if the cluster is too small or runs an older version. A peer that is down only delays that.
+  // It can never be compared if the cluster is too small. A peer that is down only delays that.
   const awaitsPeers = liveServers(reign).length < 3 && serverCount(reign) >= 3;
   const isUnprobed = detector.peersOf(node).length === 0;
   const hasResumed = record.isForStall && !isStalled &&

@@ -122,7 +122,7 @@ export class DegradationDetector {
   hear(node: NodeId, incarnation: number, report: HealthReport, roundMs: number): void {
     let server = this.#servers.get(node);
     if (server?.incarnation !== incarnation) {
-      // A process that started before this leader heard of it tells its age, unless it is of an earlier build.
+      // A process that started before this leader heard of it reports its age.
       const ageMs = server === undefined ? report.uptimeMs ?? Infinity : 0;
       const blank = {
         lagMs: 0,

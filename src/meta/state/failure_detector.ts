@@ -12,7 +12,6 @@ import {
   type PartitionConfig,
   type StoreMark,
 } from "../../schema/types.ts";
-import { OWN_VERSION, Version } from "../../schema/cluster_version.ts";
 import { votersOf } from "../../schema/messages/outage_rpc.ts";
 import type { WriteObstacle } from "../../schema/messages/write_obstacles.ts";
 import { type Place, placeOf } from "./domains.ts";
@@ -47,8 +46,6 @@ export interface NodeState {
   replicaCapacity: number;
   /** It reports that it runs on the published LevelDB addon. */
   isEngineUnbuilt: boolean;
-  /** The version in its last beacon. */
-  version: number;
   /** The same as it is told to others; `undefined` until the first beacon. */
   address: NodeAddress | undefined;
   httpPort: number;
@@ -110,8 +107,6 @@ export class FailureDetector {
   #firstHeardAt = Infinity;
   /** When a beacon last reported an outage lease. No grace period starts earlier. */
   #reprievedAt = -Infinity;
-  /** Valid while `verdicts` and the servers' versions are unchanged. */
-  #lowest: { readonly verdicts: number; readonly version: number } | undefined;
   /** When this leader, and an earlier one, may last have granted a lease that needs the full grace period. */
   #longLeaseAt = -Infinity;
   #inheritedLeaseAt: number;
@@ -142,29 +137,6 @@ export class FailureDetector {
 
   get aliveCount(): number {
     return this.#nodes.size - this.#dead.size;
-  }
-
-  /** The lowest version of this leader and all known servers. Dead ones count, because they may return. */
-  get clusterVersion(): number {
-    if (this.#lowest?.verdicts !== this.verdicts) {
-      const version = Math.min(OWN_VERSION, ...this.nodes.map((node) => node.version));
-      this.#lowest = { verdicts: this.verdicts, version };
-    }
-    return this.#lowest.version;
-  }
-
-  /**
-   * {@link clusterVersion} without the servers that died before this leader heard from them, so that a failover of the leader
-   * does not turn features off. It is `undefined` while a server may still report.
-   */
-  get reportedVersion(): number | undefined {
-    if (this.clusterVersion !== Version.UNKNOWN) return this.clusterVersion;
-    let lowest = OWN_VERSION;
-    for (const { incarnation, alive, version } of this.#nodes.values()) {
-      if (incarnation !== 0) lowest = Math.min(lowest, version);
-      else if (alive) return undefined;
-    }
-    return lowest;
   }
 
   get(node: NodeId): NodeState | undefined {
@@ -263,9 +235,6 @@ export class FailureDetector {
     node.highestIncarnation = Math.max(node.highestIncarnation, beacon.incarnation);
     node.hasExited = false;
     node.httpPort = beacon.httpPort;
-    const { version = Version.UNKNOWN } = beacon;
-    if (node.version !== version) this.#lowest = undefined;
-    node.version = version;
     renew(node, beacon);
     this.#hearObstacles(node, beacon.obstacles ?? []);
     const { shardPorts, redisPorts, address } = node;
@@ -458,7 +427,6 @@ export class FailureDetector {
       redisPorts: [],
       replicaCapacity: 0,
       isEngineUnbuilt: false,
-      version: Version.UNKNOWN,
       address: undefined,
       httpPort: 0,
       store: "",

@@ -283,6 +283,7 @@ export type MetaNote =
   | "users"
   | "foreignServer"
   | "notListed"
+  | "oldServer"
   | "leaseTooLong"
   | "nodeUnstable"
   | "blackList"

@@ -17,7 +17,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
-import { isHandedOver, isHeld, knowsNoSplits, registeredChildren } from "../partitions/split.ts";
+import { isHandedOver, isHeld, registeredChildren } from "../partitions/split.ts";
 import type { TableInfo } from "../../schema/types.ts";
 import { capacityProblem } from "./capacity.ts";
 import { changeable, changeTable } from "./table_changes.ts";
@@ -226,8 +226,6 @@ function waitsFor(
   const leaving = members.find((node) => reign.detector.get(node)?.stats?.draining === true);
   if (leaving !== undefined) return `member ${leaving}, which is shutting down`;
   if (inFlight !== undefined) return SPLIT_PROCEEDS.storing;
-  const old = members.find((node) => knowsNoSplits(reports.get(node)));
-  if (old !== undefined) return `member ${old}, whose version does not support splits: upgrade it`;
   const problem = reports.get(primary)?.splitProblem ?? "";
   return problem === ""
     ? SPLIT_PROCEEDS.cutting(primary)

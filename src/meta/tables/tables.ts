@@ -33,7 +33,6 @@ import { foreignText } from "../recovery/recovery.ts";
 import { partitionPath, partitionValue, tablePath } from "../state/stored.ts";
 import { tableValue } from "../../schema/table_record.ts";
 import { COLOCATE_ENV, colocationOf } from "../../schema/redis_colocation.ts";
-import { Version } from "../../schema/cluster_version.ts";
 import { ENCODINGS_ENV } from "../../schema/redis_formats.ts";
 
 /** Members a partition may have. */
@@ -78,14 +77,9 @@ function slotsProblem(count: number, envs: ReadonlyMap<string, string>): string 
 }
 
 /** Why a table cannot place keys by prefix; `undefined` if it can, or does not. */
-function colocationProblem(reign: Reign, envs: ReadonlyMap<string, string>): string | undefined {
-  if (colocationOf(envs) === undefined) return undefined;
-  if (isSlotted(envs)) {
-    return `${COLOCATE_ENV} cannot be combined with ${SLOTS_ENV}, because cluster clients place keys by their hash tags`;
-  }
-  return (reign.detector.reportedVersion ?? Version.UNKNOWN) >= Version.REDIS_FORMATS
-    ? undefined
-    : `Not every replica server has reported support for ${COLOCATE_ENV}: finish the upgrade, or try again`;
+function colocationProblem(envs: ReadonlyMap<string, string>): string | undefined {
+  if (colocationOf(envs) === undefined || !isSlotted(envs)) return undefined;
+  return `${COLOCATE_ENV} cannot be combined with ${SLOTS_ENV}, because cluster clients place keys by their hash tags`;
 }
 
 /** The copy of another cluster's table keeps the defaults of its source. */
@@ -127,7 +121,7 @@ export function onCreateTable(
     const text = `Partition count ${partitionCount}: expected 1 to ${partitionCountMax}`;
     return refuse(Err.INVALID_ARGUMENT, text);
   }
-  const unfit = slotsProblem(partitionCount, envs) ?? colocationProblem(reign, envs) ??
+  const unfit = slotsProblem(partitionCount, envs) ?? colocationProblem(envs) ??
     replicaCountProblem(reign, maxReplicaCount, own) ??
     capacityProblem(reign, partitionCount * maxReplicaCount);
   if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);

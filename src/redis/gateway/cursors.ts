@@ -27,10 +27,9 @@ interface KnownPlace extends ScanPlace {
   readonly previous: string | undefined;
 }
 
-/** A plain cursor is its partition times this, plus a random number. Earlier builds use that form for all partitions. */
+/** A plain cursor is its partition times this, plus a random number. */
 const PLAIN_UNIT = 2 ** 49;
-const PLAIN_PARTITIONS = 2 ** 14;
-/** The last partition whose plain cursors fit in 53 bits. Earlier builds resume here when they get an extended cursor. */
+/** The last partition whose plain cursors fit in 53 bits. */
 const LAST_PLAIN = 15;
 /** The cursors of later partitions are extended: ten set bits, 16 bits of partition, and 27 random bits. */
 const EXTENDED_UNIT = 2 ** 27;
@@ -96,19 +95,12 @@ export class Cursors implements PlaceNumbers {
   }
 
   /** Returns the place of a cursor, or `undefined` if no scan can have it. */
-  async placeOf(
-    cursor: string,
-    partitionCount: () => Promise<number>,
-  ): Promise<ScanPlace | undefined> {
-    if (!/^\d{1,20}$/.test(cursor)) return undefined;
-    const known = this.#places.get(cursor);
-    if (known !== undefined) return known;
-    const plain = Number(BigInt(cursor) / BigInt(PLAIN_UNIT));
-    if (plain >= PLAIN_PARTITIONS) return undefined;
-    const extended = Math.floor((Number(cursor) - EXTENDED_START) / EXTENDED_UNIT);
-    // A plain cursor of an earlier build may lie in the extended range, but then it hardly ever names a partition that exists.
-    const isExtended = plain === LAST_PLAIN && extended > LAST_PLAIN &&
-      extended <= await partitionCount();
-    return { partition: isExtended ? extended : plain, after: undefined };
+  placeOf(cursor: string): ScanPlace | undefined {
+    const number = Number(cursor);
+    if (!/^\d{1,20}$/.test(cursor) || number >= 2 ** 53) return undefined;
+    const partition = number < EXTENDED_START
+      ? Math.floor(number / PLAIN_UNIT)
+      : Math.floor((number - EXTENDED_START) / EXTENDED_UNIT);
+    return this.#places.get(cursor) ?? { partition, after: undefined };
   }
 }

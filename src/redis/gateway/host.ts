@@ -81,12 +81,12 @@ export type Suspend = <T>(work: () => Promise<T>, waitedMs?: number) => Promise<
 
 /** The partitions of a table. A keyspace returns the same object until the table is split or replaced. */
 export interface Parts {
-  /** Whether all servers know `isPipeline`. The others execute all commands of a request, and wait for all their locks. */
-  readonly takesPipelines: boolean;
   readonly policy: RedisPolicy;
   readonly count: number;
   /** The partition of a key. */
   of(key: Uint8Array): number;
+  /** Identifies the set of servers that must respond for these keys to be read, or to be written. */
+  serversOf(keys: readonly Uint8Array[], isWrite: boolean): string;
   /** Whether the name leads to other partitions now, or has to be confirmed again. */
   isOutdated(): boolean;
   /**

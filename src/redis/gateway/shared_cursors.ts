@@ -48,7 +48,7 @@ export async function resolveCursor(
   { keyspace, host: { cursors }, lastScanCursor }: Client,
   cursor: string,
 ): Promise<ScanPlace | undefined> {
-  const own = await cursors.placeOf(cursor, async () => (await keyspace.parts()).count);
+  const own = cursors.placeOf(cursor);
   if (own === undefined || cursor === "0" || cursor === lastScanCursor) return own;
   if (own.after !== undefined && !mayCollide(own.partition)) return own;
   const { partition } = own;

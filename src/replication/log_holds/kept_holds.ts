@@ -24,14 +24,14 @@ export function onHoldLog(s: ReplicaState, name: string, hold: LogHold | undefin
 /** What the primary says of it. */
 export function hearHolds(
   s: ReplicaState,
-  { holds, archived, ballot, serial = Infinity }: GroupCheckMessage,
+  { holds = [], ballot, serial = 0 }: GroupCheckMessage,
 ): void {
   // A late message must not bring back what has ended, nor take away what has begun since.
   const { checkHeard } = s;
   const isSame = ballot === checkHeard.ballot;
   if (ballot < checkHeard.ballot || (isSame && serial < checkHeard.serial)) return;
-  s.checkHeard = { ballot, serial: serial === Infinity ? 0 : serial };
-  s.holds = heardHolds(s.holds, holds, archived);
+  s.checkHeard = { ballot, serial };
+  s.holds = heardHolds(s.holds, holds);
   saveHolds(s);
 }
 

@@ -42,14 +42,10 @@ export class HeartbeatTime {
     return this.time.isKnown ? wholeMs(deletionTime(this.time.read(machine))) : undefined;
   }
 
-  /** Takes the leader's response to a heartbeat. A leader of an earlier build gives no verdict. */
+  /** Takes the leader's response to a heartbeat. */
   hear(machine: Now, sent: Now, verdict: ClockVerdict | undefined): void {
-    if (sent.mono < this.#newestAt) return;
+    if (sent.mono < this.#newestAt || verdict === undefined) return;
     this.#newestAt = sent.mono;
-    if (verdict === undefined) {
-      this.#isDisputed = false;
-      return this.time.useSystemClock();
-    }
     this.#isDisputed ||= verdict.isDisputed === true && !this.#isBacked;
     const { time, delay } = verdict;
     if (time === undefined) return;

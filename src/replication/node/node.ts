@@ -17,6 +17,7 @@ import { Greeting } from "./greeting.ts";
 import { Lease } from "./lease.ts";
 import type { ContactState, LeaderStamp, NodeEffect, NodeEvent, NodeSettings } from "./node_io.ts";
 import { OutageWatch } from "./outage.ts";
+import { hasOldServer } from "../../schema/cluster_version.ts";
 
 /** Beacons whose answers still count; older ones could not prolong the lease any more. */
 const BEACONS_REMEMBERED = 64;
@@ -349,12 +350,14 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     }
     this.#nextSyncAt = now.mono + (this.#syncAgain ? configSyncRetryMs : configSyncIntervalMs);
     this.#syncAgain = false;
-    const { nodes, tables, voters, repositories, clusterVersion: version } = event.answer;
-    if (version !== undefined) out.push({ kind: "clusterVersion", version });
+    const { nodes, tables, voters, repositories, clusterVersion } = event.answer;
+    if (this.#state === "connecting" && hasOldServer(clusterVersion)) {
+      return void out.push({ kind: "note", event: "oldServer", details: { clusterVersion } });
+    }
     this.#outage.setServers(voters ?? nodes.map(({ node }) => node));
     if (nodes.length > 0) out.push({ kind: "nodes", nodes });
     if (tables.length > 0) {
-      out.push({ kind: "tables", tables, repositories: repositories ?? "all" });
+      out.push({ kind: "tables", tables, repositories });
     }
     if (this.#state === "connecting") {
       this.#state = "connected";

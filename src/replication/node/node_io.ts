@@ -135,13 +135,12 @@ export type NodeEffect =
   | {
     readonly kind: "tables";
     readonly tables: readonly TableInfo[];
-    /** See `config_sync`. Absent if the tables come from elsewhere, and "all" if the meta server is of an earlier build. */
-    readonly repositories?: "all" | {
+    /** See `config_sync`. Absent if the tables come from elsewhere. */
+    readonly repositories?: undefined | {
       readonly own: readonly string[];
       readonly foreign: readonly string[];
     };
   }
-  | { readonly kind: "clusterVersion"; readonly version: number }
   /** Meta's newest configuration of a partition this server stores; `self` may be no member. */
   | { readonly kind: "config"; readonly config: PartitionConfig }
   /** Meta counts on a replica that was not reported. If it is really not stored, ask to be removed. */
@@ -165,6 +164,7 @@ export type NodeEffect =
       | "contact"
       | "leader"
       | "notAllowed"
+      | "oldServer"
       | "syncFailed"
       | "outage"
       | "outageOver"

@@ -13,14 +13,12 @@ import {
 import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
-import { OWN_VERSION } from "../../schema/cluster_version.ts";
 import { isInRow, resultKey } from "../../schema/result_rows.ts";
 import { note, type ReplicaState } from "../state.ts";
-import { groupCheck } from "../group_check.ts";
 import type { WriteBatch } from "../../schema/write_batch.ts";
 
 /** See {@link GroupView}. */
-export class Group implements GroupView {
+class Group implements GroupView {
   constructor(readonly s: ReplicaState, readonly reserve: WriteRequest["reserve"]) {}
 
   get isDraining(): boolean {
@@ -29,20 +27,6 @@ export class Group implements GroupView {
 
   get isDiskFull(): boolean {
     return this.s.diskFull || this.s.primary!.fullMembers.size > 0;
-  }
-
-  lowestVersion(): number | undefined {
-    const { primary, incarnations } = this.s;
-    let isKnown = true;
-    let lowest = OWN_VERSION;
-    for (const node of primary!.secondaries.keys()) {
-      const said = primary!.parts.get(node);
-      if (said === undefined || said.incarnation !== incarnations.get(node)) {
-        isKnown = false;
-        groupCheck(this.s, node);
-      } else lowest = Math.min(lowest, said.version);
-    }
-    return isKnown ? lowest : undefined;
   }
 }
 

@@ -10,7 +10,7 @@ import { decode, encode } from "../../schema/codec/codec.ts";
 import { type Admitted, UNASKED, USERS_NOT_LOADED } from "./access_book.ts";
 import type { ClusterIdentity } from "../contract.ts";
 import { FrameKind } from "../frame.ts";
-import { decodeHello, encodeHello, Feature, type Hello, misfit } from "./hello.ts";
+import { decodeHello, encodeHello, type Hello, misfit } from "./hello.ts";
 import { type RpcContext, type RpcTimers, TICK_MS } from "../options.ts";
 import {
   challenge,
@@ -102,8 +102,6 @@ export class AcceptorHandshake {
   admitted: Admitted = UNASKED;
   /** Name of the peer for logs; "" = nothing better than its address. */
   peerName = "";
-  /** See {@link DialerHandshake.peerFeatures}; only the size of frames concerns what a dialer is sent. */
-  peerFeatures = 0;
   /** See {@link DialerHandshake.slowCause}. */
   readonly slowCause = "";
   readonly #context: RpcContext;
@@ -137,7 +135,6 @@ export class AcceptorHandshake {
       return unreadable("handshake", error);
     }
     this.#hello = hello;
-    this.peerFeatures = hello.features & Feature.LARGE_FRAMES;
     const reason = misfit(this.#context.identity, hello);
     if (reason !== undefined) return fault(reason, Err.PROTOCOL_VERSION);
     const { accept } = this.#context;
@@ -274,8 +271,6 @@ export class AcceptorHandshake {
 export class DialerHandshake {
   peerName = "";
   peerCluster: ClusterIdentity = {};
-  /** Bits of `Feature` that the acceptor has. */
-  peerFeatures = 0;
   /** What this end waits for that is not the other one; follows "not done in time". */
   slowCause = "";
   readonly admitted: Admitted = UNASKED;
@@ -388,8 +383,7 @@ export class DialerHandshake {
       return unreadable("handshake", error);
     }
     this.peerName = hello.node;
-    this.peerFeatures = hello.features;
-    this.peerCluster = { cluster: hello.cluster, store: hello.store };
+    this.peerCluster = { cluster: hello.cluster, store: hello.store ?? "" };
     const reason = misfit(this.#context.identity, hello);
     if (reason !== undefined) return fault(reason, Err.PROTOCOL_VERSION);
     const { dial } = this.#context;

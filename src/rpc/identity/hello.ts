@@ -3,30 +3,31 @@
 // docs/internals/wire-protocol.md, "Frames".
 
 import { decode, encode } from "../../schema/codec/codec.ts";
-import { bytes, type Of, str, struct, u16, u32, withDefault } from "../../schema/codec/field.ts";
+import {
+  bytes,
+  type Of,
+  optional,
+  str,
+  struct,
+  u16,
+  u32,
+  withDefault,
+} from "../../schema/codec/field.ts";
+import { tooOld } from "../../schema/cluster_version.ts";
 import type { ClusterIdentity } from "../contract.ts";
 import type { RpcIdentity } from "../options.ts";
 
 /**
  * Protocol version this program speaks. Raised when a message changes in a way old peers misread.
  */
-export const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
 /** Oldest protocol version this program still speaks. */
 const PROTOCOL_VERSION_MIN = 1;
 /** Largest body of a HELLO, bytes: strangers get no more. */
 export const HELLO_BYTES_MAX = 4096;
 
-/** What a peer may understand or not. */
-export const Feature = {
-  /** Requests with the trace that they belong to. */
-  TRACES: 1,
-  /** Requests that end by its own clock, which its PONG tells. */
-  CLOCK: 2,
-  /** Frames of the kind BATCH. */
-  BATCHES: 4,
-  /** Its default frame limit is 64 MiB rather than 16 MiB. */
-  LARGE_FRAMES: 8,
-} as const;
+/** Peers of protocol 1 use traces, deadlines, batches and frames above 16 MiB only if these bits are set. */
+const FEATURES = 0b1111;
 
 const NOTHING = new Uint8Array(0);
 
@@ -43,10 +44,9 @@ const hello = struct({
   signature: withDefault(bytes, NOTHING),
   /** How a dialer proves who he is; "" = as `user`, by a password. */
   mechanism: withDefault(str, ""),
-  /** Bits of {@link Feature}: what the sender understands beside the protocol's version. */
   features: withDefault(u32, 0),
-  /** See {@link RpcIdentity.store}. */
-  store: withDefault(str, ""),
+  /** See {@link RpcIdentity.store}. Every supported build sends it. */
+  store: optional(str),
 });
 
 /** The body of a HELLO frame. */
@@ -68,7 +68,7 @@ export function encodeHello(identity: RpcIdentity, said: HelloProof = {}): Uint8
     nonce: said.nonce ?? NOTHING,
     signature: said.signature ?? NOTHING,
     mechanism: said.mechanism ?? "",
-    features: Feature.TRACES | Feature.CLOCK | Feature.BATCHES | Feature.LARGE_FRAMES,
+    features: FEATURES,
     store: identity.store?.() ?? "",
   });
 }
@@ -84,6 +84,8 @@ export function misfit(own: RpcIdentity, peer: Hello): string | undefined {
     return `Protocol versions do not overlap: ours ${PROTOCOL_VERSION_MIN}..${PROTOCOL_VERSION}, ` +
       `theirs ${peer.versionMin}..${peer.version}`;
   }
+  // Builds that are too old announce protocol 1 too.
+  if (peer.store === undefined) return tooOld(`The ${peer.role || "peer"}`);
   if (own.cluster !== "" && peer.cluster !== "" && own.cluster !== peer.cluster) {
     return `Clusters differ: ours is "${own.cluster}", theirs is "${peer.cluster}"`;
   }

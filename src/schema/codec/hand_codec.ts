@@ -34,7 +34,7 @@ export const putRequest: DirectCodec<PutRequest> = {
   },
   read(from) {
     const fields = from.array();
-    if (fields < 7 || fields > 9) return from.fail();
+    if (fields !== 9) return from.fail();
     return {
       partition: from.uint(),
       session: from.uint(),
@@ -43,9 +43,8 @@ export const putRequest: DirectCodec<PutRequest> = {
       key: from.bin(),
       value: from.bin(),
       expireTs: from.uint(U32_MAX),
-      // Older clients do not send these.
-      follows: fields > 7 ? from.uint() : 0,
-      revision: fields > 8 ? from.uint() : 0,
+      follows: from.uint(),
+      revision: from.uint(),
     };
   },
 };
@@ -198,7 +197,6 @@ export const prepareAck: DirectCodec<PrepareAckBody> = {
       error: from.uint(U16_MAX),
       lastPrepared: from.uint(),
       committed: from.uint(),
-      // Older servers do not report their log latency.
       loggedUs: fields === 11 ? from.uint() : 0,
       diskUs: fields === 11 ? from.uint() : 0,
     };

@@ -226,7 +226,7 @@ export const ListBackupPolicies = defineRpc({
         verified: withDefault(struct({ backup: u53, problem: str }), { backup: 0, problem: "" }),
         /** The policy was restored, and deletes nothing until it is enabled. */
         retentionPaused: withDefault(bool, false),
-        /** Why it is not healthy; "" if it is, and from earlier builds. */
+        /** Why it is not healthy; "" if it is. */
         problem: withDefault(str, ""),
       }),
       10_000,

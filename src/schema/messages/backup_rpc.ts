@@ -71,7 +71,7 @@ const heldPartition = struct({
   problem: str,
   /** The partition's own count. */
   count: u32,
-  /** The highest cut that the replica has taken, or 0. Absent from older servers. */
+  /** The highest cut that the replica has taken, or 0. */
   lastCut: optional(u53),
 });
 

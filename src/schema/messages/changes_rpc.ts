@@ -143,7 +143,7 @@ export const Subscription = defineRpc({
     after: position,
     /** Own count of the partition. */
     count: u32,
-    /** Its generation; 0 = an older server does not say. */
+    /** Its generation. */
     id: withDefault(u53, 0),
     /** With `look` for an incomplete initial scan: the partition is the child of a split, and `after` is where its log begins. */
     isFirst: optional(bool),

@@ -53,7 +53,7 @@ export const OpenSession = defineRpc({
   response: writeResponse,
 });
 
-/** Reports that a session will not be used again, so that its primary may end it early. Needs `Version.SESSION_EXPIRY`. */
+/** Reports that a session will not be used again, so that its primary may end it early. */
 export const CloseSession = defineRpc({
   code: 182,
   name: "close_session",
@@ -143,7 +143,7 @@ export const Incr = defineRpc({
 /** `result` of {@link Incr}. */
 export const incrResult = struct({ newValue: i64 });
 
-/** Changes the expiry of a row and keeps its value. Added after version 1: older servers answer HANDLER_NOT_FOUND. */
+/** Changes the expiry of a row and keeps its value. */
 export const Expire = defineRpc({
   code: 119,
   name: "expire",
@@ -277,11 +277,11 @@ export const MultiGet = defineRpc({
     sortKeyFilter: filter,
     reverse: bool,
     ...readTail,
-    /** A range has the rows of Redis keys as they are stored, as it always has on older servers. Clients up to 6052a369 omit it. */
+    /** A range has the rows of Redis keys as they are stored. */
     stored: optional(bool),
   },
   response: {
-    /** `key` is the sort key. Ascending, also when reading in reverse. Rows with a TTL have `expireTs`, except from older servers. */
+    /** `key` is the sort key. Ascending, also when reading in reverse. Rows with a TTL have `expireTs`. */
     rows: rowBlock,
     /** False if a limit stopped the read: more rows may follow. */
     complete: bool,
@@ -302,13 +302,13 @@ export const SortKeyCount = defineRpc({
     ...readHead,
     hashKey: bytes,
     ...readTail,
-    /** The client takes parts: counts from this sort key on. Absent: an older client, which takes all or nothing. */
+    /** The client takes parts: counts from this sort key on. Absent: the client takes all or nothing. */
     from: optional(bytes),
   },
   response: {
     /** -1: it took too long to count. */
     count: i53,
-    /** It was counted from where the request says. Older servers count all rows whatever it says. */
+    /** It was counted from where the request says. */
     isPart: withDefault(bool, false),
     /** The sort key from which on rows are not counted yet. */
     rest: optional(bytes),
@@ -349,14 +349,14 @@ export const GetScanner = defineRpc({
     ...readTail,
     /**
      * How many partitions the client takes the table to have: who reads a range of many hash keys must not miss rows that
-     * have become another partition's. 0 = not told, by an older client.
+     * have become another partition's. 0 is accepted only for the range of one hash key.
      */
     count: withDefault(u32, 0),
     /** The rows carry when they were written in the place of their end, in the same unit. */
     returnWriteTs: withDefault(bool, false),
-    /** Values come as they are stored (value_format.ts), without a time beside them: older servers do not do that. */
+    /** Values come as they are stored (value_format.ts), without a time beside them. */
     returnVersion: withDefault(bool, false),
-    /** When counting only: each batch has the last row that was looked at, without its value; older servers have none. */
+    /** When counting only: each batch has the last row that was looked at, without its value. */
     returnPlace: withDefault(bool, false),
     /** As in {@link MultiGet}. */
     stored: optional(bool),
@@ -420,7 +420,7 @@ export const ServerInfo = defineRpc({
     httpPort: withDefault(u16, 0),
     /** Which start of a replica server this is; 0 = a meta server. */
     incarnation: withDefault(u53, 0),
-    /** "host:port" of the asker's socket as the server sees it; "" = an older version. */
+    /** "host:port" of the asker's socket as the server sees it. */
     caller: withDefault(str, ""),
     /** The commit that the program was built from; "" = unknown. */
     commit: withDefault(str, ""),

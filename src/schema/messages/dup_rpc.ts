@@ -49,7 +49,7 @@ const toTarget = {
 
 /**
  * And last: the target's own count (docs/internals/replication.md, "Split") as the source takes it, which chooses rows by it. A target with
- * another one refuses: what was left out would count as heard. 0 = an earlier version does not say.
+ * another one refuses: what was left out would count as heard.
  */
 const ofTarget = { ownCount: withDefault(u32, 0) };
 
@@ -71,7 +71,7 @@ const targetState = {
   sinceUs: withDefault(u53, 0),
   /** It is waiting for its initial copy from this source, which must therefore send the rows of every origin. */
   wantsAll: withDefault(bool, false),
-  /** The timestamp of the last position that the source has declared lost; 0 = none, or an earlier build. */
+  /** The timestamp of the last position that the source has declared lost; 0 = none. */
   keepsUs: withDefault(u53, 0),
 };
 const targetRecord = struct(targetState);
@@ -135,9 +135,9 @@ export const otherRow = struct({
   isLiving: bool,
   /** CRC-32 of what users see of it. */
   sum: u32,
-  /** Where it was written; 0 = before clusters had ids, or an older version does not say. */
+  /** Where it was written; 0 = before clusters had ids. */
   cluster: withDefault(u8, 0),
-  /** When it ends, seconds since 2016, 0 = never; the largest number: an older version does not say. */
+  /** When it ends, seconds since 2016, 0 = never; the largest number = not known. */
   expireTs: withDefault(u32, EXPIRE_TS_MAX),
 });
 export type OtherRow = Of<typeof otherRow>;
@@ -169,7 +169,7 @@ export const DupCompare = defineRpc({
     rows: bytes,
     /** `rows` has all of the range. */
     isComplete: bool,
-    /** Only rows that were written in the source's cluster count: so say earlier versions, of two followers. */
+    /** Only rows that were written in the source's cluster count. */
     isOwn: withDefault(bool, false),
     ...ofTarget,
   },
@@ -184,7 +184,7 @@ export const DupCompare = defineRpc({
     target: targetRecord,
     /** With `versions` of a comparison that is a {@link LOOK}: rows of the target that the source has not like that. */
     others: withDefault(list(otherRow, OTHERS_MAX), []),
-    /** The target knows the step `ahead`. An earlier build refuses it. */
+    /** The target knows the step `ahead`. */
     takesAhead: optional(bool),
   },
 });
@@ -214,7 +214,7 @@ export const DupLead = defineRpc({
     masters: list(u8, 127),
     /** From the only one that takes writes: all clusters in which the table lives. */
     copies: withDefault(list(tableCopy, 127), []),
-    /** The table that they are copies of; absent from an earlier version. */
+    /** The table that they are copies of. */
     origin: optional(dupOrigin),
     /** Named subscriptions to the changes of the table, now and then: their places stay in the asking cluster. */
     subscriptions: withDefault(list(str, 10_000), []),
@@ -231,9 +231,9 @@ export const DupLead = defineRpc({
     targets: withDefault(list(u8, 127), []),
     /** Those of them whose meta servers do not answer. */
     unreached: withDefault(list(u8, 127), []),
-    /** Its cluster version; absent while that is unknown. An earlier build reports 0. */
+    /** Its cluster version; absent while that is unknown. */
     version: withDefault(optional(u32), 0),
-    /** The setting `default_ttl` of its table, which each cluster has for itself. Earlier builds omit it. */
+    /** The setting `default_ttl` of its table, which each cluster has for itself. */
     defaultTtl: optional(str),
   },
 });
@@ -260,7 +260,7 @@ export const TakeRole = defineRpc({
         /** Of the mutation that made it so. */
         decree: u53,
         problem: str,
-        /** The partition's own count; 0 = an earlier version does not say. */
+        /** The partition's own count. */
         count: withDefault(u32, 0),
       }),
       1_000_000,
@@ -302,7 +302,7 @@ export const streamStatus = struct({
    */
   conflicts: withDefault(u53, 0),
   conflictAt: withDefault(u53, 0),
-  /** The own count of the partition whose rows are confirmed; 0 = an earlier version does not say. */
+  /** The own count of the partition whose rows are confirmed. */
   count: withDefault(u32, 0),
   /** Not every member has stored the duplication's log hold yet, so a failover could lose writes for the other cluster. */
   isHoldPending: withDefault(bool, false),
@@ -397,7 +397,7 @@ export const lookAnswer = {
   until: bytes,
   rows: u53,
   differing: list(differingRow, 1_000_000),
-  /** The partition's own count: after a split another one has the other half. 0 = an earlier version does not say. */
+  /** The partition's own count: after a split another one has the other half. */
   count: withDefault(u32, 0),
 };
 

@@ -31,7 +31,7 @@ export const Probe = defineRpc({
   response: {
     incarnation: u53,
     padding: bytes,
-    /** The longest recent lag of the responding shard's event loop. Earlier builds do not send it. */
+    /** The longest recent lag of the responding shard's event loop. */
     lagMs: withDefault(u53, 0),
   },
 });
@@ -66,7 +66,7 @@ export const healthReport = struct({
   space: withDefault(diskSpaceLevel, "ample"),
   /** Names a data directory whose reads or syncs do not return, for people. */
   hungDisk: optional(str),
-  /** Time since the first heartbeat of its process. Absent from earlier builds. */
+  /** Time since the first heartbeat of its process. */
   uptimeMs: optional(u53),
 });
 export type HealthReport = Of<typeof healthReport>;

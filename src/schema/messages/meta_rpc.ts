@@ -78,14 +78,12 @@ export const QueryConfig = defineRpc({
     partitionCount: u32,
     partitions: list(partitionConfig, 65536),
     nodes: list(nodeAddress, 10_000),
-    /** Absent from an older meta server. */
     asOf: optional(struct(routeVersion)),
     /**
-     * Identity of the store: of two clusters behind one address each has a table 1, and they are two tables. "" = from an
-     * older meta server.
+     * Identity of the store: of two clusters behind one address each has a table 1, and they are two tables. "" = not known.
      */
     store: withDefault(str, ""),
-    /** Keys of Redis' clients are placed by slots; older meta servers make no such tables. */
+    /** Keys of Redis' clients are placed by slots. */
     isSlotted: withDefault(bool, false),
     /**
      * Names of the clusters that take the writes of the table, while this one follows them and no switch is under way. A
@@ -99,17 +97,16 @@ export const QueryConfig = defineRpc({
     otherNamedAt: optional(u53),
     /**
      * Number of the decision which clusters take the writes of the table: a partition may not have heard of it yet. 0 = it lives
-     * in this cluster only, or an older meta server.
+     * in this cluster only.
      */
     term: withDefault(u53, 0),
-    /** Of the table's description: a change names it, see `defineTableChange`. 0 = from an older meta server. */
+    /** Of the table's description: a change names it, see `defineTableChange`. */
     revision: withDefault(u53, 0),
-    /** The lowest version of the cluster's servers (cluster_version.ts); absent from an older meta server or proxy. */
+    /** The lowest version of the servers that the leader admits (cluster_version.ts). */
     clusterVersion: optional(u32),
-    /** The cluster time in Unix ms, or {@link TIME_UNDECIDED}; absent if it is not established, or from an older meta server or proxy. */
+    /** The cluster time in Unix ms, or {@link TIME_UNDECIDED}; absent if it is not established. */
     time: optional(u53),
-    /** Absent from an older meta server or proxy. */
-    redisPolicy: optional(redisPolicy),
+    redisPolicy,
   },
 });
 
@@ -139,7 +136,7 @@ export const Beacon = defineRpc({
     labels: dict(str, 64),
     /** Identity of the store whose tables this server holds; "" = of none yet. */
     store: withDefault(str, ""),
-    /** How long an ack lets the sender serve, ms; below the leader's grace. 0 = not told (from an older server). */
+    /** How long an ack lets the sender serve, ms; below the leader's grace. 0 = not reported. */
     leaseMs: withDefault(u53, 0),
     /** The newest state of that store that the sender has heard of. */
     mark: withDefault(storeMark, NO_MARK),
@@ -150,11 +147,9 @@ export const Beacon = defineRpc({
     redisPorts: withDefault(list(u16, 1024), []),
     /** Number of replicas that the sender's memory limit allows for; 0 = not reported. */
     replicaCapacity: withDefault(u53, 0),
-    /** See cluster_version.ts; absent from an older server. */
+    /** See cluster_version.ts. */
     version: optional(u32),
-    /** Absent from an older server. */
     clock: optional(clockReport),
-    /** Absent from an older server. */
     health: optional(healthReport),
     /** Absent if the sender never serves without meta (docs/internals/replication.md, §21). */
     outage: optional(struct({
@@ -165,9 +160,9 @@ export const Beacon = defineRpc({
       /** `stamp.reign` of that response. */
       reign: optional(str),
     })),
-    /** Why partitions accept no writes here. Absent from an older server. */
+    /** Why partitions accept no writes here. */
     obstacles: optional(list(writeObstacle, 100_000)),
-    /** True if the sender lacks the built storage engine. Absent otherwise, and from an older server. */
+    /** True if the sender lacks the built storage engine. Absent otherwise. */
     isEngineUnbuilt: optional(bool),
   },
   response: {
@@ -187,11 +182,11 @@ export const Beacon = defineRpc({
     mark: withDefault(storeMark, NO_MARK),
     /** A later start of the sender that the leader has heard of; 0 = none. */
     newest: withDefault(u53, 0),
-    /** Absent from a standby, and from an older leader. */
+    /** Absent from a standby. */
     clock: optional(clockVerdict),
     /** Absent if the sender should measure nothing. */
     probes: optional(probeOrder),
-    /** The random name of the leader's term, and its monotonic clock in ms. Absent from a standby and an older leader. */
+    /** The random name of the leader's term, and its monotonic clock in ms. Absent from a standby. */
     stamp: optional(struct({ reign: str, at: u53 })),
   },
 });
@@ -206,7 +201,7 @@ export const ConfigSync = defineRpc({
     incarnation: u53,
     replicas: list(replicaReport, 1_000_000),
     stats: nodeStats,
-    /** The reign of the leader that last granted the sender's lease. Earlier builds omit it. */
+    /** The reign of the leader that last granted the sender's lease. */
     reign: optional(str),
   },
   response: {
@@ -225,9 +220,9 @@ export const ConfigSync = defineRpc({
     clusters: withDefault(list(clusterRecord, CLUSTER_ID_MAX), []),
     /** The servers that vote on a meta outage. Unlike `nodes`, they include those that this leader has not heard from. */
     voters: optional(list(str, 10_000)),
-    /** The lowest version that a server has reported. Absent while a new leader waits for reports, and from earlier builds. */
+    /** The lowest version of the servers that the leader admits; absent if it is not known. */
     clusterVersion: optional(u32),
-    /** Which cluster writes to each backup repository. One in neither list is undecided. Earlier builds omit it. */
+    /** Which cluster writes to each backup repository. One in neither list is undecided. */
     repositories: optional(struct({ own: list(str, 10_000), foreign: list(str, 10_000) })),
   },
   // The library reads a thousand different names faster.
@@ -247,9 +242,9 @@ export const UpdateConfig = defineRpc({
     config: partitionConfig,
     /** Members and learners that the asker, as primary, hears nothing of. */
     silent: withDefault(list(str, 64), []),
-    /** The sender leaves because its replica is closed for now, and that replica holds this. Earlier builds ignore it. */
+    /** The sender leaves because its replica is closed for now, and that replica holds this. */
     closed: optional(replicaReport),
-    /** The silent member has responded since the first transmission of this removal. Earlier builds ignore it. */
+    /** The silent member has responded since the first transmission of this removal. */
     withdrawn: optional(bool),
   },
   response: {
@@ -274,9 +269,9 @@ export const ConfigProposal = defineMessage({
     nodes: list(nodeAddress, 10_000),
     /** An operator gave the partition's rows up: the next primary may begin with nothing. */
     empty: withDefault(bool, false),
-    /** The incarnation of the receiver that it is meant for; 0 = whichever is there (from an older meta server). */
+    /** The incarnation of the receiver that it is meant for; 0 = whichever is there. */
     incarnation: withDefault(u53, 0),
-    /** With DOWNGRADE_TO_INACTIVE of a non-member: it should trail (§11.10). Earlier builds only drop it as a learner. */
+    /** With DOWNGRADE_TO_INACTIVE of a non-member: it should trail (§11.10). */
     trails: optional(bool),
     /** With ADD_SECONDARY and ADD_SECONDARY_FOR_LB. */
     order: optional(copyOrder),
@@ -367,7 +362,7 @@ export const tableHealth = struct({
   unhealthy: u32,
   writeUnhealthy: u32,
   readUnhealthy: u32,
-  /** Why partitions cannot be written, with the next step. Absent from an older meta server. */
+  /** Why partitions cannot be written, with the next step. */
   writeProblems: optional(list(struct({ text: str, indices: list(u32, 65_536) }), 1000)),
   copies: optional(list(replicaCopy, COPIES_MAX)),
   waits: optional(list(partitionWait, 65_536)),

@@ -147,12 +147,12 @@ export const ExportState = defineRpc({
   access: "admin",
   audited: true,
   request: {
-    /** Absent = all at once, from older clients. The first part of a new export is 0 of "". */
+    /** Absent = all at once. The first part of a new export is 0 of "". */
     part: optional(struct({ of: str, index: u32 })),
   },
   response: {
     text: str,
-    /** Names the export, of which there are so many parts. An older meta server tells all at once. */
+    /** Names the export, of which there are so many parts. */
     of: withDefault(str, ""),
     parts: withDefault(u32, 1),
   },

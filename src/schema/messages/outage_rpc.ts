@@ -22,8 +22,7 @@ export function votersOf(servers: readonly NodeId[]): readonly NodeId[] {
 }
 
 /**
- * A server that misses the meta leader asks whether a voter does too. The vote is a separate message. This one is a call
- * only because a server of an earlier build refuses unknown calls without logging them.
+ * A server that misses the meta leader asks whether a voter does too. The vote is a separate message.
  */
 export const OutagePoll = defineRpc({
   code: 232,
@@ -56,7 +55,7 @@ export const OutageVote = defineMessage({
     silentMs: u53,
     /** A time that the cluster time has certainly reached, in Unix ms, for an asker that was suspended. */
     time: optional(u53),
-    /** The leader's stamp on the voter's last contact. Absent if either of the two runs an earlier build. */
+    /** The leader's stamp on the voter's last contact. */
     stamp: optional(struct({ reign: str, at: u53 })),
   },
 });
@@ -89,8 +88,7 @@ export const OutageRoutes = defineRpc({
     keyspaceEvents: str,
     /** The cluster time that the server keeps, in Unix ms. */
     time: u53,
-    /** Absent from an older server. */
-    redisPolicy: optional(redisPolicy),
+    redisPolicy,
   },
 });
 

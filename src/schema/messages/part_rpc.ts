@@ -183,7 +183,7 @@ export const BulkLoad = defineTableChange({
     meant: meantTable,
     /**
      * With `start`: the table's last load that the sender knows of. After another one the request has come late, or twice, and
-     * would put the set over newer rows. Absent = from an older client.
+     * would put the set over newer rows.
      */
     after: optional(u53),
     revision: seenRevision,

@@ -211,14 +211,14 @@ export const ShareTable = defineRpc({
     masters: list(u8, CLUSTER_ID_MAX),
     /** From the only one that takes writes: all clusters in which the table lives. */
     copies: withDefault(list(tableCopy, CLUSTER_ID_MAX), []),
-    /** The table that they are copies of; absent from an earlier version. */
+    /** The table that they are copies of. */
     origin: optional(dupOrigin),
   },
   response: {
     /** The role that it has now. */
     term: u53,
     masters: list(u8, CLUSTER_ID_MAX),
-    /** Its cluster version; absent while that is unknown, and from an earlier build. */
+    /** Its cluster version; absent while that is unknown. */
     version: optional(u32),
   },
 });

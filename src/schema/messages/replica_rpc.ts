@@ -78,7 +78,7 @@ export const GroupCheck = defineMessage({
     committed: u53,
     /** Highest decree sent to the receiver, which asks for what it lacks of them. */
     sent: withDefault(u53, 0),
-    /** The partition's own count; 0 = from an older server, which splits nothing. */
+    /** The partition's own count. */
     count: withDefault(u32, 0),
     /** Name of the cut for a split that is under way; 0 = there is none. */
     cut: withDefault(u53, 0),
@@ -88,9 +88,9 @@ export const GroupCheck = defineMessage({
     cutDecree: withDefault(u53, 0),
     /** Up to here the store of the archive has everything; 0 = not known. For members that know no `holds`. */
     archived: withDefault(u53, 0),
-    /** Who needs the log from where on; absent = from an older server, which says so of the archive only. */
+    /** Who needs the log from where on. */
     holds: optional(list(logHold, 10_000)),
-    /** Grows with each check of a reign: `holds` of an earlier one are void; absent = from an older server. */
+    /** Grows with each check of a reign: `holds` of an earlier one are void. */
     serial: optional(u53),
     /** For a learner. */
     order: optional(copyOrder),
@@ -117,17 +117,17 @@ export const GroupCheckReply = defineMessage({
     cutProblem: withDefault(str, ""),
     /** The load whose part the sender has, whole and durable; 0 = none, or it does not know INGEST (§20). */
     partReady: withDefault(u53, 0),
-    /** Checksum of the holds that its manifest has (log_hold.ts); absent = from an older server. */
+    /** Checksum of the holds that its manifest has (log_hold.ts). */
     holdsSaved: optional(u53),
-    /** Grows with each answer of the sender's process: one that was overtaken is void; 0 = from an older server. */
+    /** Grows with each answer of the sender's process: one that was overtaken is void. */
     serial: withDefault(u53, 0),
-    /** The sender supports transactions; see `memberVersion`. */
+    /** Always true. Primaries that speak only protocol 1 require it. */
     knowsLocks: withDefault(bool, false),
-    /** Always the same. Primaries of ed72639b require both. */
+    /** Always true. */
     knowsVotes: withDefault(bool, false),
-    /** The sender's version (cluster_version.ts); 0 = it is older than `Version.LARGE_WRITES`. */
+    /** The sender's version (cluster_version.ts). */
     version: withDefault(u53, 0),
-    /** With `diskFull`: there is still space for writes that free space. Older servers never say so. */
+    /** With `diskFull`: there is still space for writes that free space. */
     takesDeletes: withDefault(bool, false),
     /** With `takesDeletes`: the remaining space is kept for deletes, so TTL changes are refused. */
     refusesTtls: withDefault(bool, false),
@@ -162,7 +162,7 @@ export const RejoinReply = defineMessage({
     accepted: bool,
     reconcileEnd: u53,
     committed: u53,
-    /** The process that asked: what an earlier one held may be gone; 0 = from an older server. */
+    /** The process that asked: what an earlier one held may be gone. */
     asker: withDefault(u53, 0),
   },
 });
@@ -243,7 +243,7 @@ export const TailReport = defineMessage({
     restarted: withDefault(bool, false),
     /** It may lack what it acknowledged, and leads nothing because of that (§12.5). */
     mayLack: withDefault(bool, false),
-    /** The process that asked, and its comparison; 0 = from an older server. */
+    /** The process that asked, and its comparison. */
     asker: withDefault(u53, 0),
     check: withDefault(u53, 0),
   },

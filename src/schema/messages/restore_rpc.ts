@@ -54,13 +54,13 @@ export const restoreInfo = struct({
   lacksSince: withDefault(u53, 0),
   /** The restored rows may include only a part of a transaction over several partitions. It is final when the restore is done. */
   partialTransactions: withDefault(bool, false),
-  /** The replica count of the new table; 0 from a leader of aee07ef4 or earlier. */
+  /** The replica count of the new table. */
   replicaCount: withDefault(u16, 0),
   /** The replica count in the backup if the cluster has too few servers for it, and otherwise 0. */
   reducedFrom: withDefault(u16, 0),
   /** The same for all restores that replace their tables together; 0 for others. */
   group: withDefault(u53, 0),
-  /** The name of the cluster that made the backup; "" from a leader of 6052a369 or earlier. */
+  /** The name of the cluster that made the backup. */
   cluster: withDefault(str, ""),
   /** The data is that of an earlier cluster, which this one replaces. */
   lostCluster: withDefault(bool, false),

@@ -135,10 +135,10 @@ function zeroIfAbsent(integer: Field<number>): Field<number | undefined> {
   };
 }
 
-/** Which table the sender means by its name; 0 = whichever has it when the request comes, as from an older client. */
+/** Which table the sender means by its name; 0 = whichever has it when the request comes. */
 export const meantTable: Field<TableId | undefined> = zeroIfAbsent(u32);
 
-/** {@link TableInfo.revision} of that table as the sender has seen it; 0 = any, as from an older client. */
+/** {@link TableInfo.revision} of that table as the sender has seen it; 0 = any. */
 export const seenRevision: Field<number | undefined> = zeroIfAbsent(u53);
 
 /** Means none of the tables that there are: no number is so large. */

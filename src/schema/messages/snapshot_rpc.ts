@@ -1,9 +1,8 @@
 // Snapshots of a partition, from which a Redis gateway reads large keys page by page. docs/internals/redis-gateway.md.
 
-import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
+import { bool, bytes, list, optional, str, struct, u32, u53 } from "../codec/field.ts";
 import { LIST_MAX } from "./client_rpc.ts";
 import { defineRpc } from "./rpc.ts";
-import { Version } from "../cluster_version.ts";
 
 /** A server releases a snapshot that has had no request for this long. */
 export const SNAPSHOT_LEASE_MS = 20_000;
@@ -37,7 +36,7 @@ export const SnapshotRead = defineRpc({
     range: optional(struct({ from: bytes, to: bytes, reverse: bool, count: u32, headsOnly: bool })),
     releases: bool,
     /** The version of the client. */
-    version: withDefault(u32, Version.UNKNOWN),
+    version: u32,
   },
   response: {
     /**

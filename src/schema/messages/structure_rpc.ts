@@ -24,7 +24,7 @@ const keys = list(bytes, LIST_MAX);
 
 /**
  * The commands are independent, and `keys` starts with one key of each. The server may stop before any command, even the first,
- * and returns the replies of those that it has executed. Earlier servers ignore this and execute all.
+ * and returns the replies of those that it has executed.
  */
 const isPipeline = withDefault(bool, false);
 
@@ -59,11 +59,11 @@ function requestBytes(
 
 /**
  * If a script or SORT needs a key that it does not declare and that may be in another partition, nothing is done and the result
- * is "nil", and the client runs the commands as a transaction. Otherwise, and on earlier servers, that key gets an error.
+ * is "nil", and the client runs the commands as a transaction. Otherwise that key gets an error.
  */
 const mayLeave = optional(bool);
 
-/** The row budget of each command (src/redis/evaluator/view/row_budget.ts). A pipeline stops before one that exceeds it. Earlier servers ignore it. */
+/** The row budget of each command (src/redis/evaluator/view/row_budget.ts). A pipeline stops before one that exceeds it. */
 const rowsMax = optional(u32);
 
 /** The client retries after KEY_BUSY, so a command may wait for a rank index instead of counting members. */
@@ -135,7 +135,7 @@ export const StructureWait = defineRpc({
   },
   response: {
     isThere: bool,
-    /** As of {@link StructureRead}; absent without commands, and from an earlier version. */
+    /** As of {@link StructureRead}; absent without commands. */
     replies: optional(bytes),
   },
 });
@@ -163,18 +163,17 @@ export const StructureRead = defineRpc({
     keys,
     commands,
     ...readTail,
-    /** Absent keys get a version that changes when they are created. Earlier servers ignore this and report 0. */
+    /** Absent keys get a version that changes when they are created. */
     tracksAbsence: withDefault(bool, false),
     isPipeline,
     mayLeave,
     /** Asks for `agesUs`. */
     wantsAges: optional(bool),
     /**
-     * The commands see every key that exists as an empty string, and the request needs this permission. Earlier servers ignore
-     * it, and require `read`.
+     * The commands see every key that exists as an empty string, and the request needs this permission.
      */
     existenceOnly: optional(choice("read", "write")),
-    /** Delays new writes to the keys for this long, so that the reader can validate them. Earlier servers ignore it. */
+    /** Delays new writes to the keys for this long, so that the reader can validate them. */
     holdMs: optional(u32),
     rowsMax,
     waitsForIndex,
@@ -183,7 +182,7 @@ export const StructureRead = defineRpc({
     replies: bytes,
     /** Of each key: when its head was written, microseconds; 0 = there is none. Empty for a pipeline. */
     versions: list(u53, LIST_MAX),
-    /** For each reply, how long the keys that its command read have been unchanged. Earlier servers send none. */
+    /** For each reply, how long the keys that its command read have been unchanged. */
     agesUs: optional(list(u32, LIST_MAX)),
     /** With `tracksAbsence`, for each key that was last written by a reorganization, its version before that; 0 for the others. */
     formerVersions: optional(list(u53, LIST_MAX)),

@@ -23,10 +23,10 @@ import { messageField } from "./rpc.ts";
 
 /** Hash keys of one transaction. */
 export const TRANSACTION_KEYS_MAX = 100_000;
-/** The same limit in servers before `Version.LARGE_WRITES`, which lock each hash key separately. */
+/** A transaction with more hash keys waits for locks from its first attempt on. */
 export const SMALL_TRANSACTION_KEYS_MAX = 100;
 
-/** The changes of one hash key that servers before `Version.LARGE_SCRIPTS` can decode. */
+/** The usual limit on the changes of one hash key. */
 export const PART_CHANGES_MAX = 100_000;
 /** The changes in one partition of a larger transaction. Locking, settling and applying them each block a thread for up to 6 µs per change. */
 export const LARGE_CHANGES_MAX = 200_000;
@@ -52,7 +52,7 @@ export type TransactionVoter = Of<typeof transactionVoter>;
 
 /**
  * Type of a check beside those of CHECK_TYPES: the row was written at this moment, and has not ended. The operand is its
- * {@link versionOperand}. Servers that do not know it refuse the transaction.
+ * {@link versionOperand}.
  */
 export const WRITTEN_AT = 128;
 
@@ -173,5 +173,5 @@ export const openTransactions = messageField({
 }, "generated");
 export type OpenEntries = Of<typeof openTransactions>;
 
-/** The number of slots of a replica, which replaces the list from `Version.TRANSACTION_ROWS` on. */
+/** The number of slots of a replica. */
 export const openSlotCount: Field<number> = u32;

@@ -58,7 +58,7 @@ export const TransactionCommit = defineRpc({
     parties: list(transactionParty, TRANSACTION_KEYS_MAX),
     name: transactionName,
     ...writeTail,
-    /** Without it, and on earlier servers, a locked hash key is a conflict at once. */
+    /** Without it, a locked hash key is a conflict at once. */
     wait: optional(lockWait),
   },
   response: writeResponse,
@@ -67,7 +67,7 @@ export const TransactionCommit = defineRpc({
 
 /**
  * Takes one lock on several hash keys of a partition. Otherwise it is {@link TransactionStage} if it has a `place`, and
- * {@link TransactionPrepare} if not. Later requests name the lock by the hash key of the first part. Needs `Version.LARGE_WRITES`.
+ * {@link TransactionPrepare} if not. Later requests name the lock by the hash key of the first part.
  */
 export const TransactionLock = defineRpc({
   code: 139,
@@ -196,7 +196,7 @@ const rowResult = {
   applied: u53,
   /** Certainly no mutation behind `since` has touched the hash key. */
   isSame: bool,
-  /** For each value, its expiry time and write timestamp; zeros for a missing row. Earlier servers send none. */
+  /** For each value, its expiry time and write timestamp; zeros for a missing row. */
   headers: withDefault(list(struct({ expireTs: u32, version: u53 }), LIST_MAX), []),
 };
 
@@ -209,7 +209,7 @@ export const TransactionRead = defineRpc({
   response: rowResult,
 });
 
-/** {@link TransactionRead} for several hash keys of a partition. Needs `Version.LARGE_WRITES`. */
+/** {@link TransactionRead} for several hash keys of a partition. */
 export const TransactionBatchRead = defineRpc({
   code: 138,
   name: "transaction_batch_read",

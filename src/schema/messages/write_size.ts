@@ -121,15 +121,15 @@ export function transactionBytes(parts: readonly TransactionPart[]): number {
   return bytes;
 }
 
-/** Whether a transaction is within the limits of servers before `Version.LARGE_WRITES`. */
+/** Whether a transaction is cheap enough to be sent again after a conflict. */
 export function isSmallTransaction(parts: readonly TransactionPart[]): boolean {
   return parts.length <= SMALL_TRANSACTION_KEYS_MAX &&
     parts.every(({ changes }) => changes.length <= PART_CHANGES_MAX) &&
     parts.reduce((sum, part) => sum + transactionPartBytes(part), 0) <= WRITE_BYTES_MAX;
 }
 
-/** Whether a transaction needs `Version.LARGE_SCRIPTS`. */
-export function isLargeTransaction(parts: readonly TransactionPart[]): boolean {
+/** Whether a transaction exceeds the usual limits, as only those of Redis scripts may. */
+function isLargeTransaction(parts: readonly TransactionPart[]): boolean {
   return parts.some(({ changes }) => changes.length > PART_CHANGES_MAX) ||
     transactionBytes(parts) > TRANSACTION_BYTES_MAX;
 }

@@ -58,25 +58,17 @@ export function checkMiss(
 /**
  * How a range presents Redis keys:
  * - `stored`: as they are stored, which is also the form of change feeds;
- * - `unindexed`: the same without the rank indexes of sets and hashes;
- * - `values`: as `unindexed`, but a chunked string is one row, and one that is too long for a row is an error;
+ * - `values`: without the rank indexes of sets and hashes; a chunked string is one row, or an error if it is too long for that;
  * - `fitting`: as `values`, but a string that is too long keeps its stored rows.
  */
-export type RangeForm = "stored" | "unindexed" | "values" | "fitting";
+export type RangeForm = "stored" | "values" | "fitting";
 
-/**
- * The form that a request asks for. Clients up to 6052a369 omit `stored`, and expect stored rows. Their row tools know no index of
- * sets and hashes, but their change feeds, which ask for versions, go on to deliver the changes of that index.
- */
+/** The form that a request asks for. */
 export function formOf(
   layout: RedisLayout | undefined,
-  { stored, returnVersion }: {
-    readonly stored: boolean | undefined;
-    readonly returnVersion?: boolean;
-  },
+  { stored }: { readonly stored: boolean | undefined },
 ): RangeForm {
-  if (layout?.hasCollections !== true || (stored ?? returnVersion)) return "stored";
-  return stored === undefined ? "unindexed" : "values";
+  return layout?.hasCollections !== true || stored ? "stored" : "values";
 }
 
 /** Whether a form other than `stored` leaves a row out whatever its head is. See also {@link RangeValues.shows}. */
@@ -136,7 +128,7 @@ export class RangeValues {
 
   /** As {@link wholeValue}. The result is a promise only for a chunked string. @throws {UnreadableKey | EngineError} */
   of(key: Uint8Array, stored: Uint8Array): Uint8Array | Promise<Uint8Array> {
-    const head = this.#form === "unindexed" ? undefined : chunkedHead(key, stored);
+    const head = chunkedHead(key, stored);
     if (head === undefined || (this.#form === "fitting" && isTooLong(head))) {
       return rowValue(key, stored);
     }
@@ -171,7 +163,7 @@ const CHUNKS_AT_ONCE = 32;
 /** An error message has this much of a key. */
 const SHOWN_NAME_BYTES = 100;
 
-/** The row tools of earlier builds read sets and hashes in this way too, and know no index of those. */
+/** The rows of a rank index are not shown, so a copy of the head must not refer to them. */
 function rowValue(key: Uint8Array, stored: Uint8Array): Uint8Array {
   return isHeadKey(key) ? withoutNameIndex(userDataOf(stored)) : userDataOf(stored);
 }

@@ -16,7 +16,6 @@ import type { LiveRow, RowLayout, WriteContext } from "../write_context.ts";
 import { keyExpireTs, withExpiry } from "../../../src/redis/evaluator/formats/head_row.ts";
 import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { isGarbage } from "../../../src/redis/evaluator/formats/leases.ts";
-import { withInlineFields } from "./inline_commits.ts";
 import { waitsForHold } from "./source_holds.ts";
 import { wholeValue } from "./native_reads.ts";
 
@@ -25,7 +24,6 @@ export const REDIS_LAYOUT: RowLayout = {
   hasOwnExpiry,
   isOrphan,
   wholeValue: (key, stored, { state, view }) => wholeValue(state.envs.redis, view, key, stored),
-  completePart: withInlineFields,
   waitsForHold,
   ruleSubject(row, stored, wallMs, redis) {
     const name = redis && headName(row);

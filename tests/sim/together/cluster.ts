@@ -312,7 +312,6 @@ function drawCluster(chance: Chance): Swarm {
       ...{ checkpointIntervalMs: 4000, checkpointDecrees: 200, groupCheckIntervalMs: 1500 },
       ...{ idleCommitMs: 300 },
     },
-    rollbackMs: chance.stream("rollback").pick([undefined, 1000, 3000]),
     server: { ...server, configSyncIntervalMs: 1000 },
     disk: { ...disk, fsync: true },
     faults: { ...faults, ...NO_LOSS, clockStepMs: 0, suspendMs: 0, adminMs: 0 },

@@ -59,7 +59,6 @@ export const REQUIRED: readonly string[] = [
   "bank.vanished",
   "bank.voted",
   "bank.votedDown",
-  "version.lowered",
   // Expiry, absent keys and scans beside transactions.
   "isolation.expired",
   "isolation.lapsed",

@@ -54,7 +54,6 @@ import type { WholeDisk } from "../whole_disk.ts";
 import type { LoadedParts } from "./loads.ts";
 import { type FolderFiles, MemoryFolder, openPart, ProcessStore } from "./stores.ts";
 import { everySimulated, wholeMs } from "./time.ts";
-import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
 
 /** Name of the only store that operators know. */
 export const STORE = "vault";
@@ -173,7 +172,6 @@ export function openServerSide(
     pause,
     pace: () => 0,
     logBytesMax: () => 0,
-    clusterVersion: () => OWN_VERSION,
     openFolder: ({ backup, partition }) =>
       new MemoryFolder(`/${backup}/${partition}`, disk, files, known),
     dataDirOf: () => "/",

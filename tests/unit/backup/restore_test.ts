@@ -487,11 +487,6 @@ Deno.test("A restore point after a split assigns the new partitions to their anc
   const { parts } = newRun(record, source, 0, false);
   assert.deepEqual(parts[1].ends.map(({ index }) => index), [6, 11, 16]);
   assert.equal(afterFirstPart(record, source, { undecided: 0 }).state, "working");
-  assert.equal(
-    afterFirstPart(record, source, {}).state,
-    "failed",
-    "an earlier server ignores them",
-  );
 });
 
 Deno.test("A group replaces all of its tables together, or none if one is corrupt", () => {
@@ -513,31 +508,5 @@ Deno.test("A group replaces all of its tables together, or none if one is corrup
     assert.deepEqual(ids(), isCorrupt ? [5, 5] : [200, 200]);
     const states = worlds.map(({ stored }) => stored.state);
     assert.deepEqual(states, isCorrupt ? ["cancelled", "failed"] : ["done", "done"]);
-  }
-});
-
-Deno.test("A server that does not know Redis keys may not change their TTLs", () => {
-  for (
-    const [ttl, knowsRedis, isRefused] of [["none", false, true], ["none", true, false], [
-      "keep",
-      false,
-      false,
-    ]]
-  ) {
-    const run = {
-      ...new World({ ttl }, 1).run,
-      tables: [table(3, "orders", { "redis.types": "all" })],
-    };
-    const part = Object.assign(run.parts[0], { node: "a", state: "working" });
-    const answer = {
-      state: "finished",
-      rows: 1,
-      bytesAll: 1,
-      bytesDone: 1,
-      undecided: 0,
-      knowsRedis,
-    };
-    onAnswer(run, part, "a", answer, { mono: 0 });
-    assert.equal(run.record.detail.startsWith("Upgrade a first"), isRefused);
   }
 });

@@ -10,7 +10,6 @@ Deno.test("the texts that released clients match do not change", () => {
     CLUSTER_FROZEN: "The cluster is frozen",
     PROXY_REFUSAL: "A proxy",
     RESTORE_BLOCKED: "waits: ",
-    DISK_MOVE_BLOCKED: "waits",
     UNKNOWN_COMMAND: "Unknown command",
     UNKNOWN_SETTING: "Unknown setting",
     SHARD_PREFIX: /^shard \d+: /,

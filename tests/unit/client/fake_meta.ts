@@ -122,6 +122,7 @@ function routes({ store, clusterVersion }: FakeCluster, table: FakeTable) {
     store,
     clusterVersion,
     isSlotted: false,
+    redisPolicy: { pipelines: "ordered", hasTransactions: true, limitsRequests: false },
     writesGoTo: table.writesGoTo,
     otherNamedAt: table.otherNamedAt,
     term: table.term ?? 0,

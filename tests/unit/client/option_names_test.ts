@@ -49,7 +49,6 @@ const TABLE_CALLS: readonly (readonly [name: string, run: (table: Any, o: unknow
     ["batchSet", (t, o) => t.batchSet([o])],
     ["structure", (t, o) => t.structure(new Uint8Array(1), [], [], o)],
     ["structuresApart", (t, o) => t.structuresApart([], [], o)],
-    ["transferStructure", (t, o) => t.transferStructure(t, {}, o)],
     ["watchStructure", (t, o) => t.watchStructure(new Uint8Array(1), o)],
     ["awaitStructure", (t, o) => t.awaitStructure([new Uint8Array(1)], o)],
     ["readStructureOnChange", (t, o) => t.readStructureOnChange([new Uint8Array(1)], [], [], o)],

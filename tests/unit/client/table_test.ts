@@ -7,7 +7,6 @@ import { Cluster } from "../../../src/client/cluster.ts";
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import { EXPIRE_TS_MAX } from "../../../src/schema/value_format.ts";
 import { sleep } from "../../../src/base/async.ts";
-import { Version } from "../../../src/schema/cluster_version.ts";
 import { SESSION_RENEWAL_MS } from "../../../src/schema/session_lifetime.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { virtualTest } from "../../support/virtual_time.ts";
@@ -412,8 +411,6 @@ virtualTest(
       return sessionCalls();
     };
     assert.deepEqual(await writeAfter(0), ["open_session"]);
-    assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS), []);
-    fake.clusterVersion = Version.SESSION_EXPIRY;
     for (let i = 0; i < 3; i++) assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS / 2), []);
     assert.deepEqual(await writeAfter(SESSION_RENEWAL_MS), ["close_session", "open_session"]);
     await cluster.close();

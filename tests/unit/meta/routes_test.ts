@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { MetaBody } from "../../../src/meta/state/io.ts";
-import { OWN_VERSION, Version } from "../../../src/schema/cluster_version.ts";
+import { OLDEST_VERSION } from "../../../src/schema/cluster_version.ts";
 import { World } from "./world.ts";
 
 type Known = MetaBody<"queryConfig">["known"];
@@ -47,18 +47,19 @@ Deno.test("Routes are told again when they have changed, when a member listens e
   assert.deepEqual(ask(w, known).indices, [0, 1, 2, 3]);
 });
 
-Deno.test("Routes have the cluster version although a server died before the leader heard from it", () => {
+Deno.test("A leader admits no server that is too old, and so reports the oldest supported version at once", () => {
   const w = new World(3);
-  for (const node of w.nodes.values()) node.version = OWN_VERSION;
   w.table("t");
   const version = () => w.ok("queryConfig", { table: "t", indices: [] }).clusterVersion;
-  const lost = w.node(w.shown("t", 0).secondaries[0]!);
-  lost.up = false;
+  const old = w.shown("t", 0).secondaries[0]!;
+  Object.assign(w.node(old), { incarnation: 2, version: OLDEST_VERSION - 1 });
   w.restartMeta();
-  assert.equal(version(), Version.UNKNOWN);
+  assert.equal(version(), OLDEST_VERSION);
   w.run(200_000);
-  assert.equal(version(), OWN_VERSION);
-  Object.assign(lost, { up: true, incarnation: 2, version: Version.LARGE_WRITES });
-  w.beacons();
-  assert.equal(version(), Version.LARGE_WRITES);
+  const { primary, secondaries } = w.shown("t", 0);
+  assert.ok(![primary, ...secondaries].includes(old));
+  assert.equal(version(), OLDEST_VERSION);
+  Object.assign(w.node(old), { incarnation: 3, version: OLDEST_VERSION });
+  w.run(200_000);
+  assert.ok(w.shown("t", 0).secondaries.includes(old), "It is admitted after its upgrade");
 });

@@ -1,6 +1,7 @@
 // A small cluster around one MetaCore, driven by hand: a store that can be held, lose answers and
 // refuse, servers that send beacons and do what proposals ask. Time moves only when a test says so.
 
+import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
@@ -299,7 +300,7 @@ export class World {
         ? undefined
         : { system: this.wall, time: this.wall, delay: undefined },
       obstacles: node.obstacles,
-      version: node.version,
+      version: node.version ?? OWN_VERSION,
       health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;

@@ -210,10 +210,7 @@ Deno.test("ReplicaCore commits what only a learner had held up when that learner
     cutProblem: "",
     partReady: 0,
     holdsSaved: undefined,
-    serial: 0,
-    knowsLocks: false,
-    knowsVotes: false,
-    version: 0,
+    serial: Number.MAX_SAFE_INTEGER,
   };
   const message = { kind: "groupCheckReply", body: { ...body, status: "inactive" } } as const;
   group.step("A", { kind: "message", message });

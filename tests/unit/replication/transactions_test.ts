@@ -24,33 +24,6 @@ function answer({ told }: Group): number | string | undefined {
   return held?.kind !== "held" ? undefined : held.problem || held.decree;
 }
 
-Deno.test("A hash key is locked only when every member has said that it knows locks", () => {
-  const group = formed();
-  write(group, "known", lock);
-  assert.equal(group.reply("known")?.error, Err.OK);
-
-  // A member of an earlier version says nothing of them.
-  const older = formed();
-  older.drop = (_to, message) => {
-    if (message.kind === "groupCheckReply" && message.body.from === "B") {
-      (message.body as { knowsLocks: boolean }).knowsLocks = false;
-    }
-    return false;
-  };
-  older.restart("B");
-  older.pass(3000);
-  write(older, "asked", lock);
-  write(older, "refused", lock);
-  assert.equal(older.reply("refused")?.error, Err.OPERATION_DISABLED);
-  write(older, "staged", { ...lock, voters: [] });
-  assert.equal(older.reply("staged")?.error, Err.OPERATION_DISABLED);
-  const alone: TransactionStep = { kind: "commit", parts: [part], parties: [], name };
-  write(older, "one partition", alone);
-  assert.equal(older.reply("one partition")?.error, Err.OK);
-  write(older, "home", { ...alone, parties: [{ table: 2, hashKey: utf8("x") }] });
-  assert.equal(older.reply("home")?.error, Err.OPERATION_DISABLED);
-});
-
 Deno.test("Writes are held for a cut when no transaction is open, and none begins before", () => {
   const group = formed();
   const member = group.member("A");

@@ -158,7 +158,7 @@ Deno.test("RpcServer refuses another cluster and another protocol version", asyn
     const versions = new Uint8Array([0x95, 9, 8, 0xa0, 0xa0, 0xa0]);
     await newer.write(frameOf(FrameKind.HELLO, 0, 0, 0, versions));
     assert.equal((await newer.read())!.word, Err.PROTOCOL_VERSION);
-    assert.ok(log.has("ours 1..1, theirs 8..9"));
+    assert.ok(log.has("ours 1..2, theirs 8..9"));
 
     const any = await dial();
     assert.equal((await any.greet({ ...CLIENT, cluster: "" }))!.kind, FrameKind.HELLO);

@@ -5,8 +5,6 @@ import type { CallTrace } from "../../../src/rpc/contract.ts";
 import { FrameKind, FrameParser, FrameWriter } from "../../../src/rpc/frame.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
-import { encode } from "../../../src/schema/codec/codec.ts";
-import { str, struct, u16 } from "../../../src/schema/codec/field.ts";
 import { TRACE_BYTES } from "../../../src/observe/trace/trace_context.ts";
 import { CLIENT, Echo, ManualTimers, optionsOf, SERVER } from "./fixture.ts";
 
@@ -79,44 +77,5 @@ Deno.test("The handler sees the trace, and the caller when it left and how long 
   } finally {
     await client.close();
     await server.close(0);
-  }
-});
-
-/** What a server of before says of itself. */
-const oldHello = struct({ version: u16, versionMin: u16, cluster: str, node: str, role: str });
-
-Deno.test("A server that does not know traces is sent none", async () => {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const client = new TcpRpcClient(optionsOf(CLIENT));
-  const about = { version: 1, versionMin: 1, cluster: "", node: "old", role: "replica" };
-  const requests: FrameParser[] = [];
-  const serving = (async () => {
-    const conn = await listener.accept();
-    const parser = new FrameParser(10_000);
-    const writer = new FrameWriter();
-    const chunk = new Uint8Array(10_000);
-    while (requests.length === 0) {
-      parser.push(chunk.slice(0, (await conn.read(chunk))!));
-      while (parser.next() === "frame") {
-        if (parser.kind === FrameKind.HELLO) {
-          writer.add(FrameKind.HELLO, 0, 0, 0, encode(oldHello, about));
-        } else if (parser.kind === FrameKind.REQUEST) {
-          requests.push(parser);
-          writer.add(FrameKind.RESPONSE, parser.code, parser.id, 0, parser.body);
-        }
-      }
-      await conn.write(writer.out.take());
-    }
-    return conn;
-  })();
-  try {
-    const { port } = listener.addr as Deno.NetAddr;
-    const trace = traceOf();
-    assert.equal(await echo(client, `127.0.0.1:${port}`, trace), 0);
-    assert.deepEqual([requests[0]!.trace, trace.servedUs], [undefined, 0]);
-  } finally {
-    (await serving).close();
-    listener.close();
-    await client.close();
   }
 });

@@ -1,14 +1,7 @@
 // Who needs the log of a partition, as a member hears it.
 
 import assert from "node:assert/strict";
-import {
-  ARCHIVE,
-  archivedIn,
-  heardHolds,
-  holdsMark,
-  type LogHold,
-  withHold,
-} from "../../../src/schema/log_hold.ts";
+import { heardHolds, holdsMark, type LogHold, withHold } from "../../../src/schema/log_hold.ts";
 
 const hold = (name: string, from: number, bytesMax = 9): LogHold => ({ name, from, bytesMax });
 
@@ -34,14 +27,4 @@ Deno.test("A hold that begins again under its name is another one, also at an ea
   assert.notEqual(holdsMark([former]), holdsMark([next]));
   assert.equal(holdsMark([former]), holdsMark([{ ...former, from: 9 }]));
   assert.equal(holdsMark([former, hold("b", 1)]), holdsMark([hold("b", 1), former]));
-});
-
-Deno.test("heardHolds() learns of the archive from a primary that knows nothing else", () => {
-  const own = [hold("a", 5), hold(ARCHIVE, 8)];
-  const heard = heardHolds(own, undefined, 20);
-  assert.deepEqual(heard, [hold("a", 5), hold(ARCHIVE, 21)]);
-  assert.equal(archivedIn(heard), 20);
-  assert.equal(heardHolds(own, undefined, 0), own);
-  assert.equal(archivedIn(heardHolds([], undefined, 4)), 4);
-  assert.equal(archivedIn([]), 0);
 });

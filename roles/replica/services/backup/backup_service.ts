@@ -21,12 +21,11 @@ export function startBackups(host: ShardHost): ShardService {
     bytesPerSecond,
     paceMemory: host.paces?.backups,
   });
-  // A meta server of an earlier build names no repositories, and all are permitted.
-  let permitted: Map<string, boolean> | undefined = new Map();
+  const permitted = new Map<string, boolean>();
   const archiver = new Archiver({
     mayWrite: (store) => {
-      if (permitted?.has(store) === false) host.requestConfigSync();
-      return permitted === undefined || permitted.get(store) === true;
+      if (!permitted.has(store)) host.requestConfigSync();
+      return permitted.get(store) === true;
     },
     clock,
     logger,
@@ -46,7 +45,6 @@ export function startBackups(host: ShardHost): ShardService {
     logger,
     uploads,
     pause,
-    clusterVersion: host.clusterVersion,
     pace: (bytes) => pace.take(bytes, machineWall(clock.now())),
     logBytesMax: (bytes) => backupLogBytes(backupSource.backupLogBytesMax, bytes),
     driver: (partition) => drivers.get(partition),
@@ -64,7 +62,9 @@ export function startBackups(host: ShardHost): ShardService {
     },
     command(command) {
       if (command.kind !== "tables" || command.repositories === undefined) return;
-      permitted = withDecisions(permitted, command.repositories);
+      // While a new meta leader is undecided about a repository, the decision of the previous one holds.
+      for (const store of command.repositories.own) permitted.set(store, true);
+      for (const store of command.repositories.foreign) permitted.set(store, false);
     },
     collect({ archive }) {
       const { bytes, failures, lagSeconds } = archiver.view;
@@ -78,16 +78,4 @@ export function startBackups(host: ShardHost): ShardService {
       await Promise.all([archiver.close(), copies.close()]);
     },
   };
-}
-
-/** While a new meta leader is undecided about a repository, the decision of the previous one holds. */
-function withDecisions(
-  permitted: ReadonlyMap<string, boolean> | undefined,
-  decided: { readonly own: readonly string[]; readonly foreign: readonly string[] } | "all",
-): Map<string, boolean> | undefined {
-  if (decided === "all") return undefined;
-  const next = new Map(permitted);
-  for (const store of decided.own) next.set(store, true);
-  for (const store of decided.foreign) next.set(store, false);
-  return next;
 }

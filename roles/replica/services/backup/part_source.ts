@@ -22,7 +22,6 @@ import type { Job } from "../../orders.ts";
 import { type FolderName, type FrozenPart, PartFolder } from "./part_folder.ts";
 import type { DamagedTable, Job as Upload, StoredTable, UploadThread } from "./uploads.ts";
 import type { Replica } from "../../replica.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 
 export type Order = RequestOf<typeof BackupPartition>;
 export type Report = ResponseOf<typeof BackupPartition>;
@@ -32,7 +31,6 @@ export interface SourceHost {
   /** The open replica of a partition. */
   readonly driver: (partition: number) => Replica | undefined;
   readonly uploads: UploadThread;
-  readonly clusterVersion: () => number;
   /** Resolves after `ms`. */
   readonly pause: (ms: number) => Promise<void>;
   /** Charges bytes of a tail to `backup-bytes-per-second`, and returns the pause before them in ms. */
@@ -52,8 +50,6 @@ const LOOK_MS = 20;
 const CHECKPOINT_MS = 60_000;
 /** A tail is stored in objects of about this size, because each is in memory as a whole. */
 const TAIL_PIECE_BYTES = 64 * 1024 * 1024;
-/** The limit of a tail while some server cannot read pieces. */
-const WHOLE_TAIL_BYTES_MAX = 256 * 1024 * 1024;
 /** An attempt fails if it finds its log deleted more often. Each new freeze uploads only the files that have changed. */
 const LOST_LOGS_MAX = 2;
 const LOG_ADVICE = "raise backup-log-bytes-max or backup-bytes-per-second";
@@ -288,9 +284,7 @@ export class PartSource implements Job {
   /** Whether another freeze is needed, or is cheaper than the tail although as much will be logged during its upload. */
   #isLongAgo(): boolean {
     const saved = this.#loggedBytes - this.#loggedInUpload;
-    // Without pieces, a tail has to stay short whatever the freeze costs.
-    const cost = this.#allowsPieces ? this.#progress.bytesAll : 0;
-    const isCheaper = saved > Math.max(TAIL_PIECE_BYTES, cost);
+    const isCheaper = saved > Math.max(TAIL_PIECE_BYTES, this.#progress.bytesAll);
     return this.#hasTakenIn() || this.#isLogLost() || isCheaper;
   }
 
@@ -413,12 +407,6 @@ export class PartSource implements Job {
     let piece = { timestampUs: this.#frozen!.timestampUs, bytes: 0, next: tablesDecree + 1 };
     while (piece.next <= last) {
       const { bytes } = piece = await this.#writeTail(piece.next, last);
-      if ((piece.next <= last || tails.length > 0) && !this.#allowsPieces) {
-        throw new Problem(
-          "More was written during the upload than servers of an earlier build can restore: " +
-            "finish the upgrade, or raise backup-bytes-per-second",
-        );
-      }
       const object = piece.next > last ? `tails/${name}` : `tails/${name}.${tails.length}`;
       tails.push(
         (await this.#run({ kind: "tail", store, object, path: this.#folder.tailPath, bytes }))!,
@@ -427,10 +415,6 @@ export class PartSource implements Job {
       this.#progress.bytesNew += bytes;
     }
     return { tails, timestampUs: piece.timestampUs };
-  }
-
-  get #allowsPieces(): boolean {
-    return this.#host.clusterVersion() >= Version.TAIL_PIECES;
   }
 
   /** Writes one piece of the tail. @returns The timestamp of its last mutation, its size, and the decree after it. */
@@ -442,8 +426,7 @@ export class PartSource implements Job {
     let timestampUs = 0;
     let bytes = 0;
     let next = first;
-    const bytesMax = this.#allowsPieces ? TAIL_PIECE_BYTES : WHOLE_TAIL_BYTES_MAX;
-    while (next <= last && bytes < bytesMax) {
+    while (next <= last && bytes < TAIL_PIECE_BYTES) {
       const to = Math.min(last, next + READ_MUTATIONS - 1);
       const found = await this.#member().store.readMutations(next, to, READ_BYTES);
       if (found === undefined || found.length === 0) {

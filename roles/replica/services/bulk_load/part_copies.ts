@@ -75,24 +75,17 @@ export class PartCopies {
     });
   }
 
-  /**
-   * Replaces the content of `to` with the files of the source.
-   *
-   * @returns `undefined` if the source is of an earlier version, which cannot send them.
-   */
+  /** Replaces the content of `to` with the files of the source. */
   async pull(
     driver: Replica,
     source: string,
     to: string,
     { signal, progress }: CallContext<PartProgress>,
-  ): Promise<RestoredPart | undefined> {
+  ): Promise<RestoredPart> {
     const { client, files, freeBytes } = this.#options;
     const list = (): Promise<Listing> =>
       client.call(source, ListPart, { partition: driver.partition }, TIMEOUT_MS);
-    const listing = await list().catch((error) => {
-      if (error?.code !== Err.HANDLER_NOT_FOUND) throw error;
-    });
-    if (listing === undefined) return undefined;
+    const listing = await list();
     for (const name of files.list(to)) await files.discard(`${to}/${name}`);
     const all = listing.files.reduce((sum, { bytes }) => sum + bytes, 0);
     let done = 0;

@@ -393,7 +393,7 @@ export class StreamLink {
     effect: Extract<StreamEffect, { kind: "compare" }>,
     way: Way,
   ): Promise<StreamEvent> {
-    // After a failure, the next primary may run an earlier build.
+    // A target of Apache Pegasus never takes rows ahead, and after a failure none are sent before the next response.
     this.#takesAhead = false;
     const isDivided = this.#messages > 1 && effect.rows === effect.range.rows;
     const { target, takesAhead = false, ...found } =

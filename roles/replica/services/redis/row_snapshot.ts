@@ -1,18 +1,12 @@
 // The rows of a partition at one time, in any order of access. It consists of two iterators, because a native LevelDB snapshot must
 // not outlive a write (storage/leveldb/level_moment.ts). It delays no write, but keeps the files and memtables of its time.
 
-import {
-  compareBytes,
-  concatBytes,
-  EMPTY,
-  equalBytes,
-  successor,
-} from "../../../../src/base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, successor } from "../../../../src/base/bytes.ts";
 import { hashKeyOf, isHeadKey, nextHashKey } from "../../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import type { SnapshotRead } from "../../../../src/schema/messages/snapshot_rpc.ts";
 import { BytesPacker, unpackBytes } from "../../../../src/schema/packed_bytes.ts";
-import { userDataOf, VALUE_HEADER_BYTES } from "../../../../src/schema/value_format.ts";
+import { VALUE_HEADER_BYTES } from "../../../../src/schema/value_format.ts";
 import {
   type Engine,
   type EngineIterator,
@@ -21,8 +15,8 @@ import {
   type PinnedBuffer,
 } from "../../../../storage/engine/engine.ts";
 import { expiryMsOf } from "../../../../storage/rows/redis/row_layout.ts";
-import { withoutNameIndex } from "../../../../src/redis/evaluator/formats/heads.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
+import { OLDEST_VERSION, tooOld } from "../../../../src/schema/cluster_version.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
 
 type Request = Pick<RequestOf<typeof SnapshotRead>, "keys" | "range" | "version">;
 type Range = NonNullable<Request["range"]>;
@@ -34,15 +28,6 @@ const PAGE_ROWS_MAX = 4096;
 const SEEK_ROWS = 16;
 /** The length of the hash key, at the start of a raw key. */
 const LENGTH_BYTES = 2;
-
-/** A stored value in a format that a client of this version reads. */
-function storedFor(version: number, [key, stored]: Entry): Uint8Array {
-  if (version >= Version.NAME_RANKS || !isHeadKey(key)) return stored;
-  return concatBytes([
-    stored.subarray(0, VALUE_HEADER_BYTES),
-    withoutNameIndex(userDataOf(stored)),
-  ]);
-}
 
 /** Serves point and range reads from one snapshot of a partition. */
 export class RowSnapshot {
@@ -66,10 +51,15 @@ export class RowSnapshot {
     return this.#forward.pinned ?? [];
   }
 
-  /** @throws {EngineError} */
+  /** @throws {EngineError | StoreError} */
   read({ keys, range, version }: Request): Promise<Page> {
+    if (version < OLDEST_VERSION) {
+      return Promise.reject(
+        new StoreError(Err.PROTOCOL_VERSION, tooOld("The gateway or client library")),
+      );
+    }
     const page = this.#tail.then(() =>
-      range ? this.#range(range) : this.#lookUp(unpackBytes(keys), version)
+      range ? this.#range(range) : this.#lookUp(unpackBytes(keys))
     );
     this.#tail = page.catch(() => {});
     return page;
@@ -130,7 +120,7 @@ export class RowSnapshot {
   }
 
   /** Reads blocks of rows, which grow while they contain enough of the keys to save seeks. */
-  async #lookUp(keys: readonly Uint8Array[], version: number): Promise<Page> {
+  async #lookUp(keys: readonly Uint8Array[]): Promise<Page> {
     const values = new BytesPacker();
     this.#positioned.add(this.#forward);
     for (let i = 0, size = 1; i < keys.length && values.end < PAGE_BYTES;) {
@@ -144,7 +134,7 @@ export class RowSnapshot {
           if (++at === block.length) break;
           continue;
         }
-        values.add(order === 0 && this.#isLive(row!) ? storedFor(version, row!) : EMPTY);
+        values.add(order === 0 && this.#isLive(row!) ? row![1] : EMPTY);
         i++;
       }
       const found = i - start;

@@ -5,7 +5,7 @@
 import { Err } from "../../../../src/base/errors.ts";
 import { indexOf, partitionId, tableOf } from "../../../../src/base/ids.ts";
 import { type AccessState, NO_USERS, strangerTo } from "../../../../src/schema/access.ts";
-import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
+import { OLDEST_VERSION, OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import { tableDups, takesWrites } from "../../../../src/schema/dup_records.ts";
 import {
   LocalRoutes,
@@ -40,7 +40,6 @@ interface Collected {
   readonly info: TableInfo;
   readonly partitionCount: number;
   readonly partitions: PartitionConfig[];
-  readonly clusterVersion: number;
   /** Every partition was reported by a primary that serves it. */
   readonly isComplete: boolean;
 }
@@ -164,7 +163,7 @@ class OutageRouteService implements ShardService {
       redisPolicy: redisPolicyOf(envs),
       writesGoTo: follows ? role.masters.map((id) => clusters.get(id) ?? `cluster ${id}`) : [],
       term: role?.term ?? 0,
-      clusterVersion: found.clusterVersion,
+      clusterVersion: OLDEST_VERSION,
       keyspaceEvents: envs.get(KEYSPACE_EVENTS_ENV) ?? "",
       time: Math.max(0, Math.floor(this.#host.clock.now().wall)),
     };
@@ -196,9 +195,8 @@ export function mergeRoutes(responses: readonly Local[]): Collected | undefined 
     partitions.push({ ...parent, partition: partitionId(tableId, child), ballot: 0 });
     if (servedIndices.has(index)) servedIndices.add(child);
   }
-  const clusterVersion = responses.reduce((least, one) => Math.min(least, one.version), Infinity);
   const isComplete = servedIndices.size === partitionCount;
-  return { info, partitionCount, partitions, clusterVersion, isComplete };
+  return { info, partitionCount, partitions, isComplete };
 }
 
 function byBallot(a: Local["replicas"][number], b: Local["replicas"][number]): number {

@@ -164,9 +164,7 @@ export class OpenTransactions {
       if (!owns(driver, record.name.hashKey)) foreign.push(record.name.hashKey);
       else if (this.#isDue(record)) void this.#notify(driver, record);
     }
-    // The step converts the stored entries even if it discards none.
-    if (locks.needsConversion) expedite(locks);
-    if ((foreign.length > 0 || locks.needsConversion) && this.#isDue(locks)) {
+    if (foreign.length > 0 && this.#isDue(locks)) {
       void this.#runFor(locks, driver, { state: "discard", hashKeys: foreign });
     }
   }

@@ -21,14 +21,13 @@ import { BOUNDED, type Command, commandsOf } from "./command.ts";
 import type { CommandCall } from "../values/arguments.ts";
 import { Refusal } from "../values/reply.ts";
 import type { CommandContext, StructureRules } from "../view/context.ts";
-import { headExpiryMs, ignoresColocation, keyFrom, withoutNameIndex } from "../formats/heads.ts";
+import { headExpiryMs, keyFrom } from "../formats/heads.ts";
 import { keyFormats } from "../../../schema/redis_formats.ts";
 import { refuseEdited } from "../formats/marks.ts";
-import { OWN_VERSION, Version } from "../../../schema/cluster_version.ts";
+import { OLDEST_VERSION, OWN_VERSION, tooOld } from "../../../schema/cluster_version.ts";
 import { cursorRow, isCursorRow } from "../types/member_cursors.ts";
-import { basicView } from "./basic_encodings.ts";
 
-/** Earlier builds ask for this many rows to find that a command exceeds their limit. */
+/** One more than the limit shows that a command exceeds it. */
 const ROWS_READ_MAX = BASE_LIMITS.rows + 1;
 
 /** Rows of a key in the order in which they are asked for. */
@@ -37,7 +36,7 @@ const wantedRows = messageField({
   /** `from` inclusive, `to` exclusive. */
   ranges: list(struct({ from: bytes, to: bytes, isReverse: bool, count: u32 }), ROWS_READ_MAX),
   /** The version of the client. */
-  version: withDefault(u32, Version.UNKNOWN),
+  version: u32,
 }, "generated");
 export type WantedRows = Omit<Of<typeof wantedRows>, "version">;
 
@@ -63,16 +62,10 @@ export type FoundRows = Omit<Of<typeof foundRows>, "rules" | "keyspaceEvents" | 
 
 function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Array[]) {
   const { single, ranges, version } = decode(wantedRows, wanted!, "wanted rows");
-  const view = version < Version.REDIS_FORMATS
-    ? basicView(context, hashKey!)
-    : context.view(hashKey!);
+  if (version < OLDEST_VERSION) throw new Refusal(`ERR ${tooOld("The gateway or client library")}`);
+  const view = context.view(hashKey!);
   const { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation } =
     context.rules;
-  if (ignoresColocation(hashKey!, context.rules)) {
-    throw new Refusal(
-      "ERR the table has redis.colocate, which needs a later version of the gateway, proxy or client library",
-    );
-  }
   const shared = encodeShared(foundRows, {
     nowMs: context.nowMs,
     rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, colocation },
@@ -87,9 +80,7 @@ function readRows(context: CommandContext, [hashKey, wanted]: readonly Uint8Arra
       if (row && sortKey.length === 0) refuseEdited(row.value, keyFrom(hashKey!));
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.
       const expiresAtMs = row && sortKey.length === 0 ? headExpiryMs(row.value, row.expireTs) : 0;
-      if (expiresAtMs !== 0 && expiresAtMs <= context.nowMs) return undefined;
-      const isEarlier = row && sortKey.length === 0 && version < Version.NAME_RANKS;
-      return isEarlier ? { value: withoutNameIndex(row.value), expireTs: row.expireTs } : row;
+      return expiresAtMs !== 0 && expiresAtMs <= context.nowMs ? undefined : row;
     }),
     ranges: ranges.map(({ from, to, isReverse, count }) => {
       const rows = view.range(from, to, isReverse, count);

@@ -154,7 +154,7 @@ export function rankIndexOf(head: Head | undefined): bigint | undefined {
   return head !== undefined && "members" in head ? head.rankIndex : undefined;
 }
 
-/** The value of a head row for readers before `Version.NAME_RANKS`, who know no set or hash with a rank index. */
+/** The value of a head row for readers that are not shown the rank index of a set or hash. */
 export function withoutNameIndex(stored: Uint8Array): Uint8Array {
   if (stored[0] !== MARK) return stored;
   const mark = markOf(stored);

@@ -17,10 +17,7 @@ export function encodingProblem(key: StoredKey, layout: RedisLayout): string | u
   const hasIndex = rankIndexOf(key.head) !== undefined;
   // An interrupted large write leaves its mark until the key is written again.
   const isExtended = hasIndex || markOf(key.row.value) !== undefined;
-  const mayExtend = hasIndex && key.type !== "zset"
-    ? layout.formats?.mayRankNames
-    : layout.formats?.mayExtend;
-  const isAllowed = (!isExtended || mayExtend) && !needsBasicEncoding(key, layout);
+  const isAllowed = (!isExtended || layout.formats?.mayExtend) && !needsBasicEncoding(key, layout);
   return isAllowed ? undefined : "it has an encoding that the table no longer allows";
 }
 

@@ -95,7 +95,7 @@ export function draw(from: Collection, count: number, isRead = false): readonly 
   const wanted = Math.abs(count);
   if (members > COUNTED_MAX && wanted < members) {
     const isCountable = (): boolean => members <= BASE_LIMITS.rows && fitsInMemory(from, members);
-    if (mayIndex(context, head!) || hasIndex(from)) {
+    if (mayIndex(context) || hasIndex(from)) {
       const isFew = wanted === 1 ||
         (wanted <= INDEXED_DRAWS_MAX && fitsInMemory(from, wanted * ROWS_PER_DRAW));
       const rows = isFew || !isCountable() ? drawByIndex(random, from, count, isFew) : undefined;

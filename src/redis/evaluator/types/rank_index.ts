@@ -70,11 +70,8 @@ interface PathStep {
 type Choice = (node: RankNode, firstRank: number) => number;
 
 /** Whether the table allows an index to be built for a collection. */
-export function mayIndex(
-  { rules: { formats } }: CommandContext,
-  { type }: CollectionHead,
-): boolean {
-  return (type === "zset" ? formats?.mayExtend : formats?.mayRankNames) === true;
+export function mayIndex({ rules: { formats } }: CommandContext): boolean {
+  return formats?.mayExtend === true;
 }
 
 /** The index as of one head. An index with an inconsistent node counts as absent, and so is replaced when it is needed. */
@@ -107,7 +104,7 @@ export class RankIndex {
 
   /** Asks for the leaf that starts at `from` to be split. See {@link StructureKey.requestReorganization}. */
   requestSplit(from: Uint8Array, mustWait = false): void {
-    if (!mayIndex(this.#context, this.#head)) return;
+    if (!mayIndex(this.#context)) return;
     this.#key.requestReorganization(from, mustWait);
   }
 

@@ -21,7 +21,7 @@ export function reorganize(
   return orRefusal(() => {
     const key = new StructureKey(context, keyFrom(hashKey!));
     const head = key.head();
-    if (head !== undefined && "members" in head && mayIndex(context, head)) {
+    if (head !== undefined && "members" in head && mayIndex(context)) {
       const next = new RankIndex(key, head).split(position!);
       return next === true ? OK : next === false ? NIL : bytes(next);
     }

@@ -27,7 +27,7 @@ import { fieldOf } from "../messages.ts";
 import { runSingle } from "../execution/large.ts";
 import { keySpecOf } from "../../evaluator/commands/key_specs.ts";
 
-/** Earlier servers do not look at what was seen, and say at once that something is there: they are asked so often, ms. */
+/** A wait that ends at once without a change is repeated after this pause, ms. */
 const PAUSE_MS = 50;
 const AT_ONCE_MS = 5;
 

@@ -22,7 +22,7 @@ const OUTAGE_MS_MAX = 120_000;
 /** It yields an empty page before each retry, so that a streamed reply notices a closed connection. */
 type ResultRead = AsyncGenerator<readonly never[], readonly Reply[]>;
 
-/** @returns `undefined` if the edit was refused, for example by a server of an earlier build. @throws {StoreError | Refusal} */
+/** @returns `undefined` if the edit was refused. @throws {StoreError | Refusal} */
 export async function runEdited(
   keyspace: Keyspace,
   call: CommandCall,

@@ -98,11 +98,11 @@ export class OrderedBatch {
   /** @returns The number of steps that it has completed. */
   #runSegment(parts: Parts): Promise<number> {
     const first = this.#steps[this.#at]!;
-    if (first.plan.kind === "transaction") return this.#runTransaction("transaction", parts);
+    if (first.plan.kind === "transaction") return this.#runTransaction("transaction");
     if (this.#failedSnapshots === SNAPSHOT_ATTEMPTS) {
       this.#failedSnapshots = 0;
       return parts.policy.hasTransactions
-        ? this.#runTransaction("scatter", parts)
+        ? this.#runTransaction("scatter")
         : runKeyByKey(this.#target, first).then(() => 1);
     }
     const partition = partitionOf(first, parts);
@@ -124,8 +124,8 @@ export class OrderedBatch {
     return done;
   }
 
-  async #runTransaction(kind: Step["plan"]["kind"], { policy }: Parts): Promise<number> {
-    const batch = new TransactionBatch(this.#target, policy);
+  async #runTransaction(kind: Step["plan"]["kind"]): Promise<number> {
+    const batch = new TransactionBatch(this.#target);
     const { length } = this.#takeWhile((step) =>
       step.plan.kind === kind && batch.add(step, keyCountOf(step.plan))
     );

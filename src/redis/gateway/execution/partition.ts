@@ -218,7 +218,7 @@ export class PartitionBatch {
         };
         requests.set(partition, request);
       }
-      if (!request.isFull) this.#fill(request, command, parts);
+      if (!request.isFull) this.#fill(request, command);
     }
     const sent: Promise<void>[] = [];
     for (const request of requests.values()) sent.push(this.#send(request, parts));
@@ -226,17 +226,15 @@ export class PartitionBatch {
   }
 
   /** Adds a command to a request, or marks the request as full. */
-  #fill(request: Request, next: KeyedCommand, { takesPipelines }: Parts): void {
+  #fill(request: Request, next: KeyedCommand): void {
     const { commands, partition } = request;
     const { command, args } = next;
     const isScript = command.group === "scripting";
     let bytes = isScript && commands.at(-1)?.args[0] === args[0] ? -args[0]!.length : 0;
     for (const arg of args) bytes += arg.length;
-    // An older server lets a command compute key names only relative to the first key of the request.
-    const mustBeFirst = !takesPipelines && (isScript || command.name.startsWith("sort"));
     const isLarge = next.rowsMax !== undefined && hasLongList(next, bytes, next.rowsMax);
     request.isFull = commands.length > 0 &&
-      (isLarge || mustBeFirst || request.bytes + bytes > REQUEST_BYTES_MAX);
+      (isLarge || request.bytes + bytes > REQUEST_BYTES_MAX);
     if (request.isFull) return;
     request.bytes += bytes;
     request.isWrite ||= command.access === "write";
@@ -252,7 +250,7 @@ export class PartitionBatch {
       return commands.forEach((one) => one.answer(UNAVAILABLE));
     }
     if (request.isLarge) return await this.#runLarge(commands[0]!);
-    const isShared = this.#limits === undefined && this.#isCheap && parts.takesPipelines;
+    const isShared = this.#limits === undefined && this.#isCheap;
     // A single command that shares nothing is an ordinary request, which waits for locks.
     const isPipeline = commands.length > 1;
     try {

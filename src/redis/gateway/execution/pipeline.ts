@@ -58,7 +58,7 @@ export class Pipeline {
     if (this.#steps.length > 0 || this.#failure !== undefined) return this.#add(pending);
     const begin = ({ policy }: Parts): Promise<void> | undefined => {
       this.#placement = placementOf(this.#client.keyspace);
-      this.#isOrdered = policy.pipelines === "ordered";
+      this.#isOrdered = policy.pipelines !== "concurrent";
       return this.#add(pending);
     };
     const parts = this.#client.keyspace.parts();
@@ -98,9 +98,9 @@ export class Pipeline {
     commands: readonly Pick<PendingCommand, "command" | "args">[],
   ): Promise<Reply[] | undefined> {
     const { keyspace } = this.#client;
-    const { policy, takesPipelines } = await keyspace.parts();
+    const { policy } = await keyspace.parts();
     // A rate limit would count each command instead of one transaction.
-    if (policy.limitsRequests || !takesPipelines) return undefined;
+    if (policy.limitsRequests) return undefined;
     const placement = placementOf(keyspace);
     const reads: KeyedRead[] = [];
     for (const { command, args } of commands) {

@@ -7,6 +7,7 @@ import { memoize } from "../../../base/memoize.ts";
 import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal } from "../../evaluator/values/reply.ts";
 import { ListingsNeeded } from "../../evaluator/commands/scripts/listings.ts";
+import { keysOfCall } from "../../evaluator/commands/command_table.ts";
 import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
@@ -21,9 +22,6 @@ const PAUSE_MS_MAX = 10_000;
 /** A failure doubles the factor, and a success multiplies it by this. */
 const RECOVERY = 0.8;
 
-/** All pipelines use the same name, so one transaction runs at a time, and the next one takes all that have waited. */
-const NAMES: readonly string[] = [""];
-
 /** The pipeline transactions of one user and database. */
 class PipelineCommits {
   readonly #keyspace: Keyspace;
@@ -36,8 +34,10 @@ class PipelineCommits {
     this.#keyspace = keyspace;
   }
 
-  run(calls: readonly CommandCall[]): Promise<GroupReplies> {
-    return this.#groups.run(NAMES, calls);
+  /** Pipelines that need the same servers have one transaction at a time, and the next one takes all that have waited. */
+  async run(calls: readonly CommandCall[]): Promise<GroupReplies> {
+    const parts = await this.#keyspace.parts();
+    return await this.#groups.run([parts.serversOf(calls.flatMap(keysOfCall), true)], calls);
   }
 
   async #commit(calls: readonly CommandCall[]): Promise<GroupReplies> {

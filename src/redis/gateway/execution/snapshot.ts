@@ -9,23 +9,17 @@ import { SnapshotPager } from "../../evaluator/evaluation/snapshot_pager.ts";
 import type { Keyspace, SnapshotRows } from "../host.ts";
 import type { PageSource } from "../streamed_reply.ts";
 import { memoryOf } from "../../evaluator/view/evaluation_memory.ts";
-import { Err, hasCode } from "../../../base/errors.ts";
 
 /** The open snapshots of this thread whose commands sort. They divide the memory that a script may use. */
 const sorting = new Set<Snapshot>();
 
-/** As {@link Keyspace.snapshot}. @returns `undefined` if a server is of a build without snapshots. */
+/** As {@link Keyspace.snapshot}. @returns `undefined` if the keyspace has no snapshots. */
 export async function trySnapshot(
   keyspace: Keyspace,
   keys: readonly Uint8Array[],
   withOthers: boolean,
 ): Promise<SnapshotRows | undefined> {
-  try {
-    return await keyspace.snapshot?.(keys, withOthers);
-  } catch (error) {
-    if (hasCode(error, Err.HANDLER_NOT_FOUND)) return undefined;
-    throw error;
-  }
+  return await keyspace.snapshot?.(keys, withOthers);
 }
 
 /** It must be closed. */

@@ -5,7 +5,6 @@ import { adviceOf, Err, hasCode, StoreError } from "../../../base/errors.ts";
 import { memoize } from "../../../base/memoize.ts";
 import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
-import type { RedisPolicy } from "../../../schema/redis_policy.ts";
 import type { CommandCall } from "../../evaluator/values/arguments.ts";
 import { Refusal, refusal, type Reply } from "../../evaluator/values/reply.ts";
 import { keysOf, keysOfCall } from "../../evaluator/commands/command_table.ts";
@@ -65,19 +64,11 @@ function maySucceedApart(error: unknown): boolean {
 }
 
 /** Whether a command gives up its atomicity after this failure. docs/develop/redis-compatibility.md, "Without transactions". */
-function runsKeyByKey(
-  { command, args }: PendingCommand,
-  error: unknown,
-  policy: RedisPolicy,
-): boolean {
+function runsKeyByKey({ command, args }: PendingCommand, error: unknown): boolean {
   if (command.joining === "never" || !(error instanceof StoreError)) return false;
-  if (error.code === Err.INVALID_DATA) {
-    // MGET stays atomic if it can be read from a snapshot, which the servers of a legacy table may lack.
-    return policy.pipelines === "legacy" || routeOf(command, args, true).route === "none";
-  }
-  // Servers of earlier builds require `read` for the transaction of a DEL. A user without `write` is refused again.
-  const isDelete = command.joining === "sum" && command.access === "write";
-  return error.code === Err.OPERATION_DISABLED || (error.code === Err.ACL_DENY && isDelete);
+  // MGET stays atomic, because it can be read from a snapshot.
+  if (error.code === Err.INVALID_DATA) return routeOf(command, args, true).route === "none";
+  return error.code === Err.OPERATION_DISABLED;
 }
 
 /** A group does not wait for a busy key, because the commands on its other keys would queue behind it. */
@@ -100,12 +91,10 @@ const groupsOf = memoize((keyspace: Keyspace) => {
 export class TransactionBatch {
   readonly #target: Target;
   readonly #commands: PendingCommand[] = [];
-  readonly #policy: RedisPolicy;
   #keys = 0;
   #bytes = 0;
 
-  constructor(target: Target, policy: RedisPolicy) {
-    this.#policy = policy;
+  constructor(target: Target) {
     this.#target = target;
   }
 
@@ -138,7 +127,7 @@ export class TransactionBatch {
         }
         return;
       }
-      if (runsKeyByKey(commands[0]!, error, this.#policy)) {
+      if (runsKeyByKey(commands[0]!, error)) {
         return await runKeyByKey(this.#target, commands[0]!);
       }
       if (isTooLarge(commands[0]!.command, error)) {
@@ -161,7 +150,10 @@ export class TransactionBatch {
         command.joining !== "never" && args.length <= SHARED_ARGUMENTS_MAX
       )
     ) {
-      const names = commands.flatMap(({ command, args }) => keysOf(command, args).map(latin));
+      const keys = commands.flatMap(({ command, args }) => keysOf(command, args));
+      // A command must not fail because another one needs a server that does not respond.
+      const servers = (await keyspace.parts()).serversOf(keys, isWrite);
+      const names = keys.map((key) => `${servers} ${latin(key)}`);
       const replies = await groupsOf(keyspace)[isWrite ? "writes" : "reads"].run(names, calls);
       if (replies !== undefined) return replies;
     }

@@ -1,5 +1,6 @@
 // Whose a name is: asked again while it is used, and before it is used after a pause.
 
+import { redisPolicyOf } from "../../../../src/schema/redis_policy.ts";
 import assert from "node:assert/strict";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
@@ -16,6 +17,7 @@ async function open() {
     owner: 1,
     store: "a",
     now: 1000,
+    clusterVersion: 0,
     code: Err.OK as number,
     asked: [] as number[][],
     /** Questions for all routes wait for it. */
@@ -38,7 +40,9 @@ async function open() {
       nodes: [],
       asOf: undefined,
       store: world.store,
+      clusterVersion: world.clusterVersion,
       isSlotted: false,
+      redisPolicy: redisPolicyOf(new Map()),
       writesGoTo: [],
       otherNamedAt: undefined,
       term: 0,
@@ -137,6 +141,7 @@ Deno.test("Without meta, outdated routes are renewed by the table's servers, but
       nodes: [],
       writesGoTo: [],
       revision: 1,
+      redisPolicy: redisPolicyOf(new Map()),
       time: 9_000_000,
     };
     world.now += 100;
@@ -206,7 +211,13 @@ Deno.test("Of routes that are known only what has changed comes again", async ()
   ];
   const call = (_rpc: unknown, { known }: { known: unknown }) => {
     asked.push(known);
-    return Promise.resolve({ tableId: 1, partitionCount: 2, nodes: [], ...answers.shift() });
+    return Promise.resolve({
+      tableId: 1,
+      partitionCount: 2,
+      nodes: [],
+      redisPolicy: redisPolicyOf(new Map()),
+      ...answers.shift(),
+    });
   };
   const clock = { now: () => ({ mono: performance.now(), wall: 0 }) };
   const resolver = new Resolver(
@@ -236,7 +247,14 @@ Deno.test("Of routes that are known only what has changed comes again", async ()
 Deno.test("After a step, the time is current only when the leader has decided", async () => {
   const machine = { mono: 0, wall: 1_000_000 };
   const times = [1_000_000, TIME_UNDECIDED, TIME_UNDECIDED, 9_000_000];
-  const routes = { tableId: 1, partitionCount: 1, nodes: [], store: "a", writesGoTo: [] };
+  const routes = {
+    tableId: 1,
+    partitionCount: 1,
+    nodes: [],
+    store: "a",
+    writesGoTo: [],
+    redisPolicy: redisPolicyOf(new Map()),
+  };
   const partitions = [{ partition: partitionId(1, 0), ballot: 1, primary: "n:1", secondaries: [] }];
   const call = () => Promise.resolve({ ...routes, partitions, time: times.shift() });
   const resolver = new Resolver("t", { call, servers: new KnownServers({}, []) }, {
@@ -248,4 +266,12 @@ Deno.test("After a step, the time is current only when the leader has decided", 
   assert.deepEqual([resolver.knowsTime(), resolver.now().wall], [false, 1_000_000]);
   await resolver.load(5000);
   assert.deepEqual([resolver.knowsTime(), resolver.now().wall], [true, 9_000_000]);
+});
+
+Deno.test("A cluster with a server that is too old is refused, and one whose leader does not know yet is not", async () => {
+  const { world, resolver } = await open();
+  for (const [version, code] of [[5, Err.PROTOCOL_VERSION], [0, Err.OK], [6, Err.OK]]) {
+    Object.assign(world, { clusterVersion: version, now: world.now + 10_000 });
+    assert.equal(await new Promise((done) => resolver.refresh(done)), code);
+  }
 });

@@ -1,5 +1,6 @@
 // The route map: answers of meta to addresses, and what may replace what.
 
+import { redisPolicyOf } from "../../../../src/schema/redis_policy.ts";
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
 import {
@@ -36,6 +37,7 @@ function answer(
     asOf: undefined,
     store,
     isSlotted: false,
+    redisPolicy: redisPolicyOf(new Map()),
     writesGoTo: [],
     otherNamedAt: undefined,
     term: 0,

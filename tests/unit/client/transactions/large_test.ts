@@ -1,4 +1,4 @@
-// Transactions with more hash keys than servers before `Version.LARGE_WRITES` allow: their cost, and their progress under contention.
+// Transactions with more than 100 hash keys: their cost, and their progress under contention.
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
@@ -109,14 +109,4 @@ Deno.test("A split waits for a lock on several hash keys, and its transaction st
     await splitting;
     while ((await other.admin.tableConfig("b")).partitionCount < 4) await sleep(100);
     assert.deepEqual([...new Set((await other.read(ROWS)).map(([value]) => text(value)))], ["2"]);
-  }));
-
-Deno.test("After a rollback of the servers, small transactions lock each hash key separately", () =>
-  withSimulatedCluster(async ({ client, intercept }) => {
-    const isNew = (name) => name === "transaction_lock" || name === "transaction_batch_read";
-    intercept(({ name }) => isNew(name) ? Err.HANDLER_NOT_FOUND : undefined);
-    await client.write(counting(KEYS.slice(0, 20)));
-    const error = await failure(client.write(counting(KEYS)));
-    assert.deepEqual([error.code, error.outcome], [Err.OPERATION_DISABLED, "not done"]);
-    assert.equal((await client.read(ROWS)).filter(([value]) => value !== undefined).length, 20);
   }));

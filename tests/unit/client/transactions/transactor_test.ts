@@ -15,7 +15,6 @@ import type {
 import { virtualTest } from "../../../support/virtual_time.ts";
 
 interface Request {
-  readonly part?: TransactionPart;
   readonly place?: { readonly session: number; readonly sequence: number };
   readonly voters?: readonly { readonly hashKey: Uint8Array; readonly sequence: number }[];
   readonly parts?: readonly TransactionPart[];
@@ -31,7 +30,7 @@ type Step = { readonly request: Request & { readonly hashKey?: Uint8Array }; ses
  */
 function stage(
   say: (what: string) => Partial<TransactionResult> | StoreError | undefined,
-  clusterVersion?: number,
+  stores = ["s", "s"],
 ) {
   const sent: string[] = [];
   let sequences = 0;
@@ -52,8 +51,8 @@ function stage(
           call.gate!();
         });
       }
-      const { part, parts, voters, hashKey } = call.request;
-      const all = part !== undefined ? [part] : parts ?? [{ hashKey: hashKey! }];
+      const { parts, voters, hashKey } = call.request;
+      const all = parts ?? [{ hashKey: hashKey! }];
       const keys = all.map((one) => fromUtf8(one.hashKey)).join();
       const what = `${call.spec.rpc.name.replace("transaction_", "")} ${keys}`;
       const places = (voters ?? []).map((one) => `${fromUtf8(one.hashKey)} ${one.sequence}`);
@@ -65,7 +64,7 @@ function stage(
   } as unknown as Executor;
   const tables = new Map(["a", "b"].map((name, i) => {
     const routes = [{ primary: "r1" }];
-    const map = { store: "s", moves: 0, tableId: i + 1, partitionCount: 1, routes, clusterVersion };
+    const map = { store: stores[i], moves: 0, tableId: i + 1, partitionCount: 1, routes };
     const resolver = { load: () => Promise.resolve(map) } as unknown as Resolver;
     return [name, new TableState(name, resolver)] as const;
   }));
@@ -88,43 +87,43 @@ virtualTest(
     const { sent, home } = stage(() => undefined);
     await write(home, parts);
     await turn();
-    assert.deepEqual(sent, ["stage x + y 2", "stage y", "confirm x"]);
+    assert.deepEqual(sent, ["lock x + y 2", "lock y", "confirm x"]);
   },
 );
 
 virtualTest("After a refusal nothing stays locked, and the next try takes two rounds", async () => {
   let isRefused = false;
   const { sent, home } = stage((what) => {
-    if (what !== "stage y" || isRefused) return undefined;
+    if (what !== "lock y" || isRefused) return undefined;
     isRefused = true;
     return { state: "locked" };
   });
   await write(home, parts);
-  assert.deepEqual(sent.slice(0, 3), ["stage x + y 2", "stage y", "release x"]);
-  assert.deepEqual(stepsOf(sent.slice(3)), ["prepare y", "commit x"]);
+  assert.deepEqual(sent.slice(0, 3), ["lock x + y 2", "lock y", "release x"]);
+  assert.deepEqual(stepsOf(sent.slice(3)), ["lock y", "commit x"]);
 });
 
 virtualTest(
   "A part without an answer leaves the outcome open, and nothing is released",
   async () => {
     const { sent, home } = stage((what) =>
-      what === "stage y" ? new StoreError(Err.TIMEOUT, "late") : undefined
+      what === "lock y" ? new StoreError(Err.TIMEOUT, "late") : undefined
     );
     const error = await write(home, parts).then(() => undefined, (error) => error);
     assert.equal(error.outcome, "unknown");
     await turn();
-    assert.deepEqual(sent, ["stage x + y 2", "stage y"]);
+    assert.deepEqual(sent, ["lock x + y 2", "lock y"]);
   },
 );
 
 virtualTest(
-  "A server without transactions refuses one as not done, and no lock stays",
+  "A table without transactions refuses one as not done, and no lock stays",
   async () => {
     const { sent, home } = stage((what) =>
-      what === "stage x" ? new StoreError(Err.HANDLER_NOT_FOUND) : undefined
+      what === "lock x" ? new StoreError(Err.OPERATION_DISABLED) : undefined
     );
     await assert.rejects(write(home, parts), { code: Err.OPERATION_DISABLED, outcome: "not done" });
-    assert.deepEqual(sent, ["stage x + y 2", "stage y", "release y"]);
+    assert.deepEqual(sent, ["lock x + y 2", "lock y", "release y"]);
   },
 );
 
@@ -133,32 +132,19 @@ virtualTest(
   async () => {
     const { sent, home } = stage(() => undefined);
     await write(home, [parts[1]!, { ...parts[0]!, busy: true }]);
-    assert.deepEqual(stepsOf(sent), ["prepare x", "commit y"]);
+    assert.deepEqual(stepsOf(sent), ["lock x", "commit y"]);
   },
 );
 
-virtualTest(
-  "Only without a cluster version is the coordinator asked, once, whether it supports transactions",
-  async () => {
-    const busy = [parts[1]!, { ...parts[0]!, busy: true }];
-    for (const [version, reads] of [[undefined, 1], [0, 1], [1, 0]]) {
-      const { sent, home } = stage(() => undefined, version);
-      for (let i = 0; i < 2; i++) await write(home, busy);
-      assert.equal(sent.length - stepsOf(sent).length, reads);
-    }
-    const { sent, home } = stage(() => new StoreError(Err.HANDLER_NOT_FOUND));
-    await assert.rejects(write(home, busy), { code: Err.OPERATION_DISABLED, outcome: "not done" });
-    assert.deepEqual(sent, ["read y"]);
-  },
-);
+virtualTest("Routes from a meta outage name no store, and fit those of any cluster", async () => {
+  await write(stage(() => undefined, ["s", ""]).home, parts);
+  await assert.rejects(write(stage(() => undefined, ["s", "t"]).home, parts), /different clusters/);
+});
 
-virtualTest("A lock that an earlier primary cannot decode is never sent to one", async () => {
+virtualTest("The changes of one partition are limited", async () => {
   const changes = Array.from({ length: 100_001 }, (_, i) => ({ put: `${i}`, value: "" }));
   const large = [{ ...parts[0], changes }, parts[1]];
-  const earlier = stage(() => undefined, 3);
-  await assert.rejects(write(earlier.home, large), /until all servers are upgraded/);
-  assert.deepEqual(earlier.sent, []);
-  const { home } = stage(() => undefined, 4);
+  const { home } = stage(() => undefined);
   await write(home, large);
   const tooMany = [{ ...parts[0], changes: [...changes, ...changes] }];
   await assert.rejects(write(home, tooMany), /200002 changes in one partition, at most 200000/);

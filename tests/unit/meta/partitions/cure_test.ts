@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { ROLE_ENV } from "../../../../src/schema/dup_records.ts";
 import { Err, World } from "../world.ts";
 
 Deno.test("MetaCore makes a table healthy and spreads its primaries", () => {
@@ -306,28 +305,6 @@ Deno.test("MetaCore asks only alive secondaries to lead", () => {
   w.node(first!).up = false;
   w.run(7500);
   assert.equal(w.stored(id).primary, second);
-});
-
-Deno.test("A server of a version without duplication leads no table of several clusters", () => {
-  const old = { status: "secondary", maxPrepared: 1e6, splitProblem: undefined } as const;
-  for (const isShared of [true, false]) {
-    const w = new World(5);
-    const id = w.table("t", 1, 2);
-    const role = JSON.stringify({ term: 129, self: 1, masters: [2] });
-    const { revision } = w.ok("listTables", { status: undefined }).tables[0]!;
-    const set = new Map([[isShared ? ROLE_ENV : "dup.1", role]]);
-    w.ok("changeDups", { table: "t", revision, set, remove: [] });
-    const { partition, primary, secondaries: [other] } = w.stored(id);
-    w.node(other!).reports.set(partition, w.report(partition, 2, old));
-    w.sync(w.node(other!));
-    w.node(primary).up = false;
-    w.run(9000);
-    assert.equal(w.stored(id).primary, isShared ? primary : other);
-    w.node(primary).up = true;
-    w.node(primary).incarnation++;
-    w.run(9000);
-    assert.equal(w.stored(id).primary, isShared ? primary : other);
-  }
 });
 
 Deno.test("MetaCore prefers the lost server until the delay is over", () => {

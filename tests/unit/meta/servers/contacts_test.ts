@@ -1,5 +1,6 @@
 // Stories of meta servers that are cut off from replica servers: which one should lead.
 
+import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import assert from "node:assert/strict";
 import { MetaCore } from "../../../../src/meta/meta.ts";
 import { META_DEFAULTS, type MetaEffect, type MetaEvent } from "../../../../src/meta/state/io.ts";
@@ -39,6 +40,7 @@ class Meta {
           incarnation: 1,
           sentAt: 0,
           shardPorts: [1],
+          version: OWN_VERSION,
           redisPorts: [],
           httpPort: 0,
         },

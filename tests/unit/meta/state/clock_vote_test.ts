@@ -289,17 +289,6 @@ Deno.test("A new leader with a wrong clock changes no table before it has the ti
   }
 });
 
-Deno.test("Among earlier builds, servers use their system clocks", () => {
-  const world = new World([0, 0, 0, 0]);
-  for (const i of [1, 2, 3]) world.meta.hear(world.machine(0), `r${i}`, undefined);
-  world.meta.count(world.machine(0), 3);
-  world.servers[1].hear(world.machine(1), world.machine(1), undefined);
-  world.offsets.fill(HOUR);
-  for (const i of [0, 1]) assert.deepEqual(world.errors(i), { wall: HOUR, deletion: HOUR });
-  assert.equal(world.meta.isPending, false);
-  assert.equal(world.time(1).isConfirmed(world.machine(1)), true);
-});
-
 Deno.test("One inconsistent reading of the clocks is not a step", () => {
   const world = running();
   const { mono, wall } = world.machine(0);

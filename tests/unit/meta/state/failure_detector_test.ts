@@ -5,7 +5,6 @@ import { FailureDetector } from "../../../../src/meta/state/failure_detector.ts"
 import { META_DEFAULTS } from "../../../../src/meta/state/io.ts";
 import { aliveCountMin, allows, effectiveLevel } from "../../../../src/meta/state/levels.ts";
 import { hasStopped } from "../../../../src/meta/state/witnesses.ts";
-import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import { NO_MARK } from "../../../../src/schema/types.ts";
 import { World } from "../world.ts";
 
@@ -236,34 +235,4 @@ Deno.test("FailureDetector hints each server anew in each reign, also of the sam
     return detector.get("a:1")!.syncHint;
   });
   assert.notEqual(hints[0], hints[1]);
-});
-
-Deno.test("The cluster version is that of the oldest known server, dead or alive", () => {
-  const detector = new FailureDetector(META_DEFAULTS, 0);
-  const after = (node, incarnation, version, now = 0) => {
-    detector.beacon({ ...beacon(node, incarnation), version }, now);
-    return detector.clusterVersion;
-  };
-  assert.equal(after("a", 1, OWN_VERSION + 1), OWN_VERSION, "the leader counts too");
-  detector.expect("b", 0);
-  assert.equal(detector.clusterVersion, 0, "no beacon yet");
-  assert.equal(after("b", 1, undefined), 0);
-  assert.equal(after("b", 2, OWN_VERSION), OWN_VERSION, "upgraded");
-  assert.equal(after("b", 3, undefined), 0, "rolled back");
-  assert.equal(after("b", 2, OWN_VERSION), 0, "a late beacon of the previous process");
-  runTo(detector, 0, 20_000);
-  assert.equal(after("a", 1, OWN_VERSION, 20_000), 0, "b is dead");
-  detector.forget("b");
-  assert.equal(detector.clusterVersion, OWN_VERSION);
-});
-
-Deno.test("The version for stored formats waits for live servers, but not for those that never reported", () => {
-  const detector = new FailureDetector(META_DEFAULTS, 0);
-  detector.expect("silent", 0);
-  detector.beacon({ ...beacon("a", 1), version: OWN_VERSION }, 0);
-  assert.equal(detector.reportedVersion, undefined);
-  runTo(detector, 0, 200_000);
-  assert.equal(detector.reportedVersion, OWN_VERSION);
-  detector.beacon({ ...beacon("silent", 1), version: 2 }, 200_000);
-  assert.equal(detector.reportedVersion, 2);
 });

@@ -130,15 +130,6 @@ Deno.test("A split tells what its next partition waits for, and since when", () 
   const again = `its primary ${primary} to try again: no response in time from n9:1`;
   assert.equal(query(w).waitsFor, again);
   const [victim] = secondaries;
-  const old = w.report(w.stored(id).partition, 3, { splitProblem: undefined });
-  w.node(victim!).reports.set(old.partition, old);
-  w.sync(w.node(victim!));
-  assert.equal(
-    query(w).waitsFor,
-    `member ${victim}, whose version does not support splits: upgrade it`,
-  );
-  w.node(victim!).reports.clear();
-  w.sync(w.node(victim!));
   w.node(victim!).up = false;
   w.run(7000);
   assert.equal(query(w).waitsFor, `member ${victim}, which is dead`);

@@ -30,17 +30,6 @@ Deno.test("A cursor fits in 53 bits, and names its partition to every gateway", 
   }
 });
 
-Deno.test("A cursor of an earlier build resumes at its partition", async () => {
-  for (const partition of [0, 14, 15, 16, 63]) {
-    for (const chance of CHANCES) {
-      const low = 1 + Math.floor(chance * (2 ** 49 - 1));
-      const cursor = String((BigInt(partition) << 49n) + BigInt(low));
-      const place = await new Cursors(() => 0).placeOf(cursor, countOf(64));
-      assert.deepEqual(place, { partition, after: undefined });
-    }
-  }
-});
-
 Deno.test("Scans that draw the same number get different cursors, and keep only their last two", async () => {
   const cursors = new Cursors(() => 0.5);
   const step = (key, previous) => cursors.of({ partition: 20, after: utf8(key) }, previous);

@@ -53,8 +53,7 @@ class MapKeyspace implements Keyspace {
   forbidden: readonly string[] = [];
   /** A pipeline stops after so many commands. */
   pipelinedMax = Infinity;
-  takesPipelines = true;
-  readonly policy = { pipelines: "legacy", hasTransactions: true, limitsRequests: false };
+  readonly policy = { pipelines: "concurrent", hasTransactions: true, limitsRequests: false };
   /** Keys that are reported as just changed. */
   hotKeys: readonly string[] = [];
   #parts: (Parts & { count: number }) | undefined;
@@ -137,7 +136,7 @@ class MapKeyspace implements Keyspace {
     return this.#parts = {
       count,
       policy: this.policy,
-      takesPipelines: this.takesPipelines,
+      serversOf: () => "one server",
       of,
       isOutdated,
       run,

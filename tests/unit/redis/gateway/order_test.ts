@@ -106,7 +106,7 @@ test(
     table.transactionFailure = new StoreError(Err.INVALID_DATA, "too large");
     const counted = [];
     talk.host.counts.ranKeyByKey = (name) => counted.push(name);
-    for (const mode of ["ordered", "concurrent", "legacy"]) {
+    for (const mode of ["ordered", "concurrent"]) {
       table.policy.pipelines = mode;
       assert.equal(await talk.say("MSET a 1 b 1", "DEL a b"), "+OK :2");
       assert.match(await talk.say("MSETNX a 1 b 1", "EXISTS a b"), /^-CROSSSLOT .* :0$/);

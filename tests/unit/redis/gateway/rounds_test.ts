@@ -76,13 +76,6 @@ Deno.test("On a full disk, a delete does not fail with the writes that shared it
   assert.match(await a.say("GET a", "DEL a"), /^\$-1 -MISCONF /);
 });
 
-Deno.test("For older servers nothing is shared, and a script comes first in its request", async () => {
-  const { talks: [a, b], table } = three();
-  table.takesPipelines = false;
-  await Promise.all([a.say("SET a 1", "EVAL return(1) 1 e", "GET a"), b.say("INCR xa")]);
-  assert.deepEqual(table.requests, [["set"], ["incr"], ["eval", "get"]]);
-});
-
 const LARGE = 500_000;
 
 async function withLargeValues() {

@@ -312,3 +312,12 @@ Deno.test("NodeCore leaves a silent meta server although heartbeats are more fre
   const targets = [0, 500, 200].map((ms) => story.pass(ms) && story.beacon().to);
   assert.deepEqual(targets, ["m1", "m1", "m2"]);
 });
+
+Deno.test("NodeCore does not connect to a leader that knows a server that is too old", () => {
+  const story = new Story();
+  story.pass(0);
+  story.ack(story.beacon().attempt);
+  story.sync([report()], { configs: [config()], clusterVersion: 5 });
+  assert.equal(story.core.state, "connecting");
+  assert.deepEqual(story.effects.map((e) => e.event), ["oldServer"]);
+});

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { SessionExpiry } from "../../../../src/replication/window/session_expiry.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 import { SESSION_IDLE_MS } from "../../../../src/schema/session_lifetime.ts";
 import { formed, SETTINGS } from "../group.ts";
 
@@ -99,21 +98,6 @@ Deno.test("A write is neither applied nor expired while the end of its session i
   group.failOver("A", "B");
   assert.equal(incr("B", session, 2), Err.OK);
   assert.equal(group.row("B", "n"), "2");
-});
-
-Deno.test("No session ends while a member runs an earlier build", () => {
-  const { group, sessions: [session], close, bytes } = start(1, 0);
-  group.drop = (_, { kind, body }) => {
-    if (kind === "groupCheckReply" && body.from === "C") body.version = Version.NAME_RANKS;
-    return false;
-  };
-  group.pass(5000);
-  close(session);
-  group.pass(5000);
-  assert(bytes("A") > 0);
-  group.drop = () => false;
-  group.pass(5000);
-  assert.equal(bytes(), 0);
 });
 
 Deno.test("A session with a write in flight does not end, whether it is closed or idle", () => {

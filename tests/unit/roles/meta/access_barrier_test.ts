@@ -51,13 +51,9 @@ Deno.test("a change of users reaches a standby that the leader has not listed ye
   assert.deepEqual(unreadable, ["r1", "r2", "m2"]);
 });
 
-Deno.test("a revocation waits until a silent server is dead, and two heartbeats for an earlier build", async () => {
+Deno.test("a revocation waits until a silent server is dead", async () => {
   const dead = await respond({ deadAt: 3000 });
   assert.deepEqual([dead.error, dead.mono], [Err.OK, 3000]);
-  const earlier = await respond({ code: Err.INVALID_ARGUMENT });
-  assert.deepEqual([earlier.error, earlier.mono], [Err.OK, 2000]);
-  const slow = await respond({ code: Err.INVALID_ARGUMENT, heartbeatMs: 3000 });
-  assert.deepEqual([slow.error, slow.mono], [Err.OK, 4500]);
 });
 
 Deno.test("table settings count as a revocation only if they are permissions", () => {

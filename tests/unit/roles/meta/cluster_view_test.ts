@@ -12,7 +12,7 @@ Deno.test("A command that waits while its meta server stops leading sends its ca
   const core = { reign: undefined } as unknown as MetaCore;
   const view = new CoreView(core);
   const call = () => Promise.reject(new Error("No server is asked"));
-  const servers = new OwnServers(view, { call } as unknown as RpcClient, call);
+  const servers = new OwnServers(view, { call } as unknown as RpcClient);
   const tables = new OwnTables(core, view, call, call);
   const isSentOn = (error: unknown) =>
     error instanceof StoreError && error.code === Err.FORWARD_TO_OTHERS;

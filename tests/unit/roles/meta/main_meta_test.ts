@@ -1,6 +1,7 @@
 // A meta server over real sockets: requests, beacons and proposals of scripted replica servers,
 // restarts on the same store, a store that fails.
 
+import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import assert from "node:assert/strict";
 import { Err, type StoreError } from "../../../../src/base/errors.ts";
 import { FilesError } from "../../../../src/base/files.ts";
@@ -84,6 +85,7 @@ class ScriptedServer {
       const port = Number(node.split(":")[1]);
       const rest = {
         shardPorts: [port],
+        version: OWN_VERSION,
         redisPorts: [],
         httpPort: 0,
         labels: new Map<string, string>(),

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { ClusterKeyspace } from "../../../../roles/redis/cluster_keyspace.ts";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { array, bytes } from "../../../../src/redis/evaluator/values/reply.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 import { virtualTest } from "../../../support/virtual_time.ts";
 import { Talk } from "../../redis/gateway/talk.ts";
 
@@ -28,7 +27,6 @@ for (const [what, change] of Object.entries(CHANGES)) {
         moves: 0,
         partitionCount: 64,
         isSlotted: false,
-        clusterVersion: Version.PIPELINES,
         redisPolicy: talk.host.tables[0].policy,
       };
       const after = { ...before, ...change };

@@ -93,6 +93,7 @@ class ScriptedMeta {
       call.reply({
         ...ack,
         syncHint: this.hint,
+        clock: { time: Date.now() },
         store: "",
         wantsStored: false,
         mark: NO_MARK,
@@ -111,6 +112,7 @@ class ScriptedMeta {
         handOver: 0,
         spareHalves: [],
         clusters: this.clusters,
+        repositories: { own: ["here"], foreign: [] },
       });
     });
     this.server.handle(UpdateConfig, ({ config }, call) => {

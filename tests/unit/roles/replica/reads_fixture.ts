@@ -1,5 +1,6 @@
 // Rows, requests and scopes for the tests of reads and scans.
 
+import { COUNT_KEPT } from "../../../../src/schema/messages/client_rpc.ts";
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import type {
@@ -83,7 +84,7 @@ export function scanRequest(changes: Partial<GetScannerRequest> = {}): GetScanne
     hashKeyFilter: NO_FILTER,
     sortKeyFilter: NO_FILTER,
     countOnly: false,
-    count: 0,
+    count: COUNT_KEPT,
     returnExpireTs: false,
     returnWriteTs: false,
     returnVersion: false,

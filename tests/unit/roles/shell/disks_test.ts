@@ -7,7 +7,6 @@ import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import { formatPartition } from "../../../../src/base/ids.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import type { CallDone } from "../../../../src/rpc/contract.ts";
 import type { Rpc } from "../../../../src/schema/messages/rpc.ts";
@@ -41,11 +40,6 @@ class DiskCluster extends FakeCluster {
         return done(error.code, undefined, error.detail);
       }
     }
-    if (rpc.name === "propose") {
-      const replica = this.replicas.find((r) => r.partition === formatPartition(asked.partition))!;
-      assert.equal(asked.change, "DOWNGRADE_TO_INACTIVE");
-      replica.disk = this.wanted.get(replica.partition)!;
-    }
     super.start(address, rpc, request, timeoutMs, (code, answer, detail) => {
       // deno-lint-ignore no-explicit-any
       for (const node of (answer as any)?.nodes ?? []) node.stats = { disks: DISKS };
@@ -70,7 +64,8 @@ class DiskCluster extends FakeCluster {
     const replica = this.replicas.find((r) => r.partition === args[0]);
     if (replica === undefined) throw new StoreError(Err.OBJECT_NOT_FOUND, "There is no replica");
     this.wanted.set(args[0]!, args[1]!);
-    return "shard 1: waits until it has left its group";
+    replica.disk = args[1]!;
+    return "shard 1: moving";
   }
 }
 

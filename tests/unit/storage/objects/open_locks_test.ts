@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 import { encodeKey, partitionIndexOf } from "../../../../src/schema/key_format.ts";
 import { userDataOf } from "../../../../src/schema/value_format.ts";
 import { OpenLocks } from "../../../../storage/objects/open_locks.ts";
 import { transactionId } from "../../../../storage/objects/transaction_history.ts";
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { applyWithList } from "../../../support/lock_lists.ts";
 import { translateInto } from "../../../support/batch_ops.ts";
 
 const KEYS = Array.from({ length: 20 }, (_, i) => utf8(`key ${i}`));
@@ -31,32 +31,32 @@ function lock(mark, hashKey, value?) {
 }
 
 /** The row operations of each step. */
-function logOf(steps, version) {
+function logOf(steps, layout) {
   const engine = new MemoryEngine();
-  const translator = new StorageTranslator(engine, { version: () => version });
+  const translator = new StorageTranslator(engine);
   return steps.map((step, i) => {
     const ops = [];
     translateInto(translator, { kind: "transaction", step }, i + 1, ops);
-    const batch = ops;
-    engine.writeNow(batch);
-    return batch;
+    if (layout === "list") return applyWithList(engine, translator, ops);
+    engine.writeNow(ops);
+    return ops;
   });
 }
 
 /** Restores the logs in both layouts, which must agree. */
 async function restore(logs) {
-  const restored = await restoreAt(Version.TRANSACTION_ROWS, logs);
-  assert.deepEqual(await restoreAt(Version.TRANSACTION_ROWS - 1, logs), restored);
+  const restored = await restoreAt("slots", logs);
+  assert.deepEqual(await restoreAt("list", logs), restored);
   return restored;
 }
 
-async function restoreAt(version, { before, parent, child, committed, aborted }) {
+async function restoreAt(layout, { before, parent, child, committed, aborted }) {
   const engine = new MemoryEngine();
   const ids = (marks) => marks.map((mark) => transactionId(nameOf(mark)));
   const outcomes = { committed: ids(committed), aborted: ids(aborted), defaultExpireTs: 0 };
   const locks = new OpenLocks(engine, outcomes);
   const replay = (steps, from) => {
-    for (const batch of logOf(steps, version).slice(from)) engine.writeNow(batch);
+    for (const batch of logOf(steps, layout).slice(from)) engine.writeNow(batch);
   };
   replay(before, 0);
   locks.save(1);

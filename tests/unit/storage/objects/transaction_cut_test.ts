@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { formatPartition, partitionId } from "../../../../src/base/ids.ts";
 import { BACKUP_VERSION } from "../../../../src/schema/backup_records.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../src/schema/messages/transaction_records.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
@@ -17,6 +16,7 @@ import { recordText, sha256Hex } from "../../../../storage/objects/record_text.t
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MapStore } from "./part_fixture.ts";
+import { applyWithList } from "../../../support/lock_lists.ts";
 import { seeded } from "../../../support/seed.ts";
 import { translateInto } from "../../../support/batch_ops.ts";
 
@@ -25,8 +25,8 @@ const START_MS = 1_800_000_000_000;
 /** The only partition of a table. */
 class Partition {
   engine = new MemoryEngine();
-  version = Version.TRANSACTION_ROWS;
-  translator = new StorageTranslator(this.engine, { version: () => this.version });
+  writesList = false;
+  translator = new StorageTranslator(this.engine);
   log = [];
 
   constructor(table, clock, skewMs = 0) {
@@ -36,12 +36,11 @@ class Partition {
   step(step) {
     const lastUs = this.log.at(-1)?.timestampUs ?? 0;
     const timestampUs = Math.max(lastUs + 1, Math.floor(this.clock.ms + this.skewMs) * 1000);
-    const ops = [];
+    let ops = [];
     const op = { kind: "transaction", step };
     const { result } = translateInto(this.translator, op, timestampUs, ops);
-    this.engine.writeNow(
-      ops,
-    );
+    if (this.writesList) ops = applyWithList(this.engine, this.translator, ops);
+    else this.engine.writeNow(ops);
     const record = { ...step.name, answeredBelow: 0, error: 0, result, fingerprint: 1 };
     const body = encodeBody(step.kind === "commit" ? [record] : [], ops);
     this.log.push({ decree: this.log.length + 1, ballot: 1, lastCommitted: 0, timestampUs, body });
@@ -142,7 +141,7 @@ Deno.test("Tables that are restored one by one to any time have whole transactio
     for (let mark = 1; mark <= 100 || running.length > 0; clock.ms += draw.float()) {
       // Two thirds of the archives have the list of earlier builds, some of them in turns with slots.
       if (round % 3 > 0 && draw.chance(0.1)) {
-        draw.pick(partitions).version = Version.TRANSACTION_ROWS - draw.pick([1, round % 3 - 1]);
+        draw.pick(partitions).writesList = draw.pick([true, round % 3 === 2]);
       }
       if (mark <= 100 && running.length < 4) {
         const names = new Set([0, 1, 2].map(() => draw.below(12)));

@@ -211,24 +211,13 @@ Deno.test("ImageExport leaves no snapshot open that it cannot use", () => {
   assert.equal(closed, 1);
 });
 
-Deno.test("An image has result rows only for a learner that accepts them", async () => {
+Deno.test("An image carries result rows and the time of a restore", async () => {
   const key = resultKey({ session: 1, sequence: 2 });
-  for (const omitsResults of [false, true]) {
-    const [source, target] = [new MemoryEngine(), new MemoryEngine()];
-    await source.write([{ key, value: utf8("popped") }]);
-    const image = new ImageExport(source, WINDOW, { omitsResults });
-    await copy(image, new ImageImport(target));
-    await image.close();
-    assert.equal(target.get(key) === undefined, omitsResults);
-  }
-});
-
-Deno.test("An image carries the time of a restore, except to a learner of an earlier build", async () => {
-  for (const [omitsRestoreTime, expected] of [[false, 77], [true, 0]]) {
-    const [source, target] = [new MemoryEngine(), new MemoryEngine()];
-    await fill(source, 1, 3);
-    await source.write(WriteBatch.from([restoreTimeOp(77)]));
-    await copy(new ImageExport(source, WINDOW, { omitsRestoreTime }), new ImageImport(target));
-    assert.equal(readRestoreTime(target), expected);
-  }
+  const [source, target] = [new MemoryEngine(), new MemoryEngine()];
+  await fill(source, 1, 3);
+  await source.write([{ key, value: utf8("popped") }]);
+  await source.write(WriteBatch.from([restoreTimeOp(77)]));
+  await copy(new ImageExport(source, WINDOW), new ImageImport(target));
+  assert.deepEqual(target.get(key), utf8("popped"));
+  assert.equal(readRestoreTime(target), 77);
 });

@@ -2,22 +2,17 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Version } from "../../../../src/schema/cluster_version.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
-import {
-  openTransactions,
-  transactionResult,
-} from "../../../../src/schema/messages/transaction_records.ts";
+import { transactionResult } from "../../../../src/schema/messages/transaction_records.ts";
 import { WriteBatch } from "../../../../src/schema/write_batch.ts";
 import { META_KEY_PREFIX } from "../../../../storage/engine/engine.ts";
 import { ImageExport, ImageImport } from "../../../../storage/rows/image.ts";
-import { OPEN_KEY, readTransactions } from "../../../../storage/rows/transaction_rows.ts";
+import { readTransactions } from "../../../../storage/rows/transaction_rows.ts";
 import { StorageTranslator } from "../../../../storage/rows/translate.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { opsIn } from "../../../support/batch_ops.ts";
+import { applyWithList } from "../../../support/lock_lists.ts";
 import { seeded } from "../../../support/seed.ts";
-
-const EARLIER = Version.TRANSACTION_ROWS - 1;
 
 const keyOf = (n) => utf8(`key ${1e6 + n}`);
 const nameOf = (n) => ({ table: 1, hashKey: keyOf(n), session: 1, sequence: 1e6 + n, mark: 1 });
@@ -31,10 +26,9 @@ const close = (n) => ({ kind: "close", name: nameOf(n) });
 class Primary {
   us = 1_800_000_000_000_000;
 
-  constructor(version = Version.TRANSACTION_ROWS, engine = new MemoryEngine()) {
-    Object.assign(this, { version, engine });
-    this.translator = new StorageTranslator(engine, { version: () => this.version });
-  }
+  engine = new MemoryEngine();
+  translator = new StorageTranslator(this.engine);
+  writesList = false;
 
   /** Applies one mutation with these steps. */
   mutate(...steps) {
@@ -47,7 +41,8 @@ class Primary {
     });
     this.translator.complete(batch, this.us);
     const ops = opsIn(batch);
-    this.engine.writeNow(ops);
+    if (this.writesList) applyWithList(this.engine, this.translator, ops);
+    else this.engine.writeNow(ops);
     return { states, ops, bytes: batch.bytes };
   }
 }
@@ -74,7 +69,7 @@ Deno.test("The rows list the open transactions after every mutation, conversion 
       return begin(n);
     };
     for (let i = 0; i < 200; i++) {
-      if (random.chance(0.1)) primary.version = random.pick([EARLIER, Version.TRANSACTION_ROWS]);
+      if (random.chance(0.1)) primary.writesList = random.chance(0.5);
       if (random.chance(0.1)) primary.translator.reign();
       if (random.chance(0.1)) primary.us += 3_000_000;
       const steps = range(1 + random.below(4)).map(() => toggle(random.below(2 + round)));
@@ -86,16 +81,12 @@ Deno.test("The rows list the open transactions after every mutation, conversion 
       const rows = await iterator.next(1000);
       await iterator.close();
       const lockRows = expected.filter((id) => id.startsWith("lock")).length;
-      const slotRows = primary.version === EARLIER ? 0 : open.size;
+      const slotRows = primary.writesList ? 0 : open.size;
       assert.equal(
         rows.length,
         lockRows + slotRows + Math.min(1, open.size),
         "no row is left over",
       );
-      if (open.size === 0) continue;
-      const readAsEarlierBuild = () => decode(openTransactions, primary.engine.get(OPEN_KEY), "");
-      if (primary.version === EARLIER) assert.deepEqual(summaryOf(readAsEarlierBuild()), expected);
-      else assert.throws(readAsEarlierBuild);
     }
   }
 });
@@ -111,21 +102,11 @@ Deno.test("A step logs the same bytes however many transactions are open", () =>
   assert.deepEqual(bytesBeside(3000), bytesBeside(1));
 });
 
-Deno.test("The list for earlier builds is written once per mutation", () => {
-  const { ops } = new Primary(EARLIER).mutate(...range(50).map(lock));
-  assert.equal(ops.length, 50 + 1);
-});
-
-Deno.test("A partition refuses new transactions at the limit of its layout, and settles the open ones", () => {
-  for (const [version, limit] of [[EARLIER, 1000], [Version.TRANSACTION_ROWS, 4096]]) {
-    const primary = new Primary(version);
-    const { states } = primary.mutate(...range(limit + 1).map(lock));
-    assert.equal(states.indexOf("full"), limit);
-    primary.version = EARLIER;
-    primary.mutate(settle(0));
-    const list = decode(openTransactions, primary.engine.get(OPEN_KEY), "");
-    assert.equal(list.locks.length, limit - 1);
-  }
+Deno.test("A partition refuses new transactions at its limit, and settles the open ones", () => {
+  const primary = new Primary();
+  assert.equal(primary.mutate(...range(4097).map(lock)).states.indexOf("full"), 4096);
+  primary.mutate(settle(0));
+  assert.equal(readTransactions(primary.engine).locks.length, 4095);
 });
 
 Deno.test("A learner's snapshot has the slots", async () => {

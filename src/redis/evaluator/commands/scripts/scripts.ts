@@ -206,7 +206,7 @@ export class ScriptRun extends Run {
 
   /** It is sent when the script is done: how many clients hear it is not known here. */
   #publish(args: Args, isSharded: boolean): Reply {
-    // A front of an earlier version would not send it.
+    // Only a gateway can send the message.
     if (!this.#mayPublish) return refusal("ERR This Redis command is not allowed from script");
     if (!this.#mayWrite) {
       return refusal("ERR Write commands are not allowed from read-only scripts.");

@@ -10,8 +10,7 @@ import {
   withoutNameIndex,
 } from "../../../../../src/redis/evaluator/formats/heads.ts";
 import { withMark } from "../../../../../src/redis/evaluator/formats/marks.ts";
-import { ALL_FORMATS, formatsAt } from "../../../../../src/schema/redis_formats.ts";
-import { Version } from "../../../../../src/schema/cluster_version.ts";
+import { ALL_FORMATS, BASIC_FORMATS } from "../../../../../src/schema/redis_formats.ts";
 import { seeded } from "../../../../support/seed.ts";
 import { LargeContext } from "../large_context.ts";
 import { pagedResp } from "../paged_context.ts";
@@ -83,8 +82,7 @@ for (const type of ["set", "hash"]) {
         isRankRow(sortKey),
       ]);
     }
-    const earlier = indexed(type, formatsAt(Version.REDIS_FORMATS, ALL_FORMATS));
-    assert.equal(headOf(earlier).rankIndex, undefined);
+    assert.equal(headOf(indexed(type, BASIC_FORMATS)).rankIndex, undefined);
   });
 }
 

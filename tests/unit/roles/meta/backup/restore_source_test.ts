@@ -1,7 +1,6 @@
 // Which table a restore means by a name.
 
 import assert from "node:assert/strict";
-import { Version } from "../../../../../src/schema/cluster_version.ts";
 import { recordText } from "../../../../../storage/objects/record_text.ts";
 import { RestoreShelf } from "../../../../../roles/meta/backup/restore_shelf.ts";
 import { RestoreSources } from "../../../../../roles/meta/backup/restore_source.ts";
@@ -160,25 +159,4 @@ Deno.test("A restore over a disputed period names the writers, and uses the chos
     const wishes = [{ writer: 1 }, { writer: 2 }, { backup: 3000 }, { untilMs: 1500 }];
     assert.deepEqual(await Promise.all(wishes.map(backupOf)), [3000, 1000, 3000, 1000]);
   }
-});
-
-Deno.test("With old servers, a restore of one writer's log archive is refused or warns", async () => {
-  const tables = [{ id: 1, name: "t", parts: [] }];
-  const shelf = {
-    entries: () => Promise.resolve([{ object: "backups/7.1", backup: 7, cutAt: 1000, tables }]),
-    manifest: () => Promise.resolve({ tables }),
-    ofWriter: () => Promise.resolve({ shelf, excluded: [] }),
-  };
-  const find = (version, writer, exact) =>
-    new RestoreSources({
-      core: { cluster: "new" },
-      view: { version },
-      shelf,
-      writerHistory: () => Promise.resolve({ periods: [{ from: 2000, until: 3000 }], warning: "" }),
-    }).find({ store: "s", table: "", untilMs: 0, backup: 0, point: "", writer, exact }, "lost");
-  const old = Version.WRITER_CHOICE - 1;
-  await assert.rejects(find(old, 2, true), /upgrade them, or choose one backup with -t instead/);
-  assert.match((await find(old, 1, true)).warning, /If the restore fails, upgrade them/);
-  assert.equal((await find(old, 2, false)).warning, undefined);
-  assert.equal((await find(old + 1, 1, true)).warning, undefined);
 });

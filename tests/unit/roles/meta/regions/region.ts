@@ -1,6 +1,7 @@
 // A cluster of one real meta server and one replica server that stores nothing: it has roles in its log and ships at once,
 // unless a test says otherwise. Several of them reach each other as clusters do, or do not.
 
+import { OWN_VERSION } from "../../../../../src/schema/cluster_version.ts";
 import { systemClock } from "../../../../../src/base/clock.ts";
 import { MetaClient } from "../../../../../src/client/routes/meta_client.ts";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";
@@ -206,6 +207,7 @@ export class Region {
         hears: true,
         misses: false,
         replicaCapacity: 0,
+        version: OWN_VERSION,
         shardPorts: [Number(this.#node.split(":")[1])],
         redisPorts: [],
       },

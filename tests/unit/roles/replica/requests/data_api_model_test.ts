@@ -1,6 +1,7 @@
 // Random operations on random rows: every answer of a whole shard (handlers, core, translation, engine, reads)
 // is the model's, over an engine in memory and over LevelDB.
 
+import { COUNT_KEPT } from "../../../../../src/schema/messages/client_rpc.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compareBytes, EMPTY, equalBytes, toHex, utf8 } from "../../../../../src/base/bytes.ts";
@@ -250,7 +251,7 @@ class Pair {
       returnVersion: false,
       returnPlace: false,
       stored: false,
-      count: 0,
+      count: COUNT_KEPT,
     };
     let batch = await this.shard.must(rpc.GetScanner, opening);
     const seen = texts(batch.rows.toArray());

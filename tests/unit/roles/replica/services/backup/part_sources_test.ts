@@ -13,7 +13,6 @@ import { rebuildPart } from "../../../../../../storage/objects/part_reader.ts";
 import { readRecord } from "../../../../../../storage/objects/record_text.ts";
 import { type Cluster, P, withCluster } from "../../group_fixture.ts";
 import { waitFor } from "../../../../../support/wait.ts";
-import { Version } from "../../../../../../src/schema/cluster_version.ts";
 
 type Order = RequestOf<typeof BackupPartition>;
 type Report = ResponseOf<typeof BackupPartition>;
@@ -216,9 +215,8 @@ Deno.test("A damaged table is not backed up, and its replica hears of it", () =>
     assert.match(damage ?? "", /corrupt/);
   }));
 
-const longTail = (version: number, expected: unknown[]) =>
+Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
   withStory(async (story) => {
-    story.cluster.nodes[0]!.inbox.clusterVersion = version;
     await story.write(0, 10, "old");
     await story.must("copied");
     await story.write(0, 1, "first piece");
@@ -226,20 +224,14 @@ const longTail = (version: number, expected: unknown[]) =>
     await story.write(1, 1, "last piece");
     const report = await story.must("finished", { step: "finish", decree: story.committed });
     const { earlierTails, requires } = await story.partOf(report);
-    assert.deepEqual([earlierTails?.length, requires], expected);
+    assert.deepEqual([earlierTails?.length, requires], [1, ["tail-pieces"]]);
     const rows = await story.rowsOf(report);
     assert.deepEqual(["k0", "k1", "k2"].map((key) => rows.get(key)), [
       "first piece",
       "last piece",
       "old",
     ]);
-  });
-
-Deno.test("A long tail is stored in pieces, and all of them are restored", () =>
-  longTail(Version.TAIL_PIECES, [1, ["tail-pieces"]]));
-
-Deno.test("A long tail is one object while some server cannot read pieces", () =>
-  longTail(Version.TAIL_PIECES - 1, [undefined, []]));
+  }));
 
 Deno.test("A tail counts toward the rate limit", () =>
   withStory(async (story) => {

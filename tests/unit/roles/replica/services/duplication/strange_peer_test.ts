@@ -1,6 +1,7 @@
 // Another cluster that answers with errors, with nonsense or not at all: nothing here ends or is given up, clients go on, and
 // the stream follows as soon as the answers have sense. docs/internals/duplication.md, D15.
 
+import { redisPolicyOf } from "../../../../../../src/schema/redis_policy.ts";
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../../../src/base/bytes.ts";
 import { Err, type StoreError } from "../../../../../../src/base/errors.ts";
@@ -94,6 +95,7 @@ class Strange {
         nodes: [],
         asOf: undefined,
         store: "east",
+        redisPolicy: redisPolicyOf(new Map()),
         isSlotted: false,
         writesGoTo: [],
         otherNamedAt: undefined,

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../../../src/base/errors.ts";
-import { Version } from "../../../../../../src/schema/cluster_version.ts";
 import { decode, encode } from "../../../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../../../src/schema/messages/transaction_records.ts";
 import { StorageTranslator } from "../../../../../../storage/rows/translate.ts";
@@ -100,17 +99,6 @@ Deno.test("A commit record is kept for a dropped participant until its table is 
   tables.shift();
   await pass(60_000);
   assert.equal(step({ kind: "find" }), "givenUp");
-  open.close();
-});
-
-Deno.test("An idle partition converts its entries for an earlier build when the cluster version drops", async () => {
-  let version = Version.TRANSACTION_ROWS;
-  const { open, locks, commit, pass } = coordinator([], { version: () => version });
-  assert.equal(commit(PARTIES), "done");
-  version--;
-  assert.ok(locks.needsConversion);
-  await pass(100);
-  assert.deepEqual([locks.needsConversion, locks.isSettled], [false, false]);
   open.close();
 });
 
