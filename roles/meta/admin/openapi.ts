@@ -23,6 +23,7 @@ const BYTES: Schema = ref("schemas/Bytes");
 const TAGS: Readonly<Record<string, string>> = {
   cluster: "Cluster and servers",
   tables: "Tables",
+  regions: "Cross-region replication",
   users: "Users and permissions",
   stats: "Statistics and diagnostics",
   data: "Rows",

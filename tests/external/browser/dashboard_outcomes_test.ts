@@ -79,7 +79,22 @@ async function onlyStarts({ page, base }) {
   await report(page).getByText("Started, and continues").waitFor();
 }
 
-async function splitsWithoutServer({ page, base, cluster, client, picture }) {
+/** A server must be dead, so that nothing can move. */
+async function stopsStalledBalance({ page, base, client }) {
+  const other = await page.context().newPage();
+  await other.goto(`${base}#operations/balance`);
+  await press(other, "Run");
+  await page.getByText(/being rebalanced. It is stalled: \w/).waitFor();
+  await visit(other, `${base}#tasks`);
+  await taskRow(other, "balance").getByRole("button", { name: "Stop…" }).click();
+  await press(other, "Stop task");
+  await dialog(other).getByText("Stopped before it finished").waitFor();
+  await other.close();
+  await client.admin.balance("stop");
+}
+
+async function splitsWithoutServer(desk) {
+  const { page, base, cluster, client, picture } = desk;
   await visit(page, `${base}#table/notes`);
   await page.getByText("2 of 2 healthy").waitFor();
   await page.getByRole("heading", { name: "Partitions", exact: true }).click();
@@ -94,21 +109,12 @@ async function splitsWithoutServer({ page, base, cluster, client, picture }) {
   await page.getByText(/notes is being split: 0 of 2 .*stalled: \d+\.0 is waiting for/).waitFor();
   await report(page).getByText("Running").waitFor();
   await picture("split_stalled.png");
+  await stopsStalledBalance(desk);
   await page.getByRole("link", { name: "Tasks" }).click();
   await taskRow(page, "partition_split").getByText("running").waitFor();
   await cluster.start("r3");
   await report(page).getByText("✔ Done").waitFor({ timeout: 180_000 });
   assert.equal((await client.admin.tableConfig("notes")).partitionCount, 4);
-}
-
-async function stopsTask({ page, base }) {
-  await visit(page, `${base}#table/notes`);
-  await submit(page, "Find the hot key…", {});
-  await dialog(page).getByText(/rows\/s/).waitFor();
-  await visit(page, `${base}#tasks`);
-  await taskRow(page, "detect_hotkey").getByRole("button", { name: "Stop…" }).click();
-  await press(page, "Stop task");
-  await dialog(page).getByText("the detection was stopped").waitFor();
 }
 
 async function losesMetaServer({ page, base, cluster, picture }) {
@@ -140,7 +146,6 @@ const STEPS = {
   "the notes of an action are shown": addsDisk,
   "an action that does not wait is not done": onlyStarts,
   "a split is done when the table is split": splitsWithoutServer,
-  "a task is stopped": stopsTask,
   "every page says since when it is outdated": losesMetaServer,
 };
 

@@ -219,6 +219,7 @@ async function namesWhatIsMissing({ page, base }) {
     await page.locator("#page").getByRole("alert").filter({ hasText: "userz" }).waitFor();
     assert.equal(await page.locator("#page tbody tr").count(), 0);
   }
+  await page.getByRole("button", { name: "add_dup", exact: true }).waitFor();
 }
 
 async function sendsWhatWasTyped({ page, client, table, base }) {

@@ -91,7 +91,7 @@ function taskRow(task) {
       timeText(task.started_at),
       task.duration,
       task.user || "-",
-      wordsCell(withLocalTimes(details)),
+      wordsCell(withLocalTimes(details) || "-"),
       buttonCell([
         button("Details", () => openTask(task)),
         ...state === "running" ? [button("Stop…", stop)] : [],
