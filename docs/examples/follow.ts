@@ -16,7 +16,7 @@ class OpenOrders {
 
   /** Follows the table until `isDone` returns true. */
   async follow(orders: TypedTable<Status>, isDone: () => boolean): Promise<void> {
-    const options = { from: this.position, resumable: true, progressMs: 100 };
+    const options = { from: this.position, progressMs: 100 };
     for await (const change of orders.changes(options)) {
       if (change.kind === "put" || change.kind === "row") {
         const open = this.customers.get(change.hashKey) ?? new Set();

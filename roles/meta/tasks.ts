@@ -1,6 +1,7 @@
 // All work that meta's leader does beside its core, and what of the settings it needs: a new feature is a line here.
 // docs/ARCHITECTURE.md, "Extension points".
 
+import { SubscriptionTask } from "./subscription_task.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { BACKUP_DEFAULTS } from "../../src/backup/io.ts";
 import { openStore, storeNames } from "../process/backup_stores.ts";
@@ -42,6 +43,7 @@ export function tasksOf(
   const backup: BackupTask = new BackupTask(host, backups, restores.verify, owners);
   return [
     owners,
+    new SubscriptionTask(host),
     new LoadTask(host, open, backup),
     restores,
     backup,

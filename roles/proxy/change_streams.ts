@@ -60,12 +60,6 @@ function reasonOf(error: unknown): { readonly error: string; readonly reason: st
   return { error: errorName(code), reason: detail };
 }
 
-const SCAN_RESTARTS = new StoreError(
-  Err.POSITION_LOST,
-  "The initial scan was interrupted and starts over. Discard the rows that you have received, or " +
-    "use resumable=true",
-);
-
 /** An error that came before anything else. */
 const STATUS: Readonly<Record<number, number>> = {
   [Err.INVALID_ARGUMENT]: 400,
@@ -113,15 +107,13 @@ export class ChangeStreams {
     if (typeof options === "string") return problem(400, options);
     if (this.#streams >= STREAMS_MAX) return problem(503, "Too many streams are open");
     const form = formOf(request.headers.get("accept") ?? "");
-    const preface = form === EVENTS && isRestartedScan(request, url) ? form.end(SCAN_RESTARTS) : "";
-    return await this.#open(name, options, form, preface, shown, visit.caller?.gone);
+    return await this.#open(name, options, form, shown, visit.caller?.gone);
   }
 
   async #open(
     table: string,
     options: ChangesOptions,
     form: Form,
-    preface: string,
     shown: Shown | undefined,
     left: AbortSignal | undefined,
   ): Promise<Answer> {
@@ -143,7 +135,7 @@ export class ChangeStreams {
       // What is wrong with the request shows before the first word.
       const first = await changes.next();
       if (first.done === true) return problem(503, "The request has ended");
-      const body = streamOf(preface + form.text(first.value), changes, form, end);
+      const body = streamOf(form.text(first.value), changes, form, end);
       return { body, contentType: `${form.contentType}; charset=utf-8` };
     } catch (error) {
       end();
@@ -213,16 +205,10 @@ function optionsOf({ headers }: Request, { searchParams }: URL): ChangesOptions 
   return {
     progressMs: PROGRESS_MS,
     old: old === "true",
-    resumable: searchParams.get("resumable") === "true",
     ...(position === undefined ? {} : { from: position }),
     ...(prefix === undefined ? {} : { prefix }),
     ...(hashKey === undefined ? {} : { hashKey }),
   };
-}
-
-/** Whether an EventSource has reconnected during a scan whose events had no position to resume from. */
-function isRestartedScan({ headers }: Request, { searchParams }: URL): boolean {
-  return headers.get("last-event-id") === "rows" && searchParams.get("from") === "rows";
 }
 
 function formOf(accept: string): Form {

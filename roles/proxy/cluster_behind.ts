@@ -1,6 +1,7 @@
 // One cluster behind the proxy: which tables it has and who writes them, asked every second, and the routes of those that
 // a client asked for. Invariant: without an answer of the cluster, what it said last stands.
 
+import { SubscriptionTable } from "../../src/schema/messages/changes_rpc.ts";
 import type { Clock } from "../../src/base/clock.ts";
 import { adviceOf, Err, StoreError } from "../../src/base/errors.ts";
 import { indexOf } from "../../src/base/ids.ts";
@@ -148,7 +149,12 @@ export class ClusterBehind implements ClusterView {
     if (known === undefined && this.isInOutage) {
       const served = await this.#meta.servers.find({ table, tableId: 0 });
       // Servers respond only during an outage. Their routes may be incomplete, so they are not cached.
-      const unknown = { store: this.#store, asOf: undefined, otherNamedAt: undefined };
+      const unknown = {
+        store: this.#store,
+        asOf: undefined,
+        otherNamedAt: undefined,
+        keepsOld: undefined,
+      };
       if (served !== undefined) return { ...served, ...unknown, writesGoTo: [] };
     }
     // No client needs to wait for a cluster that is away.
@@ -173,6 +179,13 @@ export class ClusterBehind implements ClusterView {
       if (known === undefined || isRefusal) throw error;
       return indices.length === 0 ? known : partOf(known, indices);
     }
+  }
+
+  /** @throws {StoreError} */
+  recordSubscription(
+    request: RequestOf<typeof SubscriptionTable>,
+  ): Promise<ResponseOf<typeof SubscriptionTable>> {
+    return this.#meta.call(SubscriptionTable, request, { timeoutMs: ROUTES_MS, isRead: true });
   }
 
   close(): void {

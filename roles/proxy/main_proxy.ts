@@ -2,6 +2,7 @@
 // the meta server of the cluster that has the table would, and clients talk to the replica servers themselves.
 // Invariant: it keeps nothing that is not asked for again every second. docs/operate/cross-region-replication.md, "The proxy".
 
+import { SubscriptionTable } from "../../src/schema/messages/changes_rpc.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../src/rpc/contract.ts";
@@ -157,6 +158,13 @@ export class Proxy {
     return isKnown ? { ...answer, partitions: [], nodes: [] } : answer;
   }
 
+  /** Passes the request on to the cluster of its table. @throws {StoreError} */
+  async recordSubscription(
+    request: RequestOf<typeof SubscriptionTable>,
+  ): Promise<ResponseOf<typeof SubscriptionTable>> {
+    return await this.#behind(await this.#find(request.table)).recordSubscription(request);
+  }
+
   /** The cluster of a table, which may have been made just now. @throws {StoreError} If there is none */
   async #find(table: string): Promise<string> {
     let choice = this.choose(table);
@@ -228,6 +236,10 @@ export function serveProxy(server: RpcServer, proxy: Proxy, facts: ProxyFacts): 
     server.handle(refused, (_request, call) => call.fail(Err.HANDLER_NOT_FOUND, elsewhere));
   }
   server.handle(QueryConfig, (request, call) => answer(call, proxy.routes(request)));
+  server.handle(
+    SubscriptionTable,
+    (request, call) => answer(call, proxy.recordSubscription(request)),
+  );
   server.handle(forUsers(CreateTable), ({ name, successIfExists }, call) => {
     const info = successIfExists ? proxy.infoFor(name, call.who ?? TRUSTED) : undefined;
     if (info === undefined) call.fail(Err.HANDLER_NOT_FOUND, `Table "${name}": ${elsewhere}`);

@@ -155,7 +155,7 @@ export class TableNotifications implements Notifications {
 
   async *events(signal: AbortSignal): AsyncGenerator<KeyEvent | "live"> {
     const reader = new EventReader();
-    for await (const change of this.#table.changes({ old: true, signal })) {
+    for await (const change of this.#table.changes({ oldIfRecorded: true, signal })) {
       if (!("hashKey" in change)) yield* [...reader.flush(), "live" as const];
       else if (this.#isReported(change.hashKey)) yield* reader.take(change);
     }

@@ -7,7 +7,7 @@ import { listNames } from "../base/name_list.ts";
 import { OLDEST_VERSION } from "../schema/cluster_version.ts";
 import { nameOfCluster, tableDups, takesWrites } from "../schema/dup_records.ts";
 import { redisPolicyOf, visibleEnvs } from "../schema/redis_policy.ts";
-import { isSlotted } from "../schema/table_envs.ts";
+import { isSlotted, keepsOldValues } from "../schema/table_envs.ts";
 import type { PartitionConfig, ReplicaReport } from "../schema/types.ts";
 import type { PartitionState, TableState } from "./state/cluster_state.ts";
 import { isMember, membersOf } from "./state/config_change.ts";
@@ -105,6 +105,7 @@ export function onQueryConfig(
     store: reign.identity.store,
     isSlotted: isSlotted(table.info.envs),
     redisPolicy: redisPolicyOf(table.info.envs),
+    keepsOld: keepsOldValues(table.info.envs),
     writesGoTo: othersThatWrite(reign, table),
     otherNamedAt: otherNamedAt(reign.cluster, table),
     term: tableDups(table.info.envs).role?.term ?? 0,

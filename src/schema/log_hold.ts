@@ -81,6 +81,9 @@ export function withArchived(holds: readonly LogHold[], archived: Decree): reado
 
 /** Before the names of subscriptions to changes. */
 export const SUBSCRIPTION = "feed/";
+export const SUBSCRIPTION_NAME = /^[0-9A-Za-z_][0-9A-Za-z_.-]{0,63}$/;
+/** Of one table. */
+export const SUBSCRIPTIONS_MAX = 100;
 /** Behind the name of one that has not begun in a partition: the log waits for it, and it stands nowhere yet. */
 export const NOT_BEGUN = "?";
 

@@ -341,6 +341,12 @@ export function isSlotted(envs: ReadonlyMap<string, string>): boolean {
 /** Nothing set. */
 export const NO_ENVS: TableEnvs = parseTableEnvs(new Map());
 
+/** Whether a table logs the previous value with each write. Keyspace notifications need it to tell an expiry from a deletion. */
+export function keepsOldValues(envs: ReadonlyMap<string, string>): boolean {
+  return envs.get("changes.old_value") === "true" ||
+    /[KE]/.test(envs.get(KEYSPACE_EVENTS_ENV) ?? "");
+}
+
 /** Reads the variables of a table; one that cannot be read counts as not set. */
 export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
   const valid = (key: string): string | undefined => {
@@ -380,8 +386,7 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     },
     changes: {
       bytes: parseSize(valid("changes.keep")),
-      // Only the old value tells an expiry from a deletion.
-      keepsOld: valid("changes.old_value") === "true" || keyspaceEvents !== "",
+      keepsOld: keepsOldValues(envs),
     },
     rowRules: parseRowRules(envs.get(ROW_RULES)),
     role: tableDups(envs).role,

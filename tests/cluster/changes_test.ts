@@ -351,7 +351,7 @@ async function copyWithBreak(url: string, between: (keys: string[]) => Promise<u
   return { keys: [...copy].sort(), errors };
 }
 
-Deno.test("An EventSource that reconnects in its initial scan gets an exact copy, or is told to start over", () =>
+Deno.test("An EventSource that reconnects in its initial scan gets an exact copy", () =>
   withShared(async (cluster) => {
     await cluster.createTable("scanned", 2, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
@@ -362,7 +362,7 @@ Deno.test("An EventSource that reconnects in its initial scan gets an exact copy
       Promise.all(received.map((key) => keys.delete(key) && table.del(key, "n")));
     await withProxy({ one: cluster.metas }, [], async ({ http }) => {
       for (
-        const [query, errors, left] of [["&resumable=true", [], 9], ["", ["POSITION_LOST"], 6]]
+        const [query, errors, left] of [["&resumable=true", [], 9], ["", [], 6]]
       ) {
         const copy = await copyWithBreak(
           `${http}/tables/scanned/changes?from=rows${query}`,
@@ -384,7 +384,76 @@ Deno.test("The shell prints a position and a command that can resume a scan", ()
     };
     assert.match(await shell("-e", commands), /to resume: changes --from rows\.\S+/);
     const json = await shell("--json", "-e", `${commands}; changes --from rows --resumable -n 1`);
-    assert.match(json, /"position": ?"rows".*"position": ?"rows\./s);
+    assert.match(json, /"position": ?"rows\..*"position": ?"rows\./s);
+  }));
+
+/** The first event of a feed that is not `progress`, or the name of its error. `write` runs once the feed has started. */
+async function firstEvent(feed, write) {
+  try {
+    for await (const change of feed) {
+      if (change.kind !== "progress") return change.kind;
+      await write?.();
+      write = undefined;
+    }
+  } catch (error) {
+    return error.codeName;
+  }
+}
+
+Deno.test("A subscription is lost when another table takes the name, until it is forgotten or starts from the rows", () =>
+  withShared(async (cluster) => {
+    await cluster.createTable("taken", 2, 1);
+    await withProxy({ one: cluster.metas }, [], async ({ address }) => {
+      const follow = async (name, from = "now", meta = cluster.metas) => {
+        await using client = openCluster({ meta, timeoutMs: WAIT_MS });
+        const table = client.table("taken");
+        return await firstEvent(table.changes({ name, from }), () => table.set("k", "", "v"));
+      };
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
+      for (const name of ["forgotten", "rescanned"]) assert.equal(await follow(name), "put");
+      await cluster.createTable("taker", 2, 1);
+      await client.admin.renameTable("taken", "given");
+      await client.admin.renameTable("taker", "taken");
+      assert.equal(await follow("forgotten"), "POSITION_LOST");
+      assert.equal(await follow("forgotten", "now", [address]), "POSITION_LOST");
+      assert.equal(await follow("new"), "put");
+      assert.equal(await follow("rescanned", "rows"), "row");
+      await client.table("taken").changes({ name: "forgotten" }).forget();
+      assert.equal(await follow("forgotten"), "put");
+      await client.admin.dropTable("taken");
+      await cluster.createTable("taken", 2, 1);
+      assert.equal(await follow("new"), "POSITION_LOST");
+    });
+  }));
+
+Deno.test("A consumer that starts ends the previous one, whose requests no longer move the position", () =>
+  withShared(async (cluster) => {
+    await cluster.createTable("fenced", 1, 1);
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
+    const table = client.table("fenced");
+    const start = async () => {
+      const run = table.changes({ name: "index" })[Symbol.asyncIterator]();
+      await run.next();
+      return run;
+    };
+    const earlier = await start();
+    await table.set("k", "", "v");
+    while ((await earlier.next()).value.kind !== "put");
+    // The earlier run has the change, and would confirm it with its next request.
+    await (await start()).return();
+    assert.equal(await firstEvent(earlier), "POSITION_LOST");
+    assert.equal(await firstEvent(table.changes({ name: "index" })), "put");
+  }));
+
+Deno.test("A feed with previous values is refused unless the table records them", () =>
+  withShared(async (cluster) => {
+    await cluster.createTable("unrecorded", 1, 1);
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
+    const table = client.table("unrecorded");
+    const follow = () => firstEvent(table.changes({ old: true }), () => table.set("k", "", "v"));
+    assert.equal(await follow(), "INVALID_ARGUMENT");
+    await client.admin.updateEnvs("unrecorded", { set: { "changes.old_value": "true" } });
+    assert.equal(await follow(), "put");
   }));
 
 Deno.test("Servers remember where a subscription is, also when all of them are killed at once", () =>

@@ -168,6 +168,8 @@ Deno.test("Where a table gets its name back that another one had a subscription 
       // Clients may take the name for the former table for a while.
       const rename = (from: string, to: string) =>
         waitFor(() => client.admin.renameTable(from, to).then(() => true, isBusy));
+      // An earlier test has used this name in another table "t".
+      await table.changes({ name: NAME }).forget();
       await followTo(table, "k0", "now", () => write(table, 0, 1));
       await rename("t", "old");
       assert(

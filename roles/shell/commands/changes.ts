@@ -48,7 +48,7 @@ export const CHANGES_COMMAND: Command = {
       "Starting point: now, rows (existing rows, then changes), or a position",
       { default: "now" },
     ),
-    option("--resumable", "bool", 'With --json, print resumable positions instead of "rows"'),
+    option("--resumable", "bool", "No effect: every position is resumable"),
     option("-x, --prefix", "bytes", "Only hash keys with this prefix"),
     option("-k, --hash_key", "bytes", "Only this hash key"),
     option(
@@ -57,7 +57,11 @@ export const CHANGES_COMMAND: Command = {
       "Subscription name: the servers store its position and retain the log from there on",
     ),
     option("--forget", "bool", "Delete the named subscription"),
-    option("--old", "bool", "Also print the previous value, if the table records it"),
+    option(
+      "--old",
+      "bool",
+      "Also print the previous value; needs the table setting changes.old_value",
+    ),
     option("-n, --max_count", "int", "Stop after this many changes", { default: "no limit" }),
   ],
   needsTable: true,
@@ -82,8 +86,6 @@ export const CHANGES_COMMAND: Command = {
     const feed = context.table.changes({
       progressMs: PROGRESS_MS,
       old: args.has("old"),
-      // The command that is printed on exit must be able to resume the scan.
-      resumable: true,
       ...(from === undefined ? {} : { from }),
       ...(name === undefined ? {} : { name }),
       ...(prefix === undefined ? {} : { prefix }),
@@ -91,16 +93,13 @@ export const CHANGES_COMMAND: Command = {
     });
     const writer = context.openRows();
     let position = from ?? "now";
-    const isResumable = args.has("resumable") || position.startsWith("rows.");
     try {
       for await (const change of feed) {
         position = change.position;
         if (context.signal.aborted || writer.count >= max) break;
         if (change.kind === "progress") continue;
         if (change.kind === "ready") context.note("The initial scan is complete; changes follow");
-        else if (isResumable || !position.startsWith("rows.")) {
-          await writer.item(...shown(context, change));
-        } else await writer.item(...shown(context, { ...change, position: "rows" }));
+        else await writer.item(...shown(context, change));
         if (writer.count >= max) break;
       }
     } finally {

@@ -58,25 +58,22 @@ export interface ChangesOptions {
    * `position` of a change to continue after it. @default "now"
    */
   readonly from?: string;
-  /**
-   * With `from: "rows"`, gives the events before `ready` a position from which an interrupted scan
-   * resumes without missing a deletion. Otherwise their position is "rows". @default false
-   */
+  /** Has no effect, because every position is resumable. */
   readonly resumable?: boolean;
   /** Selects the rows of this hash key. */
   readonly hashKey?: Data;
   /** Selects the hash keys that begin with this prefix. */
   readonly prefix?: Data;
-  /**
-   * Includes the previous values, if the table setting `changes.old_value` is true. @default false
-   */
+  /** Includes the previous values. The table setting `changes.old_value` must be true. @default false */
   readonly old?: boolean;
+  /** Includes the previous values for as long as the table records them. @internal */
+  readonly oldIfRecorded?: boolean;
   /** Maximum interval between `progress` events in milliseconds. @default 1000 */
   readonly progressMs?: number;
   /**
    * Name of a subscription, whose position and log the servers retain, so `from` applies only the
-   * first time. It applies again if the table was re-created, where only "rows" misses nothing. A
-   * name must have one consumer at a time.
+   * first time. If another table has taken the name, only "rows" starts it again. A consumer that
+   * starts ends the previous one of the same name.
    */
   readonly name?: string;
   /** Ends the iteration without an error, even while it waits for an unavailable partition. */
@@ -89,6 +86,7 @@ const CHANGES_OPTIONS: NamesOf<ChangesOptions> = {
   hashKey: true,
   prefix: true,
   old: true,
+  oldIfRecorded: true,
   progressMs: true,
   name: true,
   signal: true,
@@ -123,9 +121,7 @@ export function openFeed(
   if (typeof from !== "string") {
     throw invalidArgument("from", `is a ${typeof from}, expected "now", "rows" or a position`);
   }
-  const position = from === "now" || from === "rows" ? undefined : decodePosition(from);
-  // A consumer that has saved a resumable position must not replace it with "rows".
-  const isResumable = options?.resumable === true || position?.isScanning === true;
+  if (from !== "now" && from !== "rows") decodePosition(from);
   const filter = toFeedFilter(options ?? {});
   const { kind, key } = filter;
   // The changes that follow are those of stored rows.
@@ -135,9 +131,11 @@ export function openFeed(
     if (kind === "all") return table.fullScan(asked);
     return table.fullScan({ ...asked, hashKeyFilter: { type: "prefix", pattern: key } });
   };
-  const how = { from, filter, name, wantsOld: old === true, progressMs: toTimeoutMs(progressMs) };
+  const needsOld = old === true;
+  const wantsOld = needsOld || options?.oldIfRecorded === true;
+  const how = { from, filter, name, wantsOld, needsOld, progressMs: toTimeoutMs(progressMs) };
   const signal = toSignal(options?.signal);
-  return new ChangeFeed({ executor, state, zstd, rows, ...how, isResumable, signal });
+  return new ChangeFeed({ executor, state, zstd, rows, ...how, signal });
 }
 
 function toFeedFilter({ hashKey, prefix }: ChangesOptions): FeedFilter {
@@ -221,7 +219,9 @@ function lost(why: keyof typeof WHY, name: string): StoreError {
   const place = name === "" ? "its position" : `the position of subscription "${name}"`;
   const isEnded = name !== "" && why === "changed";
   const reason = isEnded
-    ? `the subscription was removed, or ${WHY.otherTable}, or ${WHY[why]}`
+    ? `the subscription was removed, or another consumer has started with its name, or ${WHY.otherTable}, or ${
+      WHY[why]
+    }`
     : WHY[why];
   const first = name === "" ? "Begin" : "Call forget(), then begin";
   return new StoreError(
@@ -238,11 +238,11 @@ export interface FeedSource {
   readonly zstd: ZstdValues | undefined;
   readonly filter: FeedFilter;
   readonly from: string;
-  /** Otherwise the position is "rows" until `ready`, by which programs recognize the initial scan. */
-  readonly isResumable: boolean;
   /** "" = it has none. */
   readonly name: string;
   readonly wantsOld: boolean;
+  /** A table that does not record previous values ends the feed. */
+  readonly needsOld: boolean;
   readonly progressMs: number;
   /** Ends every iteration. */
   readonly signal: AbortSignal | undefined;
@@ -288,10 +288,12 @@ export class ChangeFeed implements AsyncIterable<Change> {
     const { from } = this.#source;
     const position = from === "now" || from === "rows" ? undefined : decodePosition(from);
     // `from` applies only if the servers have no position under the name.
-    if (!await run.comesBack()) {
+    if (await run.comesBack()) await run.keep();
+    else {
       if (position !== undefined) run.goOn(position);
       const isResumed = position === undefined ? await run.resumesScan() : position.isScanning;
       if (position === undefined && !isResumed) await run.begin();
+      await run.claim(from === "now" && !isResumed);
       if (isResumed || from === "rows") yield* run.rows(isResumed === true);
       else await run.keep();
     }
@@ -341,8 +343,18 @@ class FeedRun {
     this.#tableId = map.tableId;
     this.#lines = this.#now();
     this.#lookedAt = source.executor.now();
+    this.#failure = this.#oldValueProblem(map);
+    if (this.#failure !== undefined) throw this.#failure;
     const { executor, state, name } = source;
     if (name !== "") this.#named = new NamedSubscription(executor, state, name, this.#ownIndexOf);
+  }
+
+  /** Without the previous values, an update would look like an insert. */
+  #oldValueProblem({ keepsOld }: RouteMap): StoreError | undefined {
+    if (!this.#source.needsOld || keepsOld !== false) return undefined;
+    const text = `Table "${this.#source.state.name}" does not record previous values. ` +
+      "Enable that with: set_app_envs changes.old_value true";
+    return new StoreError(Err.INVALID_ARGUMENT, text);
   }
 
   readonly #indexOf = (count: number): number =>
@@ -360,7 +372,15 @@ class FeedRun {
 
   /** Goes on where a subscription stands. @returns Whether there is one @throws {StoreError} POSITION_LOST */
   async comesBack(): Promise<boolean> {
-    return this.#adopt(await this.#named?.places());
+    const isKnown = this.#adopt(await this.#named?.places());
+    if (isKnown) await this.claim(false);
+    return isKnown;
+  }
+
+  /** Records that a subscription stands in this table. @param skipsRows It begins without the existing rows @throws {StoreError} POSITION_LOST */
+  async claim(skipsRows: boolean): Promise<void> {
+    if (!skipsRows) await this.#named?.adopt();
+    else if (await this.#named?.mayBegin() === false) throw this.#lost("otherTable");
   }
 
   /** Returns to where the subscription's interrupted initial scan began. @returns Whether there is one @throws {StoreError} POSITION_LOST */
@@ -407,11 +427,9 @@ class FeedRun {
    */
   async *rows(isResumed: boolean): AsyncGenerator<Change, void> {
     const { places } = this.#lines;
-    const { name, signal, isResumable } = this.#source;
+    const { name, signal } = this.#source;
     const [store, tableId] = [this.#store, this.#tableId];
-    const position = isResumable
-      ? encodePosition({ store, tableId, places, isScanning: true })
-      : "rows";
+    const position = encodePosition({ store, tableId, places, isScanning: true });
     this.#scanPosition = position;
     await this.#named?.keep(places, false);
     if (isResumed) await this.#probe(places);
@@ -650,6 +668,7 @@ class FeedRun {
       else if (map !== undefined) {
         const isOther = map.tableId !== this.#tableId || storeMark(map.store) !== this.#store;
         if (isOther) this.#failure ??= this.#lost("otherTable");
+        this.#failure ??= this.#oldValueProblem(map);
         this.#map = map;
         this.#lines.needsRoutes = false;
         this.#lines.routed(map);

@@ -2,11 +2,12 @@
 // Invariant: a place that some partition has forgotten is a loss, not a new beginning; only a half that was born meanwhile
 // has none, and is followed from there on.
 
+import type { MetaCallOptions } from "../routes/meta_client.ts";
 import { EMPTY } from "../../base/bytes.ts";
-import { adviceOf, Err, StoreError } from "../../base/errors.ts";
-import { NOT_BEGUN } from "../../schema/log_hold.ts";
+import { adviceOf, Err, hasCode, StoreError } from "../../base/errors.ts";
+import { NOT_BEGUN, SUBSCRIPTION_NAME } from "../../schema/log_hold.ts";
 import { LOG_BEGIN } from "../../schema/log_position.ts";
-import { Subscription } from "../../schema/messages/changes_rpc.ts";
+import { Subscription, SubscriptionTable } from "../../schema/messages/changes_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { Call, type SameTable, type TableState } from "../calls/call.ts";
 import type { Executor } from "../calls/execute.ts";
@@ -22,6 +23,7 @@ const SPEC = {
   },
 };
 const TIMEOUT_MS = 30_000;
+const ADOPT_MS = 2000;
 
 type Told = Omit<ReturnType<typeof SPEC.result>, "id"> & { readonly index: number };
 
@@ -59,7 +61,8 @@ export class NamedSubscription {
   }
 
   /**
-   * Where it stands.
+   * Where it stands. The next {@link keep} begins a new generation, so that a late request of an earlier run cannot move the
+   * position past changes that this run has yet to deliver.
    *
    * @param hasBegun False: where its incomplete initial scan began
    * @returns `undefined` if there is none of this name, or the reason why it is lost
@@ -72,16 +75,46 @@ export class NamedSubscription {
     if (lost !== undefined) return lost.state as "gone" | "changed";
     const known = told.filter(({ state }) => state === "here");
     if (known.length === 0) return undefined;
-    this.#id = commonId(known);
+    const id = commonId(known);
+    this.#id = Math.max(nextId(this.#executor.wall()), ...known.map((one) => one.id + 1));
     // Its program may have followed the table that had the name meanwhile, and have begun anew there; but not if it has taken
     // changes of this one since.
     const isFormer = known.every(({ after }) => after.timestampUs < otherNamedAt * 1000);
-    if (isFormer && begunAt(this.#id) < otherNamedAt) return "changed";
+    if (isFormer && begunAt(id) < otherNamedAt) return "changed";
     if (this.#indexOf === undefined) return placesOf(told, count) ?? "gone";
     // The partition may have passed the hash key on to a child since.
     const holder = known[0]!;
     const own = countsUpTo(holder.count).find((one) => this.#indexOf!(one) === holder.index);
     return [placeOf(holder, own ?? holder.count)];
+  }
+
+  /** Tells the meta leader that it begins in this table. @returns False if it stands in a table that had the name before */
+  async mayBegin(): Promise<boolean> {
+    return !await this.#record("begin", { timeoutMs: TIMEOUT_MS });
+  }
+
+  /** Tells the meta leader that it stands in this table. The next run repeats that, so a meta outage stops no consumer. */
+  async adopt(): Promise<void> {
+    await this.#record("adopt", { timeoutMs: ADOPT_MS, asksOnce: true }).catch(() => {});
+  }
+
+  async #record(
+    step: RequestOf<typeof SubscriptionTable>["step"],
+    options: MetaCallOptions,
+  ): Promise<boolean> {
+    const { name: table, resolver } = this.#state;
+    const request = { table, tableId: this.#home!.tableId, name: this.#name, step };
+    try {
+      const response = await resolver.meta.call(SubscriptionTable, request, {
+        ...options,
+        isRead: true,
+      });
+      return response.isElsewhere;
+    } catch (error) {
+      // A leader or proxy that speaks only protocol 1 keeps no such records.
+      if (hasCode(error, Err.HANDLER_NOT_FOUND)) return false;
+      throw error;
+    }
   }
 
   /** It stands there from now on, wherever it was not further. @param hasBegun See {@link nameWhile} */
@@ -122,6 +155,9 @@ export class NamedSubscription {
       const isRefused = error instanceof StoreError && error.outcome === "not done";
       // Every partition refuses what is never allowed; of another error the others know nothing, and may have ended it.
       if (!isRefused || adviceOf(error.code) === "never") throw error;
+      throw new StoreError(Err.OUTCOME_UNKNOWN, error.detail, { cause: error });
+    });
+    await this.#record("forget", { timeoutMs: TIMEOUT_MS }).catch((error: StoreError) => {
       throw new StoreError(Err.OUTCOME_UNKNOWN, error.detail, { cause: error });
     });
   }
@@ -262,11 +298,9 @@ function placeOf({ index, after }: Told, count: number): FeedPlace {
   return { index, count, ...after, taken: 0 };
 }
 
-const NAME = /^[0-9A-Za-z_][0-9A-Za-z_.-]{0,63}$/;
-
 /** @throws {StoreError} INVALID_ARGUMENT */
 export function checkSubscriptionName(name: string): void {
-  if (typeof name === "string" && NAME.test(name)) return;
+  if (typeof name === "string" && SUBSCRIPTION_NAME.test(name)) return;
   const text = `The name of a subscription is ${JSON.stringify(name)}: expected 1 to 64 letters, ` +
     `digits, "_", "-" or "."`;
   throw new StoreError(Err.INVALID_ARGUMENT, text);

@@ -52,7 +52,7 @@ export type RouteListener = (code: number, detail: string) => void;
 /** See the file comment. */
 export class Resolver {
   readonly table: string;
-  readonly #meta: MetaClient;
+  readonly meta: MetaClient;
   readonly #clock: Clock;
   readonly #log: ClientLog;
   #map: RouteMap | undefined;
@@ -80,7 +80,7 @@ export class Resolver {
 
   constructor(table: string, meta: MetaClient, clock: Clock, log: ClientLog) {
     this.table = table;
-    this.#meta = meta;
+    this.meta = meta;
     this.#clock = clock;
     this.#log = log;
     this.#time = new ClusterTime({ onEvent: logClockEvents(log) });
@@ -200,7 +200,7 @@ export class Resolver {
     const gap = this.#askedAt + GAP_MS - this.#clock.now().mono;
     if (gap > 0) await sleep(gap);
     // Nothing is known about meta before the first query, and an operation without routes cannot wait long.
-    const isFirst = this.#askedAt === -Infinity && this.#meta.servers.addresses.length > 0;
+    const isFirst = this.#askedAt === -Infinity && this.meta.servers.addresses.length > 0;
     const isBrief = this.#isMetaAway || isFirst;
     let outcome = await this.#query([], isBrief ? CONFIRM_MS : QUERY_MS, isBrief);
     const isReplaced = this.#isMetaAway && await this.#askServers();
@@ -227,15 +227,23 @@ export class Resolver {
     // Behind a proxy, the servers of other tables may belong to another cluster.
     const members = map && [...new Set(map.routes.flatMap((route) => route.members))];
     const sent = this.#clock.now();
-    const found = await this.#meta.servers.find({ table: this.table, tableId: 0 }, members);
+    const found = await this.meta.servers.find({ table: this.table, tableId: 0 }, members);
     if (found === undefined) return false;
     const isMeant = map === undefined
       ? found.writesGoTo.length === 0
       : found.tableId === map.tableId && found.partitionCount >= map.partitionCount;
     if (!isMeant) return false;
-    const { otherNamedAt } = map ?? {};
+    const { otherNamedAt, keepsOld } = map ?? {};
     const revision = Math.max(found.revision, this.#revision);
-    this.#take({ ...found, revision, otherNamedAt, store: "", asOf: undefined, time: undefined });
+    this.#take({
+      ...found,
+      revision,
+      otherNamedAt,
+      keepsOld,
+      store: "",
+      asOf: undefined,
+      time: undefined,
+    });
     this.#asOf = undefined;
     // A time that the leader has told is more precise, because the servers may have waited for each other.
     if (!this.#time.isKnown) this.#hearTime(sent, found.time);
@@ -249,9 +257,9 @@ export class Resolver {
 
   /** Makes the next picture of an answer. */
   #take(answer: RouteAnswer): void {
-    const cluster = this.#meta.clusterName ?? this.#map?.cluster ?? "";
+    const cluster = this.meta.clusterName ?? this.#map?.cluster ?? "";
     const next = { ...updateRoutes(this.#map, answer), cluster };
-    this.#meta.servers.learn(answer.nodes, { cluster, store: next.store });
+    this.meta.servers.learn(answer.nodes, { cluster, store: next.store });
     if (this.#map !== undefined && this.#map.moves !== next.moves) this.#former = this.#map;
     this.#map = next;
     this.#revision = answer.revision;
@@ -322,7 +330,7 @@ export class Resolver {
     try {
       const request = { table: this.table, indices, known: this.#known(indices) };
       const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES, asksOnce };
-      let answer = await this.#meta.call(QueryConfig, request, options);
+      let answer = await this.meta.call(QueryConfig, request, options);
       if (hasOldServer(answer.clusterVersion)) {
         throw new StoreError(Err.PROTOCOL_VERSION, tooOld("A server of the cluster"));
       }
@@ -331,7 +339,7 @@ export class Resolver {
         if (sent.mono - askedAt >= UNDECIDED_MS) break;
         await sleep(UNDECIDED_PAUSE_MS);
         sent = this.#clock.now();
-        answer = await this.#meta.call(QueryConfig, request, options);
+        answer = await this.meta.call(QueryConfig, request, options);
       }
       if (answer.time !== undefined && answer.time !== TIME_UNDECIDED) {
         this.#hearTime(sent, answer.time);

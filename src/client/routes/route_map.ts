@@ -45,6 +45,8 @@ export interface RouteMap {
   /** Number of the decision which clusters take the writes; 0 = there was none, or it is not known. */
   readonly term?: number;
   readonly redisPolicy: RedisPolicy;
+  /** Whether the table logs previous values; absent if that is not known. */
+  readonly keepsOld?: boolean | undefined;
   readonly routes: readonly Route[];
 }
 
@@ -84,10 +86,10 @@ export function updateRoutes(before: RouteMap | undefined, answer: RouteAnswer):
     };
   }
   const moves = (before?.moves ?? 0) + (hasMoved ? 1 : 0);
-  const { isSlotted, writesGoTo, otherNamedAt, term, redisPolicy } = answer;
+  const { isSlotted, writesGoTo, otherNamedAt, term, redisPolicy, keepsOld } = answer;
   const table = { tableId, partitionCount, isSlotted, writesGoTo, otherNamedAt, term };
   const { colocation } = redisPolicy;
-  return { store, moves, redisPolicy, colocation, ...table, routes };
+  return { store, moves, redisPolicy, keepsOld, colocation, ...table, routes };
 }
 
 /**

@@ -1,5 +1,5 @@
 // Following the changes of a table: one long poll for all partitions that a client follows at one shard, and where named
-// subscriptions stand. Codes 170-172.
+// subscriptions stand. Codes 170-172 and 301.
 // docs/internals/clients.md, "Change feeds".
 
 import {
@@ -161,4 +161,18 @@ export const FormerSubscriptions = defineRpc({
   request: { partitions: list(u53, 1_000_000), former: list(str, 1000) },
   /** `known` names partitions that have answered: led here, with `former` on the disks of all members. */
   response: { names: list(str, 1_000_000), known: list(u53, 1_000_000) },
+});
+
+/**
+ * Client to the meta leader: records in which table a subscription stands that is consumed under a table name. `begin` does that
+ * unless it stands in another table, `adopt` does it in any case, and `forget` removes the record.
+ */
+export const SubscriptionTable = defineRpc({
+  code: 301,
+  name: "subscription_table",
+  access: "user",
+  touches: ({ table }) => [{ table, right: "any" }],
+  audited: true,
+  request: { table: str, tableId: u32, name: str, step: choice("begin", "adopt", "forget") },
+  response: { isElsewhere: bool },
 });

@@ -107,6 +107,8 @@ export const QueryConfig = defineRpc({
     /** The cluster time in Unix ms, or {@link TIME_UNDECIDED}; absent if it is not established. */
     time: optional(u53),
     redisPolicy,
+    /** Whether the table logs the previous value with each write; absent if that is not known. */
+    keepsOld: optional(bool),
   },
 });
 

@@ -102,8 +102,7 @@ export class Mirrors {
     const { rows, options } = copy;
     const from = options.name === undefined ? copy.position : "rows";
     const { signal } = this.#abort;
-    const resumable = options.name === undefined;
-    const feed = this.#cluster.table(MIRROR_TABLE).changes({ ...options, from, resumable, signal });
+    const feed = this.#cluster.table(MIRROR_TABLE).changes({ ...options, from, signal });
     let left = copy.attempts++ === 0 || this.#draw.chance(0.3) ? this.#draw.below(ROWS + 4) : 1e9;
     try {
       for await (const change of feed) {

@@ -20,6 +20,8 @@ export function answerMeta(cluster: FakeCluster, { address, name, request }: See
   switch (name) {
     case "query_config":
       return routes(cluster, need(cluster.table(request.table)));
+    case "subscription_table":
+      return { isElsewhere: false };
     case "create_table": {
       const table = cluster.table(request.name);
       if (table !== undefined && !request.successIfExists) throw new Refusal(Err.APP_EXIST);

@@ -16,6 +16,7 @@ import {
   type LogHold,
   NOT_BEGUN,
   SUBSCRIPTION,
+  SUBSCRIPTIONS_MAX,
 } from "../../../../src/schema/log_hold.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
 import { FormerSubscriptions, Subscription } from "../../../../src/schema/messages/changes_rpc.ts";
@@ -30,7 +31,6 @@ import type { ShardHost } from "../../service.ts";
 
 /** Log that is kept for each, unless the table's `changes.keep` is more. */
 const LOG_BYTES = 1024 ** 3;
-const SUBSCRIPTIONS_MAX = 100;
 const NAME_MAX = 65;
 /** Meta hears after so long which partitions have not stored what it told, ms. */
 const FORMER_MS = 5000;
@@ -176,9 +176,10 @@ export class Subscriptions {
   ): Promise<Answer | undefined> {
     // It stands before a mutation that it has taken in part.
     const before = taken > 0 ? await positionOf(driver, after.decree - 1) : undefined;
-    const begun = { id: id || Math.floor(this.#host.clock.now().wall), owner: who?.name ?? "" };
-    // A late message may have begun one again that had ended: a later generation takes its place.
+    // Every run of a consumer has a later generation, which takes the place of the one before.
     const former = heldAs(driver, SUBSCRIPTION + name);
+    const owner = former?.owner || (who?.name ?? "");
+    const begun = { id: id || Math.floor(this.#host.clock.now().wall), owner };
     const isOlder = former?.id !== undefined && !isFormer(former) && former.id < id;
     if (isOlder) releaseLog(driver, SUBSCRIPTION + name);
     // A later one stays where it is: a late message must not move it.
@@ -228,7 +229,6 @@ export class Subscriptions {
     if (!this.#leads(driver)) return undefined;
     const hold = beginningOf(driver, name);
     if (hold !== undefined && isFormer(hold)) return "ended";
-    // An older client names no generation, and does not say where it will come from a partition that was split.
     const hasEnded = hold === undefined || isAnother(driver, name, id);
     return id !== 0 && hasEnded ? "ended" : refusalOf(driver, name, who);
   }

@@ -290,7 +290,7 @@ virtualTest(
 );
 
 virtualTest(
-  'changes() from "rows" starts with a row, and has the position "rows" until ready unless it is resumable',
+  'changes() from "rows" starts with a row, and has resumable positions until ready',
   async () => {
     const logs = new Logs();
     const key = encodeKey(utf8(ZERO), utf8("s"));
@@ -306,10 +306,13 @@ virtualTest(
       }
       return events;
     };
-    for (const options of [{ from: "rows" }, { from: "rows", name: "index" }]) {
-      assert.deepEqual(await eventsOf(options), ["row rows", "put rows", "ready c1."]);
+    for (
+      const options of [{ from: "rows" }, { from: "rows", name: "index" }, {
+        from: "rows",
+        resumable: true,
+      }]
+    ) {
+      assert.deepEqual(await eventsOf(options), ["row rows.", "put rows.", "ready c1."]);
     }
-    const resumable = await eventsOf({ from: "rows", resumable: true });
-    assert.deepEqual(resumable, ["row rows.", "put rows.", "ready c1."]);
   },
 );

@@ -293,6 +293,7 @@ virtualTest(
       servers.id = 7;
       servers.placesUs.fill(1_000_000);
       await follow();
+      servers.id = 7;
       table.otherNamedAt = 2000;
       await assert.rejects(follow(), { code: Err.POSITION_LOST });
       // It went on under the table's other name.
@@ -351,7 +352,7 @@ virtualTest(
     servers.onFollowed = () => end.abort();
     try {
       for await (const _ of cluster.table("t").changes({ name: "index", signal: end.signal }));
-      assert.deepEqual(servers.terms, [129, 129, 129]);
+      assert.deepEqual(servers.terms, [129, 129, 129, 129, 129]);
     } finally {
       await cluster.close();
     }

@@ -17,7 +17,8 @@ async function next(listener: RawClient, count: number): Promise<string[]> {
 
 async function off(gateway: Gateway): Promise<void> {
   const client = await gateway.connect("admin", 1);
-  const feed = gateway.cluster.table("second").changes({ old: true })[Symbol.asyncIterator]();
+  const feed = gateway.cluster.table("second").changes({ oldIfRecorded: true })
+    [Symbol.asyncIterator]();
   await feed.next();
   for (const line of ["INCR n", "INCR n", "SET last 1"]) await client.say(line);
   for await (const change of feed) {
