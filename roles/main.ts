@@ -168,12 +168,14 @@ async function printAddonNote(): Promise<void> {
   if (Deno.env.get("PEGASUS_ENGINE_ADDON") === "published") {
     console.error(`Note: PEGASUS_ENGINE_ADDON selects ${PUBLISHED_ADDON}.`);
   } else if (!await Deno.stat(builtAddonPath()).catch(() => false)) {
-    console.error(`Note: this installation has only ${PUBLISHED_ADDON}; ${addonRemedy()}.`);
+    console.error(
+      `Note: this installation has only ${PUBLISHED_ADDON}, and replica servers start only in a onebox; ${addonRemedy()}.`,
+    );
   } else if (has("write") && has("ffi")) {
     const { loadFailure } = await import("../storage/leveldb/addon/built/binding.ts");
     if (loadFailure === undefined) return;
     console.error(
-      `Warning: ${loadFailure}\nServers will use ${PUBLISHED_ADDON}; ${addonRemedy()}.`,
+      `Warning: ${loadFailure}\nReplica servers will not start, except in a onebox; ${addonRemedy()}.`,
     );
   }
 }

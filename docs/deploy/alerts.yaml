@@ -76,6 +76,11 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations: { summary: "There is no meta leader" }
+      - alert: PegasusTargetDown
+        expr: up{component=~"meta|replica|proxy|redis"} == 0
+        for: 2m
+        labels: { severity: ticket }
+        annotations: { summary: "{{ $labels.instance }} does not respond to scrapes" }
       - alert: PegasusMetaServerDead
         expr: max by (job) (pegasus_meta_servers{state="dead"}) > 0
         for: 1m

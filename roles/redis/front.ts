@@ -18,7 +18,7 @@ import type { Metrics } from "../../src/observe/metrics.ts";
 import type { GatewayLoad } from "../../src/schema/messages/load_rpc.ts";
 import { VERSION } from "../process/version.ts";
 import { Accounts, type ClusterAccount, type Opened } from "./accounts.ts";
-import { watchCluster } from "./cluster_warning.ts";
+import { type ClusterHealth, UNREACHABLE, watchCluster } from "./cluster_warning.ts";
 import { httpLogins } from "./http_logins.ts";
 import type { LoginDelegate } from "../server/http/login.ts";
 import type { FrontSettings } from "./front_settings.ts";
@@ -133,17 +133,22 @@ export class Front {
     return { address, connections, commands: this.#counts.calls, errors: this.#counts.errors };
   }
 
-  /** Starts to poll the cluster's health. @returns A function that provides the latest warning. */
-  watchHealth(load: () => GatewayLoad, intervalMs: number): () => string {
-    let warning = "";
+  /** Starts to poll the cluster's health. @returns A function that provides the latest result. */
+  watchHealth(
+    addresses: readonly string[],
+    load: () => GatewayLoad,
+    intervalMs: number,
+  ): () => ClusterHealth {
+    let health = UNREACHABLE;
     void watchCluster(
+      addresses,
       () => this.#accounts.clusters,
       load,
-      (text) => warning = text,
+      (latest) => health = latest,
       intervalMs,
       this.#closing.signal,
     );
-    return () => warning;
+    return () => health;
   }
 
   /** Ends the connections to the cluster. */

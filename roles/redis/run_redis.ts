@@ -80,9 +80,10 @@ async function assemble(process: ServerProcess): Promise<string> {
   // The cluster checks the logins of Redis and HTTP clients, so this process has no users to wait for.
   http?.delegateLogins(front.httpLogins);
   process.book.update([]);
-  http?.setReadiness(() => "");
   const intervalMs = http === undefined ? REPORT_MS : HEALTH_MS;
-  const warning = front.watchHealth(() => front.loadAt(address, port.size), intervalMs);
-  http?.setWarning(warning);
+  const load = () => front.loadAt(address, port.size);
+  const health = front.watchHealth([...meta, ...servers], load, intervalMs);
+  http?.setReadiness(() => health().problem);
+  http?.setWarning(() => health().warning);
   return bound;
 }

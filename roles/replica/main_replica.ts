@@ -4,7 +4,6 @@
 // Pages: docs/internals/storage.md, docs/ARCHITECTURE.md, "Shards".
 
 import nodeProcess from "node:process";
-import { utf8 } from "../../src/base/bytes.ts";
 import { type Clock, deletionTime, systemClock } from "../../src/base/clock.ts";
 import { ClusterTime, logClockEvents } from "../../src/base/cluster_time.ts";
 import type { Files } from "../../src/base/files.ts";
@@ -22,13 +21,13 @@ import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { OPEN, type SecurityOptions, serverDialSecurity } from "../../src/rpc/identity/security.ts";
 import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import { Propose } from "../../src/schema/messages/meta_rpc.ts";
-import type { ReplicaReport } from "../../src/schema/types.ts";
+import type { DiskInfo, ReplicaReport } from "../../src/schema/types.ts";
 import { keepAsideLogs } from "../../storage/replicas/aside_log.ts";
 import { type DataDir, DataDirs } from "../../storage/replicas/data_dir.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { importUnchanged } from "../../storage/fs/program_files.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
-import { OTHER_DIRS } from "../../storage/replicas/new_dir.ts";
+import { readAddedDirs, withAddedDirs, writeAddedDirs } from "../../storage/replicas/added_dirs.ts";
 import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { removeForeignSharedLogs } from "../../storage/replicas/recover_shard.ts";
 import type { AuditSink } from "../server/audit.ts";
@@ -36,7 +35,7 @@ import { collectClock } from "../server/clock_metrics.ts";
 import { nodeName } from "../server/node_name.ts";
 import { type RemoteCommands, type RemoteCommandSpec, wrong } from "../server/remote_commands.ts";
 import { LeaseGate, type ShardReport } from "./link/control_link.ts";
-import { asideOf, describeDisks, logSpace } from "./control/disk_report.ts";
+import { asideOf, describeDisks, describeLogDisk, logSpace } from "./control/disk_report.ts";
 import { DiskAdder } from "./control/disk_adder.ts";
 import { DiskWatch } from "./control/disk_watch.ts";
 import { HealthProbes } from "./control/health_probes.ts";
@@ -139,10 +138,11 @@ const LEAP_MAX = 1000;
 export async function startReplica(options: ReplicaOptions): Promise<RunningReplica> {
   const { files = diskFiles, clock = systemClock, boot = "" } = options;
   const { dataDir, logDir } = options.settings.replicaServer;
+  const dataDirs = await withAddedDirs(files, dataDir);
   const nowSeconds = Math.floor(clock.now().wall / 1000);
   const leap = 1 + Math.floor(Math.random() * LEAP_MAX);
-  const dirs = await DataDirs.open(files, dataDir, { logDir, nowSeconds, leap, boot });
-  const server = new ReplicaServer({ ...options, files, clock }, dirs);
+  const dirs = await DataDirs.open(files, dataDirs, { logDir, nowSeconds, leap, boot });
+  const server = new ReplicaServer({ ...options, files, clock, dataDirs }, dirs);
   try {
     await server.start();
     return server;
@@ -173,7 +173,12 @@ function leaveGroup(client: TcpRpcClient, control: NodeDriver, node: string): Re
   };
 }
 
-type Complete = ReplicaOptions & { readonly files: Files; readonly clock: Clock };
+type Complete = ReplicaOptions & {
+  readonly files: Files;
+  readonly clock: Clock;
+  /** Those of the settings, and those that `add_disk` had added before this start. */
+  readonly dataDirs: readonly DataDir[];
+};
 
 class ReplicaServer implements RunningReplica {
   readonly shardProfilers: Profiler[] = [];
@@ -347,8 +352,11 @@ class ReplicaServer implements RunningReplica {
     const { meta: metas, labels, dataDirReserveBytes: reserveBytes } = replicaServer;
     const dirs = this.#dirs;
     const aside = asideOf(this.#options.files);
-    const describe = (reports?: readonly ReplicaReport[]) =>
-      describeDisks({ ...this.#disks.found, reserveBytes, aside }, reports);
+    const describe = (reports?: readonly ReplicaReport[]): DiskInfo[] =>
+      describeDisks(
+        { ...this.#disks.found, reserveBytes, aside, full: control.fullPaths },
+        reports,
+      );
     const client = new TcpRpcClient({
       settings: rpc,
       log: callbackOf(logger),
@@ -356,7 +364,7 @@ class ReplicaServer implements RunningReplica {
       dialMap,
       dial: serverDialSecurity(security, this.#options.tls),
     });
-    const control = new NodeDriver({
+    const control: NodeDriver = new NodeDriver({
       metas,
       client,
       clock,
@@ -376,6 +384,7 @@ class ReplicaServer implements RunningReplica {
       labels,
       identity: dirs,
       disks: describe,
+      logDisk: () => describeLogDisk(dirs.plan, control.fullPaths),
       probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#onOutlived(incarnation),
       command: (shard, command) => this.#shards[shard]!.command(command),
@@ -440,14 +449,16 @@ class ReplicaServer implements RunningReplica {
   }
 
   #diskAdder(): DiskAdder {
-    const { logger, settings: { replicaServer } } = this.#options;
-    const { dataDir: configured, dataDirReserveBytes: reserveBytes } = replicaServer;
+    const { files, logger, dataDirs: configured, settings: { replicaServer } } = this.#options;
+    const { dataDir: named, dataDirReserveBytes: reserveBytes } = replicaServer;
     const onAdded = (dir: DataDir): void => this.#onDiskAdded(dir);
-    const remember = (others: string) =>
-      this.#options.files.writeFileAtomic(
-        `${configured[0]!.path}/${OTHER_DIRS}`,
-        utf8(`${others}\n`),
-      );
+    const remember = async (disks: readonly DataDir[]): Promise<() => Promise<void>> => {
+      const { good } = this.#dirs;
+      const home = good.find(({ path }) => named.some((one) => one.path === path)) ?? good[0]!;
+      const before = readAddedDirs(files, home);
+      await writeAddedDirs(files, home, [...before, ...disks]);
+      return () => writeAddedDirs(files, home, before);
+    };
     return new DiskAdder({ dirs: this.#dirs, configured, reserveBytes, logger, onAdded, remember });
   }
 

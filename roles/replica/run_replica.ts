@@ -1,12 +1,13 @@
 // `pegasus replica`: from settings to a running replica server (replica/main_replica.ts).
 
+import { acceptsPublishedAddon, addonRemedy } from "../../storage/leveldb/addon/built_addon.ts";
 import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { replicaHandlers } from "./replica_paths.ts";
 import { REPLICA_ROUTES } from "../server/http/routes.ts";
 import { processCommands } from "../server/remote_commands.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import { isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
+import { fallbackReason, isBuiltAddon } from "../../storage/leveldb/addon/level_library.ts";
 import { AsideCleaner, asideSettingsOf } from "./services/maintenance/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
 import { threadMemory } from "../../src/runtime/thread_memory.ts";
@@ -26,6 +27,11 @@ export function runReplica(brief: string, args: readonly string[]): Promise<numb
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, live, log, lifecycle, http, metrics: registry, security, audit } = process;
   const { book, certificates, dialMap } = process;
+  if (fallbackReason !== undefined && !acceptsPublishedAddon()) {
+    throw new Error(
+      `${fallbackReason}, and without it a corrupt file can give wrong results: ${addonRemedy()}`,
+    );
+  }
   // It runs until the process ends: recovery and shutdown need memory too.
   trimUnderPressure(threadMemory.plan.limitBytes, log.logger("replica"));
   const { cacheBytes } = settings.engine;

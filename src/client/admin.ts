@@ -4,7 +4,7 @@
 import { sleep } from "../base/async.ts";
 import type { Clock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
-import type { TableId } from "../base/ids.ts";
+import { NO_NODE, type TableId } from "../base/ids.ts";
 import { ServerInfo } from "../schema/messages/client_rpc.ts";
 import { ExcludeNode } from "../schema/messages/health_rpc.ts";
 import {
@@ -25,7 +25,7 @@ import { MetaCalls, type MetaClient, type Patience } from "./routes/meta_client.
 import { type NamesOf, needOptions } from "./option_names.ts";
 import { partlyDone, toTimeoutMs } from "./options.ts";
 import type { RpcClient } from "../rpc/contract.ts";
-import { readyCount, type RouteAnswer, updateRoutes } from "./routes/route_map.ts";
+import type { RouteAnswer } from "./routes/route_map.ts";
 import { Regions } from "./regions.ts";
 import { Restores } from "./restores.ts";
 import { Users } from "./users.ts";
@@ -33,8 +33,6 @@ import { Users } from "./users.ts";
 /** How often a table that is being created is looked at, ms. */
 const POLL_MS = 100;
 const CREATE_MS = 60_000;
-/** The wait for secondaries ends when no further partition has become writable for this long. */
-const QUORUM_STALL_MS = 10_000;
 
 /** Options of the calls that wait until a table is ready. */
 interface ReadyOptions {
@@ -202,8 +200,7 @@ export class Admin {
    * Creates a table, waits until it is ready, and returns the table's id. It also succeeds if the
    * table exists with the same options.
    *
-   * Every partition must get a primary. The call then waits for the secondaries that writes need,
-   * but succeeds without them at the timeout, or after 10 seconds without progress.
+   * A table is ready when every partition has a primary and the secondaries that writes need.
    *
    * @throws {StoreError} With the outcome "unknown" if the table was created but is not known to
    * be ready.
@@ -225,7 +222,7 @@ export class Admin {
     return tableId;
   }
 
-  /** Waits until every partition of a table has a primary, and then for its secondaries. */
+  /** Waits until every partition of a table has a primary and accepts writes. */
   async #becomesReady(
     { name, partitionCount: total }: Pick<TableInfo, "name" | "partitionCount">,
     what: string,
@@ -238,14 +235,14 @@ export class Admin {
     let known = -1;
     for (;;) {
       const routes = await this.#routesOf(name, deadline).catch(failed);
-      const ready = routes === undefined ? 0 : readyCount(updateRoutes(undefined, routes));
+      const ready = routes === undefined ? 0 : await this.#writableCount(routes);
       if (ready !== known) onProgress?.(ready, total);
       known = ready;
-      if (ready >= total) return await this.#waitForQuorums(name, routes, deadline).catch(failed);
+      if (ready >= total) return;
       if (this.#clock.now().mono >= deadline) {
         throw new StoreError(
           Err.TIMEOUT,
-          `Table "${name}" was ${what}, but only ${ready} of ${total} partitions have a primary ` +
+          `Table "${name}" was ${what}, but only ${ready} of ${total} partitions accept writes ` +
             'so far; check with "nodes" that enough servers are alive, and with "ddd_diagnose" ' +
             "what the partitions are waiting for",
         );
@@ -254,39 +251,16 @@ export class Admin {
     }
   }
 
-  /**
-   * A new partition starts with a primary alone and refuses writes until a majority has joined. Only an abort fails this
-   * wait: the table may be an existing one with servers down, or `min-replica-count` may allow writes without a majority.
-   */
-  async #waitForQuorums(
-    name: string,
-    routes: RouteAnswer | undefined,
-    deadline: number,
-  ): Promise<void> {
-    let fewest = Infinity;
-    let waitUntil = deadline;
-    while (routes !== undefined) {
-      const lacking = routes.partitions.filter(({ secondaries, maxReplicaCount }) =>
-        secondaries.length + 1 < minMembers(maxReplicaCount)
-      ).length;
-      const now = this.#clock.now().mono;
-      if (lacking < fewest) {
-        waitUntil = Math.min(deadline, now + QUORUM_STALL_MS);
-      }
-      fewest = Math.min(fewest, lacking);
-      if (lacking === 0 || now >= waitUntil) {
-        return;
-      }
-      await sleep(POLL_MS);
-      routes = await this.#routesOf(name, waitUntil).catch((error: unknown) => {
-        if (
-          error instanceof StoreError && this.#meta.patience.signal?.aborted !== true
-        ) {
-          return undefined;
-        }
-        throw error;
-      });
-    }
+  /** The partitions that accept writes. A new one starts with a primary alone, and refuses them until a majority has joined. */
+  async #writableCount({ tableId, partitions }: RouteAnswer): Promise<number> {
+    const led = partitions.filter(({ primary }) => primary !== NO_NODE);
+    const whole = led.filter((one) =>
+      one.secondaries.length + 1 >= minMembers(one.maxReplicaCount)
+    );
+    if (whole.length === led.length || led.length < partitions.length) return whole.length;
+    // `min-replica-count` may allow writes without a majority, which only the meta leader knows. A proxy does not tell.
+    const listed = await this.listTables("available").catch(() => undefined);
+    return listed?.health.get(tableId)?.writeUnhealthy === 0 ? led.length : whole.length;
   }
 
   /** @returns `undefined` while the table is being created. */

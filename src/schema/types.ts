@@ -182,6 +182,8 @@ const diskInfo = struct({
   ahead: withDefault(list(str, 10_000), []),
   /** Directories of replicas that were quarantined as unusable. Absent if there are none. */
   quarantined: optional(list(str, 10_000)),
+  /** True if it refuses writes, and absent otherwise. Its state is then "low". */
+  isFull: optional(bool),
 });
 export type DiskInfo = Of<typeof diskInfo>;
 
@@ -192,6 +194,8 @@ export const nodeStats = struct({
   diskFreeBytes: i53,
   draining: bool,
   disks: withDefault(list(diskInfo, 1000), []),
+  /** The directory of the shared logs, unless that is a data directory. */
+  logDisk: optional(diskInfo),
 });
 export type NodeStats = Of<typeof nodeStats>;
 

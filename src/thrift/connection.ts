@@ -3,6 +3,7 @@
 // outcome is open is not answered, because clients repeat what was answered; nothing is said that was not asked for:
 // the protocol has no greeting, no ping and no farewell.
 
+import { ListNodes, ListTables } from "../schema/messages/meta_rpc.ts";
 import { Err } from "../base/errors.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import { OutBuffer } from "../base/out_buffer.ts";
@@ -66,6 +67,7 @@ class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
   #refusals: { readonly name: string; readonly error: string; readonly mark: Mark }[] = [];
   readonly #copies = new CopyRefusals();
   #isKnown = false;
+  #isOperator = false;
   /** By when a connection whose ticket has ended is closed, monotonic ms. */
   #leaveBy = Infinity;
 
@@ -126,6 +128,7 @@ class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
     const served = findMessage(name);
     if (served === undefined) return this.#onUnserved(fromUtf8(name), mark);
     const deadline = this.readAt + (timeoutMs > 0 ? timeoutMs : PATIENCE_MS);
+    this.#isOperator ||= served.message.rpc === ListTables || served.message.rpc === ListNodes;
     // With a spread, a get takes 120 ns more of processor time here.
     const ticket: Ticket = {
       served,
@@ -135,6 +138,7 @@ class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
       partitionIndex,
       isBackup,
       isCpp,
+      isOperator: this.#isOperator,
       memo: undefined,
     };
     const { message } = served;

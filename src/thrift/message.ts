@@ -13,6 +13,8 @@ export interface Asked {
   readonly isBackup: boolean;
   /** The client is the one in C++, or linked with it. */
   readonly isCpp?: boolean;
+  /** The connection has listed tables or servers, as administration tools do and data clients do not. */
+  readonly isOperator?: boolean;
   /** Whatever {@link Message.read} wants to know when the answer is written. */
   memo: unknown;
 }

@@ -108,7 +108,7 @@ const QUERY: Message<RequestOf<typeof QueryConfig>, ResponseOf<typeof QueryConfi
     const found = partitions.filter(({ partition }) => wanted.has(indexOf(partition)));
     const ports = portsOf(nodes);
     const named = (found.length === 0 ? partitions : found).map((one) =>
-      configOf(one, ports, by, asked.isCpp)
+      configOf(one, ports, by, asked.isCpp || asked.isOperator)
     );
     const head = { err: metaError(Err.OK), tableId, partitionCount, isStateful: true };
     if (asked.isCpp !== true) return RESPONSE.writeFields(to, { ...head, partitions: named });

@@ -1,7 +1,7 @@
 // How much room the disk of the data has: told to meta with each config sync, and looked at before a disk is full
 // (disk_room.ts). A system that does not tell is no failure: then a write that is refused tells.
 
-import { statfsSync, statSync } from "node:fs";
+import { statfsSync, type StatsFs, statSync } from "node:fs";
 
 /** Room of a disk; `totalBytes` 0 = not known. */
 export interface DiskSpace {
@@ -16,8 +16,10 @@ const UNKNOWN_SPACE: DiskSpace = { totalBytes: 0, freeBytes: 0 };
 /** Looks at the disk that holds `path`. Takes 3 us (measured on ext4). */
 export function diskSpaceOf(path: string): DiskSpace {
   try {
-    const { bsize, blocks, bavail } = statfsSync(path);
-    return { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
+    // Blocks are counted in `frsize`. Deno 2.4 has only `bsize`, which is the same except on file systems such as virtiofs.
+    const stats: StatsFs & { readonly frsize?: number } = statfsSync(path);
+    const { blocks, bavail, frsize = stats.bsize } = stats;
+    return { totalBytes: blocks * frsize, freeBytes: bavail * frsize };
   } catch {
     return UNKNOWN_SPACE;
   }

@@ -22,12 +22,6 @@ export interface NewDir extends RecordedDir {
   undo(): void;
 }
 
-/**
- * File in the first data directory, once one was added: what `data-dir` has behind the first. The onebox, which has no
- * settings of its own, starts the server with them.
- */
-export const OTHER_DIRS = "other_dirs";
-
 /** Names that servers give to what they keep, and the start of the name for some. */
 const KEPT = /^(node(\.copy)?|replicas|owner\..+|shared\.\d+|store\.(log|snapshot)(\.copy)?)$/;
 

@@ -113,9 +113,14 @@ async function nearlyFull(): Promise<void> {
           replicas === 0 && degradation?.evidence === "its disk is full"
         ),
     );
+    const fullDisks = async () =>
+      (await client.admin.listNodes()).flatMap(({ stats }) => stats?.disks ?? [])
+        .filter(({ isFull }) => isFull).length;
+    await waitFor("the report of the full disk", async () => await fullDisks() === 1);
     await writer.rows(50);
     disk.free();
     await writer.until(isDone);
+    await waitFor("the report of the freed disk", async () => await fullDisks() === 0);
     assert.doesNotMatch(cluster.outputOf("r1"), /No space/);
   });
 }

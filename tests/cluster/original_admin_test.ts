@@ -265,6 +265,24 @@ async function standbys(): Promise<void> {
   }
 }
 
+Deno.test("A tool sees that a partition has no primary, while a data client is routed to the likely next one", () =>
+  withCluster({ replicas: 1, settings: { thrift: true } }, async (cluster) => {
+    await cluster.createTable("t", 1, 1);
+    await cluster.kill("r1");
+    await waitFor(async () => (await cluster.probe.configs("t"))[0].primary === "");
+    const tool = await Tool.connect(cluster.metas[0]);
+    const primary = async () =>
+      (await tool.call("RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX", { app_name: "t" })).partitions[0]
+        .primary;
+    try {
+      assert.notEqual(await primary(), 0n);
+      await tool.ok("RPC_CM_LIST_APPS");
+      assert.equal(await primary(), 0n);
+    } finally {
+      await tool.client.close();
+    }
+  }));
+
 Deno.test(
   "Standby meta servers send clients of Apache Pegasus to their leader",
   needs("zookeeper"),

@@ -262,6 +262,10 @@ Deno.test(
   },
 );
 
+Deno.test("a target that is down raises an alert", needs("prometheus"), async () => {
+  await fires({ 'up{component="redis"}': "1x3 0x30" }, { "1m": "", "7m": "PegasusTargetDown" });
+});
+
 Deno.test(
   "memory near the limit and requests shed for lack of memory raise alerts",
   needs("prometheus"),

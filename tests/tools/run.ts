@@ -183,6 +183,8 @@ async function main(): Promise<number> {
   );
   // Otherwise every process that a test starts asks Deno's download server for the latest version.
   Deno.env.set("DENO_NO_UPDATE_CHECK", "1");
+  // The default tier needs no compiler.
+  if (!Deno.env.has("PEGASUS_ENGINE_ADDON")) Deno.env.set("PEGASUS_ENGINE_ADDON", "any");
   const interruption = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     Deno.addSignalListener(signal, () => interruption.abort(SIGNAL_EXIT_CODES[signal]));

@@ -1,6 +1,6 @@
 // Data directories that an operator adds to a running server, by the maintenance command `add-disk`. Invariants: all of
-// them are used from now on or none is; the server's own records name them before a replica is placed there; the answer
-// says what the settings must have, because the next start reads only those. docs/operate/disks.md, "Disks".
+// them are used from now on or none is; the server's own records name them before a replica is placed there; the next
+// start uses them too. docs/operate/disks.md, "Disks".
 
 import { Semaphore } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
@@ -16,13 +16,13 @@ import { type RemoteCommandSpec, wrong } from "../../server/remote_commands.ts";
 /** What an adder is made from. */
 export interface DiskAdderOptions extends NewDirOptions {
   readonly dirs: Pick<DataDirs, "good" | "bad" | "add">;
-  /** As the settings name them. */
+  /** Those of this start, including the bad ones. */
   readonly configured: readonly DataDir[];
   readonly logger: Logger;
   /** A directory is in use: shards and meta should know. */
   readonly onAdded: (dir: DataDir) => void;
-  /** Keeps what `data-dir` has behind its first directory from now on, before a new one is in use. */
-  readonly remember: (others: string) => Promise<void>;
+  /** Stores directories for the next start. @returns A function that undoes it */
+  readonly remember: (disks: readonly DataDir[]) => Promise<() => Promise<void>>;
   /** What paths on one disk have in common. @default The device, as this machine says */
   readonly device?: (path: string) => number | string;
 }
@@ -30,7 +30,7 @@ export interface DiskAdderOptions extends NewDirOptions {
 /** What the command answers, as a line of JSON. */
 export interface AddedDisks {
   readonly disks: readonly DataDir[];
-  /** The value of `data-dir` with which the next start has them. */
+  /** The value of `data-dir` that names all directories. */
   readonly setting: string;
   /** Those that share their disk with another directory, which may be a disk that is not mounted. */
   readonly shared: readonly string[];
@@ -77,16 +77,17 @@ export class DiskAdder {
     const { dirs, logger, onAdded, remember, device = deviceOf } = this.#options;
     const { all, disks } = this.#parse(text);
     try {
-      await dirs.add(disks, this.#options);
+      const forget = await remember(disks);
+      await dirs.add(disks, this.#options).catch(async (error: unknown) => {
+        await forget();
+        throw error;
+      });
     } catch (error) {
       if (!(error instanceof FilesError)) throw error;
       const code = error.kind === "noSpace" ? Err.DISK_INSUFFICIENT : Err.INVALID_ARGUMENT;
       throw new StoreError(code, `No disk was added: ${error.message}`);
     }
     this.#configured = all;
-    await remember(SETTING.format(all.slice(1))).catch((error) =>
-      logger.warn("Cannot record the added data directories", { error: String(error) })
-    );
     for (const dir of disks) {
       logger.info("Data directory added", { ...dir });
       onAdded(dir);

@@ -17,6 +17,8 @@ export interface DiskSources {
   readonly reserveBytes: number;
   /** Directories of replicas below a path that were moved aside. */
   readonly aside: (path: string) => readonly AsideDir[];
+  /** The paths whose disks refuse writes. @default none */
+  readonly full?: readonly string[];
   /** Looks at the disk of a path. @default The disk of this machine */
   readonly space?: (path: string) => DiskSpace;
 }
@@ -40,14 +42,15 @@ export function asideOf(files: Files): DiskSources["aside"] {
  * @param reports Without them no directory is listed either: the readiness check asks every second, and needs only the states.
  */
 export function describeDisks(
-  { good, bad, reserveBytes, aside, space = diskSpaceOf }: DiskSources,
+  { good, bad, reserveBytes, aside, full = [], space = diskSpaceOf }: DiskSources,
   reports?: readonly ReplicaReport[],
 ): DiskInfo[] {
   const rows = good.map(({ tag, path }): DiskInfo => {
     const own = reports?.filter(({ disk }) => disk === tag) ?? [];
     const primaries = own.filter(({ status }) => status === "primary").length;
     const { totalBytes, freeBytes } = space(path);
-    const state = isLow({ totalBytes, freeBytes }, reserveBytes) ? "low" : "good";
+    const isFull = full.includes(path) || undefined;
+    const state = isFull || isLow({ totalBytes, freeBytes }, reserveBytes) ? "low" : "good";
     const replicas = own.length;
     const listed = reports === undefined ? [] : aside(path);
     const ahead = listed.filter(({ reason }) => reason === "ahead").map((dir) => dir.path);
@@ -64,6 +67,7 @@ export function describeDisks(
       reason: "",
       ahead,
       quarantined,
+      isFull,
     };
   });
   const nothing = {
@@ -73,6 +77,7 @@ export function describeDisks(
     primaries: 0,
     ahead: [],
     quarantined: undefined,
+    isFull: undefined,
   };
   return [...rows, ...bad.map((dir): DiskInfo => ({ ...dir, ...nothing, state: "bad" }))];
 }
@@ -83,6 +88,16 @@ export function logSpace(
   space = diskSpaceOf,
 ): DiskSpace | undefined {
   return dataDirs.some(({ path }) => path === logDir) ? undefined : space(logDir);
+}
+
+/** The row of the shared logs' directory; `undefined` if that is a data directory. */
+export function describeLogDisk(
+  { logDir: path, dataDirs }: Pick<StoragePlan, "logDir" | "dataDirs">,
+  full: readonly string[],
+): DiskInfo | undefined {
+  if (dataDirs.some((dir) => dir.path === path)) return undefined;
+  const good = [{ tag: "(log)", path }];
+  return describeDisks({ good, bad: [], reserveBytes: 0, aside: () => [], full })[0];
 }
 
 /** Room of all disks together; several directories on one disk count once. */

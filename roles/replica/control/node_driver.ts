@@ -90,6 +90,8 @@ export interface NodeDriverOptions {
   readonly replicaCapacity?: number;
   /** The server runs on the published LevelDB addon. @default false */
   readonly isEngineUnbuilt?: boolean;
+  /** Describes a separate directory of the shared logs. @default there is none */
+  readonly logDisk?: () => DiskInfo | undefined;
   readonly httpPort: number;
   readonly labels: ReadonlyMap<string, string>;
   /** The store of meta whose tables are stored here. @default none, kept in memory */
@@ -169,6 +171,7 @@ export class NodeDriver {
   #usable = true;
   /** By shard. */
   readonly #obstacles: WriteObstacle[][] = [];
+  readonly #fullPaths: (readonly string[])[] = [];
   /** The last heartbeat at which the server had a lease, or else the first one; monotonic ms. */
   #leasedAt: number | undefined;
   #onLeft: (handedOver: boolean) => void = () => {};
@@ -313,6 +316,7 @@ export class NodeDriver {
       case "outlived":
         return this.#outlived(report.incarnation);
       case "diskSpace":
+        this.#setFullPaths(report.shard, report.fullPaths);
         return this.#options.probes?.setSpace(report.shard, report.space);
       case "largeTransfer":
         return this.#options.probes?.excuseLinks();
@@ -423,6 +427,17 @@ export class NodeDriver {
       case "note":
         return this.#note(effect);
     }
+  }
+
+  /** The directories whose disks refuse writes. */
+  get fullPaths(): string[] {
+    return this.#fullPaths.flat();
+  }
+
+  #setFullPaths(shard: number, paths: readonly string[]): void {
+    const hasChanged = paths.join() !== (this.#fullPaths[shard]?.join() ?? "");
+    this.#fullPaths[shard] = paths;
+    if (hasChanged) this.onReport({ kind: "requestConfigSync" });
   }
 
   #outlived(incarnation: number): void {
@@ -575,6 +590,7 @@ export class NodeDriver {
         // With a failed log nothing new can be stored here.
         draining: this.#core.leaving || !usable,
         disks,
+        logDisk: this.#options.logDisk?.(),
       };
       const body = { node, incarnation, replicas: reported, stats, reign: this.#core.reign };
       const waiting = this.#nextSync;

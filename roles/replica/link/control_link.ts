@@ -58,7 +58,12 @@ export type ShardReport =
   /** A child was cut that belongs to another shard. */
   | { readonly kind: "birth"; readonly partition: PartitionId; readonly isNewborn: boolean }
   /** The free space on the disks of this shard's log and replicas. */
-  | { readonly kind: "diskSpace"; readonly shard: number; readonly space: DiskSpaceLevel }
+  | {
+    readonly kind: "diskSpace";
+    readonly shard: number;
+    readonly space: DiskSpaceLevel;
+    readonly fullPaths: readonly string[];
+  }
   /** An unusually large message is occupying the network. */
   | { readonly kind: "largeTransfer" }
   /** The partitions of the shard that accept no writes have changed. */

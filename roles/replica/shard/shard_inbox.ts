@@ -196,7 +196,8 @@ export class ShardInbox implements ReplicaDriverHost {
       drivers: this.#drivers,
       logger: options.logger,
       locate: (partition) => options.stores.locate(partition),
-      onSpace: (space) => options.report({ kind: "diskSpace", shard: options.shard, space }),
+      onSpace: (space, fullPaths) =>
+        options.report({ kind: "diskSpace", shard: options.shard, space, fullPaths }),
     });
     this.#admission = new Admission({
       clock: this.clock,

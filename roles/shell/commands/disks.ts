@@ -29,8 +29,9 @@ const diskCapacity: Command = {
   group: "cluster",
   brief: "List each server's data directories with their state, free space and replica count",
   details: [
-    "A good directory accepts new replicas. A low one has too little free space. A bad one is out",
-    "of use, and its replicas are on other disks or servers.",
+    "A good directory accepts new replicas. A low one has too little free space for that, and a full",
+    "one refuses writes. A bad one is out of use, and its replicas are on other disks or servers.",
+    "A separate log directory is listed as (log). The exit status is 1 if a disk is full or bad.",
   ],
   result: [{
     node: "text",
@@ -52,13 +53,16 @@ const diskCapacity: Command = {
     if (nodes.length === 0) throw new UsageProblem(`There is no server "${only}"; see nodes`);
     nodes.sort((a, b) => a.node < b.node ? -1 : 1);
     const disks = nodes.flatMap(({ node, stats }) =>
-      (stats?.disks ?? []).map((disk) => ({ node, disk }))
+      [...stats?.disks ?? [], ...stats?.logDisk ? [stats.logDisk] : []].map((disk) => ({
+        node,
+        disk,
+      }))
     );
     const rows = disks.map(({ node, disk }) => [node, ...diskCells(context, disk)]);
     context.answerTable(CAPACITY_HEAD, rows);
     const bad = disks.filter(({ disk }) => disk.state === "bad");
     for (const { node, disk } of bad) context.note(`${node} ${disk.tag}: ${disk.reason}`);
-    context.isNegative = bad.length > 0;
+    context.isNegative = bad.length > 0 || disks.some(({ disk }) => disk.isFull);
   },
 };
 
@@ -68,7 +72,8 @@ const CAPACITY_HEAD = [
 ];
 
 function diskCells(context: Context, disk: DiskInfo): Json[] {
-  const { tag, path, state, freeBytes, totalBytes, replicas, primaries } = disk;
+  const { tag, path, freeBytes, totalBytes, replicas, primaries } = disk;
+  const state = disk.isFull ? "full" : disk.state;
   const bytes = (count: number): Json => totalBytes === 0 ? null : context.size(count);
   const percent = totalBytes === 0 ? null : Math.round(100 * freeBytes / totalBytes);
   return [tag, state, bytes(freeBytes), bytes(totalBytes), percent, replicas, primaries, path];
@@ -315,9 +320,8 @@ const addDisk: Command = {
   details: [
     "Either all directories are added or none. Each is checked as at startup and must be empty. A",
     "tag names the disk; the default is data1, data2, ... by position.",
-    "New replicas use the directories immediately, and disk_balance moves existing ones. Add the",
-    "printed data-dir to the server's configuration, or the server will not use the directories",
-    "after a restart.",
+    "New replicas use the directories immediately, and disk_balance moves existing ones. The",
+    "server also uses them after a restart.",
     'See docs/operate/disks.md, "Disks".',
   ],
   examples: [
@@ -341,8 +345,7 @@ const addDisk: Command = {
     }
     context.note(`Existing replicas stay where they are until you run disk_balance ${node}`);
     const names = disks.map(({ tag, path }) => `${tag} (${path})`).join(", ");
-    const text = `OK, ${node} uses ${names}\nTo keep it after a restart, add to the settings: ` +
-      `data-dir = ${JSON.stringify(setting)}`;
+    const text = `OK, ${node} uses ${names}`;
     context.answer({ node, disks, data_dir: setting, shared }, text);
   },
 };

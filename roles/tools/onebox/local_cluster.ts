@@ -5,7 +5,8 @@
 import { existsSync } from "node:fs";
 import { PROCESS } from "../../../src/config/common_settings.ts";
 import { listedPath } from "../../../src/config/field.ts";
-import { OTHER_DIRS } from "../../../storage/replicas/new_dir.ts";
+import { diskFiles } from "../../../storage/fs/disk_files.ts";
+import { readAddedDirs } from "../../../storage/replicas/added_dirs.ts";
 import { spread } from "./cores.ts";
 import { isRunning, launch, outputFrom, pathsOf, signal, waitFor } from "./processes.ts";
 import { awaitPorts } from "./ports.ts";
@@ -281,14 +282,21 @@ export class LocalCluster {
   #dataDirs({ name, role }: ServerEntry): string[] {
     const { dataDir } = pathsOf(this.dir, name);
     if (role === "meta") return [dataDir];
-    const added = this.addedDirs(name);
-    const others = added === "" ? this.#moreDirs(name).map(listedPath) : [added];
+    const stored = this.#storedDirs(name);
+    const others = stored === "" ? this.#moreDirs(name).map(listedPath) : [stored];
     return [listedPath(dataDir), ...others];
   }
 
-  /** The directories of a server behind its first, as `data-dir` has them, after `add_disk`; "" = none was added. */
+  /** The directories that `add_disk` has given a server, as `data-dir` has them; "" = none. */
   addedDirs(name: string): string {
-    const path = `${pathsOf(this.dir, name).dataDir}/${OTHER_DIRS}`;
+    const added = readAddedDirs(diskFiles, { path: pathsOf(this.dir, name).dataDir });
+    return [this.#storedDirs(name), ...added.map(({ tag, path }) => `${tag}:${listedPath(path)}`)]
+      .filter((one) => one !== "").join(",");
+  }
+
+  /** The data of older oneboxes lists a server's further directories in a file of its own. */
+  #storedDirs(name: string): string {
+    const path = `${pathsOf(this.dir, name).dataDir}/other_dirs`;
     return existsSync(path) ? Deno.readTextFileSync(path).trim() : "";
   }
 

@@ -70,7 +70,13 @@ function selfCommand(
 function serverEnvironment(role: string): Record<string, string> {
   const inherited = Deno.env.toObject();
   for (const key of SHELL_KEYS) delete inherited[variableOf(key)];
-  return { ...inherited, ...runtimeEnvironment(role, inherited), NO_COLOR: "1" };
+  // A onebox must work without a compiler.
+  return {
+    PEGASUS_ENGINE_ADDON: "any",
+    ...inherited,
+    ...runtimeEnvironment(role, inherited),
+    NO_COLOR: "1",
+  };
 }
 
 /**

@@ -35,19 +35,11 @@ virtualTest("createTable does not wait for secondaries that writes do not need",
   assert.equal(await open([Infinity]).create({ replicaCount: 2 }), 0);
 });
 
-virtualTest("createTable succeeds if secondaries stop joining, or at its timeout", async () => {
-  assert.equal(await open([3000, Infinity]).create(), 13);
-  assert.equal(await open([Infinity]).create({ timeoutMs: 2000 }), 2);
+virtualTest("createTable fails at its timeout if a partition accepts no writes", async () => {
+  const { create, elapsedMs } = open([3000, Infinity]);
+  await assert.rejects(create({ timeoutMs: 20_000 }), { code: Err.TIMEOUT, outcome: "unknown" });
+  assert.equal(Math.floor(elapsedMs() / 1000), 20);
 });
-
-virtualTest(
-  "createTable succeeds if the meta server fails after every primary exists",
-  async () => {
-    const { fake, create, join, elapsedMs } = open([Infinity]);
-    fake.fault = () => elapsedMs() > 1000 ? { before: Err.TIMEOUT } : join();
-    assert.ok(await create() <= 10);
-  },
-);
 
 virtualTest("An abort ends createTable's wait for secondaries", async () => {
   const { create, elapsedMs } = open([Infinity]);

@@ -46,14 +46,7 @@ export function answerMeta(cluster: FakeCluster, { address, name, request }: See
       const tables = cluster.tables.filter((t) =>
         request.status === undefined || t.status === request.status
       );
-      const health = tables.map((t) => ({
-        tableId: t.tableId,
-        healthy: t.partitions.length,
-        unhealthy: 0,
-        writeUnhealthy: 0,
-        readUnhealthy: 0,
-      }));
-      return { tables: tables.map(info), health };
+      return { tables: tables.map(info), health: tables.map(health) };
     }
     case "update_table_envs": {
       const { envs } = need(cluster.table(request.table));
@@ -117,6 +110,11 @@ function answerCluster(cluster: FakeCluster, name: string, request: any): unknow
       return { output: `${request.command} ${request.args.join(" ")}` };
   }
   throw new Refusal(Err.HANDLER_NOT_FOUND, name);
+}
+
+function health({ tableId, partitions }: FakeTable) {
+  const writeUnhealthy = partitions.filter(({ secondaries }) => secondaries?.length === 0).length;
+  return { tableId, healthy: partitions.length, unhealthy: 0, writeUnhealthy, readUnhealthy: 0 };
 }
 
 function routes({ store, clusterVersion }: FakeCluster, table: FakeTable) {

@@ -395,7 +395,7 @@ export class RoomTeller {
       (room.isFull("") || this.#host.drivers.keys().some((id) => this.isFull(id)));
     const space = !room.isScarce ? "ample" : refusesWrites() ? "full" : "scarce";
     // A shortage is repeated, because shards start before the thread that sends heartbeats is ready.
-    if (space !== "ample" || space !== this.#space) this.#host.onSpace?.(space);
+    if (space !== "ample" || space !== this.#space) this.#host.onSpace?.(space, room.fullPaths);
     this.#space = space;
   }
 
@@ -423,5 +423,5 @@ export interface RoomHost {
   /** Tag of the directory a replica is in. */
   readonly locate: (partition: PartitionId) => string;
   /** Receives the level of free space, for the heartbeats. */
-  readonly onSpace?: (space: DiskSpaceLevel) => void;
+  readonly onSpace?: (space: DiskSpaceLevel, fullPaths: readonly string[]) => void;
 }

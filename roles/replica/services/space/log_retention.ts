@@ -64,6 +64,8 @@ interface Tracked {
 interface Disk {
   /** The recent peak of the growth of the logs, in bytes per second. */
   rate: number;
+  /** The recent peak of the speed at which the disk loses space to all shards, in bytes per second. */
+  fillRate: number;
   /** It is treated as nearly full this many bytes early. */
   marginBytes: number;
   /** Its spare space at the last check. */
@@ -133,7 +135,14 @@ export function startLogRetention(host: Host): ShardService {
 
 function newDisk(): Disk {
   const times = { scarceSince: undefined, checkedAt: -Infinity, warnedAt: -Infinity };
-  return { rate: 0, marginBytes: 0, spareBytes: -Infinity, tailBytes: Infinity, ...times };
+  return {
+    rate: 0,
+    fillRate: 0,
+    marginBytes: 0,
+    spareBytes: -Infinity,
+    tailBytes: Infinity,
+    ...times,
+  };
 }
 
 function isScarce({ store }: Replica, { marginBytes }: Disk): boolean {
@@ -154,13 +163,20 @@ function measure(host: Host, disk: Disk, entries: readonly Entry[], now: number)
   }
   const elapsedMs = now - disk.checkedAt;
   disk.checkedAt = now;
-  disk.rate = Math.max(1000 * grown / elapsedMs, disk.rate / 2 ** (elapsedMs / RATE_HALF_LIFE_MS));
+  const peak = (before: number, bytes: number): number =>
+    Math.max(1000 * bytes / elapsedMs, before / 2 ** (elapsedMs / RATE_HALF_LIFE_MS));
+  disk.rate = peak(disk.rate, grown);
   const places = entries.map(({ driver }) => driver.store.disk);
   const headroom = places[0]?.headroomBytes ?? 0;
-  disk.marginBytes = marginOf(disk.rate * host.shardCount, headroom);
+  const spareNow = Math.min(...places.map((place) => place?.spareBytes ?? Infinity));
+  const lostBytes = disk.spareBytes - spareNow;
+  disk.fillRate = peak(disk.fillRate, Number.isFinite(lostBytes) ? lostBytes : 0);
+  // The other shards count only as far as the disk shows their writes, each of which it stores at least twice.
+  const logRate = Math.max(disk.rate, Math.min(disk.rate * host.shardCount, disk.fillRate / 2));
+  disk.marginBytes = marginOf(logRate, headroom);
   const isShort = entries.some(({ driver }) => isScarce(driver, disk));
   disk.scarceSince = isShort ? disk.scarceSince ?? now : undefined;
-  disk.spareBytes = Math.min(...places.map((place) => place?.spareBytes ?? Infinity));
+  disk.spareBytes = spareNow;
   const spareBytes = disk.spareBytes - disk.marginBytes;
   const headroomBytes = headroom + disk.marginBytes;
   // A single refused write makes the shortage infinite for a second, which must not cost a consumer its position.

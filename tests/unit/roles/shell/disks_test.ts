@@ -116,12 +116,10 @@ Deno.test("disk_replica and disk_migrate show and move replicas of a server", as
   assert.match((await run(cluster, "disk_migrate x n1:1 data2"))[2], /not a partition/);
 });
 
-Deno.test("add_disk says what is used now, and what the next start needs", async () => {
+Deno.test("add_disk says what is used now", async () => {
   const cluster = new DiskCluster();
   const [status, out, err] = await run(cluster, "add_disk -n n1:1 -d /d3");
-  const expected =
-    "OK, n1:1 uses data3 (/d3)\nTo keep it after a restart, add to the settings: data-dir = " +
-    '"/d1,/d2,/d3"\n';
+  const expected = "OK, n1:1 uses data3 (/d3)\n";
   assert.deepEqual([status, out], [0, expected]);
   assert.match(err, /data3 shares its disk with another data directory/);
   const answer = JSON.parse((await run(cluster, "add_disk n1:1 /d3 --json"))[1]);

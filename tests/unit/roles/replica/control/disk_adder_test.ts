@@ -20,7 +20,10 @@ async function makeAdder(freeBytes = 5000) {
     configured: CONFIGURED,
     logger: SILENT,
     onAdded: (dir) => told.push(dir),
-    remember: (added) => Promise.resolve(void noted.push(added)),
+    remember(added) {
+      noted.push(added.map(({ tag }) => tag).join());
+      return Promise.resolve(() => Promise.resolve(void noted.pop()));
+    },
     reserveBytes: 100,
     space: () => ({ totalBytes: 10_000, freeBytes }),
     device: (path) => path === "/unmounted" ? "root" : path === "/a" ? "root" : path,
@@ -49,7 +52,7 @@ Deno.test("add-disk uses directories at once, and says what the settings need", 
   const next = await run("/unmounted");
   assert.deepEqual([next.shared, next.disks[0].tag], [["data5"], "data5"]);
   assert.equal(next.setting, "/a,big:/b,/c,fast:/d,/unmounted");
-  assert.deepEqual(noted, ["big:/b,data3:/c,fast:/d", "big:/b,data3:/c,fast:/d,data5:/unmounted"]);
+  assert.deepEqual(noted, ["data3,fast", "data5"]);
 });
 
 Deno.test("add-disk refuses with the reason, and changes nothing", async () => {

@@ -8,6 +8,7 @@ import type { ReplicaReport } from "../../../../../src/schema/types.ts";
 import {
   asideOf,
   describeDisks,
+  describeLogDisk,
   logSpace,
   totalSpace,
 } from "../../../../../roles/replica/control/disk_report.ts";
@@ -245,4 +246,16 @@ Deno.test("DiskWatch leaves no directory while all of them fail", async () => {
   const { watch, probe } = await watched();
   assert.deepEqual([await probe(10, /^\/[ab]/), watch.found.good], [[], []]);
   assert.deepEqual([await probe(1), watch.found], [[], { good: DIRS, bad: [] }]);
+});
+
+Deno.test("A disk that refuses writes is reported as full, also that of the shared logs", () => {
+  const space = () => ({ totalBytes: 1000, freeBytes: 900 });
+  const sources = { good: DIRS, bad: [], reserveBytes: 0, space, aside: () => [] };
+  const rows = describeDisks({ ...sources, full: [DIRS[1].path] });
+  assert.deepEqual(rows.map(({ state, isFull }) => [state, isFull]), [["good", undefined], [
+    "low",
+    true,
+  ]]);
+  assert.equal(describeLogDisk({ logDir: "/log", dataDirs: DIRS }, ["/log"]).isFull, true);
+  assert.equal(describeLogDisk({ logDir: "/a", dataDirs: DIRS }, ["/a"]), undefined);
 });
