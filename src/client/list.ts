@@ -1,7 +1,7 @@
-// Pagination of the rows of one hash key. A cursor is the last sort key of a page and nothing else, so it holds no state
+// Pagination of the rows of one hash key. A cursor is the first or last sort key of a page and nothing else, so it holds no state
 // of a server or client. Invariant: a cursor only narrows the range that the other options select.
 //
-// Cursor format, as base64url: version (1 byte) | CRC-32 of hash key, direction and sort key (4 bytes) | sort key.
+// Cursor format, as base64url: 1 for the next page or 2 for the previous one (1 byte) | CRC-32 of hash key, direction and sort key (4 bytes) | sort key.
 
 import { Buffer } from "node:buffer";
 import { compareBytes, concatBytes, EMPTY } from "../base/bytes.ts";
@@ -21,7 +21,7 @@ import {
 } from "./options.ts";
 
 const DEFAULT_LIMIT = 100;
-const CURSOR_VERSION = 1;
+const [FORWARD, BACKWARD] = [1, 2];
 const CURSOR_HEADER_BYTES = 5;
 
 /** Options of `list`. `prefix`, `start` and `end` can be combined, and select the same rows in both directions. */
@@ -36,7 +36,7 @@ export interface ListOptions<Key = Data> extends ReadOptions {
   readonly start?: Key | undefined;
   /** The highest sort key, exclusive. */
   readonly end?: Key | undefined;
-  /** The cursor of the previous page. `undefined`, `null` and `""` select the first page. */
+  /** The `cursor` or `previous` of another page. `undefined`, `null` and `""` select the first page. */
   readonly cursor?: string | null | undefined;
 }
 
@@ -58,6 +58,19 @@ export interface Page<Row> {
   readonly cursor: string | undefined;
 }
 
+/** One page of `list`. */
+export interface ListPage<Row> extends Page<Row> {
+  /** Pass it as `cursor`, with the same options, to get the page before this one. It is absent on the first page. */
+  readonly previous?: string;
+}
+
+/** A position between two rows, and on which side of it a page lies. */
+interface Cursor {
+  /** The row next to the page. */
+  readonly sortKey: Uint8Array;
+  readonly isBackward: boolean;
+}
+
 /** Sort keys from `low` inclusive to `high` exclusive; no `high` means no upper bound. */
 interface KeyRange {
   readonly low: Uint8Array;
@@ -76,7 +89,7 @@ export async function listPage(
   timeoutMs: number,
   clock: { now(): number },
   read: (range: MultiGetRange) => Promise<MultiGetResult>,
-): Promise<Page<SortKeyRow>> {
+): Promise<ListPage<SortKeyRow>> {
   const { limit: wanted, reverse = false, prefix, start, end, cursor, ...how } = options;
   const limit = toLimit(wanted);
   if (typeof reverse !== "boolean") throw invalidArgument("reverse", "must be true or false");
@@ -85,9 +98,10 @@ export async function listPage(
     high: end === undefined ? undefined : bytesOf("end", end),
   };
   if (prefix !== undefined) range = intersect(range, prefixRange(bytesOf("prefix", prefix)));
-  if (cursor !== undefined && cursor !== null && cursor !== "") {
-    range = intersect(range, rangeAfter(decodeCursor(cursor, hashKey, reverse), reverse));
-  }
+  const from = (cursor ?? "") === "" ? undefined : decodeCursor(cursor!, hashKey, reverse);
+  const isBackward = from?.isBackward === true;
+  const descends = reverse !== isBackward;
+  if (from !== undefined) range = intersect(range, rangeAfter(from.sortKey, descends));
   const deadline = clock.now() + timeoutMs;
   const rows: SortKeyRow[] = [];
   // One row more than the limit shows whether there is another page.
@@ -102,18 +116,23 @@ export async function listPage(
       ...how,
       start: low,
       stop: high ?? EMPTY,
-      reverse,
+      reverse: descends,
       countMax: limit + 1 - rows.length,
       returnExpireTs: true,
       timeoutMs: leftMs,
     });
-    for (const row of reverse ? part.rows.reverse() : part.rows) rows.push(row);
+    for (const row of descends ? part.rows.reverse() : part.rows) rows.push(row);
     if (part.complete || part.rows.length === 0) break;
-    range = intersect(range, rangeAfter(rows.at(-1)!.sortKey, reverse));
+    range = intersect(range, rangeAfter(rows.at(-1)!.sortKey, descends));
   }
-  if (rows.length <= limit) return { rows, cursor: undefined };
-  rows.length = limit;
-  return { rows, cursor: encodeCursor(rows.at(-1)!.sortKey, hashKey, reverse) };
+  const hasMore = rows.splice(limit).length > 0;
+  if (isBackward) rows.reverse();
+  const [hasNext, hasPrevious] = isBackward ? [true, hasMore] : [hasMore, from !== undefined];
+  const cursorAt = (row: SortKeyRow | undefined, isBackward: boolean): string | undefined =>
+    row && encodeCursor({ sortKey: row.sortKey, isBackward }, hashKey, reverse);
+  const previous = hasPrevious ? cursorAt(rows[0], true) : undefined;
+  const next = hasNext ? cursorAt(rows.at(-1), false) : undefined;
+  return { rows, cursor: next, ...previous !== undefined && { previous } };
 }
 
 /** @throws {StoreError} INVALID_ARGUMENT */
@@ -144,19 +163,25 @@ function rangeAfter(sortKey: Uint8Array, reverse: boolean): KeyRange {
   return { low: concatBytes([sortKey, Uint8Array.of(0)]), high: undefined };
 }
 
-function encodeCursor(sortKey: Uint8Array, hashKey: Uint8Array, reverse: boolean): string {
+function encodeCursor(
+  { sortKey, isBackward }: Cursor,
+  hashKey: Uint8Array,
+  reverse: boolean,
+): string {
   const bytes = Buffer.alloc(CURSOR_HEADER_BYTES + sortKey.length);
-  bytes[0] = CURSOR_VERSION;
+  bytes[0] = isBackward ? BACKWARD : FORWARD;
   bytes.writeUInt32BE(crc32(concatBytes([hashKey, Uint8Array.of(reverse ? 1 : 0), sortKey])), 1);
   bytes.set(sortKey, CURSOR_HEADER_BYTES);
   return bytes.toString("base64url");
 }
 
 /** @throws {StoreError} INVALID_ARGUMENT if `list` did not return it for this hash key and direction */
-function decodeCursor(cursor: string, hashKey: Uint8Array, reverse: boolean): Uint8Array {
-  const sortKey = new Uint8Array(
-    Buffer.from(String(cursor), "base64url").subarray(CURSOR_HEADER_BYTES),
-  );
-  if (encodeCursor(sortKey, hashKey, reverse) === cursor) return sortKey;
+function decodeCursor(cursor: string, hashKey: Uint8Array, reverse: boolean): Cursor {
+  const bytes = Buffer.from(String(cursor), "base64url");
+  const found = {
+    sortKey: new Uint8Array(bytes.subarray(CURSOR_HEADER_BYTES)),
+    isBackward: bytes[0] === BACKWARD,
+  };
+  if (encodeCursor(found, hashKey, reverse) === cursor) return found;
   throw invalidArgument("cursor", "is invalid, or belongs to another hash key or direction");
 }

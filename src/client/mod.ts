@@ -37,6 +37,7 @@ export type {
   TypedBatchRow,
   TypedChange,
   TypedChangeFeed,
+  TypedChangesOptions,
   TypedCheck,
   TypedFilter,
   TypedFullScanOptions,
@@ -74,7 +75,7 @@ export type {
   RowRemoved,
   RowWritten,
 } from "./feed/changes.ts";
-export type { ListOptions, Page } from "./list.ts";
+export type { ListOptions, ListPage, Page } from "./list.ts";
 export type { ListAllOptions } from "./list_all.ts";
 export type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 export type {
@@ -91,6 +92,7 @@ export type {
   CheckOutcome,
   ClientLog,
   Data,
+  ExchangeOptions,
   KeyFilter,
   MultiGetRange,
   MultiGetResult,

@@ -134,6 +134,12 @@ export interface SetOptions extends WriteOptions {
 
 export const SET_OPTIONS: NamesOf<SetOptions> = { ttl: true, ...WRITE_OPTIONS };
 
+/** Options of `compareExchange`. */
+export interface ExchangeOptions extends SetOptions {
+  /** Keeps the expiry time of the row, by means of a transaction. @default false */
+  readonly keepTtl?: boolean;
+}
+
 /** Defaults of a table's operations. */
 export interface TableDefaults {
   /** Reports a probable mistake in the application. */

@@ -3,6 +3,7 @@
 // repeated in docs/develop/client-typescript.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
 // returns a promise never throws.
 
+import { equalBytes } from "../base/bytes.ts";
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
@@ -17,7 +18,7 @@ import { correctTtls } from "./calls/ttl_correction.ts";
 import type { TableCall, TableWatch } from "./redis/table_set.ts";
 import type { Reply } from "./redis/structures.ts";
 import { invalidArgument } from "./failures.ts";
-import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
+import { LIST_OPTIONS, type ListOptions, type ListPage, listPage, type Page } from "./list.ts";
 import { LIST_ALL_OPTIONS, type ListAllOptions, listTablePage } from "./list_all.ts";
 import { checkOptions, needOptions } from "./option_names.ts";
 import { Err, StoreError } from "../base/errors.ts";
@@ -25,6 +26,7 @@ import { ANY_AGE, type Data, type MultiGetResult, type StaleHead } from "./optio
 import {
   bytesOf,
   CONDITIONAL_ROW,
+  type ExchangeOptions,
   MULTI_DEL_RANGE_OPTIONS,
   MULTI_GET_RANGE,
   partlyDone,
@@ -76,7 +78,7 @@ import type { RouteMap } from "./routes/route_map.ts";
 import { StructureTable } from "./redis/structure_table.ts";
 import type { ApartCommands } from "./redis/cross_partition.ts";
 import { extraTimeoutMs } from "./transactions/groups.ts";
-import type { TransactionWriter } from "./transactions/steps.ts";
+import type { Transactions } from "./transactions/workspace.ts";
 import type { ZstdValues } from "./zstd_values.ts";
 import type { TableSnapshot } from "./redis/table_snapshot.ts";
 
@@ -98,7 +100,7 @@ export class Table extends StructureTable {
    * transactions store them as they are given.
    * @internal
    */
-  readonly cluster: TransactionWriter | undefined;
+  readonly cluster: Transactions | undefined;
   readonly #executor: Executor;
   readonly #apart: (redis: RedisSupport) => ApartCommands;
   readonly #state: TableState;
@@ -111,7 +113,7 @@ export class Table extends StructureTable {
    * @internal
    */
   constructor(
-    cluster: TransactionWriter,
+    cluster: Transactions,
     executor: Executor,
     apart: (redis: RedisSupport) => ApartCommands,
     state: TableState,
@@ -320,7 +322,7 @@ export class Table extends StructureTable {
    * @returns The rows, and a cursor if more rows follow. The cursor holds no server state, so it stays valid across
    * failovers, splits and processes.
    */
-  async list(hashKey: Data, options: ListOptions = {}): Promise<Page<SortKeyRow>> {
+  async list(hashKey: Data, options: ListOptions = {}): Promise<ListPage<SortKeyRow>> {
     needOptions("list", options, LIST_OPTIONS);
     const key = toGroupKey(hashKey);
     const read = (range: MultiGetRange) => this.multiGet(key, range);
@@ -529,9 +531,23 @@ export class Table extends StructureTable {
     sortKey: Data,
     expected: Data | undefined,
     desired: Data,
-    options?: SetOptions,
+    options?: ExchangeOptions,
   ): Promise<{ exchanged: boolean; actual: Uint8Array | undefined }> {
-    checkOptions("compareExchange", options, SET_OPTIONS);
+    checkOptions("compareExchange", options, { ...SET_OPTIONS, keepTtl: true });
+    if (options?.keepTtl === true && options.ttl !== undefined) {
+      throw invalidArgument("keepTtl", 'cannot be combined with "ttl"');
+    }
+    if (options?.keepTtl === true && expected !== undefined && this.cluster !== undefined) {
+      const { timeoutMs = this.timeoutMs, signal } = options;
+      const [wanted, value] = [bytesOf("expected", expected), bytesOf("desired", desired)];
+      return await this.cluster.transact(async (transaction) => {
+        const rows = transaction.table(this.name);
+        const actual = await rows.get(hashKey, sortKey);
+        const exchanged = actual !== undefined && equalBytes(actual, wanted);
+        if (exchanged) rows.set(hashKey, sortKey, value, { keepTtl: true });
+        return { exchanged, actual };
+      }, { timeoutMs, signal });
+    }
     const check: Check = expected === undefined
       ? { sortKey, type: "not_exist", returnValue: true }
       : { sortKey, type: "bytes_equal", operand: expected, returnValue: true };

@@ -36,6 +36,10 @@ Deno.test("the commands of the backup page work on a onebox", async () => {
     assert.match(await paste(blocks("Backup repositories")[0]!), /can read "second".*local/s);
     await paste(blocks("Restoring")[0]!);
     assert.match(await paste('pegasus shell -e "use temp_restored; get h s"'), /"v"/);
+    await paste('pegasus shell -e "use temp; set h s damaged; set h later kept; set other s kept"');
+    await paste(blocks("Repairing some rows")[0]!);
+    const repaired = await paste('pegasus shell -e "use temp; get h s; get h later; get other s"');
+    assert.match(repaired, /"v"\s+"kept"\s+"kept"/);
     await paste(blocks("Without a cluster")[0]!);
   });
 });

@@ -1,5 +1,5 @@
-// Runs the callback of `cluster.transact` until it commits. Attempts are optimistic at first; after repeated conflicts the hash keys
-// are locked before the callback runs. Invariant: the callback's result or exception reaches the caller only if all of its reads
+// Runs the callback of `cluster.transact` until it commits. It runs again only if its reads are outdated; after that has
+// happened repeatedly, the hash keys are locked before it runs. Invariant: the callback's result or exception reaches the caller only if all of its reads
 // held together at one instant, at which its writes take effect. docs/internals/transactions.md.
 
 import { Err, StoreError } from "../../base/errors.ts";
@@ -103,20 +103,35 @@ export class Attempts<T> {
     return false;
   }
 
+  /** Commits a run after this client's earlier writes to the same hash keys. @returns False if its reads are outdated */
   async #commit(run: Run<T>): Promise<boolean> {
     const { transactor } = this.#home;
     const scope = this.#scope;
-    if (this.#attempt === 1) await transactor.inOrder(run.writes, scope, () => {});
+    let isDone = false;
+    await transactor.inOrder(run.writes, scope, async () => {
+      // A lock of another transaction says nothing about the reads. From then on the steps wait for their turn at the servers.
+      for (let tries = this.#attempt, conflicts = 1;; conflicts++) {
+        const outcome = await this.#commitOnce(run, tries);
+        isDone = isCommitted(outcome, scope);
+        if (isDone || outcome.state === "failed") return;
+        tries = Math.max(tries, OPTIMISTIC_ATTEMPTS_MAX) + 1;
+        await transactor.rest(conflicts, scope.deadline);
+      }
+    });
+    return isDone;
+  }
+
+  async #commitOnce(run: Run<T>, tries: number): Promise<Outcome> {
+    const scope = this.#scope;
     try {
       const parts = this.#partsOf(run);
-      const outcome = this.#unchecked(run).length === 0
-        ? await transactor.commit(parts, scope, this.#attempt, scope.beginCommit)
-        : await this.#commitHeld(run.writes[0]!, [], () => Promise.resolve(parts));
-      return isCommitted(outcome, scope);
+      return this.#unchecked(run).length === 0
+        ? await this.#home.transactor.commit(parts, scope, tries, scope.beginCommit)
+        : await this.#commitHeld(run.writes[0]!, [], () => Promise.resolve(parts), tries);
     } catch (error) {
       if (!this.#stopsLockingReadTables(error, run)) throw error;
       scope.commitFailed();
-      return await this.#commit(run);
+      return await this.#commitOnce(run, tries);
     }
   }
 
@@ -132,14 +147,17 @@ export class Attempts<T> {
       return run.writes.length === 0 ? keys.map(emptyPart) : this.#partsOf(run);
     };
     const before = this.#last;
+    let mayCommit = false;
     this.#snapshot = [];
     try {
-      const outcome = await this.#commitHeld(keys[0]!, keys, make);
+      const outcome = await this.#commitHeld(keys[0]!, keys, make, this.#attempt);
       // The locks have timed out. The callback may be slow, or may itself have waited for them through another operation.
       if (hasRun && outcome.state === "givenUp") {
         this.#optimisticUntil = this.#attempt + OPTIMISTIC_ATTEMPTS_MAX;
       }
-      return isCommitted(outcome, scope);
+      if (isCommitted(outcome, scope)) return true;
+      // The callback need not run again only because a hash key that it writes is locked.
+      mayCommit = hasRun && outcome.state !== "failed" && this.#last!.writes.length > 0;
     } catch (error) {
       const isFromCallback = hasRun && this.#last === before;
       if (isFromCallback) throw error;
@@ -148,8 +166,8 @@ export class Attempts<T> {
       }
       scope.commitFailed();
       if (!this.#stopsLockingReadTables(error, this.#last!)) this.#optimisticUntil = Infinity;
-      return false;
     }
+    return mayCommit && await this.#commit(this.#last!);
   }
 
   /** Commits in two rounds. When all locks are held, the client validates the reads that no server has checked. */
@@ -157,6 +175,7 @@ export class Attempts<T> {
     beside: TableKey,
     lockedFirst: readonly TableKey[],
     make: (locks: HeldLocks) => Promise<readonly TablePart[]>,
+    tries: number,
   ): Promise<Outcome> {
     const { transactor } = this.#home;
     const scope = this.#scope;
@@ -171,7 +190,7 @@ export class Attempts<T> {
       lockedFirst.map(emptyPart),
       make,
       scope,
-      this.#attempt,
+      tries,
       { validate, beforeSend },
     );
   }

@@ -41,7 +41,7 @@ export interface TransactionWrite {
   readonly busy?: boolean;
 }
 
-/** A cluster, as its tables know it. */
+/** What writes rows of several hash keys atomically. */
 export interface TransactionWriter {
   /** Changes rows of several tables at one moment. See Cluster.write. */
   write(

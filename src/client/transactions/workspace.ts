@@ -18,6 +18,7 @@ import {
   type TablePart,
   toChange,
   toTableKey,
+  type TransactionWriter,
 } from "./steps.ts";
 import type { Transactor } from "./transactor.ts";
 import { keepsTtl, type KeyWrites, type RowChange, valueAfter, WriteSet } from "./write_set.ts";
@@ -26,6 +27,14 @@ import { keepsTtl, type KeyWrites, type RowChange, valueAfter, WriteSet } from "
 export interface RawTransaction {
   /** A table of the cluster. */
   table(name: string): TransactionTable;
+}
+
+/** A cluster, as its tables know it. */
+export interface Transactions extends TransactionWriter {
+  transact<T>(
+    act: (transaction: RawTransaction) => Promise<T>,
+    options?: { readonly timeoutMs?: number; readonly signal?: AbortSignal | undefined },
+  ): Promise<T>;
 }
 
 /** A table inside a transaction. Reads include the transaction's own writes, which others see only after the commit. */

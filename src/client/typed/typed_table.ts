@@ -2,8 +2,8 @@
 // converts the result, so untyped tables pay nothing for it. Invariant: a call reaches the untyped table synchronously,
 // which keeps the order of writes.
 
-import type { Change, ChangesOptions } from "../feed/changes.ts";
-import type { ListOptions, Page } from "../list.ts";
+import type { Change } from "../feed/changes.ts";
+import type { ListOptions, ListPage, Page } from "../list.ts";
 import { checkOptions, type NamesOf, needOptions } from "../option_names.ts";
 import {
   bytesOf,
@@ -12,6 +12,7 @@ import {
   type CheckOutcome,
   CONDITIONAL_ROW,
   type Data,
+  type ExchangeOptions,
   MULTI_DEL_RANGE_OPTIONS,
   type MultiGetRange,
   type Mutate,
@@ -26,7 +27,8 @@ import type { FullScanOptions } from "../scan_plan.ts";
 import type { Scan } from "../scanner.ts";
 import type { Table } from "../table.ts";
 import type { ZstdValues } from "../zstd_values.ts";
-import type { RowCodec } from "./row_codec.ts";
+import { invalidArgument } from "../failures.ts";
+import { DecodeError, type RowCodec } from "./row_codec.ts";
 import type {
   Entry,
   KeyBound,
@@ -34,6 +36,7 @@ import type {
   TypedBatchRow,
   TypedChange,
   TypedChangeFeed,
+  TypedChangesOptions,
   TypedCheck,
   TypedFullScanOptions,
   TypedKey,
@@ -204,9 +207,9 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   async list(
     hashKey: KeyInput<Hash>,
     options: ListOptions<KeyBound<Sort>> = {},
-  ): Promise<Page<Entry<Value, Sort>>> {
-    const { rows, cursor } = await this.raw.list(hashKey as Data, this.codec.encodeRange(options));
-    return { rows: rows.map((row) => this.codec.decodeEntry(hashKey as Data, row)), cursor };
+  ): Promise<ListPage<Entry<Value, Sort>>> {
+    const page = await this.raw.list(hashKey as Data, this.codec.encodeRange(options));
+    return { ...page, rows: page.rows.map((row) => this.codec.decodeEntry(hashKey as Data, row)) };
   }
 
   /**
@@ -304,7 +307,7 @@ export class TypedTable<Value, Sort = string, Hash = string> {
     sortKey: KeyInput<Sort>,
     expected: Value | undefined,
     desired: Value,
-    options?: SetOptions,
+    options?: ExchangeOptions,
   ): Promise<{ exchanged: boolean; actual: Value | undefined }> {
     const { codec, raw } = this;
     const row = this.#key(hashKey, sortKey);
@@ -404,12 +407,33 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   }
 
   /** Follows the writes to the table for as long as the caller iterates. */
-  changes(options?: ChangesOptions): TypedChangeFeed<Value, Sort, Hash> {
-    const feed = this.raw.changes(options);
-    const decode = (change: Change) => this.#decodeChange(change);
+  changes(options?: TypedChangesOptions): TypedChangeFeed<Value, Sort, Hash> {
+    const { onDecodeError, ...rawOptions } = options ?? {};
+    if (onDecodeError !== undefined && typeof onDecodeError !== "function") {
+      throw invalidArgument("onDecodeError", "must be a function");
+    }
+    const feed = this.raw.changes(onDecodeError === undefined ? options : rawOptions);
+    const decode = (change: Change): TypedChange<Value, Sort, Hash> | DecodeError => {
+      try {
+        return this.#decodeChange(change);
+      } catch (error) {
+        if (error instanceof DecodeError && onDecodeError !== undefined) return error;
+        throw error;
+      }
+    };
     return {
       async *[Symbol.asyncIterator]() {
-        for await (const change of feed) yield decode(change);
+        for await (const change of feed) {
+          const decoded = decode(change);
+          if (!(decoded instanceof DecodeError)) yield decoded;
+          else if ("hashKey" in change) {
+            await onDecodeError!(decoded, change);
+            // The change that repairs such a row must not be lost because of the value that it replaces.
+            const { old: _, ...withoutOld } = change;
+            const rest = decode(withoutOld);
+            if (!(rest instanceof DecodeError)) yield rest;
+          }
+        }
       },
       forget: (options) => feed.forget(options),
     };

@@ -2,7 +2,8 @@
 
 import type { ListAllOptions } from "../list_all.ts";
 import type { CheckType } from "../../schema/messages/client_rpc.ts";
-import type { FeedProgress } from "../feed/changes.ts";
+import type { ChangesOptions, FeedProgress, RowRemoved, RowWritten } from "../feed/changes.ts";
+import type { DecodeError } from "./row_codec.ts";
 import type { Data, KeyFilter, ReadOptions } from "../options.ts";
 import type { FullScanOptions, ScanOptions } from "../scan_plan.ts";
 
@@ -158,6 +159,18 @@ export type TypedChange<Value, Sort = string, Hash = string> =
   | Removed<"expired", Value, Sort, Hash>
   | FeedProgress<"progress">
   | FeedProgress<"ready">;
+
+/** Options of a typed table's `changes`. */
+export interface TypedChangesOptions extends ChangesOptions {
+  /**
+   * Receives a change that the codec cannot decode, as bytes, after which the feed continues. If only the previous value cannot be
+   * decoded, the change is then delivered without it. @default the feed fails with the error
+   */
+  readonly onDecodeError?: (
+    error: DecodeError,
+    change: RowWritten | RowRemoved,
+  ) => void | Promise<void>;
+}
 
 /** A change feed. Each iteration starts again at `from`. */
 export interface TypedChangeFeed<Value, Sort = string, Hash = string>
