@@ -75,10 +75,10 @@ Deno.test("a build for a Redis table stores keys under their encoded names", asy
   );
 });
 
-Deno.test("a build stores a row for each value of a typed column", async () => {
+Deno.test("a build stores a row for each value of a typed column, and an expired one for each null", async () => {
   using build = await begin({ key: "hash_key" });
   const set = await build.commit(await build.attempt([["a", "v", 1], ["b", null, 2], ["c"]]));
-  assert.equal(set.rows, 2 + 1 + 1);
+  assert.deepEqual([set.rows, set.ends.map(([, rows]) => rows)], [2 + 2 + 3, [3]]);
 });
 
 Deno.test("duplicate keys and oversized rows fail an attempt", async () => {

@@ -1,7 +1,7 @@
 // The executors' steps of a Spark build, which are the two passes of `bulk make` with Spark's shuffle between them. The shuffle
 // moves blocks of encoded rows, and sorting spills to disk, so memory does not depend on the size of a partition.
 
-import { concatBytes } from "../../../src/base/bytes.ts";
+import { concatBytes, EMPTY } from "../../../src/base/bytes.ts";
 import { ZstdValues } from "../../../src/client/zstd_values.ts";
 import { KeyRewriter } from "../../../src/redis/evaluator/key_rows/rewrite.ts";
 import type { BulkTable } from "../../../src/schema/bulk_records.ts";
@@ -79,7 +79,7 @@ export async function* routeRows(
   if (blocks.length > 0) yield drain();
 }
 
-/** Returns the function that gives the rows of a record as a file would have them. A null has no row. */
+/** Returns the function that gives the rows of a record as a file would have them. A null deletes the column's earlier value. */
 function rowEncoder(
   { redis, database, colocate, compression }: Options<"build">,
   mapping: Mapping,
@@ -98,12 +98,11 @@ function rowEncoder(
       hashKey = key.hashKey;
       cells = [...Array.from(key.members, (row) => rewriter.member(row)!), rewriter.head()];
     }
-    const rows: FileRow[] = [];
-    for (const { sortKey, value } of cells) {
-      if (value === undefined) continue;
-      rows.push({ hashKey, sortKey, value: zstd?.pack(value) ?? value, ttl, expiresAt, version });
-    }
-    return rows;
+    return cells.map(({ sortKey, value }) =>
+      value === undefined
+        ? { hashKey, sortKey, value: EMPTY, ttl: 0, expiresAt: 1, version }
+        : { hashKey, sortKey, value: zstd?.pack(value) ?? value, ttl, expiresAt, version }
+    );
   };
 }
 

@@ -1,18 +1,11 @@
-// Notices a read that returns nulls because the stored names are not those of the schema. A sparse column looks the same to one
-// task, so the read fails only if the data shows what was meant. docs/develop/spark.md, "Values that do not fit".
+// Detects a read that would return nulls because the stored names are not those of the schema. One column that is found shows that
+// the others may only be sparse. docs/develop/spark.md, "Values that do not fit".
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { jsonObject, Mismatch, parseExactJson } from "./column_types.ts";
 
 const NAMES_SHOWN_MAX = 5;
 const NAME_CHARACTERS_MAX = 60;
-
-/** Why columns are null. */
-interface Finding {
-  readonly text: string;
-  /** No column was found, and the cause is evident. */
-  readonly isCertain: boolean;
-}
 
 /** Compares the data columns with the sort keys, hash fields or JSON fields of some records. */
 export class NameCheck {
@@ -56,20 +49,18 @@ export class NameCheck {
     }
   }
 
-  get finding(): Finding | undefined {
-    const isNoneFound = this.#found.size === 0;
+  /** Why columns are null, if the schema seems to be the cause. */
+  get problem(): string | undefined {
     const variant = [...this.#variants].find(([column]) => !this.#found.has(column));
     if (variant !== undefined) {
-      const text = `Column "${variant[0]}" is stored as "${variant[1]}", and names are ` +
+      return `Column "${variant[0]}" is stored as "${variant[1]}", and names are ` +
         "case-sensitive: change the schema";
-      return { text, isCertain: isNoneFound };
     }
-    if (this.isComplete || !isNoneFound || this.#others.size === 0) return undefined;
+    if (this.isComplete || this.#found.size > 0 || this.#others.size === 0) return undefined;
     const names = [...this.#others].map((name) => JSON.stringify(name)).join(", ");
     const advice = this.#layout === undefined
       ? `names such as ${names}: check the schema and the options "layout" and "key_prefix"`
       : `a value without a sort key: set layout="${this.#layout}"`;
-    const text = `No stored name fits the schema. The first records of a partition have ${advice}`;
-    return { text, isCertain: this.#layout === "json" };
+    return `No stored name fits the schema. The first records of a partition have ${advice}`;
   }
 }

@@ -93,13 +93,10 @@ export class BatchBuilder {
   }
 
   #checkNames(): void {
-    const finding = this.#names?.finding;
+    const problem = this.#names?.problem;
     this.#names = undefined;
-    if (finding === undefined) return;
-    if (finding.isCertain && this.#onMismatch === "fail") {
-      throw new Error(`${finding.text}, or set "on_mismatch" to null to read nulls`);
-    }
-    console.error(`Warning: ${finding.text}`);
+    if (problem === undefined || this.#onMismatch === "null") return;
+    throw new Error(`${problem}, or set "on_mismatch" to null to read nulls`);
   }
 
   #convert({ key, sortKey, values, expireMs, timestampUs }: StoredRecord): ArrowValue[] {

@@ -299,9 +299,6 @@ class _Client:
                 process.kill()
                 errors.seek(0)
                 message = errors.read().decode(errors="replace").strip()
-                # A query such as show() stops reading early, and still needs the warnings.
-                for warning in re.findall(r"^Warning: .*", message, re.MULTILINE):
-                    print(f"pegasus: {warning}", file=sys.stderr, flush=True)
             if code != 0:
                 cause = f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
                 limit = memory_limit or resource.getrlimit(resource.RLIMIT_AS)[0]

@@ -208,23 +208,19 @@ Deno.test("a record is never divided between two requests", async () => {
   }
 });
 
-Deno.test("a read that finds no column fails if the cause is evident, and otherwise warns", async () => {
+Deno.test("a read that finds no column fails, unless it is to read nulls", async () => {
   const [json, cell] = [rowOf("1", "", '{"age":1}'), rowOf("1", "age", "1")];
   const read = (columns, more, ...rows) =>
     load(schemaOf(`id int, ${columns}`), { key: "id", ...more }, rows);
   await assert.rejects(read("age int", {}, json), /set layout="json"/);
   await assert.rejects(read("AGE int", {}, cell), /"AGE" is stored as "age"/);
   await assert.rejects(read("AGE int", { layout: "json" }, json), /"AGE" is stored as "age"/);
-  const [warnings, { error }] = [[], console];
-  console.error = (text) => warnings.push(text);
-  try {
-    assert.deepEqual(await read("AGE int", { on_mismatch: "null" }, cell), [[1, null]]);
-    assert.deepEqual(await read("sparse int", {}, cell), [[1, null]]);
-    assert.deepEqual(await read("age int, sparse int", {}, json, cell), [[1, 1, null]]);
-  } finally {
-    console.error = error;
+  await assert.rejects(read("sparse int", {}, cell), /names such as "age".*"on_mismatch"/);
+  await assert.rejects(read("sparse int", { on_mismatch: "skip" }, cell), /names such as "age"/);
+  for (const columns of ["AGE int", "sparse int"]) {
+    assert.deepEqual(await read(columns, { on_mismatch: "null" }, cell), [[1, null]]);
   }
-  assert.match(warnings.join("\n"), /^.*stored as "age".*\n.*names such as "age".*$/);
+  assert.deepEqual(await read("age int, sparse int", {}, json, cell), [[1, 1, null]]);
 });
 
 Deno.test("the expiry timestamp 0 is refused, because it could mean no expiry or a deletion", () => {
