@@ -9,6 +9,11 @@ const INT64_MAX = (1n << 63n) - 1n;
 /** Longest digit strings of 64 bits: 22 octal digits. More digits never fit. */
 const DIGITS_MAX = 22;
 
+/** The Thrift front adds this to the requests that it hands to the server in its process. It is not a field on the wire. */
+export interface OctalOption {
+  readonly readsOctal?: boolean | undefined;
+}
+
 /** Whether a number fits 64 bits with sign. */
 export function isInt64(value: bigint): boolean {
   return value >= INT64_MIN && value <= INT64_MAX;
@@ -18,9 +23,10 @@ export function isInt64(value: bigint): boolean {
  * Reads a whole byte string as C `strtoll` with base 0 does: leading white space, a sign, then decimal,
  * `0x` hexadecimal or `0` octal digits.
  *
+ * @param readsOctal Only clients of Apache Pegasus expect `010` to be 8. For others, such a number is not an integer.
  * @returns `undefined` if there are no digits, anything follows them, or the number needs more than 64 bits.
  */
-export function parseInt64(text: Uint8Array): bigint | undefined {
+export function parseInt64(text: Uint8Array, readsOctal = false): bigint | undefined {
   let at = 0;
   while (at < text.length && isSpace(text[at]!)) at++;
   const negative = text[at] === 0x2d;
@@ -42,7 +48,8 @@ export function parseInt64(text: Uint8Array): bigint | undefined {
     if (digitOf(text[at]) >= base || at - significant >= DIGITS_MAX) return undefined;
     digits += String.fromCharCode(text[at]!);
   }
-  if (at === first) return undefined;
+  // A single digit means the same in both bases.
+  if (at === first || (base === 8 && !readsOctal && at - significant > 1)) return undefined;
   const value = negative ? -BigInt(digits) : BigInt(digits);
   return isInt64(value) ? value : undefined;
 }

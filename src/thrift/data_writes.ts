@@ -4,6 +4,7 @@
 import { EMPTY } from "../base/bytes.ts";
 import { Err } from "../base/errors.ts";
 import { decode } from "../schema/codec/codec.ts";
+import type { OctalOption } from "../schema/int64_text.ts";
 import {
   CheckAndMutate,
   CheckAndSet,
@@ -39,6 +40,8 @@ function writeHead(asked: Asked) {
   const partition = partitionOf(asked);
   return { partition, session: 0, sequence: 0, answeredBelow: 0, follows: 0, revision: 0 };
 }
+
+const OCTAL: OctalOption = { readsOctal: true };
 
 const nothing = (): Answer => ({ decree: 0, result: undefined });
 
@@ -164,7 +167,7 @@ const incr = dataMessage({
   rpc: Incr,
   isWrite: true,
   read(from, asked) {
-    const request = { ...writeHead(asked), key: EMPTY, increment: 0n, expireTs: 0 };
+    const request = { ...writeHead(asked), ...OCTAL, key: EMPTY, increment: 0n, expireTs: 0 };
     for (let id = nextField(from, INCR_REQUEST); id >= 0; id = nextField(from, INCR_REQUEST)) {
       if (id === 1) request.key = from.blob();
       else if (id === 2) request.increment = from.i64();
@@ -188,6 +191,7 @@ const CHECK_AND_SET_REQUEST = [
 /** The fields that the conditional writes share, by the same ids. */
 function checkHead() {
   return {
+    ...OCTAL,
     hashKey: EMPTY,
     checkSortKey: EMPTY,
     checkType: 0,

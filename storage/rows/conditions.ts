@@ -20,6 +20,7 @@ export function checkCondition(
   type: CheckType,
   value: Uint8Array | undefined,
   operand: Uint8Array,
+  readsOctal = false,
 ): CheckOutcome {
   switch (type) {
     case "no_check":
@@ -34,7 +35,7 @@ export function checkCondition(
       return outcome(value !== undefined && value.length > 0);
     default:
       // A missing row fails every comparison, even one whose operand is not an integer.
-      return value === undefined ? missing(type) : compareWith(type, value, operand);
+      return value === undefined ? missing(type) : compareWith(type, value, operand, readsOctal);
   }
 }
 
@@ -44,13 +45,18 @@ export function comparesValue(type: CheckType): boolean {
 }
 
 function missing(type: CheckType): CheckOutcome {
-  return compareWith(type, ZERO, ZERO) === "invalid" ? "invalid" : "failed";
+  return compareWith(type, ZERO, ZERO, false) === "invalid" ? "invalid" : "failed";
 }
 
 /** Valid on both sides of every comparison; tells known check types from unknown ones. */
 const ZERO = new Uint8Array([0x30]);
 
-function compareWith(type: CheckType, value: Uint8Array, operand: Uint8Array): CheckOutcome {
+function compareWith(
+  type: CheckType,
+  value: Uint8Array,
+  operand: Uint8Array,
+  readsOctal: boolean,
+): CheckOutcome {
   switch (type) {
     case "match_anywhere":
       return outcome(containsBytes(value, operand));
@@ -69,13 +75,18 @@ function compareWith(type: CheckType, value: Uint8Array, operand: Uint8Array): C
     case "bytes_greater":
       return outcome(compareBytes(value, operand) > 0);
     default:
-      return compareIntegers(type, value, operand);
+      return compareIntegers(type, value, operand, readsOctal);
   }
 }
 
-function compareIntegers(type: CheckType, value: Uint8Array, operand: Uint8Array): CheckOutcome {
-  const left = parseInt64(value);
-  const right = parseInt64(operand);
+function compareIntegers(
+  type: CheckType,
+  value: Uint8Array,
+  operand: Uint8Array,
+  readsOctal: boolean,
+): CheckOutcome {
+  const left = parseInt64(value, readsOctal);
+  const right = parseInt64(operand, readsOctal);
   if (left === undefined || right === undefined) return "invalid";
   switch (type) {
     case "int_less":

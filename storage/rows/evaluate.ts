@@ -43,7 +43,9 @@ export function evaluateRemove(
 export function evaluateIncr(op: OpOf<"incr">, context: WriteContext): Translation {
   if (!isUserKey(op.key) || !isInt64(op.increment) || op.expireTs > EXPIRE_TS_MAX) return INVALID;
   const row = context.live(op.key);
-  const old = row === undefined || row.userData.length === 0 ? 0n : parseInt64(row.userData);
+  const old = row === undefined || row.userData.length === 0
+    ? 0n
+    : parseInt64(row.userData, op.readsOctal);
   if (old === undefined) return refusedIncr(0n);
   const newValue = old + op.increment;
   if (!isInt64(newValue)) return refusedIncr(old);
@@ -81,7 +83,7 @@ export function evaluateChecked(
   const value = op.returnCheckValue || comparesValue(op.checkType)
     ? context.value(op.checkKey)
     : context.live(op.checkKey)?.userData;
-  const outcome = checkCondition(op.checkType, value, op.checkOperand);
+  const outcome = checkCondition(op.checkType, value, op.checkOperand, op.readsOctal);
   if (outcome === "passed") {
     for (const m of mutations) {
       if ("remove" in m) context.remove(m.key);

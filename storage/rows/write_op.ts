@@ -1,5 +1,6 @@
 // The logical writes a primary accepts, before translation into physical operations. Each kind has an entry in ops.ts.
 
+import type { OctalOption } from "../../src/schema/int64_text.ts";
 import type { DupRole } from "../../src/schema/dup_records.ts";
 import type { CheckType } from "../../src/schema/messages/client_rpc.ts";
 import type { DupPosition, DupSource, SeenUntil } from "../../src/schema/messages/dup_rpc.ts";
@@ -19,7 +20,7 @@ export interface PutRow {
   readonly expireTs: number;
 }
 
-interface Check {
+interface Check extends OctalOption {
   /** Raw key of the checked row. */
   readonly checkKey: Uint8Array;
   readonly checkType: CheckType;
@@ -58,7 +59,7 @@ export type WriteOp =
   }
   | { readonly kind: "remove"; readonly keys: readonly Uint8Array[]; readonly returnCount: boolean }
   /** `expireTs`: 0 keeps, > 0 sets, -1 clears. */
-  | {
+  | OctalOption & {
     readonly kind: "incr";
     readonly key: Uint8Array;
     readonly increment: bigint;

@@ -76,6 +76,10 @@ async function singleRows(table: OriginalTable): Promise<void> {
   const counter = key("h", "n");
   assert.equal((await call(table, "INCR", "h", { key: counter, increment: 5n })).new_value, 5n);
   assert.equal((await call(table, "INCR", "h", { key: counter, increment: -7n })).new_value, -2n);
+  const octal = key("h", "octal");
+  await call(table, "PUT", "h", { key: octal, value: utf8("010") });
+  assert.equal((await call(table, "INCR", "h", { key: octal, increment: 1n })).new_value, 9n);
+  await call(table, "REMOVE", "h", octal);
   assert.equal((await call(table, "TTL", "h", counter)).ttl_seconds, -1);
 }
 

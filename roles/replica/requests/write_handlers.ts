@@ -2,6 +2,7 @@
 // documented limit is refused here, before anything happened. Deciding and executing is the core's business.
 // Semantics and limits: docs/reference/data-operations.md.
 
+import type { OctalOption } from "../../../src/schema/int64_text.ts";
 import { ByteSlab } from "../../../src/base/byte_slab.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
@@ -196,10 +197,10 @@ export function decodeMultiRemove(request: RequestOf<typeof MultiRemove>): Decod
   return checked({ kind: "remove", keys, returnCount: true }, bytes);
 }
 
-export function decodeIncr(request: RequestOf<typeof Incr>): Decoded {
-  const { key, increment, expireTs } = request;
+export function decodeIncr(request: RequestOf<typeof Incr> & OctalOption): Decoded {
+  const { key, increment, expireTs, readsOctal } = request;
   if (!isUserKey(key)) return BAD_KEY;
-  return checked({ kind: "incr", key, increment, expireTs }, rawKeyBytes(key));
+  return checked({ kind: "incr", key, increment, expireTs, readsOctal }, rawKeyBytes(key));
 }
 
 function decodeExpire({ key, expireTs }: RequestOf<typeof Expire>): Decoded {
@@ -207,7 +208,7 @@ function decodeExpire({ key, expireTs }: RequestOf<typeof Expire>): Decoded {
   return checked({ kind: "expire", key, expireTs }, rawKeyBytes(key));
 }
 
-interface CheckHead {
+interface CheckHead extends OctalOption {
   readonly hashKey: Uint8Array;
   readonly checkSortKey: Uint8Array;
   readonly checkType: number;
@@ -218,9 +219,9 @@ interface CheckHead {
 function decodeCheck(request: CheckHead) {
   const checkType = CHECK_TYPES[request.checkType];
   if (checkType === undefined) return undefined;
-  const { checkOperand, returnCheckValue } = request;
+  const { checkOperand, returnCheckValue, readsOctal } = request;
   const checkKey = encodeKey(request.hashKey, request.checkSortKey);
-  return { checkKey, checkType, checkOperand, returnCheckValue };
+  return { checkKey, checkType, checkOperand, returnCheckValue, readsOctal };
 }
 
 function badCheckType(checkType: number): Decoded {

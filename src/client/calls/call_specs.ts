@@ -121,7 +121,8 @@ export const MULTI_REMOVE = spec({
 export const INCR = spec({
   rpc: rpc.Incr,
   result: (answer) => resultOf(rpc.incrResult, answer, "incrResult").newValue,
-  invalid: "The row is not a whole number as text, or the sum does not fit into 64 bits",
+  invalid:
+    "The row is not a whole number without leading zeros, or the sum does not fit into 64 bits",
   bytes: ({ key }) => rawKeyBytes(key),
 });
 
@@ -133,7 +134,7 @@ export const EXPIRE = spec({
   bytes: ({ key }) => rawKeyBytes(key),
 });
 
-const NO_NUMBER = "The operand or the checked row is not a whole number as text";
+const NO_NUMBER = "The operand or the checked row is not a whole number without leading zeros";
 
 export const CHECK_AND_SET = spec({
   rpc: rpc.CheckAndSet,

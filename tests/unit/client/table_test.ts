@@ -71,7 +71,7 @@ virtualTest("Table increments and compares", async () => {
   await table.set("h", "x", "text");
   const refused = await failure(table.incr("h", "x"));
   assert.equal(refused.code, Err.INVALID_ARGUMENT);
-  assert.match(refused.message, /not a whole number as text/);
+  assert.match(refused.message, /not a whole number without leading zeros/);
   const check = { sortKey: "x", type: "bytes_equal", operand: "text", returnValue: true } as const;
   const passed = await table.checkAndSet("h", check, { value: "next" });
   assert.deepEqual([passed.passed, text(passed.value)], [true, "text"]);

@@ -102,7 +102,8 @@ Deno.test("Thrift data: recorded requests are requests of ours", () => {
     const asked = askedOf(tableId, partitionIndex);
     const partition = partitionId(tableId, partitionIndex);
     const request = readRequest(vector.name, argumentOf(vector), asked);
-    assert.deepEqual(request, { partition, ...vector.ours }, vector.name);
+    const octal = /^(INCR|CHECK_)/.test(vector.name) && { readsOctal: true };
+    assert.deepEqual(request, { partition, ...vector.ours, ...octal }, vector.name);
   }
 });
 
@@ -137,6 +138,7 @@ const WRITE = {
 };
 const CHECK = { hash_key: utf8("h"), check_sort_key: utf8("c"), check_type: 17 };
 const CHECKED = {
+  readsOctal: true,
   hashKey: utf8("h"),
   checkSortKey: utf8("c"),
   checkType: 17,
@@ -172,6 +174,7 @@ const WHOLE: readonly (readonly [name: keyof typeof REQUESTS, theirs: object, ou
     ...WRITE,
     key: key("h", "s"),
     increment: -(2n ** 63n),
+    readsOctal: true,
     expireTs: -1,
   }],
   ["CHECK_AND_SET", {

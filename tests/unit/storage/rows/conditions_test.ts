@@ -11,7 +11,7 @@ import {
 } from "../../../../storage/rows/conditions.ts";
 import { containsBytes, endsWithBytes } from "../../../../storage/rows/match.ts";
 
-const parse = (text: string) => parseInt64(utf8(text));
+const parse = (text: string) => parseInt64(utf8(text), true);
 
 Deno.test("parseInt64 reads what strtoll base 0 reads", () => {
   const cases: [string, bigint][] = [
@@ -116,7 +116,8 @@ const CASES: Case[] = [
   ["int_less", "", "10", "invalid"],
   ["int_less_or_equal", "10", "0x0a", "passed"],
   ["int_less_or_equal", "11", "10", "failed"],
-  ["int_equal", "010", "8", "passed"],
+  ["int_equal", "010", "8", "invalid"],
+  ["int_equal", "007", "7", "passed"],
   ["int_equal", "8", "9", "failed"],
   ["int_greater_or_equal", "-1", "-1", "passed"],
   ["int_greater_or_equal", "-2", "-1", "failed"],
@@ -130,6 +131,17 @@ for (const [type, value, operand, expected] of CASES) {
     assert.equal(checkCondition(type, bytes, utf8(operand)), expected);
   });
 }
+
+Deno.test("A number that would differ in octal is an integer only for Thrift clients", () => {
+  for (const text of ["010", "-0777", " 0012"]) assert.equal(parseInt64(utf8(text)), undefined);
+  assert.deepEqual(["0", "-07", "10", "0x10"].map((text) => parseInt64(utf8(text))), [
+    0n,
+    -7n,
+    10n,
+    16n,
+  ]);
+  assert.equal(checkCondition("int_equal", utf8("010"), utf8("8"), true), "passed");
+});
 
 Deno.test("checkCondition covers every check type and refuses unknown ones", () => {
   assert.deepEqual([...new Set(CASES.map(([type]) => type))].sort(), [...CHECK_TYPES].sort());

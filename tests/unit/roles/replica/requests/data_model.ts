@@ -122,13 +122,12 @@ export function matches(key: Uint8Array, filter: Filter): boolean {
 }
 
 function integerOf(value: Uint8Array): bigint | undefined {
-  const match = /^[ \t\n\v\f\r]*([+-]?)(0[xX][0-9a-fA-F]+|0[0-7]*|[1-9][0-9]*)$/.exec(
+  const match = /^[ \t\n\v\f\r]*([+-]?)(0[xX][0-9a-fA-F]+|0+[0-7]?|[1-9][0-9]*)$/.exec(
     fromUtf8(value),
   );
   if (match === null) return undefined;
   const digits = match[2]!;
-  const octal = digits.length > 1 && digits[0] === "0" && !/x/i.test(digits);
-  const size = BigInt(octal ? `0o${digits.slice(1)}` : digits);
+  const size = BigInt(digits);
   const number = match[1] === "-" ? -size : size;
   return number >= INT64_MIN && number <= INT64_MAX ? number : undefined;
 }
