@@ -205,7 +205,6 @@ export class Cluster {
       timeoutMs,
       exactlyOnce: options.exactlyOnce ?? this.#options.exactlyOnce ?? true,
       hedgeAfterMs: toHedgeMs(options.hedgeAfterMs ?? 0),
-      warn: (message: string) => this.#warn(message),
     };
     const zstd = toZstd(options.compression ?? "none");
     const table = new Table(this, this.#executor, this.#apart, state, defaults, zstd);
@@ -220,12 +219,6 @@ export class Cluster {
     }
     if (keys !== undefined) throw invalidArgument("keys", 'requires the option "codec"');
     return table;
-  }
-
-  /** Reports a probable mistake in the application, also if it has no `log`. */
-  #warn(message: string): void {
-    if (this.#options.log === undefined) console.warn(`pegasus: ${message}`);
-    else this.#log("warn", message, {});
   }
 
   #state(name: string): TableState {

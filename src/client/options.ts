@@ -142,8 +142,6 @@ export interface ExchangeOptions extends SetOptions {
 
 /** Defaults of a table's operations. */
 export interface TableDefaults {
-  /** Reports a probable mistake in the application. */
-  readonly warn?: (message: string) => void;
   readonly timeoutMs: number;
   readonly exactlyOnce: boolean;
   /** After this many ms without an answer a single read also asks another replica; 0 = never. */
@@ -183,9 +181,9 @@ export const SORT_KEY_RANGE: NamesOf<SortKeyRange> = {
 
 /** A range that `multiGet` reads in one request. */
 export interface MultiGetRange extends SortKeyRange, RowReadOptions {
-  /** Maximum number of rows; 0 means the server's limit. @default 0 */
+  /** Maximum number of rows; 0 means no limit. With either limit, the server's limits apply too. @default 0 */
   readonly countMax?: number;
-  /** Maximum number of bytes; 0 means the server's limit. @default 0 */
+  /** Maximum number of bytes; 0 means no limit. @default 0 */
   readonly bytesMax?: number;
   /**
    * The limits count from the end of the range. The rows are still ascending; `list` returns them
@@ -224,7 +222,7 @@ export interface SortKeyRow {
 export interface MultiGetResult {
   readonly rows: SortKeyRow[];
   /**
-   * False if a limit stopped the read. There is at least one row then: go on after the last one, exclusive, and with
+   * False if the range has `countMax` or `bytesMax`, and a limit stopped the read. There is at least one row then: go on after the last one, exclusive, and with
    * `reverse` before the first one.
    */
   readonly complete: boolean;

@@ -72,7 +72,7 @@ export interface FullScanOptions extends ScanOptions {
   readonly sortKeyFilter?: KeyFilter;
   /** Indexes of the partitions to read. @default all */
   readonly partitions?: readonly number[];
-  /** Starts after this key in every partition. To page through a table, use `listAll`. */
+  /** Starts after this key, in a scan of a single partition. To page through a table, use `listAll`. */
   readonly after?: { readonly hashKey: Uint8Array; readonly sortKey: Uint8Array };
 }
 
@@ -136,7 +136,7 @@ export function checkFullScan(options: FullScanOptions): void {
 /**
  * One part for every partition, or for those asked for.
  *
- * @throws {StoreError} INVALID_ARGUMENT if there is no such partition
+ * @throws {StoreError} INVALID_ARGUMENT if there is no such partition, or `after` would apply to several
  */
 export function fullScanParts(partitionCount: number, options: FullScanOptions): ScanPart[] {
   const indices = options.partitions ??
@@ -152,7 +152,16 @@ export function fullScanParts(partitionCount: number, options: FullScanOptions):
   const hashKeyFilter = toFilter(options.hashKeyFilter);
   const sortKeyFilter = toFilter(options.sortKeyFilter);
   const { after } = options;
-  return [...new Set(indices)].map((index) => ({
+  const distinct = [...new Set(indices)];
+  if (after !== undefined && distinct.length > 1) {
+    throw new StoreError(
+      Err.INVALID_ARGUMENT,
+      "`after` would skip rows in every partition: page with listAll({ limit, cursor }), " +
+        "or name one partition in `partitions`",
+      { argument: "after" },
+    );
+  }
+  return distinct.map((index) => ({
     index,
     hashKey: EMPTY,
     startKey: after === undefined ? USER_KEYS_START : encodeKey(after.hashKey, after.sortKey),

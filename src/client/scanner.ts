@@ -49,6 +49,7 @@ export class Scan implements AsyncIterable<TableRow> {
   readonly #refreshesRoutes: boolean;
   readonly #zstd: ZstdValues | undefined;
   #pin: Pin | undefined;
+  #hasResumed = false;
 
   /**
    * @param plan The parts to read, once the partition count is known.
@@ -88,6 +89,15 @@ export class Scan implements AsyncIterable<TableRow> {
    */
   get pin(): Pin | undefined {
     return this.#pin;
+  }
+
+  /**
+   * Whether a partition has been continued in another snapshot.
+   *
+   * @internal
+   */
+  get hasResumed(): boolean {
+    return this.#hasResumed;
   }
 
   /** Row by row. @throws {StoreError} */
@@ -135,6 +145,7 @@ export class Scan implements AsyncIterable<TableRow> {
         if (reader.isOver) startNext();
         else ahead.start(reader);
         this.#pin = reader.pin;
+        this.#hasResumed ||= reader.hasResumed;
         yield rows;
       }
     } finally {
@@ -223,6 +234,7 @@ class PartReader {
   count = 0;
   /** Where it reads. The first answer decides that for a part that follows its hash key. */
   pin: Pin | undefined;
+  hasResumed = false;
   readonly #executor: Executor;
   readonly #state: TableState;
   readonly #part: ScanPart;
@@ -300,6 +312,7 @@ class PartReader {
       this.close();
       const isLost = error instanceof StoreError && !FINAL.has(error.code) && !isRefusal(error);
       if (!isLost || ++this.#reopens > REOPENS_MAX) throw error;
+      this.hasResumed = true;
       return await this.#open();
     }
   }

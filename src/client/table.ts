@@ -60,6 +60,7 @@ import type {
   WriteOptions,
 } from "./options.ts";
 import { countParts, readParts } from "./range_parts.ts";
+import { readWhole } from "./whole_read.ts";
 import * as requests from "./calls/requests.ts";
 import {
   checkFullScan,
@@ -203,8 +204,8 @@ export class Table extends StructureTable {
    * or empty row counts as 0.
    *
    * @param options A `ttl` of 0 or none keeps the row's TTL, and -1 removes it.
-   * @throws {StoreError} INVALID_ARGUMENT if the value is not an integer, or the sum exceeds 64
-   * bits.
+   * @throws {StoreError} INVALID_ARGUMENT if the value is not an integer, has a leading zero as in
+   * `010`, or the sum exceeds 64 bits.
    */
   incr(
     hashKey: Data,
@@ -286,7 +287,8 @@ export class Table extends StructureTable {
    * range in ascending order.
    *
    * @param options They override the same options inside a range.
-   * @returns The rows that exist. `complete` is false if a limit stopped the read.
+   * @returns The rows that exist. `complete` is false only if the range has `countMax` or
+   * `bytesMax`, and a limit stopped the read.
    */
   async multiGet(
     hashKey: Data,
@@ -312,8 +314,20 @@ export class Table extends StructureTable {
         target,
         { ...how, timeoutMs },
       );
-    const { rows, complete } = await readParts(range, this.#timeoutMs(how), this.#executor, read);
-    return { rows: this.#unpacked(rows), complete };
+    const timeoutMs = this.#timeoutMs(how);
+    const deadline = this.#executor.now() + timeoutMs;
+    const { rows, complete } = await readParts(range, timeoutMs, this.#executor, read);
+    if (complete || range.countMax || range.bytesMax) {
+      return { rows: this.#unpacked(rows), complete };
+    }
+    const { noValue, returnExpireTs, stored, stale, signal } = how;
+    const common = { noValue, returnExpireTs, stored, stale, signal } as ScanOptions;
+    const scan = (part: SortKeyRange, timeoutMs: number): Scan => {
+      const plan = (): ScanPart[] => [hashScanPart(target.hashKey, part)];
+      return new Scan(this.#executor, this.#state, { ...common, timeoutMs }, plan, 0, this.#zstd);
+    };
+    const all = readWhole(isList ? sortKeys : range, deadline, this.#executor, scan);
+    return { rows: await this.#executor.track(all), complete: true };
   }
 
   /**
@@ -350,8 +364,8 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Returns the sort keys of a range in ascending order, without their values. `complete` is false
-   * if a limit stopped the read.
+   * Returns the sort keys of a range in ascending order, without their values. `complete` is as
+   * in `multiGet`.
    */
   async multiGetSortKeys(
     hashKey: Data,
@@ -715,11 +729,7 @@ export class Table extends StructureTable {
   fullScan(options: FullScanOptions = {}): Scan {
     needOptions("fullScan", options, FULL_SCAN_OPTIONS);
     checkFullScan(options);
-    const plan = (partitionCount: number): ScanPart[] => {
-      const parts = fullScanParts(partitionCount, options);
-      if (options.after !== undefined && parts.length > 1) this.#warnOfAfter();
-      return parts;
-    };
+    const plan = (partitionCount: number): ScanPart[] => fullScanParts(partitionCount, options);
     return new Scan(
       this.#executor,
       this.#state,
@@ -727,15 +737,6 @@ export class Table extends StructureTable {
       plan,
       options.parallel ?? PARALLEL,
       this.#zstd,
-    );
-  }
-
-  #warnOfAfter(): void {
-    if (this.#state.hasWarnedOfAfter) return;
-    this.#state.hasWarnedOfAfter = true;
-    this.#defaults.warn?.(
-      `fullScan({ after }) skips the rows up to that key in every partition of table "${this.name}". ` +
-        "To page through a table, use listAll({ limit, cursor })",
     );
   }
 

@@ -32,10 +32,9 @@ export interface CallSpec<Q, A, T> {
   readonly bytesMax?: number;
   /** What travels in place of the request. @default the request */
   readonly form?: {
-    /** @param now Monotonic ms. */
-    requestFor(request: Q, server: NodeId, now: number): Q;
+    requestFor(request: Q, server: NodeId): Q;
     /** The server answered INVALID_ARGUMENT. @returns Whether it is to be asked again */
-    refused(server: NodeId, now: number): boolean;
+    refused(server: NodeId): boolean;
   } | undefined;
 }
 
@@ -87,7 +86,6 @@ export class TableState {
   readonly #lanes = new Map<NodeId, WriteLane<AnyCall>>();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
-  hasWarnedOfAfter = false;
 
   constructor(name: string, resolver: Resolver) {
     this.name = name;

@@ -514,7 +514,7 @@ export class Executor {
     this.#attempts.add(call, now);
     const trace = call.trace?.attempt(call.address, now);
     const { rpc, form } = call.spec;
-    const request = form?.requestFor(call.request, call.address, now) ?? call.request;
+    const request = form?.requestFor(call.request, call.address) ?? call.request;
     this.#rpc.start(call.address, rpc, request, timeoutMs, call.done, trace, call.cluster);
   }
 
@@ -599,7 +599,7 @@ export class Executor {
     }
     if (code === Err.INVALID_ARGUMENT && call.spec.form !== undefined && !this.#closed) {
       const now = this.now();
-      if (call.spec.form.refused(call.address, now)) {
+      if (call.spec.form.refused(call.address)) {
         return this.#perform(call, this.#useRoute(call, now), now);
       }
     }

@@ -486,15 +486,14 @@ virtualTest("listAll filters and decodes rows, and refuses other cursors", async
   await assert.rejects(table.listAll({ limit: 0 }), { argument: "limit" });
 });
 
-virtualTest("fullScan warns once if `after` applies to several partitions", async () => {
-  const { fake } = await filled(3, 1);
-  const warnings: string[] = [];
-  const log = (level, message) => level === "warn" && warnings.push(message);
-  const table = new Cluster(fake, { meta: ["m1:1"], log }).table("t");
+virtualTest("fullScan refuses `after` if it applies to several partitions", async () => {
+  const { table } = await filled(3, 1);
   const after = { hashKey: utf8("h1"), sortKey: utf8("s000") };
-  await keys(table.fullScan({ after, partitions: [0] }));
-  assert.equal(warnings.length, 0);
-  for (let i = 0; i < 2; i++) assert.deepEqual(await keys(table.fullScan({ after })), ["h2/s000"]);
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0], /listAll/);
+  await assert.rejects(keys(table.fullScan({ after })), { argument: "after", message: /listAll/ });
+  const { partitionCount } = await table.loadRoutes();
+  const found = [];
+  for (let i = 0; i < partitionCount; i++) {
+    found.push(...await keys(table.fullScan({ after, partitions: [i] })));
+  }
+  assert.deepEqual(found, ["h2/s000"]);
 });

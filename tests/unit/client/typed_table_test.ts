@@ -44,7 +44,9 @@ Deno.test("every call of a typed table honours its codec and its ordered keys", 
       assert.deepEqual(await Array.fromAsync(table.scan("h", { start: [10] })), [10, 100].map(row));
       const filter = { type: "prefix", pattern: [10] } as const;
       assert.deepEqual(await Array.fromAsync(table.scan("h", { filter }).batches()), [[row(10)]]);
-      assert.deepEqual(await Array.fromAsync(table.fullScan({ after: row(10) })), [row(100)]);
+      const after = (index) =>
+        Array.fromAsync(table.fullScan({ after: row(10), partitions: [index] }));
+      assert.deepEqual([...await after(0), ...await after(1)], [row(100)]);
       assert.deepEqual(
         (await table.list("h", { reverse: true, end: [100] })).rows,
         [10, 9, 2].map(entry),

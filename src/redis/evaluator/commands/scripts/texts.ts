@@ -1,6 +1,6 @@
 // Texts of scripts and libraries on their way to servers: a server gets each once and keeps it under its SHA-1, which later
-// requests name in its place. Invariant: a request with names begins its keys with an empty one, so that a server that knows no
-// names refuses all of it. docs/internals/redis-gateway.md, "How a command runs".
+// requests name in its place. A request with names begins its keys with an empty one.
+// docs/internals/redis-gateway.md, "How a command runs".
 
 import type { CacheShare } from "../../../../base/cache_shares.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../../base/bytes.ts";
@@ -15,8 +15,6 @@ const NAMED_MIN = 200;
 const SENT_MAX = 1000;
 /** Commands whose first argument is such a text. */
 const SCRIPTED = /^(eval|fcall)(_ro)?(@\d+)?$/;
-/** A server that knows no names is asked again after so long, ms: it may have been upgraded. */
-const PLAIN_MS = 60_000;
 
 /** The parts of a request that are about texts. */
 interface Request {
@@ -44,42 +42,35 @@ function isNamed({ name, args }: CommandCall): boolean {
 /** What the servers of a table were sent by one client. */
 export class SentTexts {
   readonly #sent = new Map<string, Set<string>>();
-  /** Servers that know no names, and until when that is believed, ms. */
-  readonly #plain = new Map<string, number>();
 
   /** The form of a request; `undefined`: it has no texts. */
   formOf(commands: readonly CommandCall[]): RequestForm | undefined {
-    return commands.some(isNamed) ? new RequestForm(this.#sent, this.#plain) : undefined;
+    return commands.some(isNamed) ? new RequestForm(this.#sent) : undefined;
   }
 }
 
-/** How one request travels: with names, some without their texts; with all texts; or, to a server that knows no names, as it is. */
+/** How one request travels: with names, and with the texts that its server has not been sent. */
 export class RequestForm {
   readonly #sent: Map<string, Set<string>>;
-  readonly #plain: Map<string, number>;
-  /** Of the last attempt. */
-  #form: "names" | "texts" | "plain" = "plain";
+  /** Whether the last attempt left out a text. */
+  #hasOmitted = false;
 
-  constructor(sent: Map<string, Set<string>>, plain: Map<string, number>) {
+  constructor(sent: Map<string, Set<string>>) {
     this.#sent = sent;
-    this.#plain = plain;
   }
 
-  /** @param now Monotonic ms. */
-  requestFor<Q extends Request>(request: Q, server: string, now: number): Q {
-    this.#form = "plain";
-    if ((this.#plain.get(server) ?? -Infinity) > now) return request;
+  requestFor<Q extends Request>(request: Q, server: string): Q {
     let sent = this.#sent.get(server);
     if (sent === undefined || sent.size >= SENT_MAX) this.#sent.set(server, sent = new Set());
     const scripts = new Map<string, ScriptText>();
-    this.#form = "texts";
+    this.#hasOmitted = false;
     const commands = request.commands.map((command) => {
       if (!isNamed(command)) return command;
       const [text, ...args] = command.args;
       const { text: name, bytes } = nameOf(text!);
       if (!scripts.has(name)) {
         const isSent = sent.has(name);
-        if (isSent) this.#form = "names";
+        this.#hasOmitted ||= isSent;
         scripts.set(name, { name, text: isSent ? EMPTY : text! });
         sent.add(name);
       }
@@ -89,12 +80,10 @@ export class RequestForm {
   }
 
   /** A server has refused the last attempt as one that breaks a rule. @returns Whether another form may do */
-  refused(server: string, now: number): boolean {
-    if (this.#form === "plain") return false;
-    // It was started anew, or has forgotten a text; or it knows no names.
-    if (this.#form === "names") this.#sent.delete(server);
-    else this.#plain.set(server, now + PLAIN_MS);
-    return true;
+  refused(server: string): boolean {
+    // It has restarted, or has forgotten a text.
+    if (this.#hasOmitted) this.#sent.delete(server);
+    return this.#hasOmitted;
   }
 }
 

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
-import { isUserKey } from "../../../../../src/schema/key_format.ts";
 import { threadMemory } from "../../../../../src/runtime/thread_memory.ts";
 import {
   KeptTexts,
@@ -30,44 +29,36 @@ const sizeOf = ({ commands, scripts }: typeof REQUEST) =>
 Deno.test("script texts: a server gets each once, and again when it has forgotten it", () => {
   const sent = new SentTexts();
   let server = new KeptTexts(threadMemory.caches.receivedScripts);
-  const ask = (now: number) => {
+  const ask = () => {
     const form = sent.formOf(REQUEST.commands)!;
     const sizes: number[] = [];
     for (;;) {
-      const request = form.requestFor(REQUEST, "r1:1", now);
+      const request = form.requestFor(REQUEST, "r1:1");
       sizes.push(sizeOf(request));
       const whole = server.wholeOf(request);
       if (whole !== undefined) {
         assert.deepEqual(whole, REQUEST);
         return sizes.map((size) => size > 1000);
       }
-      assert.ok(form.refused("r1:1", now));
+      assert.ok(form.refused("r1:1"));
     }
   };
-  assert.deepEqual(ask(0), [true]);
-  assert.deepEqual(ask(1), [false]);
+  assert.deepEqual(ask(), [true]);
+  assert.deepEqual(ask(), [false]);
   server = new KeptTexts(threadMemory.caches.receivedScripts);
-  assert.deepEqual(ask(2), [false, true]);
-  assert.deepEqual(ask(3), [false]);
+  assert.deepEqual(ask(), [false, true]);
+  assert.deepEqual(ask(), [false]);
 });
 
-Deno.test("script texts: a server that knows no names refuses them, and gets requests as they are", () => {
-  const sent = new SentTexts();
-  const form = sent.formOf(REQUEST.commands)!;
-  // What such a server looks at first.
-  const isRefused = (request: typeof REQUEST) => !request.keys.every(isUserKey);
-  assert.ok(isRefused(form.requestFor(REQUEST, "old:1", 0)));
-  assert.ok(form.refused("old:1", 0));
-  assert.equal(form.requestFor(REQUEST, "old:1", 0), REQUEST);
-  // Then it is another rule that the request breaks.
-  assert.equal(form.refused("old:1", 0), false);
-  assert.equal(sent.formOf(REQUEST.commands)!.requestFor(REQUEST, "old:1", 59_000), REQUEST);
-  assert.notEqual(sent.formOf(REQUEST.commands)!.requestFor(REQUEST, "old:1", 61_000), REQUEST);
+Deno.test("script texts: a request that had all its texts is not repeated", () => {
+  const form = new SentTexts().formOf(REQUEST.commands)!;
+  form.requestFor(REQUEST, "r1:1");
+  assert.equal(form.refused("r1:1"), false);
 });
 
 Deno.test("script texts: no text is kept under the name of another", () => {
   const server = new KeptTexts(threadMemory.caches.receivedScripts);
-  const request = new SentTexts().formOf(REQUEST.commands)!.requestFor(REQUEST, "r1:1", 0);
+  const request = new SentTexts().formOf(REQUEST.commands)!.requestFor(REQUEST, "r1:1");
   const [{ name }] = request.scripts as [ScriptText];
   const forged = { ...request, scripts: [{ name, text: utf8("return 'mine'") }] };
   assert.equal(server.wholeOf(forged), undefined);
