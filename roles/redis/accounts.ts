@@ -14,6 +14,7 @@ import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
 import { type Prover, randomPlain } from "../../src/rpc/identity/scram.ts";
 import { mayUse, Rank, Right, roleKey, tableRights } from "../../src/schema/access.ts";
 import { ClusterKeyspace, type OwnShard } from "./cluster_keyspace.ts";
+import { DisplacedKeys } from "./displaced_keys.ts";
 import { NodeKeyspace } from "./node_keyspace.ts";
 import { SharedDatabase } from "./shared_database.ts";
 import { checkLogin } from "./without_meta.ts";
@@ -75,11 +76,12 @@ export class ClusterAccount implements Account {
   /** The databases without a table of their own that have been used, by their numbers. */
   readonly #shared: SharedDatabase[] = [];
 
-  /** @param check Starts a check of the password if one is due. */
+  /** @param cleared See {@link DisplacedKeys}. @param check Starts a check of the password if one is due. */
   constructor(
     name: string,
     connection: Opened,
     { tables, timeoutMs }: AccountOptions,
+    cleared: Set<number>,
     check: () => void = () => {},
   ) {
     const { cluster, shard, prover } = this.opened = connection;
@@ -91,7 +93,12 @@ export class ClusterAccount implements Account {
       return this.#hasEnded;
     };
     const opened = tables.map((table) => cluster.table(table, { timeoutMs }));
-    this.keyspaces = opened.map((table) => new ClusterKeyspace(cluster, table, shard));
+    this.keyspaces = opened.map((table, database) => {
+      const displaced = database > 0 && database < DATABASES
+        ? new DisplacedKeys(database, opened[0]!, table, cleared)
+        : undefined;
+      return new ClusterKeyspace(cluster, table, shard, displaced);
+    });
     const first = this.#nodeKeyspace = shard && new NodeKeyspace(cluster, opened[0]!, shard);
     this.node = {
       name,
@@ -152,11 +159,14 @@ export class Accounts {
   /** Log-ins on their way, by hash. */
   readonly #asked = new Map<string, Promise<Outcome>>();
   readonly #waiting: (() => void)[] = [];
+  readonly #cleared = new Set<number>();
   #asking = 0;
 
   constructor(options: AccountOptions) {
     this.#options = options;
-    if (!options.isRequired) this.anyone = new ClusterAccount(REDIS_USER, options.open(), options);
+    if (!options.isRequired) {
+      this.anyone = new ClusterAccount(REDIS_USER, options.open(), options, this.#cleared);
+    }
   }
 
   /** Loads routes before the first client comes, so that a meta outage does not find the gateway without any. */
@@ -263,7 +273,13 @@ export class Accounts {
       await checkLogin(cluster);
       isRight = true;
       const check = (): void => this.#checkIfDue(account, proof);
-      const account: ClusterAccount = new ClusterAccount(user, opened, this.#options, check);
+      const account: ClusterAccount = new ClusterAccount(
+        user,
+        opened,
+        this.#options,
+        this.#cleared,
+        check,
+      );
       account.provenAt = performance.now();
       const before = this.#known.get(user);
       this.#known.set(user, { proof, account });

@@ -19,7 +19,7 @@ import type {
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
-import { NEEDS_TRANSACTION, versionFrom } from "../../src/client/redis/structures.ts";
+import { NEEDS_TRANSACTION } from "../../src/client/redis/structures.ts";
 import { readyCount, type RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
@@ -38,6 +38,7 @@ import { isEventRow } from "../../src/redis/evaluator/formats/event_format.ts";
 import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/formats/heads.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
+import type { DisplacedKeys } from "./displaced_keys.ts";
 import { flushKeys } from "./flush.ts";
 import { KeyCounts } from "./key_counts.ts";
 import { isShown, KeyListing, PAGE } from "./key_listing.ts";
@@ -102,6 +103,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   #partsRoutes: RouteMap | undefined;
   readonly #cluster: Cluster;
   readonly #shard: OwnShard | undefined;
+  readonly #displaced: DisplacedKeys | undefined;
   readonly #listing: KeyListing;
   readonly #counts: KeyCounts;
   readonly #copies: WriteCopies;
@@ -109,11 +111,12 @@ export class ClusterKeyspace implements Keyspace, Slots {
   readonly #random: ScanPlace[] = [];
 
   /** @param shard Where this front stands, if it is a shard. */
-  constructor(cluster: Cluster, table: Table, shard?: OwnShard) {
+  constructor(cluster: Cluster, table: Table, shard?: OwnShard, displaced?: DisplacedKeys) {
     this.table = table.name;
     this.rows = table;
     this.#cluster = cluster;
     this.#shard = shard;
+    this.#displaced = displaced;
     this.#listing = new KeyListing(
       table,
       () => this.routes(),
@@ -217,7 +220,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     }
   }
 
-  /** Where the keys are; as a promise only if meta has to be asked. @throws {StoreError} */
+  /** Where the keys are; as a promise only if the cluster has to be asked. @throws {StoreError | Refusal} */
   protected routes(): RouteMap | Promise<RouteMap> {
     const { routes } = this.rows;
     // He would be refused as well, after he has tried his old password at every server.
@@ -228,6 +231,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
         throw new StoreError(Err.UNAUTHENTICATED, this.#refusal);
       });
     }
+    const checking = this.#displaced?.check();
+    if (checking !== undefined) return checking.then(() => this.routes());
     if (routes !== undefined) return this.known = routes;
     return this.rows.loadRoutes().then((loaded) => this.known = loaded);
   }
@@ -320,9 +325,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
     suspend?: Suspend,
   ): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
+    const used = new Set<ClusterKeyspace>();
     const placeOf = (keyspace: Keyspace) => {
-      const { rows: table } = (keyspace.base ?? keyspace) as ClusterKeyspace;
-      return { table, database: keyspace.number ?? 0 };
+      const base = (keyspace.base ?? keyspace) as ClusterKeyspace;
+      used.add(base);
+      return { table: base.rows, database: keyspace.number ?? 0 };
     };
     const placed = calls.map(({ keyspace, name, args, rowsMax, transfer, isFlush, databases }) => {
       const { table, database } = placeOf(keyspace);
@@ -345,6 +352,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       const { table, database } = placeOf(keyspace);
       return { table, key: storedName(database, key), seen };
     });
+    for (const one of used) await one.#displaced?.check();
     const replies = await whenFree(() => this.rows.structuresApart(placed, seen), suspend);
     this.#wroteKeys(routes, placed.filter(({ table }) => table === this.rows).flatMap(keysOfCall));
     return replies;
@@ -451,11 +459,6 @@ export class ClusterKeyspace implements Keyspace, Slots {
   protected async partitions(): Promise<number[]> {
     const { routes } = await this.rows.loadRoutes(true);
     return routes.map((_, index) => index);
-  }
-
-  async writtenAt(key: Uint8Array): Promise<number | undefined> {
-    const { seen } = await this.watch(key);
-    return seen && versionFrom(seen) / 1000;
   }
 
   async bytesOf(key: Uint8Array): Promise<number | undefined> {

@@ -173,10 +173,6 @@ export class SharedDatabase implements Keyspace {
     return this.base.size(waitMs, this.number);
   }
 
-  writtenAt(key: Uint8Array): Promise<number | undefined> {
-    return this.base.writtenAt(this.#name(key));
-  }
-
   bytesOf(key: Uint8Array): Promise<number | undefined> {
     return this.base.bytesOf(this.#name(key));
   }

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
+import { redisPolicyOf } from "../../src/schema/redis_policy.ts";
 import { FrontClient, frontOf } from "../sim/redis/front_client.ts";
 import {
   beside,
@@ -30,6 +31,11 @@ test("A new table is ordered, and a gateway follows its setting", async ({ clien
   assert.equal((await admin.updateEnvs("a", { clear: [] })).size, 0);
   await admin.renameTable("a", "renamed");
   assert.equal(await modeOf(new FrontClient(frontOf(client, "renamed"))), "pipelines:ordered");
+});
+
+Deno.test("A table without a stored pipeline policy is ordered", () => {
+  assert.equal(redisPolicyOf(new Map()).pipelines, "ordered");
+  assert.equal(redisPolicyOf(new Map([["redis.pipelines", "concurrent"]])).pipelines, "concurrent");
 });
 
 test("Hot keys at two gateways cause no errors and lose no increment", async ({ client, other }) => {

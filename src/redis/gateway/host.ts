@@ -226,8 +226,6 @@ export interface Keyspace {
   count(): Promise<number>;
   /** What was counted last, if anything; what is old is counted anew, and waited for so long, ms. Never rejects. */
   size(waitMs: number): Promise<TableSize | undefined>;
-  /** When a key was written last, Unix ms; `undefined` = there is none. */
-  writtenAt(key: Uint8Array): Promise<number | undefined>;
   /** About how many bytes the rows of a key have; `undefined` = there is none. */
   bytesOf(key: Uint8Array): Promise<number | undefined>;
   /** Removes all keys. @param isWholeTable Also those of the other databases in its table. */

@@ -95,7 +95,7 @@ export const ORDER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M614 a pipeline that may have committed runs again",
-    file: `${EXECUTION}/optional_commits.ts`,
+    file: `${EXECUTION}/pipeline_commits.ts`,
     ...checker("no response"),
     edits: [["if (hadNoEffect(error)) return", "return"]],
   },

@@ -81,6 +81,8 @@ const NOT_COUNTED = refusal(
   "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
 );
 
+const NOT_TIMED = refusal("ERR Reads are not recorded, idle time not tracked.");
+
 function encodingOf(type: Reply): Reply {
   if (type.kind !== "simple") return type;
   const name = ENCODINGS[type.text];
@@ -104,6 +106,8 @@ export function keyFactStandIn(name: string, [word, key, ...rest]: Args): StandI
     case "object FREQ":
       // Reads are not counted, as in a Redis without eviction.
       return { name: "exists", args, shape: ifPresent(NOT_COUNTED) };
+    case "object IDLETIME":
+      return { name: "exists", args, shape: ifPresent(NOT_TIMED) };
     case "memory USAGE": {
       const shape = (dump: Reply) =>
         dump.kind === "bytes" ? integer(key.length + dump.value.length) : dump;

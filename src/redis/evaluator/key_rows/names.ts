@@ -55,6 +55,12 @@ export function containingName(pattern: Uint8Array): Filter & { readonly type: "
   return { type: "anywhere", pattern };
 }
 
+/** A hash key filter for the keys that a tag places, as it does almost all keys of other databases than 0. */
+export const TAGGED_NAMES: Filter & { readonly type: "prefix" } = {
+  type: "prefix",
+  pattern: hashKeyFor(utf8("{tag}")).slice(0, 2),
+};
+
 /** Whether the gateways keep their own data under a name: ACL users, function libraries or Pub/Sub messages. */
 export function isInternal({ database, key }: KeyName): boolean {
   return database === 0 && startsWithBytes(key, INTERNAL_PREFIX);

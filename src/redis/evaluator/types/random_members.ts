@@ -1,7 +1,6 @@
 // Draws random members of a hash, set or sorted set. A draw chooses ranks among all members, and finds them by counting or through
 // the rank index, so it does not depend on the names. docs/develop/redis-compatibility.md, "Random members".
 
-import { compareBytes } from "../../../base/bytes.ts";
 import { Prng } from "../../../base/prng.ts";
 import { SYNTAX_ERROR, wordOf } from "../values/arguments.ts";
 import type { RankedRows, Row } from "../formats/rows.ts";
@@ -17,7 +16,6 @@ import {
 import { intArg } from "../values/numbers.ts";
 import { BASE_LIMITS, TooManyRows } from "../values/limits.ts";
 import {
-  collect,
   expectRows,
   firstReply,
   flatMapPages,
@@ -41,6 +39,8 @@ const RUNS = 64;
 /** The memory for the rows that one command reads or shuffles, and what each takes besides its key and value. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 const ROW_BYTES = 100;
+/** The rows in one page of a paged draw. */
+const PAGE_ROWS = 256;
 /** Further draws, in each attempt, that make up for those that meet expired hash fields. */
 const SPARE_DRAWS = [0, 8, 128];
 /** The draws with repetitions of an ordinary and of a paged evaluation. */
@@ -100,9 +100,8 @@ export function draw(from: Collection, count: number, isRead = false): readonly 
         (wanted <= INDEXED_DRAWS_MAX && fitsInMemory(from, wanted * ROWS_PER_DRAW));
       const rows = isFew || !isCountable() ? drawByIndex(random, from, count, isFew) : undefined;
       if (rows !== undefined) return rows;
-    } else if (!isCountable()) {
-      if (isRead && context.mode.kind === "budgeted") throw new TooManyRows();
-      return drawFrom(random, neighbors(random, from, wanted), count);
+    } else if (isRead && context.mode.kind === "budgeted" && !isCountable()) {
+      throw new TooManyRows();
     }
   }
   return drawFrom(random, from.ranked(), count);
@@ -158,43 +157,6 @@ function asMember({ head }: Collection, row: Row): Row {
   };
 }
 
-const NEIGHBORS = 256;
-/** The length of the parts of two names from which a random name takes its bytes. */
-const ALPHABET_BYTES = 64;
-
-/** The members after a random name. This is not uniform, and serves only where they can neither be indexed nor counted. */
-function neighbors(random: Prng, all: Collection, count: number): readonly Row[] {
-  const { key, head, kind } = all;
-  const { generation } = head!;
-  const [low, high] = [false, true].map((reverse) =>
-    restOf(key.members(generation, kind, { count: 1, reverse })[0]!.sortKey)
-  );
-  const wanted = Math.max(NEIGHBORS, count);
-  const rows = key.members(generation, kind, { from: between(random, low!, high!), count: wanted });
-  const rest = key.members(generation, kind, { count: wanted - rows.length });
-  const found = [...all.unexpired(rows), ...all.unexpired(rest)];
-  return found.length >= count || found.length === rows.length + rest.length
-    ? found
-    : collect(all.pages());
-}
-
-/** A random name between two others, of bytes such as theirs. */
-function between(random: Prng, low: Uint8Array, high: Uint8Array): Uint8Array {
-  let same = 0;
-  while (same < low.length && low[same] === high[same]) same++;
-  const end = same + ALPHABET_BYTES;
-  const tails = [...low.subarray(same, end), ...high.subarray(same, end)];
-  const [least, most] = [Math.min(...tails), Math.max(...tails)];
-  const length = Math.min(Math.max(low.length, high.length), same + 8);
-  const name = new Uint8Array(length);
-  name.set(low.subarray(0, same));
-  for (let i = same; i < length; i++) {
-    const [from, to] = i === same ? [low[i] ?? 0, high[i]!] : [least, most];
-    name[i] = from + random.below(to - from + 1);
-  }
-  return compareBytes(name, low) < 0 ? low : name;
-}
-
 /** {@link draw} in a paged evaluation. */
 function* drawPages(all: Collection, count: number, seed: string): Pages<Row> {
   const random = new Prng(seed);
@@ -234,7 +196,7 @@ function* selectedPages(random: Prng, all: Collection, size: number, count: numb
         rows.push(copy ??= { sortKey: row.sortKey.slice(), value: row.value.slice() });
         if (--left === 0 || count > 0) break;
         advance();
-        if (rows.length < NEIGHBORS) continue;
+        if (rows.length < PAGE_ROWS) continue;
         yield rows;
         rows = [];
       }
@@ -250,7 +212,7 @@ function* shuffledPages(random: Prng, pages: Pages<Row>): Pages<Row> {
   let bytes = 0;
   function* release(): Pages<Row> {
     while (held.length > 0) {
-      yield Array.from({ length: Math.min(NEIGHBORS, held.length) }, () => {
+      yield Array.from({ length: Math.min(PAGE_ROWS, held.length) }, () => {
         const [at, last] = [random.below(held.length), held.at(-1)!];
         const row = held[at]!;
         held[at] = last;

@@ -34,12 +34,6 @@ function byStandIn(word: string): Subcommand {
   return { arity: 3, run };
 }
 
-/** Since its last write: reads leave no trace. */
-async function idleTime({ keyspace, host }: Client, [key]: Args): Promise<Reply> {
-  const at = await keyspace.writtenAt(key!);
-  return at === undefined ? NIL : integer(Math.max(0, Math.floor((host.now() - at) / 1000)));
-}
-
 async function usage({ keyspace }: Client, args: Args): Promise<Reply> {
   const [key, word, samples] = args;
   const isSampled = args.length === 3 && wordOf(word) === "samples";
@@ -95,7 +89,7 @@ function report(client: Client): Reply {
 const OBJECT = bySubcommand("object", {
   encoding: byStandIn("encoding"),
   freq: byStandIn("freq"),
-  idletime: { arity: 3, run: idleTime },
+  idletime: byStandIn("idletime"),
   refcount: byStandIn("refcount"),
 });
 

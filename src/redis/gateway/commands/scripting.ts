@@ -4,7 +4,7 @@
 
 import { withTimeout } from "../../../base/async.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { StoreError } from "../../../base/errors.ts";
+import { Err, hasCode, StoreError } from "../../../base/errors.ts";
 import { background } from "../../../observe/background.ts";
 import { SharedState } from "../../../schema/redis_shared_state.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
@@ -14,6 +14,7 @@ import { COMMANDS } from "../../evaluator/commands/command_table.ts";
 import {
   array,
   integer,
+  NIL,
   OK,
   refusal,
   type Reply,
@@ -35,6 +36,9 @@ import { keySpecOf } from "../../evaluator/commands/key_specs.ts";
 
 const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
+const NOT_FLUSHED = refusal(
+  "TRYAGAIN the partition that shares scripts between gateways did not respond",
+);
 export const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
 /** A primary is awaited only this long, because a script also works without it, in ms. */
 const SHARING_MS = 2000;
@@ -52,7 +56,10 @@ function keep(script: Uint8Array): string {
 /** The primary of this key's partition keeps the loaded scripts. */
 const SCRIPTS_KEY = utf8("\u00ff\u0000scripts");
 
-/** @returns `undefined` if the first table is unavailable or the user may not read it. Scripts are then known only here. */
+/**
+ * @returns NIL if the first table does not exist or the user may not read it, so that scripts are known only here; `undefined` if
+ * it is unavailable.
+ */
 async function askPrimary(
   { account }: Client,
   name: string,
@@ -60,16 +67,17 @@ async function askPrimary(
 ): Promise<Reply | undefined> {
   const replies = account!.database(0)!.run(SCRIPTS_KEY, [{ name, args }]).catch((error) => {
     if (!(error instanceof StoreError)) throw error;
-    return undefined;
+    return hasCode(error, Err.APP_NOT_EXIST, Err.ACL_DENY) ? [NIL] : undefined;
   });
   return (await withTimeout(replies, SHARING_MS))?.[0];
 }
 
-/** Fetches a script that another gateway has loaded. */
-async function fetchScript(client: Client, name: string): Promise<void> {
-  if (known.has(name) || !/^[0-9a-f]{40}$/.test(name)) return;
+/** Fetches a script that another gateway has loaded. @returns False if the primary is unavailable */
+async function fetchScript(client: Client, name: string): Promise<boolean> {
+  if (known.has(name) || !/^[0-9a-f]{40}$/.test(name)) return true;
   const reply = await askPrimary(client, SharedState.FIND_SCRIPT, utf8(name));
   if (reply?.kind === "bytes") keep(reply.value);
+  return reply !== undefined;
 }
 
 /** The script that was looked up last for a client. The commands of one batch do not repeat a lookup that has failed. */
@@ -94,8 +102,10 @@ async function load(client: Client, [script]: Args): Promise<Reply> {
 
 async function exists(client: Client, names: Args): Promise<Reply> {
   const found: Reply[] = [];
+  // Without the primary, EVALSHA would not find the other scripts either.
+  let isAvailable = true;
   for (const name of names.map(wordOf)) {
-    await fetchScript(client, name);
+    isAvailable &&= await fetchScript(client, name);
     found.push(integer(Number(known.has(name))));
   }
   return array(found);
@@ -109,7 +119,7 @@ async function flush(client: Client, args: Args): Promise<Reply> {
   if (!areFlushOptions(args)) return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   const [reply] = await keyspace.run(READ_NOTHING.args[2]!, [READ_NOTHING]) ?? [];
   if (reply?.kind === "error") return reply;
-  await askPrimary(client, SharedState.FLUSH_SCRIPTS);
+  if (await askPrimary(client, SharedState.FLUSH_SCRIPTS) === undefined) return NOT_FLUSHED;
   known.clear();
   return OK;
 }

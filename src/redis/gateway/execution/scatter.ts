@@ -2,6 +2,11 @@
 // Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
 // values are bounded, and beyond that bound the reply is NEEDS_PAGING.
 
+import { HASH_KEY_BYTES_MAX } from "../../../schema/key_format.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import { hashKeyFor } from "../../evaluator/formats/heads.ts";
+import { storedName } from "../../evaluator/values/databases.ts";
+import type { Keyspace } from "../host.ts";
 import { BASE_LIMITS } from "../../evaluator/values/limits.ts";
 import { keysOf } from "../../evaluator/commands/command_table.ts";
 import { NEEDS_PAGING, needsPaging } from "../../evaluator/view/row_budget.ts";
@@ -19,6 +24,8 @@ import type { PendingCommand, Target } from "./plan.ts";
 /** Executes a command without atomicity, where no transaction is possible. */
 export async function runKeyByKey(target: Target, pending: PendingCommand): Promise<void> {
   const { command, args } = pending;
+  const problem = sizeRefusal(target.keyspace, pending);
+  if (problem !== undefined) return pending.onReply(problem);
   target.onKeyByKey?.(command.name);
   let reply!: Reply;
   const onReply = (combined: Reply): void => void (reply = combined);
@@ -26,6 +33,18 @@ export async function runKeyByKey(target: Target, pending: PendingCommand): Prom
   batch.addAll(new Scatter({ command, args, onReply }, keysOf(command, args)).parts());
   await batch.run();
   pending.onReply(needsPaging(reply) ? await target.runLarge(pending) : reply);
+}
+
+/** The error of a key or value that is too long. Its part would fail only after other keys had changed. */
+function sizeRefusal(keyspace: Keyspace, { command, args }: PendingCommand): Reply | undefined {
+  const { isSlotted = false, colocation } = (keyspace.base ?? keyspace).slots ?? {};
+  for (const key of keysOf(command, args)) {
+    const hashKey = hashKeyFor(storedName(keyspace.number ?? 0, key), { isSlotted, colocation });
+    if (hashKey.length <= HASH_KEY_BYTES_MAX) continue;
+    return refusal(`ERR the key is longer than ${HASH_KEY_BYTES_MAX} bytes`);
+  }
+  if (args.every(({ length }) => length <= REDIS_VALUE_BYTES_MAX)) return undefined;
+  return refusal(`ERR string exceeds maximum allowed size (${REDIS_VALUE_BYTES_MAX} bytes)`);
 }
 
 /** See the file comment. */

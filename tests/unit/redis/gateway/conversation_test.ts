@@ -602,7 +602,10 @@ virtualTest("conversation: what tools ask about a key", async () => {
     await talk.say("OBJECT ENCODING x", "OBJECT REFCOUNT x", "MEMORY USAGE x"),
     "$-1 $-1 $-1",
   );
-  assertEquals(await talk.say("OBJECT IDLETIME s", "OBJECT IDLETIME x"), ":0 $-1");
+  assertMatch(
+    await talk.say("OBJECT IDLETIME s", "OBJECT IDLETIME x"),
+    /^-ERR .* not tracked\. \$-1$/,
+  );
 });
 
 virtualTest(

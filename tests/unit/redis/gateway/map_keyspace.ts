@@ -261,10 +261,6 @@ class MapKeyspace implements Keyspace {
     return { keys: (await this.#all()).length, expires: 0, ttlMs: 0, at: this.#now() };
   }
 
-  async writtenAt(key: Uint8Array): Promise<number | undefined> {
-    return (await this.watch(key)).seen && this.#now();
-  }
-
   bytesOf(key: Uint8Array): Promise<number | undefined> {
     const rows = this.#context.rows.get(toHex(hashKeyFor(key)));
     if (rows?.has("") !== true) return Promise.resolve(undefined);

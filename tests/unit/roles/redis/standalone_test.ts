@@ -255,10 +255,10 @@ step("commands about all keys see the changes of their script", async ({ client 
   assertEquals(
     await client.say(script(
       ...["dbsize", "set new 1", "set old 2", "dbsize", "del gone old", "randomkey"],
-      ...["object idletime new", "object idletime old", "object encoding new", "memory usage old"],
+      ...["object refcount new", "object idletime old", "object encoding new", "memory usage old"],
       ...["set old 3", "flushdb", "dbsize", "randomkey", "keys *", "set last 1"],
     )),
-    "*16 :2 +OK +OK :3 :2 $3 new :0 $-1 $3 raw $-1 +OK +OK :0 $-1 *0 +OK",
+    "*16 :2 +OK +OK :3 :2 $3 new :1 $-1 $3 raw $-1 +OK +OK :0 $-1 *0 +OK",
   );
   assertEquals(await client.say("KEYS *"), "*1 $4 last");
   assertMatch(await client.say(script("info server")), /redis_version:7/);

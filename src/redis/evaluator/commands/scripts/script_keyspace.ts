@@ -183,12 +183,6 @@ export class ScriptKeyspace {
         const replaces = options.length > 0;
         return this.#transfer(args[at + 1]!, { from: from!, to: to!, replaces, removes: false });
       }
-      case "object": {
-        const reply = this.#ask(here, name, args);
-        const isWritten = reply.kind !== "error" && args.length === 2 &&
-          here.written.has(latin(args[1]!));
-        return !isWritten ? reply : exists(here, args[1]!) ? integer(0) : NIL;
-      }
       default:
         return this.#ask(here, name, args);
     }

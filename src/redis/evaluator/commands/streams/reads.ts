@@ -15,7 +15,7 @@ import { collect } from "../../view/paging.ts";
 import { foundKeys, type KeySpec } from "../key_specs.ts";
 import { consumerEvents } from "./events.ts";
 
-/** Entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
+/** New entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
 const GIVEN_MAX = 10_000;
 /** Their bytes, and those of the rows that say so. */
 const GIVEN_BYTES_MAX = 4 * 1024 * 1024;
@@ -186,7 +186,7 @@ function giveNew(
   return rows.map(entryReply);
 }
 
-/** What a consumer has got and not acknowledged, behind a name. */
+/** What a consumer has got and not acknowledged, after an ID. A shorter reply would mean that there is no more, so it is never cut. */
 function giveAgain(
   context: CommandContext,
   group: Group,
@@ -198,11 +198,8 @@ function giveAgain(
   group.see(consumer, false);
   if (after === NAME_MAX) return [];
   const entries: Reply[] = [];
-  let size = 0;
-  for (const id of group.owned(consumer, after + 1n, NAME_MAX, Math.min(count, GIVEN_MAX))) {
+  for (const id of group.owned(consumer, after + 1n, NAME_MAX, count)) {
     const fields = key.getMember(head.generation, "entry", entryNameBytes(id));
-    size += fields?.length ?? 0;
-    if (size > GIVEN_BYTES_MAX && entries.length > 0) break;
     entries.push(namedReply(id, fields));
     if (fields === undefined) continue;
     const { times } = group.delivery(id)!;

@@ -160,6 +160,16 @@ Deno.test("Draws from more members than one command may count are uniform", () =
   assert.equal(context.stored("k").repairableProblem, undefined);
 });
 
+Deno.test("Without an index, a draw from a very large set does not depend on the names", () => {
+  const context = new LargeContext(BASIC_FORMATS);
+  const nameOf = (rank) => `${rank < 109_000 ? "a" : "z"}${1e6 + rank}`;
+  for (let at = 0; at < 110_000; at += 10_000) {
+    context.call("sadd", "k", Array.from({ length: 10_000 }, (_, i) => nameOf(at + i)));
+  }
+  const drawn = Array.from({ length: 12 }, () => context.call("spop", "k"));
+  assert.ok(drawn.filter((name) => name.startsWith("z")).length < 4, String(drawn));
+});
+
 Deno.test("SPOP of a batch draws independently, and favors no member", () => {
   const context = indexed("set");
   const ranks = new Map(NAMES.toSorted().map((name, rank) => [name, rank]));
