@@ -64,18 +64,23 @@ export class DataOutput {
     if (this.#direct.outIsTerminal === true) return;
     const kinds = new Set(commands.map(dataKindIn));
     this.#writesValue = kinds.has("value") || (isNested && this.#writesValue);
-    if (this.#writesFile || !kinds.has("file")) return;
-    this.#writesFile = true;
-    if (!this.#hasPrinted) return;
-    this.#direct.err(
-      "Warning: earlier commands have printed to standard output, in front of the data; " +
-        "pass all commands with -e, or use --table instead of use\n",
-    );
+    this.#writesFile ||= kinds.has("file");
   }
 
-  /** The streams for one command. Beside raw values, the rows that other commands read are data too, and so is JSON. */
+  /**
+   * The streams for one command. Beside raw values, the rows that other commands read are data too, and so is JSON.
+   *
+   * @throws {UsageProblem} If a file would follow other output
+   */
   ioFor(command: Command, args: Args, isJson: boolean): ShellIo {
-    if (dataKindOf(command, args) !== undefined) return this.#direct;
+    const kind = dataKindOf(command, args);
+    if (kind === "file" && this.#writesFile && this.#hasPrinted) {
+      throw new UsageProblem(
+        "Earlier commands have printed to standard output, in front of the data: " +
+          "pass all commands with -e, use --table instead of use, or write to a file",
+      );
+    }
+    if (kind !== undefined) return this.#direct;
     const isData = isJson || (command.group === "data" && command.changes !== true);
     return this.#writesFile || (this.#writesValue && !isData) ? this.#diverted : this.#watched;
   }

@@ -13,9 +13,11 @@ import { parseLine, UsageProblem, type Word } from "./words.ts";
 export function argsOf(command: Command, words: readonly Word[]): Args {
   try {
     const args = parseArgs(command, words.slice(1));
-    const option = redisSetOption(words);
-    if (option === undefined || words[0]!.text === "set") return args;
-    throw new UsageProblem(`${option} is an option of Redis; quote it if it is the value`);
+    const option = redisSetOption(command, args, words);
+    if (option === undefined) return args;
+    throw new UsageProblem(
+      `${option} is an option of Redis; if it is the value, quote it or put -- before the keys`,
+    );
   } catch (error) {
     const meant = words.length > 1 ? meantLine(words) : undefined;
     if (!(error instanceof UsageProblem) || meant === undefined) throw error;
@@ -28,41 +30,19 @@ export function argsOf(command: Command, words: readonly Word[]): Args {
 function isValid(line: string): boolean {
   try {
     const words = parseLine(line)[0]!;
-    parseArgs(needCommand(words[0]!.text), words.slice(1));
-    return redisSetOption(words) === undefined;
+    const command = needCommand(words[0]!.text);
+    return redisSetOption(command, parseArgs(command, words.slice(1)), words) === undefined;
   } catch {
     return false;
   }
 }
 
-/** `SET key value EX 60` is also a valid command of this shell, which stores the value "EX". */
-function redisSetOption([name, , , value]: readonly Word[]): string | undefined {
-  if (name?.text.toLowerCase() !== "set" || value?.quoted !== false) return undefined;
+/** `SET key value EX 60` would also be a valid command of this shell, which stores the value "EX". */
+function redisSetOption({ name }: Command, args: Args, words: readonly Word[]): string | undefined {
+  const [value] = args.all("value");
+  if (name !== "set" || value?.quoted !== false) return undefined;
+  if (words.some(({ text, quoted }) => text === "--" && !quoted)) return undefined;
   return /^([EP]X(AT)?|NX|XX|KEEPTTL)$/i.test(value.text) ? value.text : undefined;
-}
-
-/** Describes what a valid command probably does against the user's intention. */
-export function warningsOf(words: readonly Word[]): string[] {
-  const warnings: string[] = [];
-  if (words.some((word) => word.doubt === "escape")) {
-    warnings.push(
-      "backslash escapes are decoded in single quotes too. Write JSON without quotes around it, " +
-        "and other text in double quotes, with \\\\ for a backslash",
-    );
-  }
-  if (words.some((word) => word.doubt === "apostrophe")) {
-    warnings.push(
-      "a quote inside a word made everything up to the next one a single argument, including any commands. " +
-        `Write an apostrophe as in "O'Brien" or O\\'Brien`,
-    );
-  }
-  const option = redisSetOption(words);
-  if (option !== undefined && option === option.toUpperCase()) {
-    warnings.push(
-      `${option} is stored as the value; it is not the option of Redis. See "help set"`,
-    );
-  }
-  return warnings;
 }
 
 /**
@@ -74,7 +54,7 @@ export function refuseCutJson(
   next: readonly Word[] | undefined,
   isTyped: boolean,
 ): void {
-  if (!words.some((word) => word.doubt === "json")) return;
+  if (!words.some((word) => word.isCutJson)) return;
   if (!isTyped && (next === undefined || findCommand(next[0]!.text) !== undefined)) return;
   throw new UsageProblem("The value is not valid JSON; put it in quotes if it is meant as text");
 }

@@ -24,7 +24,7 @@ import { Pager, type Screen } from "./pager.ts";
 import { expandHome, type ShellIo, type Written } from "./io.ts";
 import { jsonText } from "../rows/json_values.ts";
 import { visible } from "./render.ts";
-import { argsOf, refuseCutJson, warningsOf, withRedisAdvice } from "./hints.ts";
+import { argsOf, refuseCutJson, withRedisAdvice } from "./hints.ts";
 import { taskDirectoryWarning } from "../process/task_directory.ts";
 
 /** How long a command is waited for after Ctrl-C, ms: one that looks at it ends what it has begun. */
@@ -220,7 +220,6 @@ export class Runner {
       refuseCutJson(words, next, this.isInteractive && depth === 0);
       command = needCommand(words[0]!.text, words);
       call = wantsHelp(words) ? helpOn(command) : { command, args: argsOf(command, words) };
-      for (const warning of warningsOf(words)) this.#warn(warning);
       this.#resolvePaths(call);
       const everyMs = watchMsOf(call.args);
       await this.#confirm(call, signal);

@@ -1,7 +1,8 @@
 // The language of the shell: words, quotes and escapes, in both directions. Words are byte strings, because
 // keys and values are. Invariant: what `quote` prints, `parseLine` reads back as the same bytes.
 // Grammar: words are separated by blanks, commands by ";"; '...' and "..." keep blanks; escapes as in C
-// (\n \t \r \0 \a \b \f \v \e \\ \' \" \xHH) work everywhere but in JSON; "#" at the start of a word begins a comment.
+// (\n \t \r \0 \a \b \f \v \e \\ \' \" \xHH) work everywhere but in JSON, and '...' takes only the last and \';
+// a quote must not touch a letter outside it; "#" at the start of a word begins a comment.
 // An object or array of JSON is one word, as it stands there: its quotes belong to the value.
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
@@ -18,8 +19,8 @@ export interface Word {
   readonly text: string;
   /** Quoted or escaped before its first "=", at least in part: never an option. --name="value" is one. */
   readonly quoted: boolean;
-  /** Why it may not be what was meant: an escape in single quotes was decoded, it starts invalid JSON of several lines, or apostrophes acted as quotes. */
-  readonly doubt?: "escape" | "json" | "apostrophe";
+  /** It is the start of invalid JSON of several lines. */
+  readonly isCutJson?: true;
 }
 
 /** A line that is not a list of commands. Message for people. */
@@ -123,7 +124,7 @@ class LineScanner {
   #bytes: number[] = [];
   #inWord = false;
   #quoted = false;
-  #doubt: Word["doubt"];
+  #isCutJson = false;
   /** Brackets that are open in this word. */
   #depth = 0;
   /** What begins in front of this place is no JSON. */
@@ -136,22 +137,25 @@ class LineScanner {
   run(): Word[][] {
     let quote = "";
     let quoteOffset = 0;
+    // The last character, if it was a closing quote or literal text outside quotes.
+    let previous = "";
     while (this.#at < this.#line.length) {
       if (quote === "" && !this.#inWord && this.#takeJson()) continue;
       this.errorOffset = this.#at;
-      const char = this.#take();
+      const [before, char] = [previous, this.#take()];
+      previous = "";
       if (char === "\\") {
-        if (quote === "'" && !/[x']/.test(this.#line.charAt(this.#at))) this.#doubt ??= "escape";
+        if (quote === "'" && /[^x']/.test(this.#line.charAt(this.#at))) {
+          throw new SyntaxProblem(BACKSLASH_TEXT);
+        }
         this.#escape();
       } else if (quote !== "") {
         if (char === "\n") this.quotedLineEnds.add(this.errorOffset);
         if (char !== quote) this.#push(char);
-        else {
-          if (this.#joinsWords(quoteOffset)) this.#doubt = "apostrophe";
-          quote = "";
-        }
+        else [quote, previous] = ["", char];
       } else if (char === "'" || char === '"') {
         if (this.#depth > 0) throw new SyntaxProblem(BRACKETS_TEXT);
+        if (before === char || LETTER.test(before)) throw quoteInWord(char);
         [quote, quoteOffset] = [char, this.errorOffset];
         this.#beginQuoted();
       } else if (char === ";" || char === "\n" || char === "\r") {
@@ -161,7 +165,8 @@ class LineScanner {
       } else if (char === "#" && !this.#inWord) {
         while (this.#at < this.#line.length && !/[\r\n]/.test(this.#line[this.#at]!)) this.#at++;
       } else {
-        this.#push(char);
+        if ((before === "'" || before === '"') && LETTER.test(char)) throw quoteInWord(before);
+        this.#push(previous = char);
       }
     }
     if (quote !== "") {
@@ -173,13 +178,6 @@ class LineScanner {
     }
     this.#endCommand();
     return this.#commands;
-  }
-
-  /** Whether the quotes that have just closed look like the apostrophes of two words, as in O'Brien and D'Arcy. */
-  #joinsWords(openedAt: number): boolean {
-    const isLetter = (at: number): boolean => /[\p{L}\p{N}]/u.test(this.#line.charAt(at));
-    if (this.#doubt === "json" || !isLetter(openedAt - 1)) return false;
-    return (isLetter(this.#at) ? /[\s;]/ : /[\r\n]/).test(this.#line.slice(openedAt, this.#at));
   }
 
   #take(): string {
@@ -195,7 +193,7 @@ class LineScanner {
     const text = this.#line.slice(this.#at, end);
     if (!isClosed || !/^[\s;]?$/.test(this.#line.charAt(end)) || !isJson(text)) {
       this.#plainUntil = end;
-      if (countLineEnds(text) > 0) this.#doubt = "json";
+      if (countLineEnds(text) > 0) this.#isCutJson = true;
       if (!isClosed && end === this.#line.length) this.openOffset ??= this.commandOffset;
       return false;
     }
@@ -246,8 +244,8 @@ class LineScanner {
     if (!this.#inWord) return;
     const bytes = Uint8Array.from(this.#bytes);
     const word: Word = { bytes, text: fromUtf8(bytes), quoted: this.#quoted };
-    this.#words.push(this.#doubt === undefined ? word : { ...word, doubt: this.#doubt });
-    this.#doubt = undefined;
+    this.#words.push(this.#isCutJson ? { ...word, isCutJson: true } : word);
+    this.#isCutJson = false;
     this.#bytes = [];
     this.#inWord = false;
     this.#quoted = false;
@@ -261,6 +259,18 @@ class LineScanner {
     this.commandOffset = this.#at;
   }
 }
+
+const LETTER = /[\p{L}\p{N}]/u;
+
+/** As a quote, the apostrophe of O'Brien would be lost, and would join everything up to the next one into one word. */
+function quoteInWord(quote: string): SyntaxProblem {
+  return new SyntaxProblem(
+    `A ${quote} inside a word is ambiguous: use \\${quote} for the character itself, or put quotes around the whole word`,
+  );
+}
+
+const BACKSLASH_TEXT = "A backslash in single quotes is ambiguous: use double quotes, with \\\\ " +
+  "for a backslash and \\n for a line break, and write JSON without quotes around it";
 
 const BRACKETS_TEXT =
   "Quotes inside brackets are preserved only in valid JSON: put '...' around the whole word";

@@ -58,9 +58,9 @@ function isMatch(
     return now + rule.min <= expireTs && expireTs <= now + rule.max;
   }
   if (rule.on === "sortKey" || name === undefined) return hasPattern(row[rule.on], rule);
-  // In another database, the stored hash key must match too, so that a prefix does not delete the keys of another application.
+  // A prefix or postfix must not delete the keys of another application, which may use the same names in its database.
   return hasPattern(name.key, rule) &&
-    (name.database === 0 || rule.allDatabases || hasPattern(row.hashKey, rule));
+    (name.database === 0 || rule.allDatabases || rule.match === "anywhere");
 }
 
 function hasPattern(key: Uint8Array, rule: Exclude<RowRule, { on: "life" }>): boolean {

@@ -11,6 +11,7 @@ import { readKey } from "../../roles/shell/redis/key_reader.ts";
 import { KeyWriter } from "../../roles/shell/redis/key_writer.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
+import { hashKeyIn } from "../../src/redis/evaluator/key_rows/names.ts";
 import { redisLayoutOf } from "../../src/schema/redis_layout.ts";
 import { withProxy } from "../support/proxy.ts";
 import { INLINE_BYTES_MAX } from "../../src/redis/evaluator/formats/inline_fields.ts";
@@ -64,8 +65,13 @@ const STORIES = {
         1,
       );
       assert.equal(result.keys, count(selected));
-      await shell("tags", `clear_data ${filter} -f`);
-      const isCleared = (key) => passes(key) && (key.db === 0 || filter.includes("--database"));
+      const isExplicit = filter.includes("--database");
+      if (!isExplicit && Object.values(selected).some(({ db }) => db !== 0)) {
+        assert.match((await shell("tags", `clear_data ${filter} -f`, 2)).text, /--all_databases/);
+        assert.deepEqual(await tags.snapshot(), all, filter);
+      }
+      await shell("tags", `clear_data ${filter} ${isExplicit ? "" : "--database 0"} -f`);
+      const isCleared = (key) => passes(key) && (key.db === 0 || isExplicit);
       assert.deepEqual(await tags.snapshot(), only(all, (key) => !isCleared(key)), filter);
       await shell("tags", `clear_data ${filter} --all_databases -f`);
       assert.deepEqual(await tags.snapshot(), only(all, (key) => !passes(key)), filter);
@@ -202,6 +208,34 @@ const STORIES = {
     assert.deepEqual([contents, times[0] > 0], [["\xffh\x00"], true]);
   },
 
+  async "import stores a row that Redis clients would not find only on request"(
+    { tags, shell, client, dir },
+  ) {
+    const path = `${dir}/strings.jsonl`;
+    Deno.writeTextFileSync(path, '{"hash_key":"user:{3}","value":"c"}');
+    assert.match((await shell("tags", `import ${path}`, 1)).text, /--database 0.*--stored/);
+    assert.equal(await client.table("tags").exist("user:{3}", ""), false);
+    assert.equal((await shell("tags", `import ${path} --stored; get user:{3} ''`)).result, "c");
+    await shell("tags", `del user:{3} ''; import ${path} --database 0`);
+    assert.equal(await tags.call("get", "user:{3}"), "c");
+  },
+
+  async "name filters find Redis keys in a table without Redis settings"({ shell, client }) {
+    await client.admin.createTable("plain", { partitionCount: 2, replicaCount: 1 });
+    const table = client.table("plain");
+    await shell("plain", "set user:{native} '' v; set \\xff{binary '' v; del \\xff{binary ''");
+    await shell("plain", "clear_data --database 1 -f", 2);
+    for (const [database, name] of [[0, "user:1"], [0, "user:{2}"], [0, "kept"], [1, "other"]]) {
+      await table.set(hashKeyIn({ isSlotted: false }, { database, key: utf8(name) }), "", "v");
+    }
+    await shell("plain", "del user:{2} ''", 1);
+    assert.equal((await shell("plain", "full_scan -h prefix -x user:")).result.length, 3);
+    assert.equal((await shell("plain", "clear_data -h prefix -x user: -f")).result.removed, 3);
+    assert.equal((await shell("plain", "clear_data --database 1 -f")).result.removed, 1);
+    assert.equal(await table.fullScan().count(), 1);
+    await client.admin.dropTable("plain");
+  },
+
   async "commands refuse to change a part of a key, and keep function libraries"(
     { tags, slots, shell, client },
   ) {
@@ -224,7 +258,25 @@ const STORIES = {
       const typed = line.startsWith("transact") ? line : line.replace("#", () => member);
       assert.match((await shell("tags", typed, 1)).text, /a part of/, line);
     }
-    assert.match((await shell("tags", "del '{s}' ''")).text, /remains/);
+    for (
+      const line of [
+        "del",
+        "get",
+        "ttl",
+        "exist",
+        "persist",
+        "incr",
+        "multi_del",
+        "multi_del_range",
+      ]
+    ) {
+      assert.match(
+        (await shell("tags", `${line} '{s}' ''`, 1)).text,
+        /hash key of Redis key/,
+        line,
+      );
+    }
+    assert.match((await shell("tags", "set '{new}' '' v", 1)).text, /hash key of Redis key/);
     assert.deepEqual(await tags.snapshot(), before);
     await shell("tags", "copy_data slots -v exact -z v", 1);
     assert.deepEqual(await slots.snapshot(), only(before, ({ key }) => key === "{s}"));

@@ -19,7 +19,9 @@ import { UsageProblem } from "../words.ts";
 import { lifeLeft } from "../life.ts";
 import {
   boundedInt,
+  filteredLayout,
   filtersValues,
+  refuseEmptyPatterns,
   tableScan,
   valueCheck,
   valueFilter,
@@ -82,6 +84,7 @@ const copyData: Command = {
   changes: true,
   needsTable: true,
   async run(context, args) {
+    refuseEmptyPatterns(args);
     if (args.has("use_multi_set") && args.has("no_overwrite")) {
       throw new UsageProblem(
         "--use_multi_set does not check for existing rows, so it cannot be combined with " +
@@ -167,7 +170,7 @@ async function copyRows(
     );
     return cluster === undefined ? stored : inCluster(context, cluster, stored);
   };
-  const from = await layoutOf(context.cluster, context.tableName);
+  const from = await filteredLayout(context, args);
   const to = await layoutOf(there, name);
   if (from !== undefined || to !== undefined) {
     const copyRow = (row: TableRow): Promise<boolean> => store([row]);
@@ -256,9 +259,9 @@ const clearData: Command = {
     "Without -f, the command only counts the rows that it would delete. With -z, a row is kept if",
     "its value changes in the meantime and no longer matches. If a row has an empty hash key or",
     "keys close to 512 KiB, it is rechecked and deleted in two steps, not atomically.",
-    "In a Redis table, whole keys are deleted, and -x matches key names. With -h prefix, postfix",
-    "or exact, only database 0 is cleared unless --database or --all_databases is given. ACL users",
-    "and function libraries are kept. See docs/operate/redis-tables.md.",
+    "In a Redis table, whole keys are deleted, and -x matches key names. If it matches a key outside",
+    "database 0, --database or --all_databases is required. ACL users and function libraries are",
+    "kept. See docs/operate/redis-tables.md.",
   ],
   examples: ["clear_data -h prefix -x tmp:  # only count", "clear_data -h prefix -x tmp: -f"],
   flags: [
@@ -269,8 +272,9 @@ const clearData: Command = {
   changes: true,
   needsTable: true,
   async run(context, args) {
+    refuseEmptyPatterns(args);
     const remove = remover(context.table, args);
-    const layout = await layoutOf(context.cluster, context.tableName);
+    const layout = await filteredLayout(context, args);
     if (layout !== undefined) return await clearKeys(context, args, layout, remove);
     if (!args.has("force")) {
       const rows = filtersValues(args)

@@ -4,7 +4,7 @@ import { inParallel } from "../../../src/base/async.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { counted } from "../../../src/base/format.ts";
 import { type Cluster, StoreError, type Table, type TableRow } from "../../../src/client/mod.ts";
-import { isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
+import { headName, isInternal, isMemberRow } from "../../../src/redis/evaluator/key_rows/names.ts";
 import { DEFAULT_LAYOUT, type RedisLayout } from "../../../src/schema/redis_layout.ts";
 import type { Context } from "../context.ts";
 import type { Args } from "../declare.ts";
@@ -12,11 +12,13 @@ import {
   CollectionNotice,
   KeyFailures,
   REPAIR_HINT,
+  showName,
   warnOfInternalKey,
 } from "../redis/key_report.ts";
 import { isInvalid, KeyWriter } from "../redis/key_writer.ts";
 import { selectKeys } from "./key_selection.ts";
-import { filtersValues } from "./scan_flags.ts";
+import { filtersValues, HEADS, tableScan } from "./scan_flags.ts";
+import { UsageProblem } from "../words.ts";
 
 /** A copy in which at least one of the two tables is a Redis table. */
 export interface KeyCopy {
@@ -98,14 +100,15 @@ export async function clearKeys(
   const isForced = args.has("force");
   const writer = new KeyWriter(context.cluster, context.table, layout);
   const failures = new KeyFailures(context);
-  // Applications in different databases may use the same names, so a name alone must not delete the keys of all of them.
-  const isAnchored = (args.text("hash_key_filter_type") ?? "anywhere") !== "anywhere";
-  const reachesAll = !isAnchored || args.has("database") || args.has("all_databases");
-  let [rows, keys, spared] = [0, 0, 0];
+  const isImplicit = args.has("hash_key_filter_pattern") && !args.has("database") &&
+    !args.has("all_databases");
+  if (isImplicit) await refuseOtherDatabases(context, args);
+  let [rows, keys] = [0, 0];
   for await (const batch of selectKeys(args, layout, !layout.hasCollections, failures)) {
     await Promise.all([
       ...batch.keys.filter(({ name }) => !isInternal(name)).map(async (key) => {
-        if (key.name.database !== 0 && !reachesAll) return void spared++;
+        // It was written after the check.
+        if (key.name.database !== 0 && isImplicit) return;
         if (isForced && !await writer.remove(key, filtersValues(args))) return;
         rows += key.rows;
         keys++;
@@ -114,13 +117,6 @@ export async function clearKeys(
         if (!isForced || await removeRow(row)) rows++;
       }),
     ]);
-  }
-  if (spared > 0) {
-    context.warn(
-      `Left ${
-        counted(spared, "matching key")
-      } in other databases: add --database N or --all_databases to include them`,
-    );
   }
   const { count: failed, summary } = failures;
   if (isForced) {
@@ -134,6 +130,19 @@ export async function clearKeys(
     { removed: 0, rows, keys, failed },
     `${counted(rows, "row")} would be removed${inKeys(keys)}${summary}: add -f to remove them`,
   );
+}
+
+/** Applications in different databases may use the same names, so a name alone does not say which keys are meant. */
+async function refuseOtherDatabases(context: Context, args: Args): Promise<void> {
+  for await (const rows of (await tableScan(context, args, HEADS)).batches()) {
+    if (context.signal.aborted) throw new Error("Interrupted; nothing was deleted");
+    const name = rows.map(headName).find((one) => one !== undefined && one.database !== 0);
+    if (name === undefined) continue;
+    throw new UsageProblem(
+      `The pattern matches Redis key ${showName(context, name)}: ` +
+        "add --database 0, another --database, or --all_databases",
+    );
+  }
 }
 
 function inKeys(count: number): string {

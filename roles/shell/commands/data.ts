@@ -12,7 +12,7 @@ import {
 } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
-import { refuseMembers, warnOfEncodedName } from "../redis/row_guard.ts";
+import { refuseKeyName, refuseMembers } from "../redis/row_guard.ts";
 
 /** The first key of a row. */
 export const HASH_KEY: Positional = argument(
@@ -59,6 +59,13 @@ async function changedKeys(context: Context, args: Args): Promise<ReturnType<typ
   return [hashKey, sortKey];
 }
 
+/** Records that the row is missing. @throws {Error} If the keys name a Redis key that exists under another hash key */
+async function noteMissing(context: Context, args: Args): Promise<void> {
+  const [hashKey, sortKey] = keysOf(args);
+  if (sortKey.length === 0) await refuseKeyName(context, hashKey, "read");
+  context.isMissing = true;
+}
+
 /** What the commands of this file have in common. */
 export const row = { group: "data", needsTable: true } as const;
 
@@ -97,7 +104,7 @@ const get: Command = {
     const isRaw = args.has("raw");
     if (isRaw && context.json) throw new UsageProblem("Choose one of --raw and --json");
     const value = await context.table.get(...keysOf(args));
-    context.isMissing = value === undefined;
+    if (value === undefined) await noteMissing(context, args);
     // A program that wants bytes would take these words for them.
     if (isRaw && value === undefined) throw new Error("Not found");
     if (isRaw) return context.answerBytes(value!);
@@ -115,9 +122,7 @@ const del: Command = {
   result: "text",
   positionals: [HASH_KEY, SORT_KEY],
   async run(context, args) {
-    const [hashKey, sortKey] = await changedKeys(context, args);
-    await context.table.del(hashKey, sortKey);
-    if (sortKey.length === 0) await warnOfEncodedName(context, hashKey);
+    await context.table.del(...await changedKeys(context, args));
     context.answer("OK", "OK");
   },
 };
@@ -131,7 +136,7 @@ const exist: Command = {
   positionals: [HASH_KEY, SORT_KEY],
   async run(context, args) {
     const exists = await context.table.exist(...keysOf(args));
-    context.isMissing = !exists;
+    if (!exists) await noteMissing(context, args);
     context.answer(exists, exists ? "True" : "False");
   },
 };
@@ -144,7 +149,7 @@ const ttl: Command = {
   positionals: [HASH_KEY, SORT_KEY],
   async run(context, args) {
     const seconds = await context.table.ttl(...keysOf(args));
-    context.isMissing = seconds === undefined;
+    if (seconds === undefined) await noteMissing(context, args);
     const text = seconds === undefined ? "Not found" : seconds < 0 ? "Infinite" : String(seconds);
     context.answer(seconds ?? null, text);
   },
@@ -185,7 +190,7 @@ const persist: Command = {
   result: "bool",
   positionals: [HASH_KEY, SORT_KEY],
   async run(context, args) {
-    reportTtlChange(context, await context.table.persist(...keysOf(args)));
+    reportTtlChange(context, await context.table.persist(...await changedKeys(context, args)));
   },
 };
 
@@ -252,11 +257,10 @@ const multiGet: Command = {
     const hashKey = args.needBytes("hash_key");
     const sortKeys = args.all("sort_keys").map((word) => word.bytes);
     const which = sortKeys.length > 0 ? sortKeys : {};
-    const { rows, complete } = await context.table.multiGet(hashKey, which);
+    const { rows } = await context.table.multiGet(hashKey, which);
     const writer = await context.openRows();
     for (const { sortKey, value } of rows) await writer.row({ hashKey, sortKey, value });
-    const rest = complete ? "" : "; stopped at a limit, use scan for the rest";
-    await writer.end(`${counted(rows.length, "row")}${rest}`, complete);
+    await writer.end(counted(rows.length, "row"));
   },
 };
 

@@ -189,6 +189,11 @@ export const IMPORT_COMMAND: Command = {
       "int",
       "Import hash_key and value as the name and value of a Redis string in this database",
     ),
+    option(
+      "--stored",
+      "bool",
+      "In a Redis table, accept rows without a sort key that Redis clients would not find",
+    ),
     option("--repair", "bool", "Import the remaining elements of inconsistent Redis collections"),
   ],
   needsTable: true,
@@ -249,6 +254,7 @@ async function startImport(
     defaultTtl,
     database: databaseOf(args),
     repairs: args.has("repair"),
+    keepsHashKeys: args.has("stored"),
   };
   state.redis = new KeyImport(context, state, options);
   return state;

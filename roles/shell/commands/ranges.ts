@@ -19,6 +19,7 @@ import {
   PRINT_FLAGS,
   RANGE_FLAGS,
   rangeOf,
+  refuseEmptyPatterns,
   scanOptions,
   START,
   STOP,
@@ -120,12 +121,22 @@ function detailedRow(context: Context, row: ShownRow, expireTs = 0): [Json, stri
   return [json, `${name}${data}, ttl ${ttl < 0 ? "Infinite" : ttl}`];
 }
 
+/** @throws {Error} If a limit of the server has ended the read before --max_count did */
+function refuseShortResult(rows: number, countMax: number, complete: boolean): void {
+  if (complete || rows >= countMax) return;
+  throw new Error(
+    `One request reaches the server's limit after ${
+      counted(rows, "row")
+    }: omit -n, or use hash_scan`,
+  );
+}
+
 const multiGetRange: Command = {
   name: "multi_get_range",
   hasValues: true,
   group: "data",
-  brief: "Print a sort key range of a hash key, in one request",
-  details: ["The server returns at most 3000 rows and 8 MiB. hash_scan has no such limit."],
+  brief: "Print a sort key range of a hash key, from one snapshot",
+  details: ["With -n it is one request, which examines at most 3000 rows and returns up to 8 MiB."],
   examples: [
     "multi_get_range user:1 a m  # from a up to, but not including, m",
     "multi_get_range log:1 '' '' -n 10 -r  # the last ten",
@@ -149,6 +160,7 @@ const multiGetRange: Command = {
       countMax: boundedInt(args, "max_count", 0, 0xffffffff) ?? 0,
     };
     const { rows, complete } = await context.table.multiGet(hashKey, range);
+    refuseShortResult(rows.length, range.countMax!, complete);
     const writer = context.openRows();
     for (const { sortKey, value } of rows) {
       await writer.row({ hashKey, sortKey, value: noValue ? undefined : value });
@@ -163,7 +175,7 @@ const multiGetRange: Command = {
 const multiGetSortKeys: Command = {
   name: "multi_get_sortkeys",
   group: "data",
-  brief: "Print the sort keys of a hash key, in one request",
+  brief: "Print the sort keys of a hash key, from one snapshot",
   examples: ["multi_get_sortkeys user:1 -n 100"],
   positionals: [HASH_KEY],
   flags: [MAX_COUNT],
@@ -172,6 +184,7 @@ const multiGetSortKeys: Command = {
     const hashKey = args.needBytes("hash_key");
     const countMax = boundedInt(args, "max_count", 0, 0xffffffff) ?? 0;
     const { sortKeys, complete } = await context.table.multiGetSortKeys(hashKey, { countMax });
+    refuseShortResult(sortKeys.length, countMax, complete);
     const writer = context.openRows();
     for (const sortKey of sortKeys) await writer.row({ hashKey, sortKey });
     await writer.end(
@@ -181,11 +194,10 @@ const multiGetSortKeys: Command = {
   },
 };
 
-/** Whether a range has no bounds and no filter: empty ones are none, but for an exact match of nothing. */
+/** Whether a range has no bounds and no filter. */
 function takesAll(args: Args): boolean {
   const isEmpty = (name: string) => (args.bytes(name)?.length ?? 0) === 0;
-  return isEmpty("start") && isEmpty("stop") && isEmpty("sort_key_filter_pattern") &&
-    args.text("sort_key_filter_type") !== "exact";
+  return isEmpty("start") && isEmpty("stop") && !args.has("sort_key_filter_pattern");
 }
 
 const multiDelRange: Command = {
@@ -203,6 +215,7 @@ const multiDelRange: Command = {
       ? `Remove all rows of hash key ${context.show(args.needBytes("hash_key"))}?`
       : undefined,
   async run(context, args) {
+    refuseEmptyPatterns(args);
     await refusePartialRange(context, args.needBytes("hash_key"), rangeOf(args));
     let removed = 0;
     const progress = context.progress(0);

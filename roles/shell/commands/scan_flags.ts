@@ -13,8 +13,14 @@ import { checkCondition } from "../../../storage/rows/conditions.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Flag, option, type Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { containingName, isInternal, nameOf } from "../../../src/redis/evaluator/key_rows/names.ts";
+import {
+  containingName,
+  isInternal,
+  nameOf,
+  TAGGED_NAMES,
+} from "../../../src/redis/evaluator/key_rows/names.ts";
 import { DATABASES } from "../../../src/redis/evaluator/values/databases.ts";
+import { DEFAULT_LAYOUT, type RedisLayout } from "../../../src/schema/redis_layout.ts";
 import { layoutOf } from "../redis/key_reader.ts";
 
 /** First sort key of a range. */
@@ -129,6 +135,17 @@ function filterOf(args: Args, name: string): KeyFilter | undefined {
   return { type: (args.text(`${name}_filter_type`) ?? "anywhere") as KeyFilter["type"], pattern };
 }
 
+/** For commands that change rows: an unset variable of a script must not select all of them. @throws {UsageProblem} */
+export function refuseEmptyPatterns(args: Args): void {
+  for (const name of ["hash_key", "sort_key", "value"]) {
+    const filter = filterOf(args, name);
+    if (filter?.pattern.length !== 0 || filter.type === "exact") continue;
+    throw new UsageProblem(
+      `--${name}_filter_pattern is empty, and would match every row; omit the filter to select all rows`,
+    );
+  }
+}
+
 /** The range of sort keys of one hash key. */
 export function rangeOf(args: Args): SortKeyRange {
   const start = args.bytes("start");
@@ -157,17 +174,39 @@ export function scanOptions(args: Args): { timeoutMs?: number; batchSize?: numbe
 export async function tableScan(
   context: Context,
   args: Args,
-  options: Pick<FullScanOptions, "noValue" | "returnExpireTs" | "returnWriteTs" | "stored">,
+  options: FullScanOptions,
 ): Promise<TableScan> {
   const isNamed = nameFilter(args);
-  const isRedis = isNamed !== undefined &&
-    await layoutOf(context.cluster, context.tableName) !== undefined;
+  const isRedis = isNamed !== undefined && await filteredLayout(context, args) !== undefined;
   const scan = context.table.fullScan({
     ...options,
     ...await tableScanOptions(context, args, isRedis),
   });
   return isRedis ? filtered(scan, isNamed) : scan;
 }
+
+/**
+ * The layout by which the filters select Redis keys. A gateway also serves a table without a `redis.*` setting, so a name filter
+ * treats it as a Redis table if it has a key that is not stored under its name.
+ */
+export async function filteredLayout(
+  context: Context,
+  args: Args,
+): Promise<RedisLayout | undefined> {
+  const layout = await layoutOf(context.cluster, context.tableName);
+  if (layout !== undefined || nameFilter(args) === undefined) return layout;
+  const options = await tableScanOptions(context, args, true);
+  const scan = context.table.fullScan({ ...options, ...HEADS, hashKeyFilter: TAGGED_NAMES });
+  for await (const { hashKey } of scan) if (nameOf(hashKey) !== undefined) return DEFAULT_LAYOUT;
+  return undefined;
+}
+
+/** Scan options for one row of each Redis key, without its value. */
+export const HEADS: FullScanOptions = {
+  noValue: true,
+  stored: true,
+  sortKeyFilter: { type: "exact", pattern: "" },
+};
 
 function filtered(scan: Scan, passes: (row: TableRow) => boolean): TableScan {
   return {

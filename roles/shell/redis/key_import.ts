@@ -35,7 +35,12 @@ export interface KeyImportOptions {
   /** If present, the records are the names and values of strings in this database, and not stored rows. */
   readonly database: number | undefined;
   readonly repairs: boolean;
+  /** Whether to store a row without a sort key although Redis clients would not find it. */
+  readonly keepsHashKeys: boolean;
 }
+
+const UNREACHABLE = "Redis clients would not find this hash key: add --database 0 if it is the " +
+  "name of a Redis string, or --stored if the row belongs to another client";
 
 type PlacedRow = FullRow & { readonly file: string; readonly line: number };
 
@@ -52,7 +57,6 @@ export class KeyImport implements Disposable {
   readonly #grouper: UnsortedGrouper;
   readonly #ready: Unit[] = [];
   readonly #spill = new RowSpill();
-  #unreachable = 0;
 
   constructor(context: Context, tally: ImportTally, options: KeyImportOptions) {
     this.#context = context;
@@ -84,8 +88,9 @@ export class KeyImport implements Disposable {
       const row: PlacedRow = { ...stored, line, file: this.#tally.file };
       this.#grouper.add(row);
       if (this.#ready.at(-1) !== row) return false;
-      if (row.sortKey.length === 0) this.#unreachable++;
-      return true;
+      if (row.sortKey.length > 0 || this.#options.keepsHashKeys) return true;
+      this.#tally.fail(line, UNREACHABLE);
+      return false;
     });
     await this.#flush(this.#options.repairs);
     return others;
@@ -102,11 +107,6 @@ export class KeyImport implements Disposable {
         } of Redis collections without a first row, as deleted keys leave them`,
       );
     }
-    if (this.#unreachable === 0) return;
-    this.#context.warn(
-      `Redis clients cannot address ${counted(this.#unreachable, "row")} without a sort key. ` +
-        "If hash_key holds the names of Redis strings, import the file with --database 0",
-    );
   }
 
   async #flush(repairs: boolean): Promise<void> {

@@ -1,6 +1,8 @@
-// The commands on single rows address rows as they are stored. These checks keep them from changing a part of a Redis key.
+// The commands on single rows address rows as they are stored. These checks keep them from changing a part of a Redis key,
+// and from missing a key that is not stored under its name.
 
 import { EMPTY } from "../../../src/base/bytes.ts";
+import { Err, hasCode } from "../../../src/base/errors.ts";
 import type {
   Data,
   Mutate,
@@ -20,13 +22,16 @@ export function changedSortKey(change: Mutate | TransactionChange): Data {
   return "put" in change ? change.put : "remove" in change ? change.remove : change.incr;
 }
 
-/** It reads the table's settings only if a sort key has the form of a member. @throws {Error} If a row is one */
+/** It sends requests only if the keys have a suspect form. @throws {Error} If a row is a member, or {@link refuseKeyName} throws */
 export async function refuseMembers(
   context: Context,
   hashKey: Uint8Array,
   sortKeys: readonly Data[],
   table = context.tableName,
 ): Promise<void> {
+  if (sortKeys.some(({ length }) => length === 0)) {
+    await refuseKeyName(context, hashKey, "write", table);
+  }
   const collections = { ...DEFAULT_LAYOUT, hasCollections: true };
   const isMember = (sortKey: Data): boolean =>
     sortKey instanceof Uint8Array && isMemberRow(collections, { hashKey, sortKey });
@@ -56,7 +61,8 @@ export async function refusePartialRange(
 ): Promise<void> {
   const { table } = context;
   const [first] = (await table.multiGet(hashKey, { countMax: 1, stored: true })).rows;
-  const value = first?.sortKey.length === 0 ? first.value : undefined;
+  if (first === undefined) return await refuseKeyName(context, hashKey, "read");
+  const value = first.sortKey.length === 0 ? first.value : undefined;
   const key = value && StoredKey.of({ hashKey, sortKey: EMPTY, value, expireTs: 0 });
   if (key === undefined || key.isSingleRow) return;
   for await (const { sortKey } of table.scan(hashKey, { ...range, noValue: true })) {
@@ -65,14 +71,38 @@ export async function refusePartialRange(
   }
 }
 
-/** After a delete, warns if the hash key is the name of a Redis key that is stored under another one and therefore remains. */
-export async function warnOfEncodedName(context: Context, key: Uint8Array): Promise<void> {
-  const { table } = context;
-  const hashKey = hashKeyIn(table.routes ?? DEFAULT_LAYOUT, { database: 0, key });
-  // The delete has succeeded, even if this user may not read.
-  if (hashKey === key || !await table.exist(hashKey, EMPTY).catch(() => false)) return;
-  context.warn(
-    `Redis key ${context.show(key)} remains, because its hash key is ${context.show(hashKey)}. ` +
-      `To delete it, run: clear_data -h exact -x ${context.show(key)} --database 0 -f`,
+/**
+ * Checks a hash key that is used with the empty sort key. An existing row of another client can always be addressed.
+ *
+ * @throws {Error} If it is the name of a Redis key that exists under another hash key, or that a write would create out of the
+ * reach of Redis clients
+ */
+export async function refuseKeyName(
+  context: Context,
+  key: Uint8Array,
+  access: "read" | "write",
+  name = context.tableName,
+): Promise<void> {
+  // Encoded hash keys begin with this byte, and so may the binary keys of any table.
+  if (key.length === 0 || key[0] === 0xff) return;
+  const table = context.cluster.table(name, { timeoutMs: context.state.timeoutMs });
+  const hashKey = hashKeyIn(await table.loadRoutes(), { database: 0, key });
+  if (hashKey === key) return;
+  const exists = (stored: Uint8Array): Promise<boolean> =>
+    table.exist(stored, EMPTY).catch((error: unknown) => {
+      // The user may only write, or the server has noticed the name itself.
+      if (hasCode(error, Err.ACL_DENY, Err.INVALID_ARGUMENT)) return false;
+      throw error;
+    });
+  if (await exists(key)) return;
+  const isMeant = await exists(hashKey) ||
+    (access === "write" && await layoutOf(context.cluster, name) !== undefined);
+  if (!isMeant) return;
+  const shown = context.show(key);
+  throw new Error(
+    `The hash key of Redis key ${shown} is ${
+      context.show(hashKey)
+    }: use that, or a Redis client. ` +
+      `To delete the key, run: clear_data -h exact -x ${shown} --database 0 -f`,
   );
 }

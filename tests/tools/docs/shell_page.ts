@@ -17,13 +17,13 @@ can be typed in again. \`get --raw\` prints the bytes of a value unchanged.
 | \`word\` | UTF-8 text. |
 | \`\\xHH\`, \`\\n\` | A single byte, in hexadecimal or as a C escape. |
 | \`"two words"\` | One value. A quoted word is never an option, but \`--name="a value"\` is. |
-| \`'two words'\` | The same. Escapes are decoded here too, with a warning unless they are \`\\xHH\` or \`\\'\`. |
+| \`'two words'\` | The same, but a backslash is an error unless it begins \`\\xHH\` or \`\\'\`. |
 | \`{"a": "b c"}\` | A JSON object or array is one word, as in \`set cfg 1 {"a": "b c"}\`. It may span lines, and its backslashes are kept. |
 | \`;\` | Separates commands. |
 | \`#\` | Starts a comment. |
 | \`--\` | Ends the options. |
 | \`-\` as a file | With \`-e\`, standard input or output: \`zcat rows.csv.gz \\| pegasus shell --table users -e 'import -'\`. |
-| \`"O'Brien"\` | An apostrophe needs double quotes or a backslash. Otherwise it opens a quote, with a warning if that joins words or lines. |
+| \`"O'Brien"\` | An apostrophe needs double quotes or a backslash. A quote in the middle of a word is an error. |
 | \`~/rows.csv\` | A file in the home directory. Under \`deno task\`, relative paths start at the root of the checkout, with a warning if you are elsewhere. |
 | \`node\` | A server address, \`HOST:PORT\`. |
 | \`gpid\` | A partition: \`1.3\` is partition 3 of table 1. |
@@ -50,8 +50,8 @@ These options are common to the commands. A command's own short option takes pre
 
 With \`--json\`, every command writes one JSON value to standard output: its result, or
 \`{"error":{"code":"...","outcome":"...","message":"..."}}\`. Bytes that are not UTF-8 appear as
-\`{"base64":"..."}\`. The outcome of a failed write is \`not done\` or \`unknown\`. If a limit truncates the
-result of \`multi_get\`, \`multi_get_range\` or \`multi_get_sortkeys\`, a warning goes to standard error.
+\`{"base64":"..."}\`. The outcome of a failed write is \`not done\` or \`unknown\`. If \`--max_count\` truncates the
+result of \`multi_get_range\` or \`multi_get_sortkeys\`, a note goes to standard error.
 
 | Exit status | Meaning |
 | --- | --- |

@@ -195,11 +195,18 @@ Deno.test("shell says on standard error that a limit cut an answer, with --json 
     assert.match(err, /^1 (row|sort key); stopped at a limit\n$/);
   }
   assert.equal((await shell.exec("multi_get h", "--json"))[2], "", "nothing is missing");
-  shell.fake.fault = ({ name }) =>
-    name === "multi_get" ? { answer: { rows: new RowBlock(), complete: false } } : undefined;
-  const [status, out, err] = await shell.exec("multi_get h", "--json");
-  assert.deepEqual([status, out], [0, "[]\n"]);
-  assert.match(err, /^0 rows; stopped at a limit/);
+  shell.fake.multiGetRows = 1;
+  for (
+    const command of ["multi_get h", "multi_get h b a", "multi_get_range h", "multi_get_sortkeys h"]
+  ) {
+    const [status, out] = await shell.exec(command, "--json");
+    assert.deepEqual([status, JSON.parse(out).length], [0, 2], command);
+  }
+  for (const command of ["multi_get_range h -n 2", "multi_get_sortkeys h -n 2"]) {
+    const [status, out, err] = await shell.exec(command);
+    assert.deepEqual([status, out], [1, ""]);
+    assert.match(err, /server's limit after 1 row/);
+  }
 });
 
 Deno.test("shell manages tables", async () => {

@@ -158,6 +158,20 @@ virtualTest("clear_data removes what passes the filters, and only with -f", asyn
   assert.deepEqual(await run("clear_data -f; count_data"), [0, "OK, 1 row removed\n0 rows\n"]);
 });
 
+virtualTest("an empty pattern changes nothing, unless it is to match exactly", async () => {
+  const run = openShell();
+  await run(`${FILL}; set h1 '' v`);
+  const filters = ["-h prefix -x ''", "-x ''", "-s postfix -y ''", "-z ''"];
+  const lines = filters.flatMap((filter) => [`clear_data ${filter} -f`, `copy_data u ${filter}`]);
+  for (const line of [...lines, "multi_del_range h1 -y '' --yes"]) {
+    const [status, said] = await run(line);
+    assert.equal(status, 2, line);
+    assert.match(said, /_pattern is empty/);
+  }
+  assert.deepEqual(await run("count_data -x ''"), [0, "4 rows\n"]);
+  assert.deepEqual(await run("clear_data -s exact -y '' -f"), [0, "OK, 1 row removed\n"]);
+});
+
 virtualTest("clear_data leaves rows alone that no longer pass the filter on values", async () => {
   const fake = new FakeCluster();
   const table = fake.addTable("one", 1);

@@ -84,7 +84,9 @@ Deno.test("Standard output carries only data in a script that writes data to it"
   assert.equal((await shell("use t; get a s --raw; get a s")).out, '1"1"\n');
   assert.equal((await shell("use t; get - s")).out, 'OK, using "t"\nNot found\n');
   assert.equal((await run(fake, [], ["use t\nexport -\n", "timeout\n"])).out, rows);
-  assert.match((await run(fake, [], ["use t\n", "export -\n"])).err, /in front of the data/);
+  const late = await run(fake, [], ["use t\n", "export -\n"]);
+  assert.match(late.err, /^ERROR: .*in front of the data/);
+  assert.equal(late.out, 'OK, using "t"\n');
 });
 
 Deno.test("SIGTERM removes a file that is half written, and SIGHUP is ignored without a terminal", async () => {

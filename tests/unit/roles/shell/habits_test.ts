@@ -175,7 +175,12 @@ Deno.test("Commands run in capitals, but an option of Redis's SET is not silentl
   assert.match((await run("-e", "SET a B EX 60"))[2], /perhaps you mean: set a '' B 60\n/);
   assert.match((await run("--keep-going", "-e", "USE none; del a B"))[2], /was not run/);
   assert.equal((await run("get", "a", "B"))[1], '"c"\n');
-  assert.match((await run("-e", "set a B EX 60"))[2], /^Warning: EX is stored as the value/);
+  for (const line of ["set a B EX 60", "set a B px 60", "set -j a B NX"]) {
+    assert.equal((await run("-e", line))[0], 2, line);
+  }
+  assert.equal((await run("get", "a", "B"))[1], '"c"\n');
+  assert.equal((await run("-e", 'set a B "EX" 60; get a B'))[1], 'OK\n"EX"\n');
+  assert.equal((await run("set", "--", "a", "B", "NX"))[0], 0);
 });
 
 Deno.test("A command on the command line takes its arguments literally", async () => {
@@ -190,11 +195,13 @@ Deno.test("A command on the command line takes its arguments literally", async (
   assert.match((await run("help"))[1], /^Everyday commands:\n {2}ls /);
 });
 
-Deno.test("Escapes in single quotes keep their meaning, with one warning for a script", async () => {
+Deno.test("A backslash in single quotes is refused before any command runs", async () => {
   const run = shellOn(new FakeCluster());
-  const [status, out, err] = await run("-e", "set a b 'x\\ty'; set a b 'C:\\new'; get a b --raw");
-  assert.deepEqual([status, out], [0, "C:\new"]);
-  assert.match(err, /^Warning: backslash escapes[^\n]*\nOK\nOK\n$/);
+  const [status, , err] = await run("-e", "set a b c; set a b 'C:\\new'");
+  assert.equal(status, 2);
+  assert.match(err, /use double quotes/);
+  assert.equal((await run("get", "a", "b"))[1], "Not found\n");
+  assert.equal((await run("-e", String.raw`set a b "C:\\new"; get a b --raw`))[1], "C:\\new");
   assert.equal((await run("-e", String.raw`set '\x00' "\n" {"a":"\n"}`))[2], "");
 });
 

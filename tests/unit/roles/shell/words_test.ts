@@ -11,7 +11,6 @@ import {
   progressLine,
   renderTable,
 } from "../../../../roles/shell/render.ts";
-import { warningsOf } from "../../../../roles/shell/hints.ts";
 import {
   asOneLine,
   escapeBytes,
@@ -25,7 +24,7 @@ const texts = (line: string) => parseLine(line).map((words) => words.map((word) 
 Deno.test("parseLine splits words, quotes and commands", () => {
   assert.deepEqual(texts("set h s v"), [["set", "h", "s", "v"]]);
   assert.deepEqual(texts("  a ;; b c\nd # comment ; e\nf"), [["a"], ["b", "c"], ["d"], ["f"]]);
-  assert.deepEqual(texts(`a 'x y' "p;q" r"s t"u ''`), [["a", "x y", "p;q", "rs tu", ""]]);
+  assert.deepEqual(texts(`a 'x y' "p;q" r:"s t":u ''`), [["a", "x y", "p;q", "r:s t:u", ""]]);
   assert.deepEqual(texts("a#b"), [["a#b"]]);
   assert.deepEqual(texts("ключ 键"), [["ключ", "键"]]);
   assert.deepEqual(texts(""), []);
@@ -56,7 +55,7 @@ Deno.test("JSON is a word as it was typed, and quotes that would be lost are ref
     ["x", "[::1]:80", "{a:1", "{u}:a b", 'a{"b', "a{b}"],
   ]);
   assert.throws(
-    () => parseLine("x it's"),
+    () => parseLine("x 'tis"),
     /A closing ' is missing; use \\' for the character itself/,
   );
 });
@@ -143,15 +142,14 @@ Deno.test("progressLine tells share, rate and remaining time", () => {
   assert.deepEqual([5, 1536, -1].map(formatBytes), ["5 B", "1.5 KiB", "-"]);
 });
 
-Deno.test("Apostrophes that join words or commands keep their meaning, with a warning", () => {
-  for (const gap of ["\n", "; "]) {
-    const [words] = parseLine(`set a n O'Brien${gap}set b n D'Arcy`);
-    assert.equal(words[3].text, `OBrien${gap}set b n DArcy`);
-    assert.match(warningsOf(words).join(), /apostrophe/);
+Deno.test("A quote inside a word is refused, because it may be an apostrophe", () => {
+  const lines = ["O'Brien; set b n D'Arcy", "O'Brien\nx James'", "rock'n'roll", "'O''Brien'"];
+  for (const line of [...lines, "'tis; x 'twas", `5" disk; x 3" disk`, "é'"]) {
+    assert.throws(() => parseLine(`set a n ${line}`), /inside a word is ambiguous/, line);
   }
-  for (const word of [`"O'Brien D'Arcy"`, "O\\'Brien", "'a\nb'", "--x='a\nb'", "a' b'"]) {
-    assert.deepEqual(warningsOf(parseLine(`set a n ${word}`)[0]), [], word);
-  }
+  const spellings = [`"O'Brien"`, "O\\'Brien", `'O'"'"'Brien'`, "'O'\\''Brien'", `\\x4f"'Brien"`];
+  for (const word of spellings) assert.deepEqual(texts(word), [["O'Brien"]]);
+  assert.deepEqual(texts("--x='a\nb' user:'a b'"), [["--x=a\nb", "user:a b"]]);
 });
 
 Deno.test("A statement on one line keeps its quoted line ends", () => {

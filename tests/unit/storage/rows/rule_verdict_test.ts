@@ -116,9 +116,9 @@ Deno.test("A sort key pattern matches no row of a Redis key", () => {
 Deno.test("A hash key pattern never matches the bytes that are stored around a Redis key's name", () => {
   for (const isSlotted of [false, true]) {
     const layout = { hasCollections: true, isSlotted };
-    const databases = (rule) =>
+    const databases = (rule, name = "user:1") =>
       [0, 3].filter((database) => {
-        const key = encodeKey(hashKeyIn(layout, { database, key: utf8("user:1") }), EMPTY);
+        const key = encodeKey(hashKeyIn(layout, { database, key: utf8(name) }), EMPTY);
         const wallMs = (EPOCH_2016_SECONDS + NOW) * 1000;
         return verdictOn([remove(rule)], key, encodeValue(EMPTY, 0, 1), wallMs, layout);
       });
@@ -133,6 +133,7 @@ Deno.test("A hash key pattern never matches the bytes that are stored around a R
       assert.deepEqual(databases(rule), []);
     }
     assert.deepEqual(databases(hashKey("ser")), [0, 3]);
+    assert.deepEqual(databases(hashKey(":1", "postfix"), "{user}:1"), [0]);
     assert.deepEqual(databases(hashKey("user", "prefix")), [0]);
     assert.deepEqual(databases({ ...hashKey("user", "prefix"), allDatabases: true }), [0, 3]);
   }
