@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
-import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { shellPage } from "../../../tools/docs/shell_page.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
