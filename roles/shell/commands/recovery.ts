@@ -44,8 +44,8 @@ const recover: Command = {
   brief: "Rebuild a lost metadata store from the replica servers",
   details: [
     "Use this command if the metadata store is empty but the servers hold tables. Start all",
-    "replica servers first, because anything that only a missing server holds is left out of the",
-    "new store. Prints what was found and what was decided.",
+    "replica servers first. The command refuses if it finds too few replicas of a partition to",
+    "include a current one. It prints what was found and what was decided.",
     'See docs/operate/disaster-recovery.md, "The metadata store is lost".',
   ],
   examples: ["recover", "recover -s 10.0.0.1:34801,10.0.0.2:34801 -b"],
@@ -54,7 +54,11 @@ const recover: Command = {
       default: "all that have contacted the meta server",
     }),
     option("-f, --file", "file", "File that lists the servers to query"),
-    option("-b, --skip_bad_nodes", "bool", "Continue without servers that do not respond"),
+    option(
+      "-b, --skip_bad_nodes",
+      "bool",
+      "Continue without missing servers, and lose the writes that only they hold",
+    ),
     option(
       "-l, --skip_lost_partitions",
       "bool",
@@ -70,7 +74,10 @@ const recover: Command = {
   ],
   confirm(args) {
     if (args.has("status")) return undefined;
-    return "The tables will be rebuilt from the replica servers that respond now. Continue?";
+    const loss = args.has("skip_bad_nodes")
+      ? " Writes that only missing servers hold will be lost, even if those servers return."
+      : "";
+    return `The tables will be rebuilt from the replica servers that respond now.${loss} Continue?`;
   },
   async run(context, args) {
     const seconds = boundedInt(args, "wait_seconds", 1, 1e6);

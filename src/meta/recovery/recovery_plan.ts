@@ -1,7 +1,7 @@
 // What a lost store held, rebuilt from what replica servers hold. Pure. Invariants: nothing is planned while a
-// server may still serve or its answer is missing without the operator's word; a rebuilt configuration has no
-// members, and a ballot above all that anybody can have seen; who leads again is then decided by the rule for
-// partitions that lost every member. Rules and reasons: docs/internals/meta.md, "Recovery".
+// server may still serve, or while its answer or a partition's current replicas may be missing without the operator's
+// word; a rebuilt configuration has no members, and a ballot above all that anybody can have seen; who leads again is
+// then decided by the rule for partitions that lost every member. Rules and reasons: docs/internals/meta.md, "Recovery".
 
 import {
   type Ballot,
@@ -18,7 +18,7 @@ import { withoutGuests } from "../../schema/redis_guests.ts";
 import { listNames } from "../../base/name_list.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
 import { LAST_DROPS_MAX } from "../state/config_change.ts";
-import { emptyConfig } from "../../schema/partition_config.ts";
+import { emptyConfig, minMembers } from "../../schema/partition_config.ts";
 import type { Stock } from "../state/io.ts";
 import { nameProblem } from "../state/table_rules.ts";
 
@@ -79,12 +79,17 @@ export function planRecovery(input: RecoveryInput): RecoveryPlan {
     );
   }
   const store = oneStore(input, problems);
+  const held = Map.groupBy(
+    [...answers].flatMap(([node, { replicas }]) => replicas.map((report) => ({ node, report }))),
+    ({ report }) => report.partition,
+  );
+  const outdated = outdatedServers(held);
   const tables: RecoveredTable[] = mergeTables(input, problems, lines).map((described) => {
     const split = splitFound(described, answers);
     const { info } = split;
-    const found = rebuildPartitions(split, answers, input);
+    const found = rebuildPartitions(split, held, input);
     problems.push(...found.problems);
-    lines.push(...found.lines);
+    lines.push(...found.lines, ...revivalNotes(info, answers, outdated));
     return { info, configs: found.configs };
   });
   if (tables.length === 0) problems.push("No server has a table: there is nothing to rebuild");
@@ -252,18 +257,47 @@ interface Held {
   readonly report: ReplicaReport;
 }
 
-function rebuildPartitions(
-  { info, partitions }: FoundSplit,
-  answers: ReadonlyMap<NodeId, Stock>,
-  { skipLostPartitions }: RecoveryInput,
-): { configs: PartitionConfig[]; problems: string[]; lines: string[] } {
-  const held = new Map<PartitionId, Held[]>();
-  for (const [node, { replicas }] of answers) {
-    for (const report of replicas) {
-      const known = held.get(report.partition) ?? [];
-      held.set(report.partition, [...known, { node, report }]);
+/** The replicas that were found of each partition. */
+type HeldReplicas = ReadonlyMap<PartitionId, readonly Held[]>;
+
+/** The servers that are behind another one in every partition that they share. */
+function outdatedServers(held: HeldReplicas): Set<NodeId> {
+  const [behind, current] = [new Set<NodeId>(), new Set<NodeId>()];
+  for (const copies of held.values().filter(({ length }) => length > 1)) {
+    for (const { node, report: { ballot, maxPrepared } } of copies) {
+      const isBehind = copies.some(({ report }) =>
+        report.ballot > ballot || report.committed > maxPrepared
+      );
+      (isBehind ? behind : current).add(node);
     }
   }
+  return behind.difference(current);
+}
+
+/** A server that was away when a table was dropped still describes it as available. */
+function revivalNotes(
+  { tableId, name, status }: TableInfo,
+  answers: RecoveryInput["answers"],
+  outdated: ReadonlySet<NodeId>,
+): string[] {
+  const nodes = [...answers.values()]
+    .filter(({ tables }) => tables.some((one) => one.tableId === tableId)).map(({ node }) => node);
+  if (status !== "available" || !nodes.every((node) => outdated.has(node))) return [];
+  return [
+    `Only outdated servers know table "${name}" (${listNames(nodes)}): if it was dropped while ` +
+    "they were away, drop it again after the recovery",
+  ];
+}
+
+function rebuildPartitions(
+  { info, partitions }: FoundSplit,
+  held: HeldReplicas,
+  { skipBadNodes, skipLostPartitions }: RecoveryInput,
+): { configs: PartitionConfig[]; problems: string[]; lines: string[] } {
+  const isDropped = info.status === "dropped" || info.status === "dropping";
+  // An acknowledged write is on at least `minMembers` replicas, so one of this many has it.
+  const needed = info.maxReplicaCount - minMembers(info.maxReplicaCount) + 1;
+  const doubtful: string[] = [];
   const problems: string[] = [];
   const lines: string[] = [];
   const configs: PartitionConfig[] = [];
@@ -272,13 +306,22 @@ function rebuildPartitions(
     const copies = held.get(partition) ?? [];
     if (copies.length > 0) {
       configs.push(rebuild(partition, info.maxReplicaCount, copies, lines));
+      // A partition with only corrupt replicas waits for an operator anyway.
+      const intact = copies.filter(({ report }) => report.status !== "error").length;
+      if (!isDropped && intact > 0 && intact < needed) doubtful.push(formatPartition(partition));
       continue;
     }
     configs.push(emptyConfig(partition, info.maxReplicaCount));
-    if (info.status === "dropped" || info.status === "dropping") continue;
+    if (isDropped) continue;
     const what = `No server holds a replica of ${formatPartition(partition)} of "${info.name}"`;
     if (skipLostPartitions) lines.push(`${what}: it becomes empty`);
     else problems.push(`${what}: find its server, or skip lost partitions to make it empty (-l)`);
+  }
+  if (doubtful.length > 0) {
+    const what = `Fewer than ${needed} intact replicas were found of ${listNames(doubtful)} of ` +
+      `"${info.name}", so acknowledged writes may be missing, or the table may have been dropped`;
+    if (skipBadNodes) lines.push(what);
+    else problems.push(`${what}: start the other servers, or accept the loss with -b`);
   }
   return { configs, problems, lines };
 }

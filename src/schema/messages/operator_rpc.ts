@@ -44,7 +44,7 @@ export const Recover = defineRpc({
     action: choice("status", "start"),
     /** Servers to ask; empty = all that have shown themselves. */
     nodes: list(str, 10_000),
-    /** Go on without servers that do not answer. */
+    /** Go on without servers that do not answer, and with partitions whose current replicas may be missing. */
     skipBadNodes: bool,
     /** Partitions that no server holds become empty. */
     skipLostPartitions: bool,

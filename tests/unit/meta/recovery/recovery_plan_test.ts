@@ -53,7 +53,8 @@ function plan(
     answers: new Map(stocks.map((each) => [each.node, each])),
     failures: new Map(),
     own: new Set(),
-    skipBadNodes: false,
+    // Most cases have a single replica of a partition.
+    skipBadNodes: options.failures === undefined,
     skipLostPartitions: false,
     now: 1000,
     ...options,
@@ -205,4 +206,42 @@ Deno.test("planRecovery makes a lost partition empty only if it is told to", () 
   const { tables, problems } = plan([half], { skipLostPartitions: true });
   assert.deepEqual(problems, []);
   assert.deepEqual([tables[0]!.configs[1]!.ballot, tables[0]!.configs[1]!.lastDrops], [0, []]);
+});
+
+Deno.test("planRecovery refuses unless the replicas found must include a current one", () => {
+  const found = (maxReplicaCount, statuses, options = {}, status = "available") => {
+    const tables = [table(1, "t", { maxReplicaCount, status })];
+    return planRecovery({
+      answers: new Map(statuses.map((status, i) => {
+        return [`n${i}`, stock(`n${i}`, [{ ...copy(1, 1, 1, 1), status }], { tables })];
+      })),
+      ...{ failures: new Map(), own: new Set(), now: 1000, ...options },
+    });
+  };
+  const intact = (count) => Array(count).fill("inactive");
+  for (const [replicaCount, needed] of [[1, 1], [2, 2], [3, 2], [4, 2], [5, 3]]) {
+    assert.deepEqual(found(replicaCount, intact(needed)).problems, []);
+    if (needed === 1) continue;
+    const { problems } = found(replicaCount, intact(needed - 1), { skipLostPartitions: true });
+    assert.match(problems.join(), /Fewer than \d intact .* 1\.0 of "t".*with -b/);
+  }
+  assert.equal(found(3, ["inactive", "error"]).problems.length, 1);
+  assert.deepEqual(found(3, intact(1), {}, "dropped").problems, []);
+  const accepted = found(3, intact(1), { skipBadNodes: true });
+  assert.deepEqual(accepted.problems, []);
+  assert.match(accepted.lines.join(), /1\.0 of "t", so acknowledged writes may be missing/);
+});
+
+Deno.test("planRecovery names the tables that only an outdated server knows", () => {
+  const tables = [table(1, "t"), table(2, "gone", { maxReplicaCount: 1 })];
+  const notes = (shared) =>
+    plan([
+      stock("a:1", [copy(5, 5, 9, 9)]),
+      stock("b:1", [shared, copy(1, 1, 1, 1, partitionId(2, 0))], { tables }),
+    ]).lines.filter((line) => line.startsWith("Only outdated"));
+  assert.match(
+    notes(copy(4, 4, 7, 7)).join(),
+    /^Only outdated servers know table "gone" \(b:1\)[^"]*$/,
+  );
+  assert.deepEqual(notes(copy(5, 5, 9, 8)), []);
 });
