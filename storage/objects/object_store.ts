@@ -7,6 +7,8 @@ import { withTimeout } from "../../src/base/async.ts";
 export type StoreProblemKind =
   /** There is no such object. */
   | "absent"
+  /** It is in an archive storage class, and cannot be read until it has been retrieved. */
+  | "archived"
   /** Rights or credentials are missing. */
   | "denied"
   /** No room. */
@@ -37,7 +39,7 @@ export function isMissingOrCorrupt(error: unknown): error is StoreProblem {
 /** Whether another server, or a later attempt, might read the object. The error may have come from another thread. */
 export function isAccessFailure(error: unknown): boolean {
   const { name, kind } = error as Partial<StoreProblem>;
-  return name === "StoreProblem" && kind !== "absent" && kind !== "wrong";
+  return name === "StoreProblem" && kind !== "absent" && kind !== "wrong" && kind !== "archived";
 }
 
 /** Settles like `work`, or fails as `unreachable` after `ms`. The work may still complete later. */

@@ -127,7 +127,7 @@ export async function fetchObject(
     throw new StoreProblem("wrong", `"${object}" is corrupt: checksum mismatch`);
   }, (error, attempts) => {
     const isFinal = !(error instanceof StoreProblem) || error.kind === "absent" ||
-      error.kind === "denied";
+      error.kind === "denied" || error.kind === "archived";
     return isFinal || attempts === TRIES ? undefined : RETRY_MS * attempts;
   });
 }

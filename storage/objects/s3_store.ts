@@ -40,6 +40,7 @@ const EMPTY_SHA256 = sha256Hex(new Uint8Array());
 const KINDS: Readonly<Record<string, StoreProblemKind>> = {
   NoSuchKey: "absent",
   NoSuchBucket: "denied",
+  InvalidObjectState: "archived",
   BadDigest: "wrong",
   InvalidDigest: "wrong",
   XAmzContentSHA256Mismatch: "wrong",
@@ -245,6 +246,9 @@ function problemOf(what: string, { status, body }: Answer): StoreProblem {
     : "wrong";
   const said = status >= 300 && status < 400
     ? 'the request was redirected; correct "endpoint" or "region"'
+    : KINDS[code] === "archived"
+    ? "it is in an archive storage class such as Glacier; retrieve it (RestoreObject), and " +
+      "exclude the repository from the bucket's lifecycle rules"
     : `HTTP status ${status}${code === "" ? "" : ` ${code}`}`;
   return new StoreProblem(KINDS[code] ?? byStatus, `Cannot ${what} in the repository: ${said}`);
 }

@@ -15,6 +15,7 @@ import {
   inTime,
   isMissingOrCorrupt,
   type ObjectStore,
+  StoreProblem,
 } from "../../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../../storage/objects/record_text.ts";
 import { type CallContext, endsWith, type Running, Thread } from "../../../process/thread.ts";
@@ -209,7 +210,7 @@ export class Uploads {
       return readRecord<BackupPart>(text, previous).files.map(({ name }) => name);
     } catch (error) {
       // Everything is stored anew then.
-      if (isMissingOrCorrupt(error)) return [];
+      if (isUnusable(error)) return [];
       throw error;
     }
   }
@@ -228,13 +229,13 @@ export class Uploads {
     });
   }
 
-  /** A lifecycle rule or a person may have removed it since: the last byte is there, so all are. */
+  /** A lifecycle rule or a person may have removed or archived it since: the last byte is there, so all are. */
   async #isStored(store: Store, name: string, bytes: number): Promise<boolean> {
     try {
       const range = { offset: Math.max(0, bytes - 1), length: 1 };
       return (await store.get(tableObject(name), range)).length > 0;
     } catch (error) {
-      if (isMissingOrCorrupt(error)) return false;
+      if (isUnusable(error)) return false;
       throw error;
     }
   }
@@ -282,6 +283,11 @@ export class Uploads {
       hold: (bytes, run) => limits.memory.run(run, bytes),
     };
   }
+}
+
+/** Whether a new backup cannot rely on an object. */
+function isUnusable(error: unknown): boolean {
+  return isMissingOrCorrupt(error) || (error instanceof StoreProblem && error.kind === "archived");
 }
 
 /** What jobs ask of a store. */

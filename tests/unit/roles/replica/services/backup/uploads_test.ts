@@ -5,7 +5,12 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
 import { tableObject } from "../../../../../../src/schema/backup_records.ts";
 import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.ts";
-import { type ObjectStore, StoreProblem } from "../../../../../../storage/objects/object_store.ts";
+import { S3Store } from "../../../../../../storage/objects/s3_store.ts";
+import {
+  isAccessFailure,
+  type ObjectStore,
+  StoreProblem,
+} from "../../../../../../storage/objects/object_store.ts";
 import {
   DamagedTable,
   type StoredTable,
@@ -157,3 +162,37 @@ Deno.test("However many partitions are copied at once, memory holds 16 MiB of ta
   assert.ok(stored.every(({ length }) => length === 3));
   assert.equal(most, 5 * bytes);
 });
+
+Deno.test("A table file in an archive storage class is uploaded again, and a read names the cause", () =>
+  withTables(async (tables) => {
+    const objects = new Map();
+    await using server = Deno.serve(
+      { hostname: "127.0.0.1", port: 0, onListen() {} },
+      async (request) => {
+        const { pathname } = new URL(request.url);
+        if (request.method === "PUT") objects.set(pathname, await request.bytes());
+        else if (objects.get(pathname) !== "archived") return new Response(objects.get(pathname));
+        else return new Response("<Error><Code>InvalidObjectState</Code></Error>", { status: 403 });
+        return new Response();
+      },
+    );
+    const endpoint = `http://127.0.0.1:${server.addr.port}`;
+    const store = new S3Store({
+      endpoint,
+      region: "r",
+      bucket: "b",
+      folder: "",
+      keyId: "k",
+      secret: "s",
+    });
+    const stored = (await run(uploadsTo(store), jobOf(tables))).map(({ name }) => name);
+    const object = tableObject(stored[0]);
+    objects.set(`/b/${object}`, "archived");
+    await assert.rejects(
+      store.get(object),
+      (error) => /Glacier/.test(error.message) && !isAccessFailure(error),
+    );
+    const again = await run(uploadsTo(store), jobOf(tables, { stored }));
+    assert.deepEqual(again.filter(({ isNew }) => isNew).map(({ name }) => name), [stored[0]]);
+    assert.ok((await store.get(object)).length > 0);
+  }));
