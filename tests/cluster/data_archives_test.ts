@@ -160,7 +160,7 @@ async function checkMetadataBackup({ cluster, client, expected }) {
 }
 
 async function checkCompactionRule({ cluster, client, expected }) {
-  await cluster.shell(ROOT, "manual_compact ruled");
+  await cluster.shell(ROOT, "manual_compact ruled --yes");
   await checkTable(client, "ruled", expected.afterCompaction);
 }
 

@@ -105,7 +105,7 @@ const STORIES = {
       `-o update-ttl -u timestamp -v ${seconds + 60} --start_ttl 1 --stop_ttl 400000`,
     ].map((rule) => `add_compaction_operation ${rule};`).join("");
     await shell("tags", "set native e1 v; set native other v");
-    await shell("tags", `${rules} manual_compact tags`);
+    await shell("tags", `${rules} manual_compact tags --yes`);
     assert.equal((await shell("tags", "count native")).result, 1);
     const kept = only(before, ({ key, db }) => db !== 0 || !key.startsWith("user:"));
     assert.deepEqual(
@@ -118,7 +118,7 @@ const STORIES = {
     await shell(
       "tags",
       "del_app_envs user_specified_compaction; add_compaction_operation -o delete " +
-        "--hashkey_pattern user: --hashkey_match prefix --all_databases; manual_compact tags",
+        "--hashkey_pattern user: --hashkey_match prefix --all_databases; manual_compact tags --yes",
     );
     assert.deepEqual(Object.keys(await tags.snapshot()).sort(), Object.keys(others).sort());
   },

@@ -3,6 +3,7 @@
 import { counted } from "../../../src/base/format.ts";
 import { parsePartition } from "../../../src/base/ids.ts";
 import { StoreError } from "../../../src/client/mod.ts";
+import { ROW_RULES } from "../../../src/schema/table_envs.ts";
 import type { Context } from "../context.ts";
 import {
   aliveNodes,
@@ -31,6 +32,7 @@ const manualCompact: Command = {
     "Each shard compacts one replica at a time. Ctrl-C stops waiting, and the table setting",
     "manual_compact.disabled=true cancels the compaction. A server that does not respond is listed",
     'with the state "no answer", and the exit status is 1.',
+    "If the table has compaction rules, the command asks before it applies them.",
   ],
   examples: ["manual_compact users", "manual_compact users --query"],
   positionals: [TABLE],
@@ -38,11 +40,22 @@ const manualCompact: Command = {
     option("-q, --query", "bool", "Only print the progress"),
     NO_WAIT,
   ],
+  confirm: (args, context) =>
+    args.has("query") ? undefined : rulesQuestion(context, args.needText("table")),
   run(context, args) {
     const mode = args.has("query") ? "query" : args.has("no_wait") ? "start" : "wait";
     return compact(context, args.needText("table"), mode);
   },
 };
+
+/** Rules stay after their pass, and would also apply to the rows that were written since. */
+async function rulesQuestion({ admin }: Context, table: string): Promise<string | undefined> {
+  const { tables } = await admin.listTables("available");
+  if (!tables.find(({ name }) => name === table)?.envs.get(ROW_RULES)) return undefined;
+  return `Table "${table}" has compaction rules, which will delete or change all rows that match ` +
+    `them now. To only reclaim space, first run "use ${table}; del_app_envs ${ROW_RULES}". ` +
+    "Apply the rules?";
+}
 
 async function compact(
   context: Context,
@@ -96,6 +109,10 @@ const manualCompaction: Command = {
     OPTIONAL_TABLE,
   ],
   flags: [alternative("-a, --app_name", "table", "table")],
+  confirm: (args, context) =>
+    args.text("action") === "query"
+      ? undefined
+      : rulesQuestion(context, eitherText(args, "table", "app_name")),
   run(context, args) {
     const mode = args.text("action") === "query" ? "query" : "start";
     return compact(context, eitherText(args, "table", "app_name"), mode);

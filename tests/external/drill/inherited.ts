@@ -63,7 +63,7 @@ export async function checkRule({ redis }: Application, shell: Shell): Promise<v
   const other = redis.duplicate({ db: 3 });
   try {
     await send(other, "mset", "olddb", 1, "user", 1);
-    await shell("manual_compact cache");
+    await shell("manual_compact cache --yes");
     assert.deepEqual(await send(other, "keys", "*"), ["user"]);
   } finally {
     other.disconnect();

@@ -91,3 +91,24 @@ Deno.test("--zstd packs and unpacks values; without it they are shown as they ar
     assert.match((await run(`${command} --zstd`))[1], /"a value"/, command);
   }
 });
+
+Deno.test("A compaction asks before it applies rules", async () => {
+  const fake = new FakeCluster();
+  fake.addTable("t", 1);
+  fake.fault = ({ name }) => name === "remote_command" ? { answer: { output: "" } } : undefined;
+  const compacts = async (line) => {
+    fake.closed = false;
+    fake.calls.length = 0;
+    const [status, , err] = await runOn(fake, "-e", `use t; ${line}`);
+    const hasStarted = fake.calls.some(({ request }) => request.command === "compact");
+    return status === 0 ? hasStarted : hasStarted || err;
+  };
+  assert.equal(await compacts("manual_compact t"), true);
+  await compacts("add_compaction_operation -o delete --hashkey_pattern tmp_");
+  for (const line of ["manual_compact t", "manual_compaction start -a t"]) {
+    assert.match(await compacts(line), /has compaction rules.*del_app_envs.*--yes/);
+    assert.equal(await compacts(`${line} --yes`), true);
+  }
+  assert.equal(await compacts("manual_compact t --query"), false);
+  assert.equal(await compacts(`del_app_envs ${VARIABLE}; manual_compact t`), true);
+});
