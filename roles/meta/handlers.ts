@@ -54,7 +54,7 @@ export function registerHandlers(
         }
         if (request.name !== "dropTable") return driver.request(request, call);
         const drop = () => driver.request(request, call);
-        void drainThenDrop({ ...host, core: driver.core }, request.body.name, call, drop);
+        void drainThenDrop({ ...host, core: driver.core }, request.body, call, drop);
       },
       priority,
     );

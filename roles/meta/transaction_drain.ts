@@ -4,6 +4,8 @@
 
 import { Err } from "../../src/base/errors.ts";
 import type { IncomingCall } from "../../src/rpc/contract.ts";
+import type { DropTable } from "../../src/schema/messages/meta_rpc.ts";
+import type { RequestOf } from "../../src/schema/messages/rpc.ts";
 import { TransactionDrain } from "../../src/schema/messages/transaction_rpc.ts";
 import { CoreView, leadersOf } from "./cluster_view.ts";
 import type { TaskHost } from "./leader_tasks.ts";
@@ -16,13 +18,10 @@ const RESPONSE_SHARE = 0.25;
 /** What draining needs of the meta server. */
 export type DrainHost = Pick<TaskHost, "core" | "client" | "clock" | "logger">;
 
-/**
- * Runs `drop` once the table has no open transaction, or refuses the call. A table with an unavailable partition is dropped
- * regardless, because its transactions may never finish.
- */
+/** Runs `drop` once the table has no open transaction, or refuses the call. With `force`, it only waits for them. */
 export async function drainThenDrop(
   { core, client, clock, logger }: DrainHost,
-  name: string,
+  { name, force }: RequestOf<typeof DropTable>,
   call: IncomingCall<never>,
   drop: () => void,
 ): Promise<void> {
@@ -46,11 +45,13 @@ export async function drainThenDrop(
   if (clock.now().mono > call.deadline) {
     return call.fail(Err.BUSY, "The table was not dropped in time");
   }
-  if (unknown > 0) {
+  if (unknown > 0 || open > 0) {
+    const reason = unknown > 0
+      ? "has unavailable partitions, which may have open transactions"
+      : 'has transactions that are waiting for another table ("remote_command transactions" lists them)';
+    const step = `"drop ${name} --force" drops it anyway, and may leave them partly applied`;
+    if (!force) return call.fail(Err.BUSY, `Table "${name}" ${reason}; ${step}`);
     logger.warn("Dropping a table that may have open transactions", { table: name, unknown, open });
-  } else if (open > 0) {
-    const text = `Table "${name}" has transactions that are waiting for another table`;
-    return call.fail(Err.BUSY, `${text}; "remote_command transactions" lists them`);
   }
   drop();
 }

@@ -84,6 +84,8 @@ interface DropTableOptions {
   readonly reserveSeconds?: number;
   /** A table that does not exist is no failure. @default false */
   readonly ignoreMissing?: boolean;
+  /** Drops it even if its open transactions cannot finish, which may leave them partly applied. @default false */
+  readonly force?: boolean;
   /** Aborts the call; see {@link Admin.withSignal}. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -91,6 +93,7 @@ interface DropTableOptions {
 const DROP_OPTIONS: NamesOf<DropTableOptions> = {
   reserveSeconds: true,
   ignoreMissing: true,
+  force: true,
   signal: true,
 };
 
@@ -281,15 +284,16 @@ export class Admin {
    * Drops a table. It can be recalled until its data is removed.
    *
    * @param options `reserveSeconds` is how long the data is kept (0 means the cluster's default).
-   * With `ignoreMissing`, a missing table is not an error.
+   * With `ignoreMissing`, a missing table is not an error. With `force`, the table is dropped even
+   * if a partition is unavailable, which may leave a transaction partly applied.
    * @returns When the data will be removed, in Unix seconds.
    */
   async dropTable(name: string, options: DropTableOptions = {}): Promise<number> {
     needOptions("dropTable", options, DROP_OPTIONS);
     const { signal, ...rest } = options;
     if (signal !== undefined) return await this.withSignal(signal).dropTable(name, rest);
-    const { reserveSeconds = 0, ignoreMissing = false } = options;
-    const request = { name, reserveSeconds, successIfNotExists: ignoreMissing };
+    const { reserveSeconds = 0, ignoreMissing = false, force = false } = options;
+    const request = { name, reserveSeconds, successIfNotExists: ignoreMissing, force };
     try {
       return (await this.#meta.change(rpc.DropTable, request)).expiresAt;
     } catch (error) {

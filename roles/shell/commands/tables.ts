@@ -261,8 +261,8 @@ const drop: Command = {
   group: "tables",
   brief: "Drop a table; recall can recover it while its data is retained",
   details: [
-    "Open transactions finish first. If a partition is unavailable, the table is dropped without",
-    "waiting, and a transaction that was open in that partition may be applied only in part.",
+    "Open transactions finish first. The drop is refused while they cannot, or while a partition",
+    "is unavailable.",
   ],
   examples: ["drop users", "drop users -r 3600 --yes"],
   result: { expires_at: "int" },
@@ -272,10 +272,14 @@ const drop: Command = {
     option("-r, --reserve_seconds", "int", "Retention period of the data, in seconds", {
       default: "the cluster's setting",
     }),
+    option("--force", "bool", "Drop it even then; an open transaction may be applied only in part"),
   ],
   async run(context, args) {
     const reserveSeconds = args.int("reserve_seconds") ?? 0;
-    const expiresAt = await context.admin.dropTable(args.needText("name"), { reserveSeconds });
+    const expiresAt = await context.admin.dropTable(args.needText("name"), {
+      reserveSeconds,
+      force: args.has("force"),
+    });
     context.answer(
       { expires_at: expiresAt },
       `OK, the data is retained until ${formatTime(expiresAt)}`,

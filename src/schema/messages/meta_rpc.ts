@@ -312,6 +312,8 @@ export const DropTable = defineTableChange({
     successIfNotExists: bool,
     meant: meantTable,
     revision: seenRevision,
+    /** Drop it even if its transactions cannot finish first. */
+    force: optional(bool),
   },
   response: { expiresAt: u53 },
 });

@@ -109,6 +109,7 @@ const dropTable = adminMessage({
       name,
       successIfNotExists,
       reserveSeconds: Math.max(0, reserveSeconds),
+      force: false,
     });
   },
 });

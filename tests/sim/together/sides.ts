@@ -100,7 +100,7 @@ export function openMetaSide(meta: MetaParts, around: Surroundings): RegionDrive
   new LeaderTasks(host, tasks).serve(server);
   server.handle(DropTable, (body, call) => {
     const drop = () => request({ name: "dropTable", body }, call);
-    void drainThenDrop(host, body.name, call, drop);
+    void drainThenDrop(host, body, call, drop);
   });
   return tasks.find((task) => task instanceof RegionTask)!.driver;
 }
