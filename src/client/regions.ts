@@ -112,14 +112,18 @@ export class Regions {
    * @param dup Its id. With "dismiss", the id of a cluster that accepts writes of the table but is
    * no duplication target; deletes are then no longer retained for it.
    * @param action "discard", "merge" and "settled" are the steps of the shell's `settle_dup`.
+   * @param options "remove" is refused while writes have not been shipped, unless `force` is set.
    * @returns A description of the remaining manual steps, or "".
    */
   async change(
     table: string,
     dup: number,
     action: RequestOf<typeof ControlDup>["action"],
+    options: { readonly force?: boolean } = {},
   ): Promise<string> {
-    return (await this.#meta.change(ControlDup, { table, dup, action }, SHARE_MS)).detail;
+    checkOptions("change", options, { force: true });
+    const request = { table, dup, action, force: options.force };
+    return (await this.#meta.change(ControlDup, request, SHARE_MS)).detail;
   }
 
   /** Returns the state of the duplications of one table, or of all tables. */
@@ -131,10 +135,20 @@ export class Regions {
    * Moves the writes of a table to another cluster without losing any. With `force`, this cluster
    * takes them over even if the other one has not shipped everything.
    *
+   * @param options `allowIncomplete` permits a forced switch before the first copy has finished, and
+   * `allowTtlChange` a switch to a cluster with another `default_ttl`.
    * @returns A description of the result.
    */
-  async switchTo(table: string, cluster: string, force = false): Promise<string> {
-    return (await this.#meta.change(SwitchDup, { table, cluster, force }, SHARE_MS)).detail;
+  async switchTo(
+    table: string,
+    cluster: string,
+    force = false,
+    options: { readonly allowIncomplete?: boolean; readonly allowTtlChange?: boolean } = {},
+  ): Promise<string> {
+    checkOptions("switchTo", options, { allowIncomplete: true, allowTtlChange: true });
+    const { allowIncomplete, allowTtlChange } = options;
+    const request = { table, cluster, force, allowIncomplete, allowTtlChange };
+    return (await this.#meta.change(SwitchDup, request, SHARE_MS)).detail;
   }
 
   /**

@@ -71,11 +71,18 @@ async function forceSwitch(west, east, client) {
     const [{ streams }] = await client.admin.regions.status("part");
     return streams.some(({ state, lagMs }) => state === "comparing" && lagMs > 12_000);
   }, WAIT);
+  assert.match(await shell(west, "remove_dup part east", 1), /not confirmed.*--force/);
   await west.killAll();
-  const whole = await shell(east, "switch_dup whole east --force");
+  const whole = await shell(east, "switch_dup whole east --force", 1);
   assert.match(whole, /default_ttl is 0 in east, but 500 in west/);
   assert.doesNotMatch(whole, /first copy/);
-  assert.match(await shell(east, "switch_dup part east --force"), /INCOMPLETE.* 1 of 1 partition/);
+  const part = await shell(east, "switch_dup part east --force", 1);
+  assert.match(part, /not finished in 1 of 1 partition.*--allow_incomplete/);
+  await shell(
+    east,
+    "switch_dup whole east --force --allow_ttl_change; set h s v --table whole; " +
+      "switch_dup part east --force --allow_incomplete; set h s v --table part",
+  );
 }
 
 Deno.test("Results that lack rows say so", async (t) => {

@@ -192,7 +192,12 @@ Deno.test("A cluster that was away takes no later table of the name for its copy
     await begin(west, east);
     await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     west.line = east.line = "cut";
-    const { detail } = await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
+    const remove = { table: "t", dup: 1, action: "remove" };
+    await assert.rejects(
+      east.ask(ControlDup, remove),
+      /cannot be asked.*remove_dup t west --force/,
+    );
+    const { detail } = await east.ask(ControlDup, { ...remove, force: true });
     assert.match(detail, /west was not notified/);
     await east.ask(DropTable, { name: "t", reserveSeconds: 0, successIfNotExists: false });
     await east.createTable("t", 4);
@@ -560,5 +565,37 @@ Deno.test("Who takes the writes next knows which subscriptions the table has whe
       () => switchTo(west, "east").then(() => true, () => false),
     );
     assert.deepEqual([...east.subscriptions], ["old", "young"]);
+  });
+});
+
+Deno.test("remove_dup is refused in both clusters while the master has unshipped writes", async () => {
+  await withRegions(async (west, east) => {
+    await begin(west, east);
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
+    west.ships = false;
+    const remove = { table: "t", dup: 1, action: "remove" };
+    await Promise.all([
+      assert.rejects(west.ask(ControlDup, remove), /east has not confirmed.*t east --force/),
+      assert.rejects(east.ask(ControlDup, remove), /west has not shipped.*t west --force/),
+    ]);
+    assert.equal((await west.shared("t")).dups.size, 1);
+    await west.ask(ControlDup, { ...remove, force: true });
+    assert.equal((await west.shared("t")).dups.size, 0);
+  });
+});
+
+Deno.test("A switch to another default_ttl is refused, unless it is asked for", async () => {
+  await withRegions(async (west, east) => {
+    await begin(west, east);
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
+    const set = new Map([["default_ttl", "60"]]);
+    await east.ask(UpdateTableEnvs, { table: "t", action: "set", keys: [], set });
+    await assert.rejects(
+      switchTo(west, "east"),
+      /is 0 in west, but 60 in east.*--allow_ttl_change/,
+    );
+    assert.equal(await west.isMaster("t"), true);
+    await west.ask(SwitchDup, { table: "t", cluster: "east", force: false, allowTtlChange: true });
+    assert.equal(await east.isMaster("t"), true);
   });
 });

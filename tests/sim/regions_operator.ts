@@ -145,7 +145,12 @@ export class Operator {
       const isOwn = isForced || (!pausesBriefly && this.#chance.chance(0.3));
       const other = this.#others.length === 1 ? first! : this.#chance.pick(this.#others);
       const to = isOwn ? this.#self.name : other.name;
-      await this.#ask(SwitchDup, { table: TABLE, cluster: to, force: isForced });
+      await this.#ask(SwitchDup, {
+        table: TABLE,
+        cluster: to,
+        force: isForced,
+        allowIncomplete: isForced,
+      });
       this.#env.coverage.hit(isForced ? "regions.forced" : "regions.switched");
     };
     const again = () => {
@@ -195,7 +200,9 @@ export class Operator {
 
   async #control(action: "pause" | "start" | "remove"): Promise<void> {
     const { dups } = await this.#ask(QueryDup, { table: TABLE });
-    for (const { dup } of dups) await this.#ask(ControlDup, { table: TABLE, dup, action });
+    for (const { dup } of dups) {
+      await this.#ask(ControlDup, { table: TABLE, dup, action, force: true });
+    }
     this.#env.coverage.hit(`regions.${action}`);
   }
 

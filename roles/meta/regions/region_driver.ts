@@ -24,7 +24,8 @@ import {
   takesWrites,
 } from "../../../src/schema/dup_records.ts";
 import { DupLead, type StreamStatus } from "../../../src/schema/messages/dup_rpc.ts";
-import { QueryDup } from "../../../src/schema/messages/regions_rpc.ts";
+import { QueryDup, type SwitchDup } from "../../../src/schema/messages/regions_rpc.ts";
+import type { RequestOf } from "../../../src/schema/messages/rpc.ts";
 import { CoreView } from "../cluster_view.ts";
 import { refuse, type TaskHost, type TaskReign } from "../leader_tasks.ts";
 import { SubscriptionNames } from "../subscriptions.ts";
@@ -378,7 +379,9 @@ export class RegionDriver {
   }
 
   /** Begins to hand a table over. @returns When it is over, in words. @throws {StoreError} If that cannot be, or was taken back */
-  async switchTo(name: string, clusterName: string): Promise<string> {
+  async switchTo(
+    { table: name, cluster: clusterName, allowTtlChange }: RequestOf<typeof SwitchDup>,
+  ): Promise<string> {
     const table = this.tables.named(name);
     const to = this.tables.cluster(clusterName);
     const { self } = this.tables;
@@ -406,7 +409,7 @@ export class RegionDriver {
       this.#refuseLoading(table);
       const what = `${to.name} is not ready to accept the writes`;
       await this.#untilReady(what, STREAMS_MS, () => this.#lagOf(table, dup));
-      await this.#untilReady(what, READY_MS, () => this.#missingIn(table, dup));
+      await this.#untilReady(what, READY_MS, () => this.#missingIn(table, dup, allowTtlChange));
       await this.#untilReady(what, READY_MS, () => this.#lateFor(table, dup));
       // One may have begun meanwhile.
       this.#refuseLoading(table);
@@ -424,9 +427,7 @@ export class RegionDriver {
         );
       }
       if (now.next === undefined) {
-        if (now.masters.includes(to.id)) {
-          return `${to.name} accepts the writes${this.#ttlWarning(table.info, [to.id])}`;
-        }
+        if (now.masters.includes(to.id)) return `${to.name} accepts the writes`;
         const text = `${to.name} could not catch up in time: ${self.name} accepts the writes again`;
         throw new StoreError(Err.INVALID_STATE, text);
       }
@@ -471,17 +472,20 @@ export class RegionDriver {
     return areAll(streams) ? "" : "not all of its streams have started";
   }
 
-  /** Clusters that the next master does not ship to; "" = none. */
-  async #missingIn(table: SharedTable, dup: number): Promise<string> {
+  /** Clusters that the next master does not ship to; "" = none. @throws {StoreError} If it has another `default_ttl` */
+  async #missingIn(table: SharedTable, dup: number, allowTtlChange = false): Promise<string> {
     const to = table.dups.get(dup)!;
     const others = dupsOfOurs(table.dups).filter((one) => one !== to);
     const { self } = this.tables;
     let [targets, unreached]: (readonly number[])[] = [[], []];
+    let defaultTtl: string | undefined;
     try {
-      ({ targets, unreached } = await this.#ask(table, to.cluster, to.table, "tell"));
+      ({ targets, unreached, defaultTtl } = await this.#ask(table, to.cluster, to.table, "tell"));
     } catch (error) {
       return silenceOf(error);
     }
+    const [problem] = allowTtlChange ? [] : this.#ttlProblems(table.info, to.cluster, defaultTtl);
+    if (problem !== undefined) refuse(problem);
     if (unreached.includes(self.id)) {
       return `it cannot reach ${self.name}, which would therefore not follow it; query_dup there ` +
         "shows why";
@@ -581,7 +585,8 @@ export class RegionDriver {
   }
 
   /** Makes this cluster the master although the present one does not answer. */
-  async force(name: string, clusterName: string): Promise<string> {
+  async force(request: RequestOf<typeof SwitchDup>): Promise<string> {
+    const { table: name, cluster: clusterName, allowIncomplete, allowTtlChange } = request;
     const { info, role, dups } = this.tables.named(name);
     const { self } = this.tables;
     if (clusterName !== self.name) {
@@ -592,49 +597,50 @@ export class RegionDriver {
       this.#told.get(`${info.tableId} ${cluster}`)?.term ?? 0
     );
     const term = termAbove(Math.max(role.term, ...known), self.id);
-    const lacking = takesWrites(role) || dups.size === 0 ? "" : await this.#lackingWarning(info);
-    const warnings = lacking + this.#ttlWarning(info, role.masters);
+    const isFollower = !takesWrites(role) && dups.size > 0;
+    const problems = [
+      ...isFollower && !allowIncomplete ? await this.#copyProblems(info) : [],
+      ...(isFollower && !allowTtlChange ? role.masters : []).flatMap((id) =>
+        this.#ttlProblems(info, id, this.#told.get(`${info.tableId} ${id}`)?.defaultTtl)
+      ),
+    ];
+    if (problems.length > 0) refuse(problems.join(". "));
     const isWhole = await this.adopt(info.tableId, term, [self.id]);
     const followers = [...dups.values()].map(({ cluster }) => this.tables.nameOf(cluster));
     const text = followers.length === 0
       ? `${self.name} accepts the writes, and no cluster follows it: the table is now independent`
       : `${self.name} accepts the writes and ships them to ${followers.join(" and ")}; writes ` +
         "that other clusters had not shipped are merged when they return";
-    return `${text}${
-      isWhole ? "" : ". The remaining partitions are notified within seconds"
-    }${warnings}`;
+    return `${text}${isWhole ? "" : ". The remaining partitions are notified within seconds"}`;
   }
 
-  async #lackingWarning({ tableId, partitionCount }: SharedTable["info"]): Promise<string> {
+  async #copyProblems({ tableId, partitionCount }: SharedTable["info"]): Promise<string[]> {
     const { incomplete, unknown } = await this.servers.lacking(tableId);
-    const some = (indexes: readonly number[]): string =>
-      `${indexes.length} of ${counted(partitionCount, "partition")} (${
-        listNames(indexes.map(String))
-      })`;
+    const indexes = incomplete.length > 0 ? incomplete : unknown;
+    if (indexes.length === 0) return [];
+    const what = incomplete.length > 0
+      ? "The first copy or a comparison has not finished"
+      : "It is not known yet whether the first copy has finished";
     return [
-      incomplete.length > 0 &&
-      `. Warning: the table is INCOMPLETE. The first copy or a comparison had not finished in ${
-        some(incomplete)
-      }, so rows of any age may be missing`,
-      unknown.length > 0 &&
-      `. Warning: it is unknown whether the first copy had finished in ${some(unknown)}`,
-    ].filter((text) => text !== false).join("");
+      `${what} in ${indexes.length} of ${counted(partitionCount, "partition")} ` +
+      `(${listNames(indexes.map(String))}), so rows of any age may be missing: to switch anyway, ` +
+      "add --allow_incomplete",
+    ];
   }
 
   /** Table settings are copied only by add_dup, so new rows may get another TTL after a switch. */
-  #ttlWarning(info: SharedTable["info"], clusters: readonly number[]): string {
+  #ttlProblems(info: SharedTable["info"], cluster: number, other: string | undefined): string[] {
     const own = defaultTtlOf(info);
-    return clusters.map((cluster) => {
-      const other = this.#told.get(`${info.tableId} ${cluster}`)?.defaultTtl ?? own;
-      if (other === own) return "";
-      return `. Warning: default_ttl is ${own} in ${this.tables.self.name}, but ${other} in ` +
-        `${this.tables.nameOf(cluster)}; set_app_envs changes it in one cluster`;
-    }).join("");
+    return other === undefined || other === own ? [] : [
+      `default_ttl is ${own} in ${this.tables.self.name}, but ${other} in ` +
+      `${this.tables.nameOf(cluster)}, so new rows would get another TTL: make them equal with ` +
+      "set_app_envs, or add --allow_ttl_change",
+    ];
   }
 }
 
 /** Whether streams are those of a whole table, also while that is split. */
-function areAll(streams: readonly StreamStatus[]): boolean {
+export function areAll(streams: readonly StreamStatus[]): boolean {
   const places = streams.map(({ partition, count }) => ({ index: indexOf(partition), count }));
   return areWhole(places);
 }

@@ -36,6 +36,7 @@ import { RegionDriver } from "./region_driver.ts";
 import { refuseTakenTarget, shareTable, sizeThere, usersThere } from "./share_table.ts";
 import { DivergenceWatch, settle } from "./divergence.ts";
 import { defaultTtlOf } from "./own_tables.ts";
+import { untilShipped } from "./unshipped.ts";
 import { OLDEST_VERSION } from "../../../src/schema/cluster_version.ts";
 
 const NO_PEOPLE = { byName: new Map(), roles: new Map() };
@@ -70,8 +71,9 @@ export class RegionTask implements LeaderTask {
       }),
       handler(ControlDup, (request) => control(driver, divergence, request)),
       handler(QueryDup, ({ table }) => query(driver, table)),
-      handler(SwitchDup, async ({ table, cluster, force }) => {
-        const detail = await driver[force ? "force" : "switchTo"](table, cluster);
+      handler(SwitchDup, async (request) => {
+        const { table, force } = request;
+        const detail = await driver[force ? "force" : "switchTo"](request);
         // What is done is told, also if another process leads by now.
         return { term: driver.leads ? driver.tables.named(table).role?.term ?? 0 : 0, detail };
       }),
@@ -114,7 +116,7 @@ function onceEach<A>(): (name: string, run: () => Promise<A>) => Promise<A> {
 async function control(
   driver: RegionDriver,
   divergence: DivergenceWatch,
-  { table: name, dup, action }: RequestOf<typeof ControlDup>,
+  { table: name, dup, action, force }: RequestOf<typeof ControlDup>,
 ): Promise<ResponseOf<typeof ControlDup>> {
   const { tables, peers } = driver;
   if (action === "dismiss") {
@@ -141,6 +143,7 @@ async function control(
   if (role !== undefined && isHanding(role)) {
     throw new StoreError(Err.BUSY, `Table "${name}" is being switched over`);
   }
+  if (action === "remove" && !force) await untilShipped(driver, name, dup);
   const changes: Readonly<Record<typeof action, Partial<DupRecord> | undefined>> = {
     start: { state: "running" },
     pause: { state: "paused" },

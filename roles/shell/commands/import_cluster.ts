@@ -69,6 +69,9 @@ export const IMPORT_CLUSTER_COMMAND: Command = {
     option("--partitions", "text", "Only these source partitions, such as 0-31", {
       default: "all",
     }),
+    option("--replica_count", "int", "Replica count of the new tables", {
+      default: "as in the source",
+    }),
     NAME_THERE_FLAG,
     WAIT_FLAG,
     option(
@@ -98,7 +101,10 @@ export const IMPORT_CLUSTER_COMMAND: Command = {
         isWanted: (i: number) => range === undefined || (i >= range.first && i <= range.last),
       };
       tables.forEach(checkWritable);
-      if (!args.has("compare")) { for (const table of tables) await checkWriteSize(table); }
+      for (const table of args.has("compare") ? [] : tables) {
+        await checkServers(context, args, table.info);
+        await checkWriteSize(table);
+      }
       const values: Json[] = [];
       const lines: string[] = [];
       for (const table of tables) {
@@ -196,7 +202,7 @@ async function importTable(
 ): Promise<{ value: Json; text: string }> {
   const { migration: { context, args, other }, info: { name } } = table;
   const copies = !args.has("compare");
-  const left = copies ? await makeTable(context, table.info) : [];
+  const left = copies ? await makeTable(context, args, table.info) : [];
   if (copies) {
     await context.admin.regions.share(name, other.name, { thrift: "in" });
     if (!args.has("no_dup")) await untilShipping(table, plan);
@@ -219,8 +225,12 @@ async function importTable(
 }
 
 /** Creates the table unless it exists, and returns the variables that are left out. */
-async function makeTable(context: Context, table: OriginalTableInfo): Promise<string[]> {
-  const { name, partitionCount, maxReplicaCount } = table;
+async function makeTable(
+  context: Context,
+  args: Args,
+  table: OriginalTableInfo,
+): Promise<string[]> {
+  const { name, partitionCount } = table;
   const wanted = [...table.envs].filter(([key]) => !key.startsWith(DUP_PREFIX));
   const problems = wanted.flatMap(([key, value]) => {
     const problem = key === "replica.deny_client_request"
@@ -232,30 +242,42 @@ async function makeTable(context: Context, table: OriginalTableInfo): Promise<st
   const { tables } = await context.admin.listTables("available");
   if (tables.every((one) => one.name !== name)) {
     const envs = Object.fromEntries(wanted.filter(([key]) => !left.includes(key)));
-    const replicaCount = await replicaCountOf(context, table);
+    const replicaCount = replicaCountOf(args, table);
     await context.admin.createTable(name, { partitionCount, replicaCount, envs });
-    if (replicaCount < maxReplicaCount) {
-      context.warn(
-        `Warning: "${name}" has a replica count of ${replicaCount} instead of ${maxReplicaCount}, because the cluster ` +
-          `has no more servers. After adding some, run: set_replica_count ${name} ${maxReplicaCount}`,
-      );
-    }
     for (const [, problem] of problems) context.note(`${name}: left out: ${problem}`);
   }
   return left;
 }
 
-/** The source's replica count, which only the size of this cluster lowers. @throws {StoreError} If too few servers are alive. */
-async function replicaCountOf({ admin }: Context, table: OriginalTableInfo): Promise<number> {
+function replicaCountOf(args: Args, table: OriginalTableInfo): number {
+  return boundedInt(args, "replica_count", 1, 1000) ?? table.maxReplicaCount;
+}
+
+/** @throws {StoreError} If the table must be created, and too few servers are alive for its replica count. */
+async function checkServers(
+  { admin }: Context,
+  args: Args,
+  table: OriginalTableInfo,
+): Promise<void> {
+  const { tables } = await admin.listTables("available");
+  if (tables.some(({ name }) => name === table.name)) return;
   const nodes = await admin.listNodes();
-  const count = Math.min(table.maxReplicaCount, nodes.length);
+  const count = replicaCountOf(args, table);
   const down = nodes.filter(({ alive }) => !alive).map(({ node }) => node);
-  if (nodes.length - down.length >= count) return Math.max(1, count);
+  if (nodes.length - down.length >= count) return;
+  if (nodes.length < count) {
+    throw cannot(
+      `"${table.name}" needs ${counted(count, "replica")}, but this cluster has only ` +
+        `${counted(nodes.length, "server")}. Add more, or use --replica_count ${
+          Math.max(1, nodes.length)
+        }`,
+    );
+  }
   throw cannot(
     `"${table.name}" needs ${counted(count, "replica")}, but these servers are down: ${
       listNames(down)
     }. ` +
-      "Start them, or remove them with forget_node, and run the command again",
+      "Start them and run the command again, or choose a lower --replica_count",
   );
 }
 

@@ -149,6 +149,7 @@ async function convertForDup(context: Context, table: string, dup: number): Prom
     );
     context.note(`Converted ${counted(await convertKeys(context, table, layout), "Redis key")}`);
   } catch (error) {
+    context.isNegative = true;
     context.warn(
       `Not all Redis keys were converted: ${messageOf(error)}. ` +
         `Before clients use the other cluster, run: use ${table}; check_redis_keys --repair`,
@@ -474,39 +475,38 @@ const removeDup: Command = {
     () => "remove",
   ),
   details: [
-    "The remote table rejects writes until you run switch_dup --force in its cluster. The result",
-    "reports what has not been replicated, and whether an Apache Pegasus cluster still sends its",
-    "writes here.",
+    "The remote table rejects writes until you run switch_dup --force in its cluster. The command",
+    "waits up to 5 seconds for earlier writes to be replicated. It refuses if some are left, or if",
+    "an Apache Pegasus cluster still sends its writes here.",
   ],
+  flags: [option("--force", "bool", "Remove it even then, and discard those writes")],
   examples: ["remove_dup orders 1"],
   async run(context, args) {
     const { regions } = context.admin;
     const named = args.needText("dup_id");
-    const before = await regions.status(args.needText("table")).catch(() => []);
+    const before = await regions.status(args.needText("table"));
     const unlinked = before[0]?.unlinked.find(({ name }) => name === named);
     if (unlinked !== undefined) {
       await regions.change(args.needText("table"), unlinked.id, "dismiss");
       return context.answer("OK", "OK");
     }
     const [table, dup] = await namedDup(context, args);
-    const left = await regions.change(table, dup, "remove");
+    const ended = before.find((one) => one.dup === dup);
+    const force = args.has("force");
+    if (ended !== undefined && ended.thrift !== "no" && !force) {
+      await refuseShipping(context, ended);
+    }
+    const left = await regions.change(table, dup, "remove", { force });
     context.answer("OK", "OK");
     if (left !== "") context.note(left);
-    const ended = before.find((one) => one.dup === dup);
-    if (ended === undefined) return;
-    const { behind_bytes: behind } = sumOf(ended);
-    if (behind > 0) {
-      context.warn(`${ended.cluster} lacks the last ${formatBytes(behind)} of writes`);
-    }
-    if (ended.divergence !== undefined) {
+    if (ended?.divergence !== undefined) {
       context.warn(`${ended.cluster} has rows of a clone: drop its table before another add_dup`);
     }
-    if (ended.thrift !== "no") await warnOfShipping(context, ended);
   },
 };
 
-/** What a cluster of Apache Pegasus ships on is refused from now on, and its log grows for ever. */
-async function warnOfShipping(
+/** What a cluster of Apache Pegasus ships after the removal would be refused, and its log would grow forever. */
+async function refuseShipping(
   context: Context,
   { cluster, remoteTable }: DupStatusOfTable,
 ): Promise<void> {
@@ -520,10 +520,11 @@ async function warnOfShipping(
     const ships = all?.some((one) => one.cluster === self);
     if (ships === false) return;
     const verb = ships === undefined ? "may still ship" : "still ships";
-    context.warn(
-      `${cluster} ${verb} the writes of "${remoteTable}" here, where they are refused from now ` +
-        `on, and then keeps its log indefinitely. In its own shell: query_dup ${remoteTable}, ` +
-        `and remove_dup ${remoteTable} with the dup_id to ${self}`,
+    throw new StoreError(
+      Err.INVALID_STATE,
+      `${cluster} ${verb} the writes of "${remoteTable}" here. They would be refused, and it ` +
+        `would keep its log indefinitely. First run in its own shell: query_dup ${remoteTable}, ` +
+        `and remove_dup ${remoteTable} with the dup_id to ${self}. Or add --force`,
     );
   } finally {
     await source.close();
@@ -552,7 +553,19 @@ const switchDup: Command = {
   ],
   examples: ["switch_dup orders east", "switch_dup orders east --force --yes"],
   positionals: [TABLE, { ...CLUSTER, brief: "Cluster that is to accept the writes" }],
-  flags: [option("--force", "bool", "Fail over although the current master does not respond")],
+  flags: [
+    option("--force", "bool", "Fail over although the current master does not respond"),
+    option(
+      "--allow_incomplete",
+      "bool",
+      "With --force: fail over although the first copy has not finished",
+    ),
+    option(
+      "--allow_ttl_change",
+      "bool",
+      "Switch although the clusters have a different default_ttl",
+    ),
+  ],
   confirm: (args) =>
     args.has("force")
       ? "Writes that were not shipped yet are missing until the other cluster is back. Continue?"
@@ -560,7 +573,10 @@ const switchDup: Command = {
   async run(context, args) {
     const { regions } = context.admin;
     const [table, cluster] = [args.needText("table"), args.needText("cluster")];
-    const text = await regions.switchTo(table, cluster, args.has("force"));
+    const text = await regions.switchTo(table, cluster, args.has("force"), {
+      allowIncomplete: args.has("allow_incomplete"),
+      allowTtlChange: args.has("allow_ttl_change"),
+    });
     context.answer(text, `OK, ${text}`);
   },
 };

@@ -123,6 +123,8 @@ export const ControlDup = defineTableChange({
     ),
     meant: meantTable,
     revision: seenRevision,
+    /** With `remove`: discard the writes that have not been shipped. */
+    force: optional(bool),
   },
   response: { /** What else is to be done, for people; "" = nothing. */ detail: str },
 });
@@ -185,6 +187,10 @@ export const SwitchDup = defineTableChange({
     force: bool,
     meant: meantTable,
     revision: seenRevision,
+    /** With `force`: although the first copy may not have finished. */
+    allowIncomplete: optional(bool),
+    /** Although the clusters have a different `default_ttl`. */
+    allowTtlChange: optional(bool),
   },
   response: { term: u53, detail: str },
 });

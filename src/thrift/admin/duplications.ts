@@ -72,7 +72,7 @@ const modifyDuplication = adminMessage({
       // No mode ends a process here.
       throw invalid(`Unsupported duplication status ${stage} or failure mode ${failMode}`);
     }
-    yield* ask(ControlDup, { table, dup, action });
+    yield* ask(ControlDup, { table, dup, action, force: false });
     return { tableId };
   },
 });

@@ -25,7 +25,9 @@ async function write({ until }: Stage, cluster: Cluster, value: string): Promise
 }
 
 async function removeDups({ admin: { regions } }: Cluster): Promise<void> {
-  for (const { dup } of await regions.status(MOVED)) await regions.change(MOVED, dup, "remove");
+  for (const { dup } of await regions.status(MOVED)) {
+    await regions.change(MOVED, dup, "remove", { force: true });
+  }
 }
 
 /** A `remove_dup` without an answer may have ended one side only: the refusal names the command for this side. */

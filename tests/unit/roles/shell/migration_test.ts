@@ -176,25 +176,27 @@ Deno.test("check_cutover succeeds only when every primary has paused the reverse
   assert.deepEqual([controls, reports.length], [["pause"], 1]);
 });
 
-Deno.test("import_cluster lowers the replica count for a small cluster, but not for an outage", async () => {
+Deno.test("import_cluster lowers the replica count only on request", async () => {
   await using both = await Clusters.start();
   const { fake, fake: { fault } } = both;
-  const copyWith = async (...states) => {
+  const copyWith = async (states, flags = "") => {
     fake.tables.length = fake.calls.length = 0;
     fake.fault = (call) => {
       if (call.name !== "list_nodes") return fault(call);
       const { nodes } = answerMeta(fake, call);
       return { answer: { nodes: states.map((alive, i) => ({ ...nodes[i], alive })) } };
     };
-    const { status, result, err } = await both.run(COPY);
+    const { status, result, err } = await both.run(COPY + flags);
     const count = fake.calls.find(({ name }) => name === "create_table")?.request.maxReplicaCount;
     return { status, count, text: JSON.stringify(result) + err };
   };
-  const outage = await copyWith(true, false, true);
+  const outage = await copyWith([true, false, true]);
   assert.deepEqual([outage.status, outage.count], [1, undefined]);
   assert.match(outage.text, /servers are down: n2:1/);
-  assert.equal((await copyWith(true, true, true)).count, 3);
-  const small = await copyWith(true, true);
-  assert.deepEqual([small.status, small.count], [0, 2]);
-  assert.match(small.text, /set_replica_count t 3/);
+  assert.equal((await copyWith([true, true, true])).count, 3);
+  const small = await copyWith([true, true]);
+  assert.deepEqual([small.status, small.count], [1, undefined]);
+  assert.match(small.text, /--replica_count 2/);
+  const lowered = await copyWith([true, true], " --replica_count 2");
+  assert.deepEqual([lowered.status, lowered.count], [0, 2]);
 });

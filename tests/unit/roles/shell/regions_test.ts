@@ -124,7 +124,7 @@ virtualTest(
 );
 
 virtualTest(
-  "remove_dup tells what the other cluster lacks, and that one of Apache Pegasus may ship on",
+  "remove_dup is refused while an Apache Pegasus cluster may still ship its writes",
   async () => {
     // It says nothing.
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
@@ -132,7 +132,7 @@ virtualTest(
       for await (const connection of listener) connection.close();
     })();
     const meta = `127.0.0.1:${(listener.addr as Deno.NetAddr).port}`;
-    const run = async (status: object) => {
+    const run = async (status: object, flags = "") => {
       const fake = new FakeCluster();
       fake.addTable("t", 2);
       const clusters = [
@@ -145,14 +145,14 @@ virtualTest(
         clusters: { clusters },
       };
       fake.fault = ({ name }) => (name in answers ? { answer: answers[name] } : undefined);
-      return (await runOn(fake, "-e", "remove_dup t east")).join("\n");
+      return (await runOn(fake, "-e", `remove_dup t east${flags}`)).join("\n");
     };
-    const behind = [{ ...STREAM, lagBytes: 2048 }];
-    assert.match(await run({ streams: behind }), /^0\nOK.*east lacks the last 2.0 KiB of writes/s);
-    const quiet = [{ ...STREAM, lagBytes: 0 }];
-    assert.doesNotMatch(await run({ streams: quiet }), /lacks|ship/);
-    const original = await run({ streams: quiet, thrift: "in" });
-    assert.match(original, /east may still ship .*keeps its log indefinitely.*the dup_id to west/s);
+    assert.match(await run({}), /^0\nOK/);
+    assert.match(
+      await run({ thrift: "in" }),
+      /^1\n.*east may still ship .*dup_id to west.*--force/s,
+    );
+    assert.match(await run({ thrift: "in" }, " --force"), /^0\nOK/);
     listener.close();
     await silence;
   },

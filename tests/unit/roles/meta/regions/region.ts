@@ -5,7 +5,7 @@ import { OWN_VERSION } from "../../../../../src/schema/cluster_version.ts";
 import { systemClock } from "../../../../../src/base/clock.ts";
 import { MetaClient } from "../../../../../src/client/routes/meta_client.ts";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";
-import type { PartitionId } from "../../../../../src/base/ids.ts";
+import { type PartitionId, tableOf } from "../../../../../src/base/ids.ts";
 import { EmbeddedCoordinator } from "../../../../../src/coordination/embedded.ts";
 import { META_DEFAULTS } from "../../../../../src/meta/state/io.ts";
 import { nextConfig } from "../../../../../src/meta/state/config_change.ts";
@@ -61,8 +61,9 @@ export class Region {
   /** Whether partitions take a role into their logs, and whether streams confirm it. */
   takesRoles = true;
   ships = true;
-  /** Own counts of partitions; 0 = servers of an earlier version do not say. */
-  countOf: (partition: PartitionId) => number = () => 0;
+  /** Own counts of partitions. */
+  countOf: (partition: PartitionId) => number = (partition) => this.#counts.get(partition)!;
+  readonly #counts = new Map<PartitionId, number>();
   /** Roles as the logs have them. */
   readonly roles = new Map<PartitionId, DupRole>();
   /** Named subscriptions to the changes of its tables. */
@@ -166,6 +167,7 @@ export class Region {
     this.#server.handle(TakeRole, ({ partitions, role }, call) => {
       const next = JSON.parse(role) as DupRole;
       const taken = partitions.map((partition) => {
+        this.#counts.set(partition, Math.max(partitions.length, this.#counts.get(partition) ?? 0));
         const known = this.roles.get(partition);
         const isLater = next.term > (known?.term ?? 0) ||
           (next.term === known?.term && next.next === undefined);
@@ -176,27 +178,29 @@ export class Region {
       call.reply({ taken });
     });
     this.#server.handle(DupStatus, ({ table }, call) => {
-      const streams = [...this.roles.keys()].flatMap((partition) => {
-        return [1, 2].map((dup) => ({
-          ...{ partition, dup, state: "following" as const, detail: "", committed: 7, lagMs: 0 },
-          ...{ confirmed: this.ships ? 7 : 6, lagBytes: 0, keptBytes: 0, roundTripMs: 1 },
-          ...{
-            retries: 0,
-            skipped: 0,
-            differing: 0,
-            comparedAt: 0,
-            roleDecree: 7,
-            late: 0,
-            outdated: 0,
-            conflicts: 0,
-            conflictAt: 0,
-            count: this.countOf(partition),
-            isHoldPending: false,
-          },
-        }));
-      });
+      const streams = [...this.roles.keys()].filter((one) => tableOf(one) === table).flatMap(
+        (partition) => {
+          return [1, 2].map((dup) => ({
+            ...{ partition, dup, state: "following" as const, detail: "", committed: 7, lagMs: 0 },
+            ...{ confirmed: this.ships ? 7 : 6, lagBytes: 0, keptBytes: 0, roundTripMs: 1 },
+            ...{
+              retries: 0,
+              skipped: 0,
+              differing: 0,
+              comparedAt: 0,
+              roleDecree: 7,
+              late: 0,
+              outdated: 0,
+              conflicts: 0,
+              conflictAt: 0,
+              count: this.countOf(partition),
+              isHoldPending: false,
+            },
+          }));
+        },
+      );
       const complete = [...this.roles.keys()];
-      call.reply({ streams: table === 0 ? [] : streams, complete, incomplete: [] });
+      call.reply({ streams, complete, incomplete: [] });
     });
   }
 
