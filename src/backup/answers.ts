@@ -25,7 +25,7 @@ const POINT_NAME = /^[0-9A-Za-z_-]{1,64}$/;
 /** Makes a backup that a user asked for. */
 export function onStartBackup(
   s: BackupState,
-  { tables: names, store, consistent }: BackupBody<"startBackup">,
+  { tables: names, store, allowInconsistent }: BackupBody<"startBackup">,
   token: Token,
 ): void {
   let tables: number[];
@@ -44,7 +44,7 @@ export function onStartBackup(
   }
   checkStore(s, store, (problem) => {
     if (problem !== "") return fail(s, token, Err.INVALID_ARGUMENT, problem);
-    startRun(s, { policy: "", store, tables, consistent }, (backup) => {
+    startRun(s, { policy: "", store, tables, allowInconsistent }, (backup) => {
       reply<"startBackup">(s, token, { backup });
     }, refuse(s, token));
   });

@@ -227,6 +227,5 @@ export function sharedChoice(
   if (found.lostCluster) {
     return { lostCluster: true, untilMs: untilMs || found.at, exact: exact || untilMs === 0 };
   }
-  // A backup ID would override the restore points between that backup and the requested time.
-  return { backup: untilMs > 0 && !exact ? backup : found.backup };
+  return untilMs > 0 || exact ? { untilMs: untilMs || found.at, backup } : { backup: found.backup };
 }

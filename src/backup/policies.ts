@@ -306,7 +306,7 @@ export function tickPolicies(s: BackupState): void {
     const also = { op: "set", path, value: policyValue(next), version: policy.version } as const;
     const tables = tablesOf(s.view, record);
     const { store } = record;
-    startRun(s, { policy: record.name, store, tables, consistent: false, also }, (_, version) => {
+    startRun(s, { policy: record.name, store, tables, also }, (_, version) => {
       Object.assign(policy, { record: next, version, busy: false });
     }, () => policy.busy = false);
   }

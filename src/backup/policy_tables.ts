@@ -121,7 +121,7 @@ export function startFirst(s: BackupState): void {
     for (const id of due) tables.firstAt.set(id, s.now.mono + RETRY_MS);
     tables.lookAt = s.now.mono + SHARED_MS;
     const { name: policy, store } = record;
-    startRun(s, { policy, store, tables: all, consistent: false }, () => {}, () => {});
+    startRun(s, { policy, store, tables: all }, () => {}, () => {});
   }
 }
 

@@ -20,6 +20,7 @@ import { RepositoryAccess } from "./restore_access.ts";
 import { type InstallOrder, PartInstall } from "./restore_install.ts";
 import type { GroupStage } from "./restore_group.ts";
 import {
+  alternatives,
   mayHold,
   partOf,
   type RestoreRecord,
@@ -219,6 +220,8 @@ export function advance(run: RestoreRun, view: RestoreView, stage?: GroupStage):
   const actions: RestoreAction[] = [];
   const outageMs = view.mono - (run.access.outageSince(view.nodes) ?? view.mono);
   if (run.record.phase === "writing" && outageMs > OUTAGE_MS) fail(run, run.access.text);
+  const shortfall = run.record.phase === "writing" ? shortfallOf(run.record) : undefined;
+  if (shortfall !== undefined) fail(run, shortfall);
   if (run.record.phase === "writing") {
     install(run, view, actions);
     assign(run, view, actions);
@@ -570,6 +573,18 @@ function lacksSince({ lacksSince: told = Infinity, base = 0, at }: RestoreRecord
   return since < at ? since : 0;
 }
 
+/** Why the parts that are done do not give the requested time, if the restore must fail for that. */
+function shortfallOf(record: RestoreRecord): string | undefined {
+  if (!record.isStrict) return undefined;
+  const end = lacksSince(record);
+  if (end === 0 && !record.transactions?.isUncertain) return undefined;
+  const what = end === 0
+    ? "The log archive does not show the outcome of every transaction at that time"
+    : `The log archive is complete only up to ${new Date(end).toISOString()}`;
+  const backup = { backup: record.backup, at: record.base! };
+  return `${what}. ${alternatives({ ...record, table: record.tables[0]! }, backup)}`;
+}
+
 /** Whether the restored rows may include only a part of a transaction. */
 function hasPartialTransactions(record: RestoreRecord): boolean {
   const { transactions, cut, skipped, work } = record;
@@ -609,7 +624,7 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     lacksSince: lacksSince(record),
     partialTransactions: hasPartialTransactions(record),
     replicaCount: record.maxReplicaCount,
-    reducedFrom: record.reducedFrom ?? 0,
+    reducedFrom: 0,
     group: record.group ?? 0,
     cluster: record.cluster,
     inconsistentBackup: cut === "partition" && record.untilUs === 0,

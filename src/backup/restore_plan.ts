@@ -2,6 +2,7 @@
 // everything that can be refused is refused here, before anything is made. docs/internals/backup-format.md, "Restoring".
 
 import { toHex } from "../base/bytes.ts";
+import { counted } from "../base/format.ts";
 import { listNames } from "../base/name_list.ts";
 import {
   namesOf,
@@ -22,7 +23,7 @@ import { encodeKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import type { StartRestore } from "../schema/messages/restore_rpc.ts";
 import type { RequestOf } from "../schema/messages/rpc.ts";
 import { DUP_PREFIX } from "../schema/dup_records.ts";
-import { ARCHIVE_ENV } from "../schema/table_envs.ts";
+import { ARCHIVE_ENV, ROW_RULES } from "../schema/table_envs.ts";
 import { minMembers } from "../schema/partition_config.ts";
 import { nameProblem } from "../meta/state/table_rules.ts";
 import { isSame, type Known, type Sighting } from "./names.ts";
@@ -71,8 +72,8 @@ export interface RestoreRecord {
   readonly maxReplicaCount: number;
   /** The expected size of each new partition; absent if it is not known. */
   readonly partitionBytes?: number;
-  /** The replica count in the backup, if the cluster has too few servers for it. */
-  readonly reducedFrom?: number;
+  /** It fails if the log archive turns out to end before `at`, or to leave a transaction undecided. */
+  readonly isStrict?: boolean;
   /** The ID of the first of the restores that replace their tables together (restore_group.ts). */
   readonly group?: number;
   /** Hex; none = all rows. */
@@ -236,7 +237,7 @@ export function pointProblem(
 ): string | undefined {
   if (lacksPartition(then)) {
     return "The restore point was taken during a split and lacks a partition; use another point " +
-      "or --time with --exact";
+      "or another --time";
   }
   const { cuts } = then;
   const base = manifest.tables.find((table) => isSame(table, then));
@@ -247,7 +248,7 @@ export function pointProblem(
   }) && base.parts.every(({ index }) => cuts.some((cut) => cut.index === index));
   if (isBefore) return undefined;
   return `Backup ${manifest.backup} does not contain all partitions that the table had at that ` +
-    "time: omit -t, or use --time with --exact";
+    "time: omit -t, or use another --time";
 }
 
 /** What a backup is chosen by. */
@@ -298,12 +299,41 @@ export function chooseBackups(
     momentOf(b) - momentOf(a) || b.cutAt - a.cutAt || reignOf(b) - reignOf(a)
   );
   if (newest !== undefined) return [newest, ...others];
-  const first = Math.min(...holding.map(({ cutAt }) => cutAt));
+  const oldest = holding.reduce((a, b) => b.cutAt < a.cutAt ? b : a);
+  const first = oldest.cutAt;
   if (backup !== 0) {
     return `Backup ${backup} is from ${stampOf(first)}, which is after the requested time: omit -t`;
   }
   return `The oldest backup is from ${stampOf(first)}, which is after the requested time: ` +
-    "choose a later --time, or omit it";
+    `choose a later --time, or restore that backup with -t ${oldest.backup} instead`;
+}
+
+/** The first backup whose time is this one, exactly or in the whole seconds in which backups are listed. */
+export function backupShownAt(
+  shelf: readonly ShelfEntry[],
+  untilMs: number,
+): ShelfEntry | undefined {
+  return shelf.filter(({ cutAt }) => cutAt === untilMs || cutAt - cutAt % 1000 === untilMs)
+    .sort((a, b) => a.cutAt - b.cutAt)[0];
+}
+
+/** What an operator can do if a table cannot be restored to the requested time. */
+export function alternatives(
+  { store, cluster, table, target, replace }: Pick<
+    RestoreRequest,
+    "store" | "cluster" | "table" | "target" | "replace"
+  >,
+  backup: { readonly backup: number; readonly at: number },
+): string {
+  const words = [
+    `restore_app ${table} -b ${store} -t ${backup.backup}`,
+    cluster && `-c ${cluster}`,
+    target && `-n ${target}`,
+    replace && "--replace",
+  ];
+  return `To restore the backup of ${new Date(backup.at).toISOString()}, run: ` +
+    `${words.filter(Boolean).join(" ")}. To accept the newest data up to the requested time, add ` +
+    "--allow_inconsistent";
 }
 
 /** The backup that is meant. @returns Why there is none, as a text */
@@ -351,10 +381,12 @@ export function planRestore(
   }
   const target = makes ? request.target || name : "";
   const partitionCount = request.partitionCount || table.partitionCount;
-  const maxReplicaCount = request.maxReplicaCount ||
-    Math.min(table.maxReplicaCount, Math.max(1, view.serverCount));
-  const isReduced = makes && request.maxReplicaCount === 0 &&
-    maxReplicaCount < table.maxReplicaCount;
+  const maxReplicaCount = request.maxReplicaCount || table.maxReplicaCount;
+  const cut = exact ? "partition" : point?.cut ?? manifest.cut;
+  if (cut !== "all" && !exact && (makes || work === "read") && !request.allowInconsistent) {
+    return `Backup ${manifest.backup} is not a consistent snapshot, and may contain parts of ` +
+      "transactions: choose another one with -t, or accept it with --allow_inconsistent";
+  }
   const problem = makes
     ? targetProblem(target, replace, view) ?? serversProblem(maxReplicaCount, view)
     : undefined;
@@ -367,7 +399,7 @@ export function planRestore(
     backup: manifest.backup,
     point: exact ? "" : from.point,
     untilUs: exact ? untilMs * 1000 : 0,
-    cut: exact ? "partition" : point?.cut ?? manifest.cut,
+    cut,
     at,
     base: manifest.cutAt,
     shiftMs: Math.max(0, view.wall - at),
@@ -379,7 +411,7 @@ export function planRestore(
     maxReplicaCount,
     ...makes && hashKeys.length === 0 &&
       { partitionBytes: Math.ceil(bytesOf(table) / partitionCount) },
-    ...isReduced && { reducedFrom: table.maxReplicaCount },
+    ...exact && name !== "" && !request.allowInconsistent && { isStrict: true },
     hashKeys: hashKeys.map(toHex),
     store,
     former: makes ? `${target.slice(0, 90)}__${view.stampOf(view.wall)}` : "",
@@ -425,6 +457,10 @@ function pickPlain({ work, ttl, replace, skipDamaged }: RestoreRequest) {
 /** Servers that are down get their replicas later, but the others must be able to accept writes. */
 function serversProblem(count: number, { aliveCount, serverCount }: PlanView): string | undefined {
   if (count <= serverCount && minMembers(count) <= aliveCount) return undefined;
+  if (count > serverCount && serverCount > 0) {
+    return `Replica count ${count}: the cluster has only ${counted(serverCount, "server")}; add ` +
+      `more, or restore with --replica_count ${serverCount}`;
+  }
   // A frozen cluster gives a new table no primary, whatever its replica count.
   const step = 2 * aliveCount < serverCount
     ? "more, which may be empty"
@@ -467,8 +503,9 @@ export function restoredEnvs(
   const same = new Set(
     grants.filter(({ user, createdAt }) => madeAt(user) === createdAt).map(({ user }) => user),
   );
-  // Other clusters know nothing of the restored table.
-  const own = Object.entries(envs).filter(([name]) => !name.startsWith(DUP_PREFIX));
+  // Other clusters know nothing of the restored table, and a compaction rule may be what deleted its rows.
+  const own = Object.entries(envs)
+    .filter(([name]) => !name.startsWith(DUP_PREFIX) && name !== ROW_RULES);
   const before = new Map(own);
   const result = new Map(before);
   for (const env of Object.keys(RIGHT_ENVS) as RightEnv[]) {

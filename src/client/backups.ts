@@ -12,11 +12,18 @@ interface StartBackupOptions {
   readonly store: string;
   /** Names; none = all tables. @default [] */
   readonly tables?: readonly string[];
-  /** Rather fail than be one moment for each partition only. @default false */
+  /** Has no effect, because a backup is consistent by default. */
   readonly consistent?: boolean;
+  /** If no common snapshot can be taken, take a separate one of each partition. @default false */
+  readonly allowInconsistent?: boolean;
 }
 
-const START_OPTIONS: NamesOf<StartBackupOptions> = { store: true, tables: true, consistent: true };
+const START_OPTIONS: NamesOf<StartBackupOptions> = {
+  store: true,
+  tables: true,
+  consistent: true,
+  allowInconsistent: true,
+};
 
 /** Which backups are listed. */
 interface ListBackupsOptions {
@@ -74,14 +81,19 @@ export class Backups {
    * Starts a backup and returns its id. The backup continues in the cluster, even across a meta
    * failover.
    *
-   * @param options `tables` defaults to all tables. With `consistent`, the backup fails rather
-   * than take a separate snapshot of each partition.
+   * @param options `tables` defaults to all tables. The backup is one consistent snapshot, unless
+   * `allowInconsistent` permits a separate snapshot of each partition in an emergency.
    */
   async start(options: StartBackupOptions): Promise<number> {
     needOptions("start", options, START_OPTIONS);
-    const { store, tables = [], consistent = false } = options;
-    return (await this.#meta.change(rpc.StartBackup, { store, tables: [...tables], consistent }))
-      .backup;
+    const { store, tables = [], allowInconsistent = false } = options;
+    const request = {
+      store,
+      tables: [...tables],
+      consistent: !allowInconsistent,
+      allowInconsistent,
+    };
+    return (await this.#meta.change(rpc.StartBackup, request)).backup;
   }
 
   /**

@@ -38,6 +38,7 @@ const ALL = {
   tableId: 0,
   lostCluster: false,
   writer: 0,
+  allowInconsistent: false,
 } as const;
 
 /** Options of {@link Restores.metadata}. */

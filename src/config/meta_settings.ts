@@ -77,7 +77,8 @@ export const BACKUP_RUNS = group("Backup runs", ["meta"], {
     default: "1d",
     min: "1m",
     max: "30d",
-    doc: "Timeout for a whole backup; auto fails a backup only after a day without progress",
+    doc:
+      "Timeout for a whole backup; auto fails a backup only after a day without progress, or an hour without a consistent snapshot",
   })),
 }, "backup");
 

@@ -267,7 +267,7 @@ class LogReading {
       );
     }
     const at = new Date(this.#completeAt).toISOString();
-    const step = this.#completeAt > 0 ? `--time ${at} --exact, or a backup` : "a backup";
+    const step = this.#completeAt > 0 ? `--time ${at}, or a backup` : "a backup";
     const text = `The log archive lacks the mutations ${this.#next} to ${Math.min(...ends)}`;
     throw new StoreProblem(
       "wrong",

@@ -54,6 +54,8 @@ export interface FoundCut {
   readonly tables: ReadonlySet<TableId>;
   /** They have transactions, and the archive of one of their partitions ends before the requested time. */
   readonly isBehind: boolean;
+  /** When the archive of one of the table's partitions ends, in Unix ms. Infinity if the examined bundles show no end. */
+  readonly endMs: number;
 }
 
 /** What the bundles say of one partition. */
@@ -106,7 +108,17 @@ export async function findCut(store: ObjectStore, restore: ExactRestore): Promis
     [...window.logs].some(([partition, log]) =>
       history.tables.has(tableOf(partition)) && log.wholeUntil < untilMs
     );
-  return { cut: { ...found, checkedFrom, isUncertain }, tables: history.tables, isBehind };
+  const logEnds = window.isCutShort || window.hasGaps
+    ? []
+    : table.parts.map(({ index }) =>
+      window.logs.get(partitionId(table.id, index))?.wholeUntil ?? Infinity
+    );
+  return {
+    cut: { ...found, checkedFrom, isUncertain },
+    tables: history.tables,
+    isBehind,
+    endMs: Math.max(backupMs, Math.min(...logEnds)),
+  };
 }
 
 /** Whether one table's archive ends before the backup of another, whose restore cannot go back that far. */

@@ -14,9 +14,8 @@ const PAUSE_MS = 20;
 const INTERVALS = { "archive-interval": "500ms", "restore-point-interval": "3s" };
 
 /** Restores a table. @returns Its numbers, in order */
-async function restored(client: Cluster, target: string, exact: boolean): Promise<number[]> {
-  const untilMs = Date.now();
-  const options = { store: "here", table: "t", target, untilMs, exact };
+async function restored(client: Cluster, target: string, untilMs: number): Promise<number[]> {
+  const options = { store: "here", table: "t", target, untilMs, lostCluster: true };
   const { restore } = await client.admin.restores.start(options);
   let told = "";
   const isOver = async () => {
@@ -72,7 +71,7 @@ Deno.test("All servers vanish: what was shown as restorable is there, whole", as
   await withCluster({ settings }, async (cluster) => {
     const client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
     for (const exact of [false, true]) {
-      const numbers = await restored(client, exact ? "exact" : "common", exact);
+      const numbers = await restored(client, exact ? "exact" : "common", exact ? 0 : shownUntil);
       const firstLost = numbers.findIndex((number, i) => number !== i);
       const whole = firstLost < 0 ? numbers.length : firstLost;
       const lost = (answeredAt.at(-1)! - answeredAt[whole - 1]!) / 1000;

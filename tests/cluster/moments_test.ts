@@ -1,4 +1,4 @@
-// A restore to a moment has what was acknowledged before it, or says up to when it has: while the table is split, renamed, or
+// A restore to a moment has what was acknowledged before it, or is refused: while the table is split, renamed, or
 // dropped, and when its archive has just begun or has ended. docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import assert from "node:assert/strict";
@@ -111,7 +111,7 @@ Deno.test("Until now is until now: after a split, under a new name, and to the e
     ]);
   }));
 
-Deno.test("A restore beyond the end of an archive says where that is", () =>
+Deno.test("A restore beyond the end of an archive is refused, and says where that is", () =>
   story(async (cluster, client) => {
     await cluster.createTable("t", 2, 3);
     await write(client, "t", "a");
@@ -128,11 +128,12 @@ Deno.test("A restore beyond the end of an archive says where that is", () =>
     await archive(client, "t", "");
     const end = Date.now();
     await write(client, "t", "c");
-    const [values, lacksSince] = await restored(client, {
-      table: "t",
-      untilMs: Date.now(),
-      exact: true,
-    });
+    const late = { table: "t", untilMs: Date.now() };
+    await assert.rejects(
+      restore(client, { ...late, target: "late" }),
+      /complete only up to.* -t \d+/,
+    );
+    const [values, lacksSince] = await restored(client, { ...late, allowInconsistent: true });
     assert.match(values, /^abc?$/);
     assert(lacksSince >= asked && lacksSince <= end + 5000, `${lacksSince} ${end}`);
   }));

@@ -128,7 +128,7 @@ Deno.test("An archived table comes back as of a restore point, and as of any mom
       };
       assert.equal(await sortKeys({ target: "newest" }), "a");
       assert.equal(await sortKeys({ target: "point", point: "before" }), "abc");
-      assert.equal(await sortKeys({ target: "common", untilMs: moment }), "abc");
+      assert.equal(await sortKeys({ target: "time", untilMs: moment }), "abcd");
       assert.equal(await sortKeys({ target: "exact", untilMs: moment, exact: true }), "abcd");
     } finally {
       await client.close();

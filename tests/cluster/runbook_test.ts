@@ -99,9 +99,8 @@ Deno.test("runbook: a server, a disk and a table are lost, and come back", async
     await until(terminal, health, HEALTHY);
     assert.match(await terminal.paste('deno task shell -e "use orders; get h s"'), /"later"/);
     // Without an archive the moments of backups can be restored.
-    await terminal.paste(
-      restore!.replace("2026-01-31 14:05", new Date().toISOString()).replace("--exact ", ""),
-    );
+    const [time] = /\d{4}-\S+ \S+Z/.exec(await terminal.paste('deno task shell -e "ls_backup"'))!;
+    await terminal.paste(restore!.replace("2026-01-31 14:05", time));
     assert.match(await terminal.paste('deno task shell -e "use orders_before; get h s"'), /"v"/);
   });
 });

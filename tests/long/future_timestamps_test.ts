@@ -69,7 +69,9 @@ Deno.test(
         const writtenAt = Date.now();
         await waitFor("A restore point is made", async () => await restorableUntil() > writtenAt);
         const wish = { store: "here", table: "t", target: "restored", untilMs: Date.now() };
-        const { restore } = await admin.restores.start(wish);
+        const refusal = await admin.restores.start(wish).catch(String);
+        const [, time] = /timestamps in the future.*--time (\S+Z)/.exec(refusal);
+        const { restore } = await admin.restores.start({ ...wish, untilMs: Date.parse(time) });
         const infoOf = async () => (await admin.restores.status(restore))!.info;
         await waitFor("The restore ends", async () => (await infoOf()).state !== "working");
         assert.equal((await infoOf()).state, "done", (await infoOf()).detail);

@@ -2,25 +2,21 @@
 // Invariant: an object has one content for ever, so what was read of it is still true.
 
 import {
+  type ArchiveIndex,
   BACKUP_VERSION,
   type BackupManifest,
   type BackupPin,
   type BackupPoint,
 } from "../../../src/schema/backup_records.ts";
 import type { LostCluster } from "../../../src/backup/lost_cluster.ts";
-import { isSame } from "../../../src/backup/names.ts";
+import { isSame, type Known } from "../../../src/backup/names.ts";
 import { entryOf, type ShelfEntry } from "../../../src/backup/restore_plan.ts";
 import {
   type ExactRestore,
   findCut,
   type FoundCut,
 } from "../../../storage/objects/archived_transactions.ts";
-import {
-  archiveFolder,
-  bundlePrefix,
-  bundleTime,
-  readBundleIndex,
-} from "../../../storage/objects/log_bundle.ts";
+import { bundlePrefix, bundleTime, readBundleIndex } from "../../../storage/objects/log_bundle.ts";
 import {
   type ListedObject,
   type ObjectStore,
@@ -119,10 +115,18 @@ export class RestoreShelf {
     return readRecord<BackupPoint>(await store.get(object), object);
   }
 
-  /** Whether anything was archived since about a moment, Unix ms. @throws {StoreProblem} */
-  async hasArchive(name: string, cluster: string, since: number): Promise<boolean> {
+  /** Whether a bundle between two times, in Unix ms, mentions a table. @throws {StoreProblem} */
+  async hasArchive(
+    name: string,
+    cluster: string,
+    table: Known,
+    [since, until]: readonly [number, number],
+  ): Promise<boolean> {
     const store = await this.#open(name, cluster);
-    for await (const _ of store.list("log/", archiveFolder(since))) return true;
+    for await (const bundle of store.list("log/", bundlePrefix(since))) {
+      if (bundleTime(bundle.name) > until) break;
+      if (mentions(await readBundleIndex(store, bundle), [table])) return true;
+    }
     return false;
   }
 
@@ -131,19 +135,15 @@ export class RestoreShelf {
     const store = await this.#open(name, cluster);
     const backupAt = Math.max(...lost.backups.map(({ cutAt }) => cutAt));
     const tables = lost.backups.flatMap((entry) => entry.tables);
-    const isLost = (id: number, createdAt: number | undefined): boolean =>
-      tables.some((table) => isSame(table, { id, createdAt }));
     const bundles: ListedObject[] = [];
     for await (const bundle of store.list("log/", bundlePrefix(backupAt))) {
       if (bundleTime(bundle.name) > lost.replacedAt) break;
       bundles.push(bundle);
     }
     for (const bundle of bundles.reverse()) {
-      const { sections, holes, whole = [] } = await readBundleIndex(store, bundle);
-      const isOwn = whole.some(({ table, madeAt }) => isLost(table, madeAt)) ||
-        [...sections, ...holes].some((one) => isLost(parseInt(one.partition), one.madeAt));
-      if (!isOwn) continue;
-      const times = sections.map(({ lastUs }) => Math.ceil(lastUs / 1000));
+      const index = await readBundleIndex(store, bundle);
+      if (!mentions(index, tables)) continue;
+      const times = index.sections.map(({ lastUs }) => Math.ceil(lastUs / 1000));
       return Math.max(bundleTime(bundle.name), ...times);
     }
     return backupAt;
@@ -165,4 +165,14 @@ export class RestoreShelf {
   async unpin(name: string, cluster: string, restore: number): Promise<void> {
     await (await this.#open(name, cluster)).remove([`pins/${restore}`]);
   }
+}
+
+function mentions(
+  { sections, holes, whole = [] }: ArchiveIndex,
+  tables: readonly Known[],
+): boolean {
+  const isOne = (id: number, createdAt: number | undefined): boolean =>
+    tables.some((table) => isSame(table, { id, createdAt }));
+  return whole.some(({ table, madeAt }) => isOne(table, madeAt)) ||
+    [...sections, ...holes].some((one) => isOne(parseInt(one.partition), one.madeAt));
 }

@@ -19,7 +19,9 @@ import {
   tableAt,
 } from "../../../src/backup/names.ts";
 import {
+  alternatives,
   archivedTable,
+  backupShownAt,
   chooseBackups,
   idAboveOf,
   lastMoment,
@@ -52,6 +54,8 @@ export interface SourceOptions
   readonly isRecovering: (store: string) => boolean;
   /** The shelf has the history of a writer that this cluster does not continue. */
   readonly isClosed?: boolean;
+  /** That writer is another cluster, whose current time is the end of its log archive. */
+  readonly isOther?: boolean;
 }
 
 /** What was found. */
@@ -83,11 +87,13 @@ type ReadPoint = StoredPoint & { readonly record: BackupPoint };
 
 /** Points read at a time. */
 const READS = 16;
-/** Restore points are made so often at least, ms: a table that was dropped has none for its last writes. */
+/** The log archive has reached a time this long after it, ms. */
 const ABOUT_MS = 120_000;
 /** Servers have so long to archive what they have, ms. */
 const ARCHIVE_MS = 10_000;
 const AGAIN_MS = 300;
+/** A write that is dated this much later than a snapshot that contains it had a wrong clock, ms. */
+const SKEW_MS = 10_000;
 
 /** See the file comment. */
 export class RestoreSources {
@@ -101,6 +107,9 @@ export class RestoreSources {
   async find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
     const history = await this.#options.writerHistory?.(asked.store, cluster);
     const periods = history?.periods ?? [];
+    if (history?.warning && wantsRows(asked) && asked.backup === 0 && !asked.allowInconsistent) {
+      refuse(`${history.warning}. Or choose one backup with -t, or add --allow_inconsistent`);
+    }
     const found = asked.writer === 0
       ? await this.#findUndisputed(asked, cluster, periods)
       : await this.#findOfWriter(asked, cluster, periods);
@@ -125,9 +134,7 @@ export class RestoreSources {
     const { request, source: { manifest, point } } = found;
     const until = Math.max(manifest.cutAt, point?.at ?? (request.exact ? request.untilMs : 0));
     const isChosen = asked.backup !== 0 && until === manifest.cutAt;
-    // The dry run for all tables chooses the backup that their restores then name.
-    const wantsRows = asked.work === "restore" || asked.work === "read" || asked.dryRun;
-    if (!wantsRows || isChosen) return found;
+    if (!wantsRows(asked) || isChosen) return found;
     check(manifest.startedAt, until);
     // A later backup of an idle table can serve an earlier time, at which another writer had other rows.
     if (request.exact) check(request.untilMs, request.untilMs);
@@ -145,13 +152,17 @@ export class RestoreSources {
       refuse(`Repository "${store}" has had ${writers}: repeat the restore without --writer`);
     }
     const { shelf, excluded } = await this.#options.shelf.ofWriter(store, cluster, periods, writer);
-    const isClosed = writer <= periods.length || periods.at(-1)?.until === Infinity;
-    const found = await new RestoreSources({ ...this.#options, shelf, isClosed })
+    const isOther = writer <= periods.length;
+    const isClosed = isOther || periods.at(-1)?.until === Infinity;
+    const found = await new RestoreSources({ ...this.#options, shelf, isClosed, isOther })
       .#find(asked, cluster);
     return excluded.length === 0 ? found : { ...found, excluded };
   }
 
   async #find(asked: RestoreRequest, cluster: string): Promise<FoundSource> {
+    if (asked.point !== "" && (asked.untilMs > 0 || asked.exact)) {
+      refuse("Choose one of --time and --point");
+    }
     const shelf = await this.#options.shelf.entries(asked.store, cluster);
     const idAbove = idAboveOf(shelf);
     const lost = this.#lostCluster(asked, cluster, shelf);
@@ -160,7 +171,8 @@ export class RestoreSources {
     const points = asked.table === "" ? await this.#options.shelf.points(asked.store, cluster) : [];
     const last = points.find(({ at }) => at < lost.replacedAt && at <= (asked.untilMs || Infinity));
     const point = last && await this.#options.shelf.point(asked.store, cluster, last.object);
-    return { ...found, idAbove, lostTables: lostTablesOf(lost.backups, asked.untilMs, point) };
+    const untilMs = asked.untilMs && Math.max(asked.untilMs, found.source.manifest.cutAt);
+    return { ...found, idAbove, lostTables: lostTablesOf(lost.backups, untilMs, point) };
   }
 
   /** The earlier cluster whose data the request is for, if it is not for this cluster's. */
@@ -178,8 +190,7 @@ export class RestoreSources {
       return undefined;
     }
     // A verification is of the newest backup, whoever made it.
-    const wantsRows = asked.work === "restore" || asked.work === "read" || asked.dryRun;
-    if (!asked.lostCluster && !(isOwnName && wantsRows)) return undefined;
+    if (!asked.lostCluster && !(isOwnName && wantsRows(asked))) return undefined;
     const reign = isOwnName ? core.reign : undefined;
     const chosen = chooseCluster(shelf, {
       identities: reign === undefined ? [] : [reign.identity.store, ...reign.identity.former],
@@ -191,31 +202,26 @@ export class RestoreSources {
 
   /** Without a time, the source is the newest data of the lost cluster: its log archive if there is one, or else its last backup. */
   async #findLost(lost: LostCluster, asked: RestoreRequest, cluster: string): Promise<Source> {
-    const { store, table } = asked;
+    const { store } = asked;
     const lastMs = await this.#options.shelf.lastWrite(store, cluster, lost);
-    const isNewest = asked.untilMs === 0 || (asked.exact && asked.untilMs >= lastMs);
-    const untilMs = isNewest ? lastMs : asked.untilMs;
-    const request = { ...asked, untilMs, exact: asked.exact || isNewest };
+    if (asked.untilMs > lastMs && !asked.allowInconsistent) {
+      refuse(
+        `The newest data of the lost cluster is from ${new Date(lastMs).toISOString()}: to ` +
+          "restore it, use --lost_cluster without --time",
+      );
+    }
+    const request = { ...asked, untilMs: Math.min(asked.untilMs || lastMs, lastMs), exact: true };
     const points = (await this.#options.shelf.points(store, cluster))
       .filter(({ at }) => at < lost.replacedAt);
-    const search = { request, cluster, shelf: lost.backups, points, isLost: true };
-    const known = table === "" ? undefined : await this.#tableOf(search);
-    if (known === undefined) return await this.#reach(search, {});
-    const point = await this.#lastPoint(search, known);
-    if (!request.exact) return await this.#reach(search, { known, point });
-    const base = lost.backups.findLast(({ tables }) => tables.some((one) => isSame(one, known)));
-    const isArchived = point !== undefined ||
-      base?.tables.find((one) => isSame(one, known))?.archive === store ||
-      // The archive may have been enabled after the backup, and before the first restore point.
-      (points.every(({ at }) => at <= (base?.cutAt ?? 0)) && await this.#isArchived(search, known));
-    if (!isArchived || (isNewest && base?.cutAt === lastMs)) {
-      return await this.#reach({ ...search, request: { ...request, exact: false } }, { known });
-    }
-    const found = await this.#reach(search, { known });
-    return {
-      ...found,
-      cut: await this.#cut(found, cluster, known, { isFlushed: true, isLost: true }),
-    };
+    const isToEnd = request.untilMs === lastMs;
+    return await this.#atTime({
+      request,
+      cluster,
+      shelf: lost.backups,
+      points,
+      isLost: true,
+      isToEnd,
+    });
   }
 
   async #findIn(
@@ -224,11 +230,10 @@ export class RestoreSources {
     cluster: string,
   ): Promise<Source> {
     const { store, table, point: name, untilMs } = asked;
-    const isOfMoment = asked.exact || (untilMs > 0 && asked.backup === 0);
-    if (table === "" || name !== "" || !isOfMoment) {
+    const { clock, core, isOther = false } = this.#options;
+    if (untilMs === 0 && !asked.exact) {
       const point = name === "" ? undefined : await this.#named(asked, cluster);
       // A named point is stored at once, before the archive has reached it.
-      const { clock, core } = this.#options;
       if (
         point !== undefined && cluster === core.cluster && clock.now().wall - point.at < ABOUT_MS
       ) {
@@ -240,28 +245,79 @@ export class RestoreSources {
       return await this.#reach({ request: asked, cluster, shelf, points: [] }, { point });
     }
     // Nothing is there of the future.
-    const now = Math.floor(this.#options.clock.now().wall);
-    const request = { ...asked, untilMs: untilMs === 0 ? now : Math.min(untilMs, now) };
+    const request = {
+      ...asked,
+      untilMs: Math.min(untilMs || Infinity, Math.floor(clock.now().wall)),
+      exact: asked.exact || table !== "",
+    };
     const points = await this.#options.shelf.points(store, cluster);
-    const search = { request, cluster, shelf, points };
-    const known = await this.#tableOf(search);
+    return await this.#atTime({
+      request,
+      cluster,
+      shelf,
+      points,
+      isToEnd: isOther && untilMs === 0,
+    });
+  }
+
+  /** A table as of a time. A snapshot from before it is used only if the request accepts that. */
+  async #atTime(search: Search): Promise<Source> {
+    const { request, shelf, isToEnd } = search;
+    const { table, store, untilMs } = request;
+    const known = table === "" ? undefined : await this.#tableOf(search);
+    const tableIn = (entry: ShelfEntry | undefined) =>
+      known && entry?.tables.find((one) => isSame(one, known));
+    const backups = shelf.filter((entry) =>
+      [0, entry.backup].includes(request.backup) && (table === "" || tableIn(entry) !== undefined)
+    ).sort((a, b) => a.cutAt - b.cutAt);
+    const base = backups.findLast(({ cutAt }) => cutAt <= untilMs);
+    const point = known && await this.#lastPoint(search, known);
+    const plain = { ...request, exact: false };
+    const wasArchived = point !== undefined || tableIn(base)?.archive === store;
+    const shown = backupShownAt(backups, untilMs);
+    if (shown && (shown === base || !wasArchived || tableIn(shown)?.archive !== store)) {
+      const chosen = { ...plain, backup: shown.backup, untilMs: 0 };
+      return { ...await this.#reach({ ...search, request: chosen }, { known }), request: plain };
+    }
     if (known === undefined) return await this.#reach(search, {});
-    const point = await this.#lastPoint(search, known);
-    const isArchived = point !== undefined || await this.#isArchived(search, known);
-    const isExact = request.exact || (isArchived && await this.#isEnd(search, known));
-    if (!isExact) return await this.#reach(search, { known, point });
-    if (!isArchived) {
-      refuse(
-        `Table "${table}" has no log archive in repository "${store}": it can be restored only ` +
-          "to the time of a backup, so omit --exact",
+    const snapshot = () => this.#reach({ ...search, request: plain }, { known, point });
+    if (point?.at === untilMs && !isToEnd) return await snapshot();
+    const lastWriteMs = point === undefined
+      ? (tableIn(base)?.lastUs ?? 0) / 1000
+      : lastWriteOf(archivedTable(point.record, known, store)!, point.at);
+    const obstacle = !wasArchived && !await this.#isArchived(search, known, base)
+      ? `Table "${table}" has no log archive in repository "${store}" for that time`
+      : lastWriteMs > untilMs + SKEW_MS
+      ? `The writes of table "${table}" have timestamps in the future`
+      : undefined;
+    if (obstacle === undefined) return await this.#replayed(search, known, point);
+    const found = await snapshot();
+    return isToEnd || request.allowInconsistent ? found : refuseTime(obstacle, found, point);
+  }
+
+  /** A backup with the log archive that follows it. */
+  async #replayed(search: Search, known: Known, point: ReadPoint | undefined): Promise<Source> {
+    const { request, cluster, isLost = false, isToEnd } = search;
+    const isFlushed = isLost || await this.#archiveNow(request, known);
+    const found = await this.#reach(search, { known });
+    const allowInconsistent = request.allowInconsistent || isToEnd;
+    const source = { ...found, request: { ...request, allowInconsistent } };
+    if (request.work !== "restore" && request.work !== "read") return source;
+    const { cut, endMs } = await this.#cut(found, cluster, known, { isFlushed, isLost });
+    if (endMs < request.untilMs && !allowInconsistent) {
+      const end = new Date(endMs).toISOString();
+      refuseTime(
+        `The log archive of "${request.table}" is complete only up to ${end}`,
+        found,
+        point,
       );
     }
-    const isFlushed = await this.#archiveNow(request, known);
-    const found = await this.#reach({ ...search, request: { ...request, exact: true } }, { known });
-    const readsRows = request.work === "restore" || request.work === "read";
-    return readsRows
-      ? { ...found, cut: await this.#cut(found, cluster, known, { isFlushed }) }
-      : found;
+    if (cut.isUncertain && !request.allowInconsistent) {
+      const text =
+        `The restore of "${request.table}" to that time may contain parts of transactions`;
+      refuseTime(text, found, point);
+    }
+    return { ...source, cut };
   }
 
   /** Where the table's logs end. That also depends on the tables with which it shares transactions. */
@@ -270,13 +326,13 @@ export class RestoreSources {
     cluster: string,
     known: Known,
     { isFlushed, isLost = false }: { isFlushed: boolean; isLost?: boolean },
-  ): Promise<RestoreCut> {
+  ): Promise<{ cut: RestoreCut; endMs: number }> {
     const { core, shelf } = this.#options;
     const { store, untilMs } = request;
     const table = manifest.tables.find((one) => isSame(one, known))!;
     const flushed = new Set([known.id]);
     for (;;) {
-      const { cut, tables, isBehind } = await shelf.cut(store, cluster, {
+      const { cut, tables, isBehind, endMs } = await shelf.cut(store, cluster, {
         table,
         untilMs,
         backupMs: manifest.cutAt,
@@ -295,7 +351,9 @@ export class RestoreSources {
         return info?.envs.get(ARCHIVE_ENV) === store ? [{ id, createdAt: info.createdAt }] : [];
       });
       // An archive that may still grow would give the servers, or the restore of another table, more than was examined here.
-      if (others.length === 0) return isBehind && !isFlushed ? { ...cut, isUncertain: true } : cut;
+      if (others.length === 0) {
+        return { cut: isBehind && !isFlushed ? { ...cut, isUncertain: true } : cut, endMs };
+      }
       for (const { id } of others) flushed.add(id);
       const ends = await Promise.all(others.map((other) => this.#archiveNow(request, other)));
       isFlushed &&= !ends.includes(false);
@@ -305,7 +363,10 @@ export class RestoreSources {
   /** The newest backup from which the moment can be reached. */
   async #reach(
     { request, cluster, shelf }: Search,
-    { known, point }: { readonly known?: Known; readonly point?: ReadPoint | undefined },
+    { known, point }: {
+      readonly known?: Known | undefined;
+      readonly point?: ReadPoint | undefined;
+    },
   ): Promise<Source> {
     const { store, table } = request;
     const then = point && archivedTable(point.record, known ?? table, store)!;
@@ -342,7 +403,7 @@ export class RestoreSources {
     if (archivedTable(record, table, store) !== undefined) return { ...point, record };
     refuse(
       `Table "${table}" had no log archive in repository "${store}" at restore point "${name}": ` +
-        "restore one of its backups with --time or -t",
+        "restore one of its backups with -t",
     );
   }
 
@@ -399,14 +460,16 @@ export class RestoreSources {
     return undefined;
   }
 
-  /** Whether mutations of the table may be in the store, also if no restore point says so. */
-  async #isArchived({ request, cluster, shelf }: Search, known: Known): Promise<boolean> {
-    const { store, untilMs } = request;
-    const cuts = shelf.filter(({ cutAt, tables }) =>
-      cutAt <= untilMs && tables.some((table) => isSame(table, known))
-    ).map(({ cutAt }) => cutAt);
-    return this.#infoOf(cluster, known)?.envs.get(ARCHIVE_ENV) === store ||
-      await this.#options.shelf.hasArchive(store, cluster, Math.max(0, ...cuts));
+  /** Whether the table's archive was enabled after its last backup and the last restore point. */
+  async #isArchived(
+    { request: { store, untilMs }, cluster, points, isLost }: Search,
+    known: Known,
+    base: ShelfEntry | undefined,
+  ): Promise<boolean> {
+    if (!isLost && this.#infoOf(cluster, known)?.envs.get(ARCHIVE_ENV) === store) return true;
+    if (base === undefined) return false;
+    const since = Math.max(base.cutAt, points.find(({ at }) => at <= untilMs)?.at ?? 0);
+    return await this.#options.shelf.hasArchive(store, cluster, known, [since, untilMs + ABOUT_MS]);
   }
 
   #infoOf(cluster: string, known: Known): TableInfo | undefined {
@@ -416,16 +479,6 @@ export class RestoreSources {
     return info !== undefined && isSame({ id: info.tableId, createdAt: info.createdAt }, known)
       ? info
       : undefined;
-  }
-
-  /** Whether the table was dropped about then: nothing followed, and no restore point comes any more. */
-  async #isEnd(search: Search, known: Known): Promise<boolean> {
-    const { request: { untilMs, store }, cluster, points } = search;
-    const info = this.#infoOf(cluster, known);
-    if (info?.status !== "dropped" && info?.status !== "dropping") return false;
-    if (untilMs < info.droppedAt * 1000 - ABOUT_MS) return false;
-    const [next] = await this.#read(search, [points.findLast(({ at }) => at > untilMs)]);
-    return next === undefined || archivedTable(next.record, known, store) === undefined;
   }
 
   /** Asks the servers to archive what they have. @returns False if one did not confirm in time, so more may arrive later. */
@@ -465,6 +518,26 @@ export class RestoreSources {
   }
 }
 
+/** Whether it is more than a verification. The dry run for all tables chooses the backup that their restores then name. */
+function wantsRows({ work, dryRun }: RestoreRequest): boolean {
+  return work === "restore" || work === "read" || dryRun;
+}
+
+/** Refuses a restore to a time, and names the nearest snapshots before it. */
+function refuseTime(
+  reason: string,
+  { request, source: { manifest }, known }: Source,
+  point: StoredPoint | undefined,
+): never {
+  const { name } = manifest.tables.find((one) => isSame(one, known!))!;
+  const target = request.target || (name === request.table ? "" : request.table);
+  const backup = { backup: manifest.backup, at: manifest.cutAt };
+  const last = point === undefined
+    ? ""
+    : `. The last restore point is --time ${new Date(point.at).toISOString()}`;
+  refuse(`${reason}${last}. ${alternatives({ ...request, table: name, target }, backup)}`);
+}
+
 /** Names the writers of the periods that a restore touches, and the ways to go on. */
 function refuseDisputed(
   store: string,
@@ -496,6 +569,8 @@ interface Search {
   readonly points: readonly StoredPoint[];
   /** The table is one of a lost cluster, so this cluster's table names are irrelevant. */
   readonly isLost?: boolean;
+  /** The newest data is asked for, wherever the log archive ends. */
+  readonly isToEnd?: boolean;
 }
 
 /** A moment for people, also as a part of a name: "20261221T221500Z". @param wall Unix ms. */

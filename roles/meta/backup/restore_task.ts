@@ -125,6 +125,7 @@ const WHOLE_BACKUP: Omit<RestoreRequest, "work" | "store" | "backup"> = {
   exact: false,
   lostCluster: false,
   writer: 0,
+  allowInconsistent: false,
 };
 
 type StoredRestore = Stored<RestoreRecord>;
@@ -618,6 +619,7 @@ export class RestoreTask implements LeaderTask {
           name,
           reserveSeconds: RESERVE_SECONDS,
           successIfNotExists: true,
+          force: true,
         });
         return 0;
     }

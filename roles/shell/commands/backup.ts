@@ -60,22 +60,31 @@ const backupApp: Command = {
   brief: "Back up tables to a backup repository",
   details: [
     "Backups are incremental: only data that the repository lacks is uploaded. All tables share",
-    "one consistent snapshot, unless the result reports a separate snapshot per partition (cut",
-    '"partition"). Ctrl-C stops waiting but does not cancel the backup.',
+    "one consistent snapshot, which is retried until the backup times out. Ctrl-C stops waiting",
+    "but does not cancel the backup.",
   ],
   examples: ["backup_app users", "backup_app '*' -b east --no_wait"],
   positionals: [argument("<table...>", "table", "Tables to back up, or * for all")],
   flags: [
     STORE,
     option("--no_wait", "bool", "Start the backup and print its ID without waiting"),
-    option("--consistent", "bool", "Fail if a single consistent snapshot cannot be taken"),
+    option("--consistent", "bool", "Has no effect; backups are consistent by default"),
+    option(
+      "--allow_inconsistent",
+      "bool",
+      "In an emergency, take a separate snapshot of each partition if a common one fails four times",
+    ),
   ],
   async run(context, args) {
+    const allowInconsistent = args.has("allow_inconsistent");
+    if (allowInconsistent && args.has("consistent")) {
+      throw new UsageProblem("Choose one of --consistent and --allow_inconsistent");
+    }
     const names = args.texts("table");
     const tables = names.includes("*") ? [] : names;
     const store = await storeOf(context, args, tables.length === 1 ? tables[0] : "");
     const { backups } = context.admin;
-    const backup = await backups.start({ store, tables, consistent: args.has("consistent") });
+    const backup = await backups.start({ store, tables, allowInconsistent });
     if (args.has("no_wait")) return context.answer({ backup }, String(backup));
     const { info } = await ended(context, backup, tables.length === 1 ? tables[0]! : "");
     if (info.state === "running") return context.answer({ backup }, String(backup));

@@ -38,12 +38,17 @@ const BACKUP_FLAGS: readonly Flag[] = [
   option(
     "--time",
     "text",
-    "Restore the last consistent snapshot before this time: 2026-12-21 22:15 (local time) or ISO 8601",
+    "Restore to this time: 2026-12-21 22:15 (local time), ISO 8601 or now; requires a log archive, unless it is the time of a backup",
   ),
   option(
     "--exact",
     "bool",
-    "With --time: restore to exactly that time by each server's clock; requires a log archive",
+    "Has no effect on a table, because --time is always exact",
+  ),
+  option(
+    "--allow_inconsistent",
+    "bool",
+    "Accept an inconsistent backup, parts of transactions, or data that ends before --time",
   ),
   option("--point", "text", "Restore to this restore point; requires a log archive"),
   option("-c, --old_cluster_name", "text", "Cluster that created the backup", {
@@ -74,6 +79,7 @@ const restoreApp: Command = {
     "Rows that have expired since the backup are omitted, unless --ttl specifies otherwise. With",
     "--replace, the restored table takes the name of an existing table, which is kept as",
     "NAME__TIME. With * and --replace, all tables are replaced together, or none is.",
+    "Compaction rules are not restored.",
     'See docs/operate/backup-restore.md, "Restoring".',
   ],
   examples: [
@@ -140,6 +146,7 @@ const restoreApp: Command = {
     }
     const options: RestoreOptions = {
       ...await which(context, args),
+      exact: args.text("time") !== undefined,
       table: eitherText(args, "table", "old_app_name"),
       tableId: args.int("old_app_id") ?? 0,
       target: args.text("new_app_name") ?? "",
@@ -157,7 +164,12 @@ const restoreApp: Command = {
     const plan = await planOf(context, options);
     context.note(`Restoring ${planText(plan)}`);
     const choice = options.table === "*" ? sharedChoice(options, plan) : {};
-    for (const table of namesOf(options, plan)) {
+    const names = namesOf(options, plan);
+    // No table is restored if one of them would be refused.
+    for (const table of names.length > 1 ? names : []) {
+      await restores.start({ ...options, ...choice, table, dryRun: true });
+    }
+    for (const table of names) {
       const first = await restores.start({ ...options, ...choice, table });
       const started = table === "*" ? await membersOf(context, first) : [first];
       infos.push(...args.has("no_wait") ? started : await waitForAll(context, started));
@@ -183,7 +195,6 @@ async function planOf(context: Context, options: RestoreOptions): Promise<Restor
   if (isAll && options.target !== "") throw new UsageProblem("-n names one table, and * means all");
   const all = isAll ? { table: "", work: "files" as const } : {};
   const plan = await context.admin.restores.start({ ...options, ...all, dryRun: true });
-  if (plan.inconsistentBackup) context.warn(`Warning: ${notASnapshot(plan.backup)}`);
   if (plan.warning !== undefined) context.warn(`Warning: ${plan.warning}`);
   return plan;
 }
@@ -202,8 +213,8 @@ async function dryRun(context: Context, options: RestoreOptions): Promise<void> 
   const plan = await planOf(context, options);
   context.note(`This would restore ${planText(plan)}`);
   const look: RestoreOptions = { ...options, target: "", hashKeys: [], work: "files" };
-  // The tables of a lost cluster can be in different backups.
-  const looks: RestoreOptions[] = plan.lostCluster
+  // The tables of a lost cluster or of one time can be in different backups.
+  const looks: RestoreOptions[] = plan.lostCluster || (options.exact && options.table === "*")
     ? plan.tables.map((table) => ({ ...look, ...sharedChoice(options, plan), table }))
     : [{ ...look, table: options.table === "*" ? "" : options.table! }];
   const infos: RestoreInfo[] = [];
@@ -270,13 +281,6 @@ async function membersOf(context: Context, { group }: RestoreInfo): Promise<Rest
 
 function answerInfos(context: Context, infos: readonly RestoreInfo[]): void {
   context.isNegative = infos.some(({ state }) => state === "failed" || state === "cancelled");
-  for (const { target, replicaCount, reducedFrom } of infos) {
-    if (!reducedFrom) continue;
-    context.note(
-      `Warning: "${target}" has a replica count of ${replicaCount} instead of ${reducedFrom}, because the ` +
-        `cluster has no more servers. After adding servers, run: set_replica_count ${target} ${reducedFrom}`,
-    );
-  }
   const [first] = infos;
   const value = (infos.length === 1 ? first : infos) as unknown as Json;
   context.answer(value, infos.map(textOf).join("\n"));
@@ -336,7 +340,8 @@ async function which(context: Context, args: Args): Promise<RestoreOptions> {
     backup: args.int("timestamp") ?? 0,
     untilMs: momentOf(args.text("time")),
     point: args.text("point") ?? "",
-    exact: args.has("exact"),
+    exact: args.has("exact") || args.text("time") === "now",
+    allowInconsistent: args.has("allow_inconsistent"),
     writer: args.int("writer") ?? 0,
   };
 }

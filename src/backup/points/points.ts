@@ -110,7 +110,7 @@ function wantBase(s: BackupState, f: Follow, tables: readonly TableId[]): void {
     f.baseAt = s.now.mono + BASE_MS;
     const there = tablesOf(s.view, record);
     const { name: policy, store } = record;
-    startRun(s, { policy, store, tables: there, consistent: false }, () => {}, () => {});
+    startRun(s, { policy, store, tables: there }, () => {}, () => {});
   }
 }
 

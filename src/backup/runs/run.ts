@@ -33,16 +33,18 @@ import { backupsOf, lookAt, manifestName, shownOf } from "../shelf.ts";
 const PLANNED_MAX = 1000;
 /** Attempts of one partition before the run fails. */
 const ATTEMPTS_MAX = 5;
-/** Cuts that may become useless because a source was lost after them, before each partition gets a moment of its own. */
+/** Cuts that may become useless because a source was lost after them, before an inconsistent backup is made, if that is allowed. */
 const ROUNDS_MAX = 3;
 /** How often the cut is postponed for sources that have moved. Without a limit, a long rebalancing would hold off every backup. */
 const POSTPONEMENTS_MAX = 10;
-/** Pauses after a cut that was void, ms; after the last one each partition gets a moment of its own. */
+/** Pauses after a cut that was void, ms; the last one repeats, unless an inconsistent backup is allowed. */
 const CUT_PAUSES_MS = [1000, 5000, 30_000];
 /** Sources that are gone are not waited for, ms. */
 const RELEASE_MS = 30_000;
 /** Without a `backup-run-max`, a run fails after so long without progress. */
 const IDLE_MS_MAX = 86_400_000;
+/** It then also fails after this many void cuts, which take an hour. Uploads of new writes would count as progress forever. */
+const VOIDS_MAX = 120;
 
 /** What is due now. */
 export function advance(s: BackupState, run: Run): void {
@@ -51,11 +53,10 @@ export function advance(s: BackupState, run: Run): void {
   if (run.phase !== "sealing" && run.ending === undefined) {
     const { runMaxMs } = s.settings;
     const deadline = runMaxMs === "auto" ? run.advancedAt + IDLE_MS_MAX : run.since + runMaxMs;
-    if (s.now.mono > deadline) {
-      run.ending = {
-        state: "failed",
-        detail: `timed out: ${run.detail}; raise backup-run-max or backup-bytes-per-second`,
-      };
+    const isHopeless = runMaxMs === "auto" && run.voidDetail !== "" && run.voids >= VOIDS_MAX;
+    if (s.now.mono > deadline || isHopeless) {
+      const step = run.voidDetail ? "" : "; raise backup-run-max or backup-bytes-per-second";
+      run.ending = { state: "failed", detail: `timed out: ${run.voidDetail || run.detail}${step}` };
     }
   }
   if (run.ending !== undefined) return end(s, run, run.ending);
@@ -102,7 +103,8 @@ function troubled(s: BackupState, run: Run, { kind, detail }: Trouble): void {
   note(s, "backupStoreFails", { store: run.record.store, kind, detail });
   // A running backup holds off the sweep, which a full repository needs to free space.
   const staysFull = kind === "full" && run.failures + 1 >= ATTEMPTS_MAX;
-  if (kind === "denied" || kind === "wrong" || staysFull) run.ending = { state: "failed", detail };
+  const isFinal = staysFull || ["denied", "wrong", "archived"].includes(kind);
+  if (isFinal) run.ending = { state: "failed", detail };
   else later(s, run, detail);
 }
 
@@ -255,11 +257,7 @@ function recut(s: BackupState, run: Run): void {
   if (run.phase !== "finishing") return;
   run.phase = "copying";
   const rounds = run.record.rounds + 1;
-  if (run.record.cut === "all" && rounds >= ROUNDS_MAX && run.record.consistent) {
-    run.ending = { state: "failed", detail: "source replicas were lost after every snapshot" };
-    return;
-  }
-  const isOneMoment = run.record.cut === "all" && rounds < ROUNDS_MAX;
+  const isOneMoment = run.record.cut === "all" && (run.record.consistent || rounds < ROUNDS_MAX);
   for (const part of run.parts.values()) {
     if (!isOneMoment || part.decree === NOT_CUT) continue;
     // What it has stored is not stored again.
@@ -285,6 +283,7 @@ function cut(s: BackupState, run: Run): void {
     // Tables that went away meanwhile are found by the next look.
     if (tables.some((id) => !found.tables.has(id))) return;
     if (successorsOf(s, run).length > 0) return;
+    run.voidDetail = "";
     takeDecrees(run, found);
     const missing = Map.groupBy(run.parts.values(), ({ table }) => table).values().some((cuts) =>
       cuts.some(({ decree }) => decree === NOT_CUT) || lacksPartition({ cuts })
@@ -304,12 +303,14 @@ function takeDecrees(run: Run, { held }: Cut): void {
 function voidCut(s: BackupState, run: Run, reason: string): void {
   const { backup, consistent, cut } = run.record;
   note(s, "cutVoid", { backup, reason });
-  run.detail = `no snapshot yet: ${reason}`;
   const pause = CUT_PAUSES_MS[run.voids++];
-  run.nextAt = s.now.mono + (pause ?? CUT_PAUSES_MS[cut === "partition" ? 2 : 0]!);
-  if (pause !== undefined || cut === "partition") return;
-  if (consistent) run.ending = { state: "failed", detail: run.detail };
-  else store(s, run, { cut: "partition" }, () => {});
+  const step = consistent && pause === undefined
+    ? "; in an emergency, backup_app --allow_inconsistent takes a separate snapshot of each partition"
+    : "";
+  run.detail = run.voidDetail = `no snapshot yet: ${reason}${step}`;
+  const fallsBack = pause === undefined && !consistent && cut !== "partition";
+  run.nextAt = s.now.mono + (pause ?? CUT_PAUSES_MS[fallsBack ? 0 : 2]!);
+  if (fallsBack) store(s, run, { cut: "partition" }, () => {});
 }
 
 /** The decrees are too many for meta's store. */

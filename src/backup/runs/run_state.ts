@@ -70,6 +70,8 @@ export interface Run {
   copiedSince: number | undefined;
   /** Cuts in a row that were void. */
   voids: number;
+  /** Why the last cut was void; "" = it was not. */
+  voidDetail: string;
   /** How often the cut has waited for new sources of partitions that had moved. */
   postponements: number;
   /** When this leader took it up, monotonic ms. */
@@ -110,6 +112,7 @@ export function newRun(record: RunRecord, version: number, since: number): Run {
     nextAt: -Infinity,
     copiedSince: undefined,
     voids: 0,
+    voidDetail: "",
     postponements: 0,
     since,
     advancedAt: since,

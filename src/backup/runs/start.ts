@@ -13,7 +13,8 @@ export interface NewBackup {
   readonly policy: string;
   readonly store: string;
   readonly tables: readonly TableId[];
-  readonly consistent: boolean;
+  /** Each partition may get its own snapshot time if no common one can be taken. */
+  readonly allowInconsistent?: boolean | undefined;
   /** Stored together with the run. */
   readonly also?: StoreChange;
 }
@@ -21,13 +22,14 @@ export interface NewBackup {
 /** Stores a run. @param done With its number, and the version of what was stored beside it */
 export function startRun(
   s: BackupState,
-  { also, ...wanted }: NewBackup,
+  { also, allowInconsistent, ...wanted }: NewBackup,
   done: (backup: number, version: number | undefined) => void,
   failed: (trouble: Trouble) => void,
 ): void {
   const backup = nextNumber(s);
   const record: RunRecord = {
     ...wanted,
+    consistent: !allowInconsistent,
     backup,
     state: "running",
     phase: "copying",

@@ -34,8 +34,10 @@ export const StartBackup = defineRpc({
     /** Names; none = all tables. */
     tables: list(str, TABLES_MAX),
     store: str,
-    /** Rather fail than be one moment for each partition only. */
+    /** Ignored, except by the previous release: the opposite of `allowInconsistent`. */
     consistent: bool,
+    /** If no common snapshot can be taken, each partition gets its own. */
+    allowInconsistent: optional(bool),
   },
   response: { backup: u53 },
 });

@@ -56,7 +56,7 @@ export const restoreInfo = struct({
   partialTransactions: withDefault(bool, false),
   /** The replica count of the new table. */
   replicaCount: withDefault(u16, 0),
-  /** The replica count in the backup if the cluster has too few servers for it, and otherwise 0. */
+  /** Unused, and always 0. */
   reducedFrom: withDefault(u16, 0),
   /** The same for all restores that replace their tables together; 0 for others. */
   group: withDefault(u53, 0),
@@ -87,7 +87,7 @@ export const StartRestore = defineTableChange({
     cluster: str,
     /** 0 = the newest one that is old enough. */
     backup: u53,
-    /** The last common moment not later than this, Unix milliseconds; 0 = that of the newest backup. */
+    /** The time to restore to, Unix milliseconds; 0 = that of the newest backup, or now with `exact`. */
     untilMs: u53,
     /** Name of a restore point; "" = none. */
     point: str,
@@ -107,7 +107,7 @@ export const StartRestore = defineTableChange({
     skipDamaged: bool,
     /** Only tell what would be done. */
     dryRun: bool,
-    /** With `untilMs`: exactly then, by the clock of each partition's server; the table must be archived. */
+    /** Without `untilMs`, restore to the current time. A table is always restored to exactly `untilMs`. */
     exact: bool,
     /** Which of several tables is meant that had the name around then; 0 = it is clear. */
     tableId: withDefault(u32, 0),
@@ -117,6 +117,8 @@ export const StartRestore = defineTableChange({
     lostCluster: withDefault(bool, false),
     /** If clusters with the same identity have written to the repository, whose data to use, as the refusal numbers them; 0 = none. */
     writer: withDefault(u32, 0),
+    /** Accept an inconsistent backup, parts of transactions, and data that ends before `untilMs`. */
+    allowInconsistent: optional(bool),
   },
   response: { info: restoreInfo },
 });

@@ -41,7 +41,12 @@ const startBackup = adminMessage({
       );
     }
     const { name } = yield* tableNumbered(tableId);
-    const { backup } = yield* ask(StartBackup, { tables: [name], store, consistent: false });
+    const { backup } = yield* ask(StartBackup, {
+      tables: [name],
+      store,
+      consistent: true,
+      allowInconsistent: false,
+    });
     return { hint: `Table "${name}" is being backed up to repository "${store}"`, backup };
   },
 });

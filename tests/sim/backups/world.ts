@@ -232,6 +232,7 @@ export class BackupWorld {
       const tables = [...this.servers.tables.values()].filter(() => this.#what.chance(0.6));
       this.#leader.ask("startBackup", {
         ...{ tables: tables.map(({ name }) => name), store: "store", consistent: false },
+        allowInconsistent: tables.length % 2 === 0,
       });
     },
     () => {

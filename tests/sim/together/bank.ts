@@ -192,6 +192,7 @@ export class Bank {
         work: "read",
         table,
         hashKeys,
+        allowInconsistent: true,
         ...when,
       });
       for (;;) {

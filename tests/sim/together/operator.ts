@@ -386,9 +386,10 @@ export class Operator {
     const { table, target, exact, replace = false } = what;
     const untilMs = what.at === undefined ? 0 : Math.floor(WALL_START + what.at);
     const askedAt = this.#cluster.env.scheduler.now;
+    const allowInconsistent = untilMs % 2 === 1;
     const begun = await this.#admin.restores.start({
       store: STORE,
-      ...{ table, target, untilMs, exact, replace },
+      ...{ table, target, untilMs, exact, replace, allowInconsistent },
     });
     const { restore } = begun;
     this.#wishes.set(restore, { ...what, askedAt });
@@ -397,6 +398,14 @@ export class Operator {
       const { info } = await this.#admin.restores.status(restore).catch(() => undefined) ?? {};
       running.state = info;
       if (info === undefined || info.state === "working") continue;
+      const isShort = info.lacksSince > 0 || info.partialTransactions;
+      if (info.state === "done" && isShort && !allowInconsistent) {
+        throw new Violation(
+          "restore",
+          "A restore is incomplete although that was not accepted",
+          info,
+        );
+      }
       return await this.#judge(info);
     }
   }
@@ -446,7 +455,9 @@ export class Operator {
     }
     const at = info.at - WALL_START;
     const wish = this.#wishes.get(restore);
-    if (at > (wish?.at ?? Infinity) + CLOCKS_MS) {
+    // A whole second also names the backup that was made in it.
+    const isShown = Math.floor(WALL_START + (wish?.at ?? 1)) === info.at - info.at % 1000;
+    if (at > (wish?.at ?? Infinity) + CLOCKS_MS && !isShown) {
       throw new Violation("restore", "A restore is of a later moment than it was asked for", {
         info,
         wish,
@@ -471,7 +482,7 @@ export class Operator {
       return coverage.hit("restore.dropped");
     }
     // A backup that has no common moment was made between its beginning and its end.
-    const cut = info.cut === "all" || wish?.exact === true ? info.at : info.backup;
+    const cut = info.inconsistentBackup ? info.backup : info.at;
     // A server that ended with its table took along what the archive did not have yet.
     const from = info.lacksSince === 0 ? cut : Math.min(cut, info.lacksSince);
     if (info.lacksSince !== 0) coverage.hit("restore.lacks");

@@ -96,10 +96,11 @@ Deno.test("a lost cluster's tables are those of all its policies and manual back
   assert.deepEqual(lastTables(backups, 15).sort(), ["before", "dropped", "orders"]);
 });
 
-Deno.test("a restore of all tables to a time does not ignore the restore points", () => {
+Deno.test("a restore of all tables to a time gives each of them that time", () => {
   const found = { backup: 7, at: 7, lostCluster: false };
   assert.deepEqual(sharedChoice({}, found), { backup: 7 });
-  assert.deepEqual(sharedChoice({ untilMs: 9 }, found), { backup: 0 });
+  assert.deepEqual(sharedChoice({ untilMs: 9 }, found), { untilMs: 9, backup: 0 });
+  assert.deepEqual(sharedChoice({ exact: true }, found), { untilMs: 7, backup: 0 });
 });
 
 Deno.test("an upgrade, a rollback or a rebuilt metadata store does not divide a lost cluster", () => {

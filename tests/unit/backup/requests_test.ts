@@ -78,8 +78,9 @@ class Lab {
     return found.answer as BackupAnswer<Name>;
   }
 
-  backup(tables: string[] = [], consistent = false): number {
-    return this.ask("startBackup", { tables, store: "store", consistent }).backup;
+  backup(tables: string[] = [], allowInconsistent = false): number {
+    const request = { tables, store: "store", consistent: false, allowInconsistent };
+    return this.ask("startBackup", request).backup;
   }
 
   list(all = false): BackupAnswer<"listBackups">["backups"] {
@@ -134,7 +135,7 @@ function backUpWhile(consistent, meddle) {
   lab.servers.createTable(24);
   for (let i = 0; i < 3000; i++) lab.servers.write();
   lab.pass(SOON);
-  lab.leader.ask("startBackup", { tables: [], store: "store", consistent });
+  lab.leader.ask("startBackup", { tables: [], store: "store", allowInconsistent: !consistent });
   const end = lab.time.now + 30 * MINUTE;
   while (!lab.notes.includes("backupDone") && !lab.notes.includes("backupFailed")) {
     assert(lab.time.now < end, "the backup does not end");
@@ -650,25 +651,22 @@ Deno.test("A run that is cancelled, whenever that is, is no backup, and its sour
   assert(phases.size >= 3, [...phases].join());
 });
 
-Deno.test("Without a common moment each partition has its own, or there is no backup", () => {
+Deno.test("Only a backup that allows it gives each partition its own snapshot", () => {
   const lab = new Lab();
   lab.servers.holdProblem = "it is busy";
-  const [loose, strict] = [lab.backup(), lab.backup([], true)];
-  lab.pass(MINUTE);
+  const [loose, strict] = [lab.backup([], true), lab.backup()];
+  lab.pass(2 * MINUTE);
   lab.servers.holdProblem = "";
   lab.pass(5 * MINUTE);
-  assert.deepEqual(lab.list().map(({ backup, cut }) => [backup, cut]), [[loose, "partition"]]);
-  const { info } = lab.ask("backupStatus", { backup: strict, table: "", parts: false });
-  assert.equal(info.state, "failed");
-  // The detail is that of the last attempt, which one of the model's random delays may have ended first.
-  assert.match(info.detail, /busy|did not pause writes in time|not committed yet/);
+  const cuts = lab.list().map(({ backup, cut }) => [backup, cut]);
+  assert.deepEqual(cuts, [[strict, "all"], [loose, "partition"]]);
 });
 
 Deno.test("A backup ends when the table that had no moment yet is dropped", () => {
   const lab = new Lab();
   // Its primary never holds.
   lab.servers.partitions.get(partitionId(2, 0))!.lastCut = Infinity;
-  const backup = lab.backup();
+  const backup = lab.backup([], true);
   lab.pass(5 * MINUTE);
   const state = () => lab.ask("backupStatus", { backup, table: "", parts: false }).info.state;
   assert.equal(state(), "running");
@@ -768,7 +766,7 @@ for (const snapshots of ["one snapshot", "a snapshot per partition"]) {
     lab.servers.holdProblem = "busy";
     const runs = () => lab.leader.core.reign!.runs.values();
     splitDuringCut(lab, () => isCommon || runs().some(({ record }) => record.cut === "partition"));
-    lab.backup(["t2"], isCommon);
+    lab.backup(["t2"], !isCommon);
     lab.pass(30 * MINUTE);
     assert.deepEqual(storedTables(lab, "backups/")[0].parts.map(({ index }) => index), [0, 1]);
   });
@@ -807,4 +805,28 @@ Deno.test("Failed snapshots do not advance the numbers of cuts beyond the time",
     coded("BUSY"),
   );
   for (const { lastCut } of lab.servers.partitions.values()) assert.ok(lastCut <= lab.time.now);
+});
+
+Deno.test("A backup waits for a consistent snapshot, and fails at its timeout", () => {
+  for (const starter of ["operator", "policy"]) {
+    for (const [busyMinutes, expected] of [[20, "done all"], [140, "failed "]]) {
+      const lab = new Lab();
+      lab.servers.holdProblem = "busy";
+      const policy = { ...CHANGE, name: "p", action: "add", store: "store", tables: ["t1"] };
+      if (starter === "operator") lab.backup();
+      else {lab.ask("changeBackupPolicy", {
+          ...policy,
+          intervalSeconds: 86_400,
+          archiveSeconds: 86_400,
+        });}
+      // This leader looks only every 30 s, which can double the pauses.
+      lab.pass(busyMinutes * MINUTE);
+      assert.deepEqual(lab.list(), []);
+      lab.servers.holdProblem = "";
+      lab.pass(10 * MINUTE);
+      const { state, cut, detail } = lab.list(true).at(-1);
+      assert.equal(state === "done" ? `done ${cut}` : `${state} `, expected, starter);
+      if (state === "failed") assert.match(detail, /^timed out: no snapshot.*--allow_inconsistent/);
+    }
+  }
 });

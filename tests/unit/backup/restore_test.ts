@@ -394,8 +394,8 @@ Deno.test("A restore that cannot be is refused before anything is made", () => {
   assert.match(plan({ table: "" }) as string, /requires a table name/);
   assert.match(plan({ work: "read" }) as string, /hash keys/);
   assert.equal((plan({}) as RestoreRecord).maxReplicaCount, 3, "a server that is down counts");
-  const { maxReplicaCount, reducedFrom } = plan({}, false, undefined, 2) as RestoreRecord;
-  assert.deepEqual([maxReplicaCount, reducedFrom], [2, 3]);
+  assert.match(plan({}, false, undefined, 2), /only 2 servers.*--replica_count 2/);
+  assert.equal(plan({ maxReplicaCount: 2 }, false, undefined, 2).maxReplicaCount, 2);
   assert.match(plan({ maxReplicaCount: 5 }, false, undefined, 5) as string, /only 2 of 5 servers/);
 });
 
@@ -508,5 +508,24 @@ Deno.test("A group replaces all of its tables together, or none if one is corrup
     assert.deepEqual(ids(), isCorrupt ? [5, 5] : [200, 200]);
     const states = worlds.map(({ stored }) => stored.state);
     assert.deepEqual(states, isCorrupt ? ["cancelled", "failed"] : ["done", "done"]);
+  }
+});
+
+Deno.test("A restore to a time leaves no table if the archive ends earlier, unless that is accepted", () => {
+  for (const allowInconsistent of [false, true]) {
+    const world = new World({ untilMs: 1900, exact: true, target: "copy", allowInconsistent }, 3);
+    world.lacking.set("3.4", 1500);
+    for (let step = 0; step < 1000 && world.stored.phase !== "over"; step++) {
+      if (step === 3) world.elect();
+      world.step();
+    }
+    const { state, detail } = world.stored;
+    assert.deepEqual(
+      [state, [...world.tables.keys()]],
+      allowInconsistent ? ["done", ["other", "copy"]] : ["failed", ["other"]],
+    );
+    if (!allowInconsistent) {
+      assert.match(detail, /01\.500Z.*restore_app orders -b here -t 1000 -c east -n copy/);
+    }
   }
 });

@@ -68,7 +68,12 @@ Deno.test("backup_app waits, and prints the number alone", async () => {
   assert.match(err, /1 table, 2\.0 KiB, of which 1\.0 KiB are new/);
   const begun = await shell("backup_app '*' -b east --no_wait --json", answers);
   assert.deepEqual(begun.slice(0, 2), [0, '{"backup":1797818400123}\n']);
-  assert.deepEqual(begun.asked, [{ tables: [], store: "east", consistent: false }]);
+  assert.deepEqual(begun.asked, [{
+    tables: [],
+    store: "east",
+    consistent: true,
+    allowInconsistent: false,
+  }]);
   const failed = {
     ...answers,
     backup_status: status({ state: "failed", detail: "no room" }, "over", 0),
@@ -86,7 +91,7 @@ Deno.test("Without a store the only one there is does", async () => {
   const { asked } = await shell("backup_app users --no_wait", answers(["east"]));
   assert.deepEqual(asked, [
     { store: "", table: "users", all: false },
-    { tables: ["users"], store: "east", consistent: false },
+    { tables: ["users"], store: "east", consistent: true, allowInconsistent: false },
   ]);
   const many = await shell("backup_app users", answers(["east", "west"]));
   assert.match(many[2], /-b, or --backup_provider_type, is missing: one of east, west/);

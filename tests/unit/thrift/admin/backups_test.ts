@@ -57,7 +57,12 @@ Deno.test("Administration: a table is backed up by its number into a store", () 
   const { err, hint_message, backup_id } = start(2);
   assert.deepEqual([err, backup_id], ["ERR_OK", STARTED]);
   assert.match(hint_message, /"u".*"east"/);
-  assert.deepEqual(asked, [["start_backup", { tables: ["u"], store: "east", consistent: false }]]);
+  assert.deepEqual(asked, [["start_backup", {
+    tables: ["u"],
+    store: "east",
+    consistent: true,
+    allowInconsistent: false,
+  }]]);
   const elsewhere = start(2, "/other");
   assert.equal(elsewhere.err, "ERR_INVALID_PARAMETERS");
   assertNames(elsewhere.hint_message, "file");

@@ -38,8 +38,7 @@ function backupRow(one, preset) {
   const restore = { table: tables[0], timestamp: backup, new_app_name: `${tables[0]}_restored` };
   return {
     cells: [
-      // Rounded up, so that a restore to the time that is shown finds this backup.
-      timeText(Math.ceil((one.cutAt || one.startedAt) / 1000) * 1000),
+      timeText(one.cutAt || one.startedAt),
       backupStateCell(one),
       wordsCell(namesText(tables)),
       bytes(one.bytesAll),

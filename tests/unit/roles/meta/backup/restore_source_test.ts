@@ -19,14 +19,15 @@ function findIn(core: Pick<MetaCore, "cluster" | "reign">, wall: () => number) {
       entries: () => Promise.resolve([{ object: "backups/7.1", backup: 7, cutAt: 2000, tables }]),
       points: () => Promise.resolve([]),
       hasArchive: () => Promise.resolve(false),
-      manifest: () => Promise.resolve({ tables: [] }),
+      manifest: () => Promise.resolve({ tables }),
     },
     // deno-lint-ignore no-explicit-any -- only what is looked at
   } as any);
   const find = async (table: string, untilMs = wall()) => {
     const asked = { store: "s", table, untilMs, backup: 0, point: "", exact: false, writer: 0 };
     // deno-lint-ignore no-explicit-any -- the other fields do not count here
-    return (await sources.find(asked as any, core.cluster)).known?.id;
+    return (await sources.find({ ...asked, allowInconsistent: true } as any, core.cluster)).known
+      ?.id;
   };
   return find;
 }
@@ -144,10 +145,12 @@ Deno.test("A restore over a disputed period names the writers, and uses the chos
     },
   };
   for (const until of [4000, Infinity]) {
+    let warning = "";
     const sources = new RestoreSources({
       core: { cluster: "new" },
+      clock: { now: () => ({ wall: 5000 }) },
       shelf: new RestoreShelf(() => Promise.resolve(store)),
-      writerHistory: () => Promise.resolve({ periods: [{ from: 2000, until }], warning: "" }),
+      writerHistory: () => Promise.resolve({ periods: [{ from: 2000, until }], warning }),
     });
     const all = { store: "s", table: "", untilMs: 0, backup: 0, point: "", writer: 0 };
     const backupOf = async (wish) =>
@@ -158,5 +161,65 @@ Deno.test("A restore over a disputed period names the writers, and uses the chos
     await assert.rejects(backupOf({ writer: 3 }), /has had 2 writers/);
     const wishes = [{ writer: 1 }, { writer: 2 }, { backup: 3000 }, { untilMs: 1500 }];
     assert.deepEqual(await Promise.all(wishes.map(backupOf)), [3000, 1000, 3000, 1000]);
+    warning = "The writer mark is corrupt";
+    await assert.rejects(backupOf({ writer: 1 }), /mark is corrupt.*-t.*--allow_inconsistent/);
+    assert.equal(await backupOf({ writer: 1, allowInconsistent: true }), 3000);
+    assert.equal(await backupOf({ backup: 1000 }), 1000);
   }
+});
+
+Deno.test("A restore to a time uses a snapshot only if it has that time", async () => {
+  const table = { id: 1, name: "t", lastUs: 1 };
+  const entries = [10_400, 11_200].map((at) => ({
+    object: `${at}.1`,
+    backup: at,
+    cutAt: at,
+    tables: [table],
+  }));
+  let points = [];
+  const cuts = [{ index: 0, count: 1, decree: 5, timestampUs: 15e6 }];
+  const sources = new RestoreSources({
+    core: { cluster: "new" },
+    clock: { now: () => ({ wall: 99_000 }) },
+    shelf: {
+      entries: async () => entries,
+      points: async () => points,
+      point: async () => ({
+        at: 20_123,
+        tables: [{ ...table, envs: { "backup.archive": "s" }, cuts }],
+      }),
+      hasArchive: async () => false,
+      manifest: async (_, __, object) => {
+        const at = parseInt(object);
+        const parts = [{ index: 0, decree: 1 }];
+        return { backup: at, cutAt: at, tables: [{ ...table, partitionCount: 1, parts }] };
+      },
+      cut: async () => ({ cut: { isUncertain }, tables: new Set([1]), endMs: 30_000 }),
+    },
+  });
+  let isUncertain = false;
+  const find = async (untilMs, more = {}) => {
+    const asked = { store: "s", table: "t", work: "restore", backup: 0, point: "", writer: 0 };
+    const { source, request } = await sources.find({ ...asked, untilMs, ...more }, "old");
+    return `${source.point ? "point" : source.manifest.backup}${request.exact ? " and log" : ""}`;
+  };
+  assert.deepEqual(await Promise.all([10_000, 10_400, 11_000].map((at) => find(at))), [
+    "10400",
+    "10400",
+    "11200",
+  ]);
+  await assert.rejects(find(9000), /oldest backup .* -t 10400/);
+  await assert.rejects(find(12_000), /no log archive.*run: restore_app t -b s -t 11200\. /);
+  assert.equal(await find(12_000, { allowInconsistent: true }), "11200");
+
+  points = [{ object: "p", at: 20_123, name: "" }];
+  assert.equal(await find(25_000), "11200 and log");
+  await assert.rejects(find(31_000), /complete only up to .*30\.000Z.*-t 11200/);
+  assert.equal(await find(31_000, { allowInconsistent: true }), "11200 and log");
+  isUncertain = true;
+  await assert.rejects(find(25_000), /parts of transactions.*--time \S+20\.123Z/);
+  assert.equal(await find(20_123), "point");
+  cuts[0].timestampUs = 1e12;
+  await assert.rejects(find(25_000), /timestamps in the future/);
+  assert.equal(await find(20_123), "point");
 });
