@@ -41,7 +41,9 @@ async function setUp(here: TestCluster, options: StandInOptions) {
       // The next test drops the table, which must have no duplication then.
       await using client = openCluster({ meta: here.metas });
       const { regions } = client.admin;
-      for (const { dup } of await regions.status()) await regions.change(table, dup, "remove");
+      for (const { dup } of await regions.status()) {
+        await regions.change(table, dup, "remove", { force: true });
+      }
       there.close();
       fresh.close();
       await old[Symbol.asyncDispose]();
@@ -314,7 +316,7 @@ test("ranges, duplications and blocks that cannot work are refused", { minor: 4 
   await there.setEnv(table, DENY, "reconfig*write");
   assert.equal((await run(copy, 1)).error.code, "OPERATION_DISABLED");
 
-  await run("remove_dup TABLE old; drop TABLE --yes");
+  await run("remove_dup TABLE old --force; drop TABLE --yes");
   const [copied] = (await run(`${copy} --no_dup`)).tables;
   assert.deepEqual([copied.rows, copied.differing, copied.left_variables], [40, 0, [DENY]]);
 });

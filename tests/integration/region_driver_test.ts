@@ -461,6 +461,7 @@ Deno.test("A copy to which its master ships nothing says so", async () => {
 Deno.test("After a forced switch the other cluster hears of it with its first contact", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     for (const region of [west, east]) region.line = "cut";
     await assert.rejects(switchTo(west, "east", true), /Run the forced switch in east/);
     await switchTo(east, "east", true);
@@ -592,7 +593,7 @@ Deno.test("A switch to another default_ttl is refused, unless it is asked for", 
     await east.ask(UpdateTableEnvs, { table: "t", action: "set", keys: [], set });
     await assert.rejects(
       switchTo(west, "east"),
-      /is 0 in west, but 60 in east.*--allow_ttl_change/,
+      /is 100 in west, but 60 in east.*--allow_ttl_change/,
     );
     assert.equal(await west.isMaster("t"), true);
     await west.ask(SwitchDup, { table: "t", cluster: "east", force: false, allowTtlChange: true });

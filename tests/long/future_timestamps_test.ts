@@ -120,7 +120,7 @@ Deno.test(
           assert.equal(await follower.table("orders").exist("late", "s"), false);
 
           await inWest("create orders_new -p 2 -r 1; use orders; copy_data orders_new");
-          await inWest("remove_dup orders 1; drop orders --yes; rename orders_new orders");
+          await inWest("remove_dup orders 1 --force; drop orders --yes; rename orders_new orders");
           await shell(east.metas[0], "drop orders --yes");
           await inWest("add_dup orders east --wait");
 

@@ -112,7 +112,7 @@ export class SharedTable {
     if (this.#peer) return;
     if (isForced) this.#cluster.env.coverage.hit(FORCED);
     const to = isForced ? this.#cluster : this.#draw.pick(this.#others);
-    await this.#admin.regions.switchTo(SHARED, to.name, isForced);
+    await this.#admin.regions.switchTo(SHARED, to.name, isForced, { allowIncomplete: isForced });
   }
 
   async #pauseAndGoOn(): Promise<void> {

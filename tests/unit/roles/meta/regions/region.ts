@@ -27,6 +27,7 @@ import {
 } from "../../../../../src/schema/messages/meta_rpc.ts";
 import { Clusters } from "../../../../../src/schema/messages/regions_rpc.ts";
 import type { Rpc } from "../../../../../src/schema/messages/rpc.ts";
+import { TransactionDrain } from "../../../../../src/schema/messages/transaction_rpc.ts";
 import { NO_MARK } from "../../../../../src/schema/types.ts";
 import { type RunningMeta, startMeta } from "../../../../../roles/meta/main_meta.ts";
 import type { Peers } from "../../../../../roles/meta/regions/peer_metas.ts";
@@ -176,6 +177,9 @@ export class Region {
         return { partition, term, decree: 7, problem: "", count: this.countOf(partition) };
       });
       call.reply({ taken });
+    });
+    this.#server.handle(TransactionDrain, ({ partitions }, call) => {
+      call.reply({ drained: partitions.length, open: 0 });
     });
     this.#server.handle(DupStatus, ({ table }, call) => {
       const streams = [...this.roles.keys()].filter((one) => tableOf(one) === table).flatMap(
