@@ -58,6 +58,10 @@ const LEFT_OVER_MS = 24 * 3600 * 1000;
 /** Another process may remove an empty folder just before it is needed. */
 const RENAMES_MAX = 5;
 
+/** Backups hold rows and password verifiers, and by default WebHDFS lets everyone read what it creates. */
+const PRIVATE_FILE = { permission: "600" };
+const PRIVATE_FOLDER = { permission: "700" };
+
 interface FileStatus {
   readonly pathSuffix: string;
   readonly type: "FILE" | "DIRECTORY";
@@ -85,7 +89,8 @@ export class WebHdfsStore implements ObjectStore {
     const what = `write ${name}`;
     const temporary = `${NEW}/${crypto.randomUUID()}`;
     try {
-      const answer = await this.#carry(what, "CREATE", temporary, { overwrite: "true" }, body);
+      const query = { overwrite: "true", ...PRIVATE_FILE };
+      const answer = await this.#carry(what, "CREATE", temporary, query, body);
       if (answer.status !== 201 && answer.status !== 200) throw this.#problem(what, answer);
       await this.#checkStored(what, temporary, body.length);
       if (!this.#isTidy) await this.#removeLeftOvers(temporary);
@@ -151,7 +156,7 @@ export class WebHdfsStore implements ObjectStore {
     const query = { destination: `${this.#place.folder}/${to}`, renameoptions: "OVERWRITE" };
     for (let tries = 1;; tries++) {
       if (!this.#folders.has(folder)) {
-        const made = await this.#tell(what, "PUT", "MKDIRS", folder);
+        const made = await this.#tell(what, "PUT", "MKDIRS", folder, PRIVATE_FOLDER);
         if (made.status !== 200 || saysFalse(made)) throw this.#problem(what, made);
         this.#folders.add(folder);
       }

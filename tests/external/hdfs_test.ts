@@ -16,12 +16,12 @@ const SMALL = utf8("x");
 /** Several HDFS blocks, and more than the socket buffers hold. */
 const LARGE = new Uint8Array(8 << 20).map((_, i) => i % 251);
 
-function open({ address }, folder) {
+function open({ address }, folder, user = "pegasus") {
   const place = {
     endpoint: `http://${address}`,
     folder,
     datanodes: [],
-    user: "pegasus",
+    user,
     token: "",
   };
   return new WebHdfsStore(place, { silenceMs: 120_000, firstPauseMs: 1 });
@@ -32,6 +32,15 @@ async function refusesWrites(store, kind, message) {
     assert.match(await refuses(kind, () => put(store, "refused", body)), message);
   }
   assert.deepEqual(await names(store, "refused"), []);
+}
+
+async function isPrivate(hdfs, store) {
+  const other = open(hdfs, "/open/objects", "other");
+  for (const name of ["private", "folder/private"]) {
+    await put(store, name, SMALL);
+    await refuses("denied", () => other.get(name));
+  }
+  await refuses("denied", () => names(other, "folder/"));
 }
 
 async function loadBackUpAndRestore(hdfs) {
@@ -110,6 +119,7 @@ Deno.test("an HDFS repository works with Apache Hadoop", needs("hadoop", "jersey
     await put(store, "large", LARGE);
     assert.deepEqual(await store.get("large"), LARGE);
   });
+  await t.step("another user can neither read nor list objects", () => isPrivate(hdfs, store));
   await t.step("a range of an empty object is empty", async () => {
     await put(store, "empty", new Uint8Array());
     assert.equal((await store.get("empty", { offset: 5, length: 1 })).length, 0);
