@@ -87,6 +87,11 @@ const OTHERS: ReadonlySet<string> = new Set(
     "auth client hello quit reset acl config").split(" "),
 );
 
+/** Commands that may need a permission on another table than the script's. */
+const BEYOND_TABLE: ReadonlySet<string> = new Set(
+  ["publish", "spublish", "flushall", "select", "move", "copy", "swapdb"],
+);
+
 function time({ nowMs }: CommandContext): Reply {
   const parts = [Math.floor(nowMs / 1000), Math.floor(nowMs % 1000) * 1000];
   return array(parts.map((part) => textReply(String(part))));
@@ -241,11 +246,16 @@ export class ScriptRun extends Run {
     return pop && { access: "write", arity: pop.arity };
   }
 
-  /** Whether the script may run a command; `undefined` if there is none of that name. */
+  /**
+   * Whether the script may run a command; `undefined` if there is none of that name. Its caller has every permission on the
+   * table that the script may use, but only the gateway knows about those beyond the table.
+   */
   mayRun(name: string): boolean | undefined {
+    if (OTHERS.has(name) || BEYOND_TABLE.has(name)) {
+      refuse(`redis.acl_check_cmd() cannot check the permission for '${name}'`);
+    }
     const command = this.#find(name);
-    if (command === undefined) return OTHERS.has(name) ? true : undefined;
-    return this.#mayWrite || command.access === "read";
+    return command && (this.#mayWrite || command.access === "read");
   }
 
   /** Runs a command. */

@@ -197,3 +197,11 @@ Deno.test("scripts: there are steps for the work on each argument, and on each e
   assert.equal(run(`${read} ${work}`, "1", "list"), ":1");
   assert.match(run(`while true do ${read} end`, "1", "list"), /aborted after 1200\d{3} steps/);
 });
+
+Deno.test("scripts: acl_check_cmd fails for a permission that the script cannot know", () => {
+  const run = runner();
+  assert.equal(run("return redis.acl_check_cmd('set', 'k', 'v')"), ":1");
+  for (const name of ["CONFIG", "acl", "publish", "flushall"]) {
+    assert.match(run(`return redis.acl_check_cmd('${name}')`), /^-ERR .*cannot check/, name);
+  }
+});
