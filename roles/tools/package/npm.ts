@@ -15,6 +15,7 @@ const PARTS = [
   "src",
   "storage",
   "roles",
+  ...["alerts.yaml", "grafana.json", "prometheus.yml"].map((name) => `docs/deploy/${name}`),
 ];
 
 /**
